@@ -3,8 +3,10 @@
 #![forbid(unsafe_code)]
 
 mod api;
+mod destination;
 mod other_service;
 mod service;
 
 pub use api::{Api, failure, refusal};
-pub use other_service::explain_other_service;
+pub use destination::Destination;
+pub use other_service::{explain_other_service, other_service_failure};

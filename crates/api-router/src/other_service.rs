@@ -5,7 +5,9 @@ use bytes::Bytes;
 use http::StatusCode;
 use wire::{Dialect, Parameters, Protocol, Request};
 
-const CODE: &str = "NotImplemented";
+use crate::destination::{is_our_action, parameter};
+
+const NOT_IMPLEMENTED: (StatusCode, &str) = (StatusCode::NOT_IMPLEMENTED, "NotImplemented");
 /// Longest name of a service that is repeated.
 const NAME_BYTES_MAX: usize = 40;
 
@@ -29,33 +31,73 @@ pub fn explain_other_service(request: &Request<'_>, body: &[u8], answer: Answer)
     let action = parameters
         .as_ref()
         .and_then(|parameters| parameters.get("Action"));
-    let is_ours = |name: &str| sqs_api::ACTIONS.contains(&name) || sns_api::service_of(name).is_some();
     if action
         .or(Protocol::json_action(request.headers))
-        .is_some_and(is_ours)
+        .is_some_and(is_our_action)
     {
         return answer;
     }
-    let exchange = Exchange::new(Protocol::Json, &[]);
-    let (content_type, body) = error_body(request, &service, action.is_some(), exchange.request_id.as_str());
+    let message = format!(
+        "This server is Holdfast, which has SQS and SNS but not the service '{service}'. \
+         Set AWS_ENDPOINT_URL_SQS and AWS_ENDPOINT_URL_SNS only, instead of AWS_ENDPOINT_URL. \
+         In place of LocalStack, use the image holdfast-localstack:4.14-full, or set \
+         server.other_services_url (HOLDFAST_OTHER_SERVICES_URL) to a server that has the service."
+    );
+    let mut own = failure(request, &service, action.is_some(), NOT_IMPLEMENTED, &message);
+    (own.tenant, own.request_bytes) = (answer.tenant, answer.request_bytes);
+    own
+}
+
+/// Returns an error with this status and code for a request to another service, whose body was not read.
+pub fn other_service_failure(
+    request: &Request<'_>,
+    service: &str,
+    kind: (StatusCode, &'static str),
+    message: &str,
+) -> Answer {
+    let content_type = request.headers.text("content-type").unwrap_or_default();
+    let is_query =
+        content_type.contains("x-www-form-urlencoded") || parameter(request, None, "Action").is_some();
+    failure(request, service, is_query, kind, message)
+}
+
+fn failure(
+    request: &Request<'_>,
+    service: &str,
+    is_query: bool,
+    kind: (StatusCode, &'static str),
+    message: &str,
+) -> Answer {
+    let (exchange, (status, code)) = (Exchange::new(Protocol::Json, &[]), kind);
+    let (content_type, body) = error_body(
+        request,
+        service,
+        is_query,
+        code,
+        message,
+        exchange.request_id.as_str(),
+    );
     let mut own = exchange
         .answer(content_type, body)
-        .with_header("x-amzn-errortype", CODE);
-    (own.status, own.code) = (StatusCode::NOT_IMPLEMENTED, CODE);
-    (own.tenant, own.request_bytes) = (answer.tenant, answer.request_bytes);
+        .with_header("x-amzn-errortype", code);
+    (own.status, own.code) = (status, code);
     match request.headers.text("smithy-protocol") {
         Some(protocol) => own.with_header("smithy-protocol", protocol),
         None => own,
     }
 }
 
-fn error_body(request: &Request<'_>, service: &str, is_query: bool, id: &str) -> (&'static str, Bytes) {
-    let message = format!(
-        "This server is Holdfast, which has SQS and SNS but not the service '{service}'. \
-         Set AWS_ENDPOINT_URL_SQS and AWS_ENDPOINT_URL_SNS only, instead of AWS_ENDPOINT_URL."
-    );
-    let error = format!("<Code>{CODE}</Code><Message>{message}</Message>");
-    let usual = |protocol| wire::error_body(Dialect::Sns, protocol, CODE, "Sender", CODE, &message, id);
+fn error_body(
+    request: &Request<'_>,
+    service: &str,
+    is_query: bool,
+    code: &'static str,
+    message: &str,
+    id: &str,
+) -> (&'static str, Bytes) {
+    let escaped = message.replace('&', "&amp;").replace('<', "&lt;");
+    let error = format!("<Code>{code}</Code><Message>{escaped}</Message>");
+    let usual = |protocol| wire::error_body(Dialect::Sns, protocol, code, "Sender", code, message, id);
     let content_type = request.headers.text("content-type").unwrap_or_default();
     let xml = |text: String| ("application/xml", text.into());
     match service {
@@ -64,7 +106,7 @@ fn error_body(request: &Request<'_>, service: &str, is_query: bool, id: &str) ->
             "<Response><Errors><Error>{error}</Error></Errors><RequestID>{id}</RequestID></Response>"
         )),
         _ if content_type.contains("cbor") => {
-            ("application/cbor", cbor(&["__type", CODE, "message", &message]))
+            ("application/cbor", cbor(&["__type", code, "message", message]))
         }
         _ if is_query || ["route53", "cloudfront"].contains(&service) => {
             ("text/xml", usual(Protocol::QueryXml))

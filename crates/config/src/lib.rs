@@ -30,6 +30,7 @@ mod node_address;
 mod node_file;
 mod options;
 mod origin;
+mod other_services;
 mod preset;
 mod queues;
 mod raw;
@@ -61,6 +62,7 @@ pub use options::{
     LogOptions, Options, ServerOptions, StoreOptions, TracesOptions, load, load_from_process,
 };
 pub use origin::{Origin, Setting};
+pub use other_services::OtherServicesUrl;
 pub use queues::QueueOptions;
 pub use redis::RedisOptions;
 pub use redis_url::{PasswordFile, RedisUrl};

@@ -28,6 +28,7 @@ use crate::misspelt;
 use crate::networks;
 use crate::node_file;
 use crate::origin::{Origin, Setting};
+use crate::other_services::{self, OtherServicesUrl};
 use crate::preset::{self, Layer};
 use crate::queues::{self, QueueOptions};
 use crate::raw::Raw;
@@ -44,6 +45,8 @@ pub struct Options {
     pub server: ServerOptions,
     /// The program that the server stands in for.
     pub compat: CompatOptions,
+    /// Where requests for other AWS services go; only under LocalStack's preset.
+    pub other_services_url: Option<OtherServicesUrl>,
     /// Where and how state is kept.
     pub store: StoreOptions,
     /// What is expected of backups.
@@ -325,6 +328,7 @@ fn load_beside(
     let mut queues = queues::gather(&file, &layer.file, layer.compat.account, &raw)?;
     Ok(Options {
         warnings,
+        other_services_url: other_services::check(&raw, layer.compat.preset, auth.dev)?,
         compat: layer.compat,
         server,
         store,

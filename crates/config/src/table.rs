@@ -154,6 +154,17 @@ pub(crate) static PUBLIC_URL: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static OTHER_SERVICES_URL: Declared = Declared {
+    name: "server.other_services_url",
+    kind: Kind::Text("an http URL without a path, such as \"http://moto:5000\""),
+    variable: Some("HOLDFAST_OTHER_SERVICES_URL"),
+    flag: Some("other-services-url"),
+    doc: "The server that gets the requests for AWS services other than SQS and SNS, such as moto. It needs \
+          `--compat localstack`. Without it, such requests get 501.",
+    since: "0.2",
+    ..Declared::BLANK
+};
+
 pub(crate) static TRUSTED_PROXIES: Declared = Declared {
     name: "server.trusted_proxies",
     kind: Kind::Text(
@@ -616,6 +627,7 @@ pub static OPTIONS: &[&Declared] = &[
     &CONTROL_PORT,
     &REGION,
     &PUBLIC_URL,
+    &OTHER_SERVICES_URL,
     &TRUSTED_PROXIES,
     &IDLE_TIMEOUT,
     &TLS_CERT,

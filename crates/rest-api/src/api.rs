@@ -63,6 +63,11 @@ impl RestApi {
         }
     }
 
+    /// Whether a method and a path name a call.
+    pub fn has_call(&self, method: &str, path: &str) -> bool {
+        find(method, path, None, &self.resources).is_ok()
+    }
+
     /// Answers a request.
     pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
         let mut exchange = Exchange::new(Protocol::Rest, body);

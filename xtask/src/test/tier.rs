@@ -44,13 +44,14 @@ pub(super) const DEFERRED: [(Tier, &str, &str); 20] = [
 ];
 
 /// The tests of `compat` that use an SDK, Python or Node.js, as patterns for the beginning of their names.
-const CLIENTS: [&str; 14] = [
+const CLIENTS: [&str; 15] = [
     "(awslocal|clients|console|documents|emulation|go_sdk|job_clients|leaving_aws|manifests)::",
     "(node_library|python_library|rust_sdk|signatures|sns|workers)::",
-    "(django|released_libraries|worker_contract)::",
+    "(django|other_services|localstack|released_libraries|worker_contract)::",
     ".*_as_written$",
     "addresses::d29_sdks",
     "contexts::the_aws_cli",
+    "elasticmq::serverless::",
     "imports::f18",
     "preset_start::init_scripts",
     "redis::(guide|shared_sqs)::",

@@ -3,9 +3,11 @@
 
 mod cluster;
 mod declared_topics;
+mod elasticmq;
 mod foreign;
 mod large_files;
 mod migrate;
+mod other_services;
 mod precedence;
 mod presets;
 mod process;

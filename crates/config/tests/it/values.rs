@@ -173,6 +173,8 @@ fn every_option_of_the_file_is_read() {
         .iter()
         .filter(|option| option.in_file && !option.name.starts_with("cluster."))
         .filter(|option| !option.name.starts_with("redis.") && option.name != "store.kind")
+        // It needs a preset, and has tests of its own.
+        .filter(|option| option.name != "server.other_services_url")
         .count();
     let from_file = options
         .origins()
@@ -193,6 +195,8 @@ fn every_variable_and_flag_is_read() {
         .filter(|option| !option.name.starts_with("cluster.") && !matches!(option.kind, config::Kind::Secret))
         // So has a part of a pair.
         .filter(|option| !option.name.starts_with("server.tls_"))
+        // It needs a preset, and has tests of its own.
+        .filter(|option| option.name != "server.other_services_url")
     {
         let text = match option.name {
             "compat" => "tinymq",

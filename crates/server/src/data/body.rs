@@ -19,7 +19,7 @@ const CHUNKED_READ_BYTES: usize = 64 * 1024;
 /// How many times as long as its body a request in chunks may be: to read one takes time for each chunk.
 const CHUNKED_FACTOR_MAX: usize = 4;
 /// The word for which a client may wait before it sends a body.
-const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+pub(super) const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 
 /// Why a request has no body to work on.
 #[derive(Debug)]

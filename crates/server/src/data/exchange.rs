@@ -1,5 +1,7 @@
 //! The requests of one connection to the data port, one after the other: read whole, answered, and answered in order.
 
+mod triage;
+
 use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
@@ -12,7 +14,7 @@ use std::time::{Duration, Instant};
 use admission::{Permit, Resource};
 use api_core::{Answer, Kept, LongPoll, Refusal, Request};
 use api_router::{Api, explain_other_service, refusal};
-use config::ServerOptions;
+use config::Options;
 use http::StatusCode;
 use telemetry::{LastAccount, RefusalReason};
 use tokio::net::TcpStream;
@@ -25,6 +27,7 @@ use super::body_pool::{BodyPermit, BodyPool};
 use super::clients::Clients;
 use super::departure::{Departure, has_left};
 use super::event_stream;
+use super::other_services::OtherServices;
 use super::own_page::OwnPage;
 use super::recorder::Recorder;
 use super::relay::Relay;
@@ -56,6 +59,8 @@ pub(crate) struct DataPlane {
     /// Apart from the bodies, so that a flood of uploads cuts off no response that its client is reading.
     unread: Arc<BodyPool>,
     throttle: Throttle,
+    /// None without `server.other_services_url`.
+    other_services: Option<OtherServices>,
 }
 
 /// What a trusted proxy says about a request, which counts as a connection of its client if that has an address.
@@ -66,13 +71,16 @@ struct Forwarded {
 
 impl DataPlane {
     pub(crate) fn new(
-        options: &ServerOptions,
+        options: &Options,
         api: Api,
         pages: ServerPages,
         recorder: Recorder,
         addresses: Addresses,
         open_files: OpenFiles,
     ) -> Self {
+        let control = pages.health.endpoints.control_address();
+        let other_services = (options.other_services_url.clone()).map(|url| OtherServices::new(url, control));
+        let options = &options.server;
         let pool = |resource| BodyPool::new(resource, options.request_bytes_in_flight_max, &recorder.metrics);
         let instance = pages.health.deployment.instance();
         Self {
@@ -88,6 +96,7 @@ impl DataPlane {
             bodies: pool(Resource::RequestBodies),
             unread: pool(Resource::UnreadResponses),
             throttle: Throttle::new(),
+            other_services,
             api,
             pages,
             recorder,
@@ -127,7 +136,16 @@ impl DataPlane {
     fn exchanges(&self, socket: &mut Socket<impl Stream>) -> impl Future<Output = io::Result<()>> {
         async move {
             let mut last = LastAccount::default();
-            while self.exchange(socket, &mut last).await? == Next::KeepAlive {
+            loop {
+                // Boxed, so that connections need no memory for it without the setting.
+                if let Some(others) = &self.other_services
+                    && Box::pin(self.pass_others_on(others, socket)).await? == Next::Close
+                {
+                    break;
+                }
+                if self.exchange(socket, &mut last).await? == Next::Close {
+                    break;
+                }
                 if std::mem::take(&mut socket.is_refused) {
                     Box::pin(self.pause_after_refusal(socket.connection())).await;
                 }

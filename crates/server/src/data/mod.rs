@@ -9,6 +9,7 @@ mod event_stream;
 mod exchange;
 mod holder;
 mod localstack;
+mod other_services;
 mod own_page;
 mod port;
 mod recorder;

@@ -97,7 +97,7 @@ fn plane(broker: &Broker) -> DataPlane {
     let pages = ServerPages::without_extras(health);
     let (recorder, open_files) = (Recorder::new(metrics, &[], None), OpenFiles::raise(0, 0));
     DataPlane::new(
-        &defaults.server,
+        &defaults,
         api,
         pages,
         recorder,

@@ -122,9 +122,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let webhooks = webhook_sender::task(options, &api, drain, &metrics, verifier, open_files, transport);
     control_runtime.spawn(webhooks);
     let recorder = Recorder::new(metrics, actions, traces.clone());
-    let limits = &options.server;
-    let plane = DataPlane::new(limits, api.clone(), pages, recorder, addresses, open_files);
-    let port = DataPort::new(plane, tls, open_files, limits.idle_timeout);
+    let plane = DataPlane::new(options, api.clone(), pages, recorder, addresses, open_files);
+    let port = DataPort::new(plane, tls, open_files, options.server.idle_timeout);
     let served = data_runtime.block_on(run(port, sqs, &api, &health, options, is_open));
     traces.inspect(|traces| traces.end());
     stop(&broker, commit_thread, &deployment, links)?;
@@ -559,7 +558,8 @@ fn control_runtime(
     let tls = tls.as_ref().map(Tls::for_other_port);
     let (gate, idle_timeout) = (plane.health.gate.clone(), options.server.idle_timeout);
     let (connections_max, meters) = (open_files.for_operators(), plane.metrics.resources.clone());
-    let router = crate::control::console_pages::add_to(plane.router());
+    let router = crate::control::console_pages::add_to(plane.clone().router());
+    let router = crate::control::elasticmq_pages::add_to(router, plane.admin_api, options);
     let port = ControlPort::new(
         gate,
         router,

@@ -38,6 +38,11 @@ impl Endpoints {
         }
     }
 
+    /// Returns where the control port listens.
+    pub(crate) const fn control_address(&self) -> SocketAddr {
+        self.bound[1]
+    }
+
     /// Returns the addresses for a client that reached one of the ports at `host`. A server that listens on every address of
     /// its machine has none of its own that others could use.
     pub(crate) fn seen_from(&self, asked: Port, host: &str) -> Self {

@@ -1,6 +1,6 @@
 //! The bytes of an answer.
 
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 
 use super::date;
 
@@ -86,6 +86,22 @@ pub(crate) fn encode_part(asked: Asked, part: &[u8]) -> Encoded<'static> {
         true => part.to_vec(),
         false => [format!("{:x}\r\n", part.len()).as_bytes(), part, b"\r\n"].concat(),
     };
+    Encoded { start, rest: &[] }
+}
+
+/// Writes the head of another server's answer, whose headers say how its body ends.
+pub(crate) fn encode_foreign_head(
+    asked: Asked,
+    status: StatusCode,
+    headers: &HeaderMap,
+    next: Next,
+) -> Encoded<'static> {
+    let mut start = Vec::with_capacity(HEAD_BYTES);
+    push_head(&mut start, asked, status, std::iter::empty(), next);
+    for (name, value) in headers {
+        push_header(&mut start, name.as_str(), value.as_bytes());
+    }
+    start.extend_from_slice(b"\r\n");
     Encoded { start, rest: &[] }
 }
 

@@ -73,6 +73,12 @@ impl Chunked {
         self.body
     }
 
+    /// Takes what was decoded so far. Those bytes pay for as many of extensions, so that a body of any length can have one a chunk.
+    pub(crate) fn take_body(&mut self) -> Vec<u8> {
+        self.skipped_bytes = self.skipped_bytes.saturating_sub(self.body.len());
+        std::mem::take(&mut self.body)
+    }
+
     /// Decodes more bytes, and returns how many of them belong to the body: all, unless it ends among them.
     pub(crate) fn decode(&mut self, bytes: &[u8]) -> Result<usize, ChunkedError> {
         let mut at = 0;

@@ -12,7 +12,9 @@ pub(crate) mod head;
 mod socket;
 mod target;
 
-pub(crate) use answer::{Asked, Encoded, Next, bare, encode, encode_part, encode_stream_head};
+pub(crate) use answer::{
+    Asked, Encoded, Next, bare, encode, encode_foreign_head, encode_part, encode_stream_head,
+};
 pub(crate) use chunked::{Chunked, ChunkedError};
 pub(crate) use date::{now as date, set_clock};
 use head::HEAD_BYTES_MAX;

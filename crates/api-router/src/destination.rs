@@ -1,0 +1,151 @@
+//! Whether a request is for these APIs or for another AWS service. Only a server that passes the latter on asks.
+
+use wire::{Protocol, Request, rest_path};
+
+use crate::Api;
+
+/// The API versions of SQS and SNS. A call with one of them is answered here even if its action is unknown.
+const VERSIONS: [&str; 2] = ["2012-11-05", "2010-03-31"];
+/// What S3's listings have in their query, and a health probe has not.
+const S3_PARAMETERS: [&str; 7] = [
+    "list-type",
+    "prefix",
+    "delimiter",
+    "marker",
+    "max-keys",
+    "encoding-type",
+    "x-id",
+];
+const ACCOUNT_DIGITS: usize = 12;
+
+/// Who answers a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Destination {
+    /// This server.
+    Here,
+    /// Another service, with its name in signatures; that is empty if an unsigned call does not tell.
+    Other(String),
+    /// The action in the body decides.
+    DependsOnBody,
+}
+
+impl Api {
+    /// Tells who answers a request. `body` is the beginning of its body, once [`Destination::DependsOnBody`] has asked for that.
+    /// `is_page` tells the paths that the server answers without an API.
+    pub fn destination(
+        &self,
+        request: &Request<'_>,
+        body: Option<&[u8]>,
+        is_page: impl Fn(&str) -> bool,
+    ) -> Destination {
+        if request.path == "*" || request.method == "CONNECT" {
+            return Destination::Here;
+        }
+        let signed_for = auth::claimed_service(request.headers, request.query);
+        match signed_for.as_deref() {
+            Some("sqs" | "sns") => Destination::Here,
+            Some("sts") => match parameter(request, body, "Action") {
+                Some("GetCallerIdentity") => Destination::Here,
+                None if body.is_none() => Destination::DependsOnBody,
+                Some(_) | None => other("sts"),
+            },
+            None | Some("") => self.unsigned_destination(request, body, is_page),
+            Some(service) => other(service),
+        }
+    }
+
+    fn unsigned_destination(
+        &self,
+        request: &Request<'_>,
+        body: Option<&[u8]>,
+        is_page: impl Fn(&str) -> bool,
+    ) -> Destination {
+        let here_if = |is_ours, service| {
+            if is_ours {
+                Destination::Here
+            } else {
+                other(service)
+            }
+        };
+        if let Some(action) = parameter(request, body, "Action") {
+            let has_our_version =
+                parameter(request, body, "Version").is_some_and(|it| VERSIONS.contains(&it));
+            return here_if(is_our_action(action) || has_our_version, "");
+        }
+        if let Some(action) = Protocol::json_action(request.headers) {
+            // The prefix of SQS is gone by now, so a dot ends that of another service.
+            return here_if(!action.contains('.'), "");
+        }
+        if is_for_bucket(request) {
+            return other("s3");
+        }
+        let path = self.core.options().path_below_public(request.path);
+        if is_page(request.path) || self.is_our_path(request, path) {
+            return Destination::Here;
+        }
+        let content_type = request.headers.text("content-type").unwrap_or_default();
+        let is_browser_upload = content_type.starts_with("multipart/form-data");
+        if request.method == "POST" && body.is_none() && !is_browser_upload {
+            return Destination::DependsOnBody;
+        }
+        // The root is also that of a bucket whose name is in the host.
+        let is_s3_call = is_browser_upload
+            || matches!(request.method, "PUT" | "DELETE")
+            || S3_PARAMETERS
+                .iter()
+                .any(|name| parameter(request, None, name).is_some());
+        here_if(path == "/" && !is_s3_call, "s3")
+    }
+
+    fn is_our_path(&self, request: &Request<'_>, path: &str) -> bool {
+        let announced = request.headers.text("access-control-request-method");
+        let method = announced
+            .filter(|_| request.method == "OPTIONS")
+            .unwrap_or(request.method);
+        // Behind an unknown prefix, as in `/bucket/jobs/1.json`, the path is more likely that of an object.
+        let is_plain_call =
+            rest_path(path).is_some_and(|(_, own)| own == path) && self.rest.has_call(method, path);
+        is_plain_call
+            || is_queue_address(path)
+            || ["/_aws/sqs/", "/_aws/sns/"]
+                .iter()
+                .any(|root| path.starts_with(root))
+            || sns_api::certificate_id(request).is_some()
+    }
+}
+
+fn other(service: &str) -> Destination {
+    Destination::Other(service.to_owned())
+}
+
+pub(crate) fn is_our_action(name: &str) -> bool {
+    sqs_api::ACTIONS.contains(&name) || sns_api::service_of(name).is_some()
+}
+
+/// Returns a parameter of the query or of a form, not decoded. The form may be cut off anywhere.
+pub(crate) fn parameter<'a>(request: &Request<'a>, body: Option<&'a [u8]>, name: &str) -> Option<&'a str> {
+    let parts = [request.query.map(str::as_bytes), body].into_iter().flatten();
+    let mut pairs = parts.flat_map(|part| part.split(|byte| *byte == b'&'));
+    let value = pairs.find_map(|pair| pair.strip_prefix(name.as_bytes())?.strip_prefix(b"="))?;
+    str::from_utf8(value).ok()
+}
+
+/// Whether a request has S3's older signature, which names no service, or a host of the form `BUCKET.s3.DOMAIN`.
+fn is_for_bucket(request: &Request<'_>) -> bool {
+    let has = |name| parameter(request, None, name).is_some();
+    let mut labels = request.host().split('.').skip(1);
+    (has("AWSAccessKeyId") && has("Signature") && !has("SignatureVersion"))
+        || (request.headers.text("authorization")).is_some_and(|value| value.starts_with("AWS "))
+        // No bucket has LocalStack's pages, whatever the network calls this server.
+        || (labels.any(|label| label == "s3" || label.starts_with("s3-website")) && !request.path.starts_with("/_localstack/"))
+}
+
+fn is_queue_address(path: &str) -> bool {
+    match Vec::from_iter(path.trim_matches('/').splitn(5, '/'))[..] {
+        ["queue", _] => true,
+        [account, _] | ["queue", _, account, _] => {
+            account.len() == ACCOUNT_DIGITS && account.bytes().all(|byte| byte.is_ascii_digit())
+        }
+        _ => false,
+    }
+}

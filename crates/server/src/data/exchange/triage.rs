@@ -1,0 +1,209 @@
+//! Finds out whose the next request of a connection is, and sees those of other services through.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+
+use api_core::{Refusal, Request};
+use api_router::{Destination, other_service_failure};
+use http::StatusCode;
+use tokio::task::yield_now;
+
+use super::{DataPlane, refuse, refuse_head};
+use crate::data::localstack::is_this_machine;
+use crate::data::other_services::{
+    OtherServices, TargetError, TransferError, Upload, headers, hold, transfer,
+};
+use crate::net::http1::{Head, Next, Socket, Stream, head};
+use crate::net::{Connection, Order};
+use crate::node::drain;
+
+/// The status, code and message of an answer that this server gives in place of the target.
+type Failure = (StatusCode, &'static str, String);
+
+impl DataPlane {
+    /// Passes requests on until the connection is to close, or the socket holds the beginning of a request for this server.
+    pub(super) async fn pass_others_on(
+        &self,
+        others: &OtherServices,
+        socket: &mut Socket<impl Stream>,
+    ) -> io::Result<Next> {
+        loop {
+            match self.triage(others, socket).await? {
+                None => return Ok(Next::KeepAlive),
+                Some(Next::Close) => return Ok(Next::Close),
+                Some(Next::KeepAlive) => yield_now().await,
+            }
+        }
+    }
+
+    /// Answers the next request; `None` if it is for this server, and back in the socket.
+    async fn triage(
+        &self,
+        others: &OtherServices,
+        socket: &mut Socket<impl Stream>,
+    ) -> io::Result<Option<Next>> {
+        let (mut bytes, mut looked_at, mut blank_lines) = (socket.begin_head(), 0, head::BLANK_LINES_MAX);
+        let mut permit = self.bodies.permit();
+        let head = loop {
+            if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
+                return refuse_head(socket, &bytes, error).await.map(Some);
+            }
+            match head::may_be_whole(&bytes, looked_at).then(|| Head::parse(&bytes)) {
+                Some(Ok(Some(head))) => break head,
+                Some(Ok(None)) | None => looked_at = bytes.len(),
+                Some(Err(error)) => return refuse_head(socket, &bytes, error).await.map(Some),
+            }
+            if !hold(&mut permit, looked_at, socket) || socket.read_head(&mut bytes).await? == 0 {
+                return Ok(Some(Next::Close));
+            }
+        };
+        let (request, mut upload) = (head.request(), Upload::new(&head, &bytes[head.len..], permit));
+        let is_page = |path: &str| self.is_page(path);
+        let mut destination = self.api.destination(&request, None, is_page);
+        if destination == Destination::DependsOnBody {
+            let Ok(body) = upload.preview(socket).await else {
+                return refuse(socket, StatusCode::BAD_REQUEST).await.map(Some);
+            };
+            destination = self.api.destination(&request, Some(&body), is_page);
+        }
+        let Destination::Other(service) = destination else {
+            socket.keep(&bytes[..head.len]);
+            upload.put_back(socket);
+            return Ok(None);
+        };
+        // Boxed, as idle connections need no memory for it.
+        Box::pin(self.pass_on(others, socket, &head, upload, &service))
+            .await
+            .map(Some)
+    }
+
+    fn is_page(&self, path: &str) -> bool {
+        matches!(path.split('/').nth(1), Some("_localstack" | "_holdfast"))
+            || path == drain::PATH
+            || self
+                .pages
+                .health
+                .answer(path.trim_end_matches('/'), "localhost", None)
+                .is_some()
+    }
+
+    /// Answers a request for another service, with the target's answer or with the reason why there is none.
+    async fn pass_on(
+        &self,
+        others: &OtherServices,
+        socket: &mut Socket<impl Stream>,
+        head: &Head<'_>,
+        mut upload: Upload<'_>,
+        service: &str,
+    ) -> io::Result<Next> {
+        if upload.is_done() {
+            // botocore misreads the connection's next answer if an empty body gets no `100 Continue`.
+            upload.invite(socket).await?;
+            upload.put_back(socket);
+        }
+        let forwarded = self.forwarded(socket.connection(), head);
+        // From here on the connection does not use the reactor's time of the account that it may have shown before.
+        socket.connection().show_key(false);
+        self.clients.identify(socket.connection(), head);
+        socket.connection().begin_work();
+        let origin = forwarded.as_ref().map(|forwarded| &forwarded.origin);
+        let request = self.request_of(head, socket.connection(), origin);
+        let in_flight = self.pages.health.drain.accept();
+        let refusal = self.screen(&request, in_flight.is_some(), forwarded.as_deref());
+        let outcome =
+            match refusal.filter(|it| *it != Refusal::CrossOrigin || !is_harmless(&request, service)) {
+                Some(refusal) => Err(refused(refusal)),
+                None => {
+                    self.pages
+                        .localstack()
+                        .inspect(|pages| pages.note_service(service));
+                    others.wiring.check(service, &request);
+                    self.ask_target(others, socket, head, &mut upload).await?
+                }
+            };
+        let next = match outcome {
+            Ok(next) => next,
+            Err((status, code, message)) => {
+                let answer = other_service_failure(&request, service, (status, code), &message);
+                let mut answer = self.pages.with_preset(&request, answer);
+                let next = if upload.is_done() {
+                    head.next()
+                } else {
+                    Next::Close
+                };
+                self.deliver(socket, head.asked(), &mut answer, next).await?
+            }
+        };
+        drop(in_flight);
+        if !upload.is_done() {
+            socket.shut_down(&self.throttle).await?;
+            let connection = socket.connection().clone();
+            connection
+                .unless(Order::Finish, pin!(upload.discard(socket)))
+                .await;
+        }
+        Ok(next)
+    }
+
+    async fn ask_target(
+        &self,
+        others: &OtherServices,
+        socket: &mut Socket<impl Stream>,
+        head: &Head<'_>,
+        upload: &mut Upload<'_>,
+    ) -> io::Result<Result<Next, Failure>> {
+        let invalid = |message| Ok(Err((StatusCode::BAD_REQUEST, "InvalidRequest", message)));
+        let request = match headers::for_target(&head.request(), others.url.address()) {
+            Ok(request) => request,
+            Err(error) => return invalid(format!("The request cannot be passed on: {error}.")),
+        };
+        let connected = match headers::has_come_back(&head.request()) {
+            true => Err(TargetError::ThisServer),
+            false => others.connect().await,
+        };
+        let hold_unread = |bytes, connection: &Arc<Connection>| self.hold_unread(bytes, connection, None);
+        let transferred = match connected {
+            Ok(tcp) => transfer::run(hold_unread, socket, head, upload, request, tcp).await,
+            Err(error) => Err(error.into()),
+        };
+        match transferred {
+            Ok(next) => {
+                others.note_success();
+                Ok(Ok(next))
+            }
+            Err(TransferError::Target(error)) => Ok(Err((
+                StatusCode::BAD_GATEWAY,
+                "BadGateway",
+                others.note_failure(&error),
+            ))),
+            Err(TransferError::Upload(error)) => {
+                invalid(format!("The body of the request cannot be read: {error}."))
+            }
+            Err(TransferError::Broken(error)) => Err(error),
+        }
+    }
+}
+
+/// Whether a page of any site may send this: a preflight, or a link or picture that leads to an object, which the page cannot read.
+fn is_harmless(request: &Request<'_>, service: &str) -> bool {
+    if request.query.is_some_and(|query| query.contains("Action=")) {
+        return false;
+    }
+    // Under a name of the page's own site, the browser would let the page read the object.
+    let is_local = request.headers.text("host").is_some_and(is_this_machine);
+    match request.method {
+        "OPTIONS" => is_local,
+        "GET" | "HEAD" => is_local && service == "s3" && !request.headers.contains("origin"),
+        _ => false,
+    }
+}
+
+fn refused(refusal: Refusal) -> Failure {
+    if refusal == Refusal::CrossOrigin {
+        let message = "Web pages of other sites cannot use this server. Add the page's origin to EXTRA_CORS_ALLOWED_ORIGINS.";
+        return (StatusCode::FORBIDDEN, "AccessDenied", message.to_owned());
+    }
+    let message = api_core::ApiError::from(refusal).to_string();
+    (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", message)
+}

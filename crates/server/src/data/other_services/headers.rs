@@ -1,0 +1,60 @@
+//! The heads that are passed on: as they came, but for the headers that describe a single connection.
+
+use std::sync::LazyLock;
+
+use api_core::Request;
+use http::header::{CONNECTION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, VIA};
+use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderName};
+
+use crate::node::PROCESS_ID;
+
+/// RFC 9110, section 7.6.1. `Transfer-Encoding` stays in a request, because SDKs sign it.
+const HOP_BY_HOP: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "te", "upgrade"];
+
+/// This process in the header `Via`. Addresses cannot show a loop that leads through a mapped port or a second server.
+static OWN_VIA: LazyLock<String> = LazyLock::new(|| format!("1.1 holdfast-{}", *PROCESS_ID));
+
+/// Whether this process has passed the request on before.
+pub(crate) fn has_come_back(request: &Request<'_>) -> bool {
+    let mut hops = (request.headers.values("via")).flat_map(|value| value.split(|byte| *byte == b','));
+    hops.any(|hop| hop.trim_ascii() == OWN_VIA.as_bytes())
+}
+
+/// Returns the head for the target at `address`. An absolute URI loses its host, so that the target is not used as a proxy.
+pub(crate) fn for_target(request: &Request<'_>, address: &str) -> http::Result<http::Request<()>> {
+    let path: PathAndQuery = match request.query {
+        Some(query) => format!("{}?{query}", request.path).parse()?,
+        None => request.path.parse()?,
+    };
+    let mut head = http::Request::builder().method(request.method).uri(path);
+    for header in request.headers.0 {
+        head = head.header(header.name, header.value);
+    }
+    if !request.headers.contains("host") {
+        head = head.header(HOST, address);
+    }
+    let mut head = head.header(VIA, OWN_VIA.as_str()).body(())?;
+    remove_hop_by_hop(head.headers_mut());
+    Ok(head)
+}
+
+/// Prepares the headers of the target's answer for the client.
+pub(crate) fn for_client(headers: &mut HeaderMap) {
+    remove_hop_by_hop(headers);
+    if headers.remove(TRANSFER_ENCODING).is_some() {
+        headers.remove(CONTENT_LENGTH);
+    }
+}
+
+fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    let named: Vec<_> = (headers.get_all(CONNECTION).iter())
+        .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+        .filter_map(|name| HeaderName::from_bytes(name.trim_ascii()).ok())
+        // Framing and the detection of loops depend on these.
+        .filter(|name| ![CONTENT_LENGTH, TRANSFER_ENCODING, HOST, VIA].contains(name))
+        .collect();
+    for name in named.iter().map(HeaderName::as_str).chain(HOP_BY_HOP) {
+        headers.remove(name);
+    }
+}

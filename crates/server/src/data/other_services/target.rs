@@ -1,0 +1,87 @@
+//! The server that has the other services, and connections to it.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use config::OtherServicesUrl;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::wiring::WiringWarnings;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why the target gave no answer. Each text continues a sentence about its URL.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TargetError {
+    #[error("cannot be reached: {0}")]
+    Unreachable(#[from] io::Error),
+    #[error("leads back to this server")]
+    ThisServer,
+    #[error("gave no valid answer: {0}")]
+    Http(#[from] hyper::Error),
+    #[error("switched to another protocol")]
+    Upgraded,
+    #[error("was silent for {} s", .0.as_secs())]
+    Silent(Duration),
+}
+
+/// Where requests for other services go.
+#[derive(Debug)]
+pub(crate) struct OtherServices {
+    pub(crate) url: OtherServicesUrl,
+    pub(crate) wiring: WiringWarnings,
+    /// Where this server's control port listens.
+    control: SocketAddr,
+    /// Whether the latest request failed. SDKs retry, so only the first failure in a row is logged.
+    is_failing: AtomicBool,
+}
+
+impl OtherServices {
+    pub(crate) fn new(url: OtherServicesUrl, control: SocketAddr) -> Self {
+        Self {
+            url,
+            wiring: WiringWarnings::default(),
+            control,
+            is_failing: AtomicBool::new(false),
+        }
+    }
+
+    /// Opens a connection for one request. None is reused: a streamed body could not be sent again if the target had just closed it.
+    pub(crate) async fn connect(&self) -> Result<TcpStream, TargetError> {
+        let connecting = timeout(CONNECT_TIMEOUT, TcpStream::connect(self.url.address()));
+        let tcp = connecting.await.map_err(io::Error::from)??;
+        if self.is_control_port(&tcp)? {
+            return Err(TargetError::ThisServer);
+        }
+        tcp.set_nodelay(true)?;
+        Ok(tcp)
+    }
+
+    /// The control port passes nothing on, so no `Via` comes back from it; it would serve the admin API to clients of the data port.
+    fn is_control_port(&self, tcp: &TcpStream) -> io::Result<bool> {
+        let (peer, bound) = (tcp.peer_addr()?, self.control.ip());
+        let address = peer.ip().to_canonical();
+        let is_local = address.is_loopback() || peer.ip() == tcp.local_addr()?.ip();
+        Ok(peer.port() == self.control.port() && (address == bound || (bound.is_unspecified() && is_local)))
+    }
+
+    pub(crate) fn note_success(&self) {
+        self.is_failing.store(false, Relaxed);
+    }
+
+    /// Logs a failure, and returns the message for its client.
+    pub(crate) fn note_failure(&self, error: &TargetError) -> String {
+        if !self.is_failing.swap(true, Relaxed) {
+            warn!(url = %self.url, %error, "server.other_services_url does not answer; its requests get 502");
+        }
+        format!(
+            "Holdfast passes services other than SQS and SNS on to server.other_services_url \
+             (HOLDFAST_OTHER_SERVICES_URL), but {} {error}.",
+            self.url
+        )
+    }
+}

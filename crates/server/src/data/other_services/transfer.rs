@@ -1,0 +1,231 @@
+//! One request on its way to the target, and the answer on its way back. Each side is read only as fast as the other one takes it.
+//!
+//! All of it runs on the task of the client's connection. So it counts against that client's share of the reactor, and a body that
+//! breaks off closes the target's connection before the target could take it for complete.
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn};
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::body::Body;
+use futures_util::FutureExt;
+use futures_util::future::Fuse;
+use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
+use http::{HeaderValue, Request, Response, StatusCode};
+use hyper::body::{Body as _, Incoming};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::headers;
+use super::target::TargetError;
+use super::target_stream::TargetStream;
+use super::upload::{BUFFER_BYTES, Upload};
+use crate::net::http1::{Encoded, Head, Next, Socket, Stream, encode_foreign_head, encode_part};
+use crate::net::{Connection, Order};
+
+/// How long the target has to ask for a body or to refuse it. Some servers ignore `Expect`.
+const CONTINUE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the target may neither read nor write: as long as a Lambda function can run.
+const SILENCE_MAX: Duration = Duration::from_secs(15 * 60);
+/// The same once the client has finished sending, which mostly means that it has gone.
+const SILENCE_AFTER_END_MAX: Duration = Duration::from_secs(30);
+/// The same while this server stops.
+const SILENCE_AT_STOP_MAX: Duration = Duration::from_secs(2);
+
+/// Why a transfer did not reach its end.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TransferError {
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    /// The client's body is malformed or incomplete.
+    #[error(transparent)]
+    Upload(io::Error),
+    /// The client is gone, or has a part of the answer already: all that is left is to close.
+    #[error(transparent)]
+    Broken(#[from] io::Error),
+}
+
+/// Sends a request over a new connection to the target, and writes its answer to the client.
+pub(crate) async fn run<Room>(
+    hold_unread: impl Fn(usize, &Arc<Connection>) -> Room,
+    socket: &mut Socket<impl Stream>,
+    head: &Head<'_>,
+    upload: &mut Upload<'_>,
+    request: Request<()>,
+    tcp: TcpStream,
+) -> Result<Next, TransferError> {
+    let handshake = http1::Builder::new()
+        .max_buf_size(BUFFER_BYTES)
+        .handshake(TokioIo::new(TargetStream(tcp)));
+    let (mut sender, target) = handshake.await.map_err(TargetError::Http)?;
+    let (parts, mut waiting) = mpsc::channel::<Result<Vec<u8>, Infallible>>(1);
+    let mut request = request.map(|()| match upload.is_done() {
+        true => Body::empty(),
+        false => Body::from_stream(futures_util::stream::poll_fn(move |context| {
+            waiting.poll_recv(context)
+        })),
+    });
+    let wants_body = Arc::new(Notify::new());
+    let notify = wants_body.clone();
+    hyper::ext::on_informational(&mut request, move |answer| {
+        if answer.status() == StatusCode::CONTINUE {
+            notify.notify_one();
+        }
+    });
+    let mut transfer = Transfer {
+        hold_unread,
+        socket,
+        parts: (!upload.is_done()).then_some(parts),
+        upload,
+        target: target.fuse(),
+        wants_body,
+    };
+    let answer = transfer.wait_for(sender.send_request(request)).await?;
+    let answer = answer.map_err(TargetError::Http)?;
+    if answer.status().is_informational() {
+        return Err(TargetError::Upgraded.into());
+    }
+    Ok(transfer.deliver(head, answer).await?)
+}
+
+/// Takes the parts of a body to hyper. The body ends when this is dropped.
+type Parts = mpsc::Sender<Result<Vec<u8>, Infallible>>;
+
+struct Transfer<'a, 'p, S, H> {
+    /// Counts bytes of the answer that wait for the client.
+    hold_unread: H,
+    socket: &'a mut Socket<S>,
+    upload: &'a mut Upload<'p>,
+    /// `None` after the last part.
+    parts: Option<Parts>,
+    /// Reads from the target and writes to it while it is polled.
+    target: Fuse<http1::Connection<TokioIo<TargetStream>, Body>>,
+    /// Hears the target's `100 Continue`.
+    wants_body: Arc<Notify>,
+}
+
+impl<S: Stream, Room, H: Fn(usize, &Arc<Connection>) -> Room> Transfer<'_, '_, S, H> {
+    /// Waits for something from the target. The upload goes on meanwhile, since a target may answer while it still reads.
+    async fn wait_for<T>(&mut self, awaited: impl Future<Output = T>) -> Result<T, TransferError> {
+        let mut awaited = pin!(awaited);
+        let connection = self.socket.connection().clone();
+        loop {
+            // The watchdog must not blame the client for a slow target.
+            connection.begin_work();
+            let is_stopping = connection.order() > Order::Serve;
+            let limit = match (is_stopping, self.socket.has_ended()) {
+                (true, _) => SILENCE_AT_STOP_MAX,
+                (false, true) => SILENCE_AFTER_END_MAX,
+                (false, false) => SILENCE_MAX,
+            };
+            let awaits_continue = self.upload.awaits_continue;
+            tokio::select! {
+                biased;
+                // An error of the connection also reaches `awaited`.
+                _ = &mut self.target => {}
+                value = &mut awaited => return Ok(value),
+                _ = timeout(CONTINUE_TIMEOUT, self.wants_body.notified()), if awaits_continue => {
+                    self.upload.invite(self.socket).await?;
+                }
+                heard = hear_client(self.socket, self.upload, &mut self.parts) => heard?,
+                () = stop_of(&connection), if !is_stopping => {}
+                () = sleep_until(Instant::now() + limit) => return Err(TargetError::Silent(limit).into()),
+            }
+        }
+    }
+
+    /// Writes the target's answer to the client.
+    async fn deliver(&mut self, head: &Head<'_>, answer: Response<Incoming>) -> io::Result<Next> {
+        // After the final answer, `100 Continue` would be read as a part of its body.
+        self.upload.awaits_continue = false;
+        let (asked, (mut answer, mut body)) = (head.asked(), answer.into_parts());
+        headers::for_client(&mut answer.headers);
+        let is_empty =
+            asked.is_head || [StatusCode::NO_CONTENT, StatusCode::NOT_MODIFIED].contains(&answer.status);
+        let has_length = is_empty || answer.headers.contains_key(CONTENT_LENGTH);
+        let is_chunked = !has_length && !asked.is_http_10;
+        if is_chunked {
+            answer
+                .headers
+                .insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
+        let is_serving = self.socket.connection().order() == Order::Serve;
+        let next = match is_serving && self.upload.is_done() && (has_length || is_chunked) {
+            true => head.next(),
+            false => Next::Close,
+        };
+        self.write(&encode_foreign_head(asked, answer.status, &answer.headers, next))
+            .await?;
+        loop {
+            let frame = self.wait_for(poll_fn(|context| Pin::new(&mut body).poll_frame(context)));
+            let Some(frame) = frame.await.map_err(io::Error::other)? else {
+                break;
+            };
+            let part = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();
+            let encoded = match is_chunked && !part.is_empty() {
+                true => encode_part(asked, &part),
+                false => Encoded {
+                    start: Vec::new(),
+                    rest: &part,
+                },
+            };
+            self.write(&encoded).await?;
+        }
+        if is_chunked {
+            self.write(&encode_part(asked, &[])).await?;
+        }
+        self.socket.end_request();
+        Ok(next)
+    }
+
+    async fn write(&mut self, encoded: &Encoded<'_>) -> io::Result<()> {
+        let hold_unread = &self.hold_unread;
+        let hold = |connection: &Arc<Connection>| hold_unread(2 * BUFFER_BYTES, connection);
+        self.socket.write_holding(encoded, hold).await
+    }
+}
+
+/// Passes one part of the upload on when the target has room for it; after the last one, waits for the end of the client's stream.
+async fn hear_client(
+    socket: &mut Socket<impl Stream>,
+    upload: &mut Upload<'_>,
+    parts: &mut Option<Parts>,
+) -> Result<(), TransferError> {
+    let Some(sender) = parts else {
+        if socket.has_ended() {
+            return pending().await;
+        }
+        poll_fn(|context| socket.poll_gone(context)).await;
+        return match socket.has_ended() {
+            true => Ok(()),
+            false => Err(io::Error::from(io::ErrorKind::ConnectionReset).into()),
+        };
+    };
+    // A target that reads no more has answered or failed, and `wait_for` is about to hear which.
+    let Ok(room) = sender.clone().reserve_owned().await else {
+        return pending().await;
+    };
+    room.send(Ok(upload
+        .next_part(socket)
+        .await
+        .map_err(TransferError::Upload)?));
+    if upload.is_done() {
+        *parts = None;
+    }
+    Ok(())
+}
+
+/// Ends when the server stops. An order wakes the connection's task by itself.
+fn stop_of(connection: &Connection) -> impl Future<Output = ()> {
+    poll_fn(|_| match connection.order() {
+        Order::Serve => Poll::Pending,
+        Order::Finish | Order::Close => Poll::Ready(()),
+    })
+}

@@ -1,0 +1,59 @@
+//! Warns of calls that connect another service to a queue or a topic. The target accepts them, but knows only its own queues.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use api_core::Request;
+use tracing::warn;
+
+/// What marks a call in its head. Bodies are not read for this.
+enum Mark {
+    Parameter(&'static str),
+    PathSegment(&'static str),
+    JsonAction(&'static str),
+    AnyCall,
+}
+
+/// The service, the mark of its call, and what that call sets up.
+#[rustfmt::skip]
+const WIRINGS: [(&str, Mark, &str); 7] = [
+    ("s3", Mark::Parameter("notification"), "S3 notifications"),
+    ("lambda", Mark::PathSegment("event-source-mappings"), "Lambda event source mappings"),
+    ("lambda", Mark::PathSegment("event-invoke-config"), "Lambda destinations"),
+    ("events", Mark::JsonAction("AWSEvents.PutTargets"), "EventBridge targets"),
+    ("scheduler", Mark::PathSegment("schedules"), "EventBridge schedules"),
+    ("pipes", Mark::PathSegment("pipes"), "EventBridge pipes"),
+    ("cloudformation", Mark::AnyCall, "CloudFormation stacks"),
+];
+
+/// Which rows of [`WIRINGS`] have had their one warning.
+#[derive(Debug, Default)]
+pub(crate) struct WiringWarnings([AtomicBool; WIRINGS.len()]);
+
+impl WiringWarnings {
+    pub(crate) fn check(&self, service: &str, request: &Request<'_>) {
+        if !matches!(request.method, "PUT" | "POST") {
+            return;
+        }
+        for ((of, mark, what), is_given) in WIRINGS.iter().zip(&self.0) {
+            if *of == service && mark.is_in(request) && !is_given.swap(true, Relaxed) {
+                warn!(
+                    "{what} are passed on to server.other_services_url, and do not reach this server's queues and topics"
+                );
+            }
+        }
+    }
+}
+
+impl Mark {
+    fn is_in(&self, request: &Request<'_>) -> bool {
+        match *self {
+            Self::Parameter(name) => {
+                let mut pairs = request.query.unwrap_or_default().split('&');
+                pairs.any(|pair| pair.split('=').next() == Some(name))
+            }
+            Self::PathSegment(name) => request.path.split('/').any(|segment| segment == name),
+            Self::JsonAction(name) => request.headers.text("x-amz-target") == Some(name),
+            Self::AnyCall => true,
+        }
+    }
+}
