@@ -88,6 +88,10 @@ pub use job_core::WORKERS_LEVEL;
 /// The feature level from which on the state records what was lost, and operators can act on many jobs or messages at once.
 pub const DIAGNOSIS_LEVEL: u32 = 19;
 
+/// The feature level from which on messages move to a dead-letter queue of the other type, and back. Only a server that stands in
+/// for an emulator accepts such a policy.
+pub(crate) const MIXED_TYPES_LEVEL: u32 = DIAGNOSIS_LEVEL;
+
 impl OperatorChange {
     /// Returns the feature level that it needs.
     pub(crate) const fn level(&self) -> u32 {

@@ -135,6 +135,7 @@ pub use hosting::{Mark, MarkState};
 pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary};
 pub use job_growth::JobGrowth;
 pub use key_details::{KeyDetails, KeyUse};
+pub use lifecycle::STAND_IN_GROUP;
 pub use limiter::{JobLimits, LimitsStatus};
 pub use loss_cause::LossCause;
 pub use losses::{LossSite, Losses, RecentLoss};

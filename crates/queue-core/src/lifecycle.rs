@@ -2,12 +2,15 @@
 
 use types::{LeaseToken, QueueId, Slot, Timestamp};
 
-use crate::agreement::BOUNDED_LEVEL;
+use crate::agreement::{BOUNDED_LEVEL, MIXED_TYPES_LEVEL};
 use crate::header::{Aging, Delivery, Header, NO_GROUP};
 use crate::history::History;
 use crate::partition::Origin;
 use crate::timers::Lapse;
-use crate::{Effect, Partition};
+use crate::{Effect, Partition, Queue};
+
+/// The group in a FIFO queue of all messages that came without one. No sender can name it, because it has a space.
+pub const STAND_IN_GROUP: &str = "no group";
 
 impl Partition {
     /// Adds a message to its queue, with the lists and timers that its header asks for. `visible_at` counts if it is
@@ -212,11 +215,12 @@ impl Partition {
             messages: 0,
         };
         self.origins.entry(old.queue).or_insert(origin).messages += 1;
-        let is_fifo = source.is_fifo();
+        let mut is_fifo = source.is_fifo();
         let clock = self.clock;
         self.effects.push(Effect::DeadLettered { from: old.queue });
         if let Some(target) = self.queues.get_mut(&target) {
             target.totals.count_dead_letter(clock);
+            is_fifo |= target.is_fifo();
         }
         self.transfer(slot, target, |header, history| {
             history.origin = old.queue;
@@ -228,7 +232,12 @@ impl Partition {
         self.release_origin(old_origin);
     }
 
-    /// Moves a message to the end of another queue of the same type, where it is available at once; `change` changes
+    /// Whether the types of two queues let a message move between them.
+    pub(crate) fn may_transfer(&self, source: &Queue, target: &Queue) -> bool {
+        source.is_fifo() == target.is_fifo() || self.level >= MIXED_TYPES_LEVEL
+    }
+
+    /// Moves a message to the end of another queue, where it is available at once; `change` changes
     /// what else the move changes.
     pub(crate) fn transfer(
         &mut self,
@@ -244,7 +253,12 @@ impl Partition {
         let queue = self.queues.get_mut(&target).expect("the caller found the queue");
         let sequence = queue.take_sequence();
         let name = (old.group != NO_GROUP).then(|| self.groups.get(old.group).name.clone());
-        let group = self.group_for(target, name.as_deref());
+        let name = match (name.as_deref(), queue.is_fifo()) {
+            (None | Some(""), true) => Some(STAND_IN_GROUP),
+            (Some(STAND_IN_GROUP), false) => None,
+            (name, _) => name,
+        };
+        let group = self.group_for(target, name);
         self.slab.unlist(slot);
         let mut history = *self.slab.history(slot);
         history.receives_here = 0;

@@ -289,8 +289,7 @@ impl Partition {
             .queue_id(name)
             .and_then(|id| self.queue(id))
             .ok_or(TaskFailure::NoDestination)?;
-        let is_same_type = self.queues[&self.slab.header(slot).queue].is_fifo() == target.is_fifo();
-        if is_same_type {
+        if self.may_transfer(&self.queues[&self.slab.header(slot).queue], target) {
             Ok(target.id())
         } else {
             Err(TaskFailure::NoDestination)

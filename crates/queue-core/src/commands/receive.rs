@@ -477,11 +477,11 @@ impl Partition {
             .map(Slot)
     }
 
-    /// Returns the dead-letter queue if it is there, of the same type, and lets this one use it.
+    /// Returns the dead-letter queue if it is there, of a fitting type, and lets this one use it.
     pub(crate) fn dead_letter_target(&self, from: QueueId, policy: &crate::RedrivePolicy) -> Option<QueueId> {
         let source = self.queue(from)?;
         let target = self.queue(self.queue_id(&policy.dead_letter_queue)?)?;
         let admits = self.level < CHANGED_RULES_LEVEL || target.attributes().admits(source.key());
-        (admits && target.is_fifo() == source.is_fifo()).then_some(target.id())
+        (admits && self.may_transfer(source, target)).then_some(target.id())
     }
 }

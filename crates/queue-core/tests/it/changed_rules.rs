@@ -50,6 +50,26 @@ fn a_dead_letter_queue_that_admits_nobody_gets_nothing() {
 }
 
 #[test]
+fn a_dead_letter_queue_of_the_other_type_gets_messages() {
+    for (level, moves) in [(18, false), (19, true)] {
+        for (from, to) in [(0, 2), (2, 0)] {
+            let mut node = Node::new();
+            node.apply(&Command::RaiseLevel { level });
+            let (source, dead) = (node.create(from, vec![redrive(to)]), node.create(to, Vec::new()));
+            if from == 0 {
+                node.send(source, 1, 0, None);
+            } else {
+                node.send_as(source, "group", "id");
+            }
+            assert_eq!(node.take(source, 1, 0).len(), 1);
+            assert_eq!(node.take(source, 1, 0).len(), usize::from(!moves));
+            assert_eq!(node.take(dead, 1, 0).len(), usize::from(moves));
+            node.partition.check_invariants();
+        }
+    }
+}
+
+#[test]
 fn a_changed_scope_of_deduplication_counts() {
     for (is_raised, messages) in [(false, 1), (true, 2)] {
         let mut node = Node::new();

@@ -1,5 +1,7 @@
 //! Fair queues: which message of a standard queue with message groups is next.
 
+use queue_core::STAND_IN_GROUP;
+
 use super::{Message, Queue};
 
 /// A message group of a standard queue that has messages, and when it was served last: 0 if it never was.
@@ -14,8 +16,11 @@ impl Queue {
     /// share the group "".
     pub(super) fn enter(&mut self, message: Message) {
         let mut message = message;
-        if !self.is_fifo() {
-            let named = message.group.take().filter(|name| !name.is_empty());
+        let is_own = |name: &String| !name.is_empty() && name != STAND_IN_GROUP;
+        let named = message.group.take().filter(is_own);
+        if self.is_fifo() {
+            message.group = named.or_else(|| Some(STAND_IN_GROUP.to_owned()));
+        } else {
             self.is_fair |= named.is_some();
             message.group = named.or(self.is_fair.then(String::new));
             if let Some(name) = &message.group

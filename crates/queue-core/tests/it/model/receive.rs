@@ -154,13 +154,14 @@ impl Model {
             .queues
             .iter()
             .position(|other| other.key == policy.dead_letter_queue);
-        let Some(target) = target.filter(|other| self.queues[*other].is_fifo() == queue.is_fifo()) else {
+        let fits = |other: &usize| self.level >= 19 || self.queues[*other].is_fifo() == queue.is_fifo();
+        let Some(target) = target.filter(fits) else {
             self.seen.moves_refused += 1;
             return false;
         };
         let source = queue.key.clone();
         let message = self.queues[at].messages.remove(place);
-        let is_fifo = self.queues[at].is_fifo();
+        let is_fifo = self.queues[at].is_fifo() || self.queues[target].is_fifo();
         self.leaves_tasks(uid);
         self.queues[target].enter(Message {
             sequence: None,

@@ -189,12 +189,13 @@ impl Model {
         let key = destination
             .or(message.source.as_ref())
             .ok_or(TaskFailure::NoOrigin)?;
-        let same_type =
-            |other: &super::Queue| other.key == *key && other.is_fifo() == self.queues[source].is_fifo();
+        let fits = |other: &super::Queue| {
+            other.key == *key && (self.level >= 19 || other.is_fifo() == self.queues[source].is_fifo())
+        };
         let target = self
             .queues
             .iter()
-            .position(same_type)
+            .position(fits)
             .ok_or(TaskFailure::NoDestination)?;
         let message = self.queues[source].messages.remove(place);
         self.leaves_tasks(message.uid);
