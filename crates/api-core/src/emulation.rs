@@ -3,6 +3,8 @@
 use queue_core::AttributeChange;
 use types::{Region, TenantId};
 
+use crate::forwards::Forwards;
+
 /// The name under which LocalStack's documentation reaches this machine. All its subdomains do too.
 pub const LOCALSTACK_DOMAIN: &str = "localhost.localstack.cloud";
 
@@ -15,6 +17,8 @@ pub struct Emulation {
     pub account: Option<TenantId>,
     /// What a queue is created with if a request names one that is missing.
     pub auto_create: Option<QueueTemplate>,
+    /// The queues that pass on what is sent to them, if there are any.
+    pub forwards: Option<Forwards>,
     /// Whether `/_aws/sqs/messages` shows the messages of a queue.
     pub shows_messages: bool,
     /// Whether a publish over REST creates its topic, and is answered as by TinyMQ.

@@ -1,7 +1,7 @@
 //! What the API has to know of its server.
 
 use auth::ClaimedRegion;
-use topics::{Arns, TopicOptions};
+use topics::{Arns, Leniencies, TopicOptions};
 use types::Region;
 
 use crate::emulation::Emulation;
@@ -37,6 +37,11 @@ impl ApiOptions {
     /// Returns what writes ARNs in the server's own region, in which policies are read.
     pub fn own_arns(&self) -> Arns<'_> {
         self.topics.arns(&self.region)
+    }
+
+    /// Returns what the server accepts although AWS refuses it.
+    pub fn leniencies(&self) -> &Leniencies {
+        &self.topics.leniencies
     }
 
     /// Whether queues of a region are those of this server. A development server has those of all.

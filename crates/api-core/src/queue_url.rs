@@ -18,7 +18,10 @@ impl ApiOptions {
             Some(urls) => urls.base(&base, self.public_url.is_some(), &region),
             None => base,
         };
-        format!("{base}/{}/{name}", key.tenant)
+        match regions.name_of(key.tenant) {
+            Some(account) => format!("{base}/{account}/{name}"),
+            None => format!("{base}/{}/{name}", key.tenant),
+        }
     }
 }
 

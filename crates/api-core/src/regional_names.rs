@@ -30,7 +30,7 @@ impl RegionalNames<'_> {
                 }
             }
             if self.regions.sees_all(self.caller)
-                && let Some(found) = self.in_any_region(&key).await?
+                && let Some(found) = self.in_all_regions(&key).await?.into_iter().next()
             {
                 return Ok(found);
             }
@@ -49,8 +49,8 @@ impl RegionalNames<'_> {
         Ok(found.or(keys.first()).cloned().unwrap_or(key))
     }
 
-    /// Returns the first queue that has this name in some region.
-    async fn in_any_region(self, key: &QueueKey) -> Result<Option<QueueKey>, BrokerError> {
+    /// Returns the queues that have this name in some region.
+    pub(crate) async fn in_all_regions(self, key: &QueueKey) -> Result<Vec<QueueKey>, BrokerError> {
         let (tenant, names) = (key.tenant, self.all_queues(key.tenant).await?);
         let has_name = |stored: &QueueName| {
             let (_, name) = self.regions.locate(Resource::Queue, stored.as_str(), self.caller);
@@ -58,8 +58,9 @@ impl RegionalNames<'_> {
         };
         Ok(names
             .into_iter()
-            .find(has_name)
-            .map(|name| QueueKey { tenant, name }))
+            .filter(has_name)
+            .map(|name| QueueKey { tenant, name })
+            .collect())
     }
 
     /// Returns the queues of the client's region in the order of their names, each by that and by its stored name.

@@ -2,6 +2,7 @@
 
 use broker::{BrokerError, QueuePage};
 use queue_core::{AttributeChange, QueueError};
+use topics::Leniency;
 use types::{QueueAddress, QueueKey, QueueName, Region, TenantId};
 
 use crate::regional_names::RegionalNames;
@@ -32,6 +33,13 @@ impl Context<'_> {
             return Ok(key);
         };
         let stored = names.queue(key.clone(), named.as_ref()).await?;
+        if named.is_none()
+            && self.may_mean_any_region()
+            && !names.exists(&stored).await?
+            && let [only] = &names.in_all_regions(&key).await?[..]
+        {
+            return Ok(only.clone());
+        }
         let Some(template) = &self.options.emulation.auto_create else {
             return Ok(stored);
         };
@@ -41,7 +49,10 @@ impl Context<'_> {
         let is_fifo = key.name.is_fifo();
         let fits = |change: &&AttributeChange| {
             if let AttributeChange::RedrivePolicy(Some(policy)) = change {
-                return policy.dead_letter_queue.name.is_fifo() == is_fifo && policy.dead_letter_queue != key;
+                let (dead, leniencies) = (&policy.dead_letter_queue, self.options.leniencies());
+                return *dead != key
+                    && (dead.name.is_fifo() == is_fifo
+                        || leniencies.allow(Leniency::DeadLettersOfOtherType, &key));
             }
             is_fifo || !matches!(change, AttributeChange::ContentBasedDeduplication(_))
         };
@@ -54,6 +65,16 @@ impl Context<'_> {
             Ok(()) | Err(BrokerError::Queue(QueueError::AttributeDiffers(_))) => Ok(key),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Whether the request has a URL of LocalStack's preset and no signature, so that nothing gives the region. A repeated
+    /// DeleteQueue must not go on to the queue of another region.
+    fn may_mean_any_region(&self) -> bool {
+        self.options.emulation.queue_urls.is_some()
+            && self
+                .entrance
+                .is_some_and(|entrance| entrance.region.get().is_none())
+            && !matches!(self.action, "DeleteQueue" | "GetQueueUrl")
     }
 
     /// Returns a page of the caller's queues by their stored names, and the name after which the next one begins.

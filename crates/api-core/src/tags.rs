@@ -10,9 +10,9 @@ use crate::ApiError;
 /// Most tags of a queue.
 pub(crate) const TAGS_MAX: usize = 50;
 /// Longest key of a tag, in characters.
-const KEY_CHARACTERS_MAX: usize = 128;
+pub const KEY_CHARACTERS_MAX: usize = 128;
 /// Longest value of a tag, in characters.
-const VALUE_CHARACTERS_MAX: usize = 256;
+pub const VALUE_CHARACTERS_MAX: usize = 256;
 
 /// How keys begin that belong to AWS.
 const SYSTEM_PREFIX: &str = "aws:";

@@ -23,12 +23,12 @@ const BACKOFFS: [&str; 4] = ["linear", "arithmetic", "geometric", "exponential"]
 const COUNT: Form = Form::Number(0, 100);
 const SECONDS: Form = Form::Number(1, 3_600);
 const RETRY: Form = Form::Object(&[
-    ("numRetries", COUNT),
-    ("numNoDelayRetries", COUNT),
-    ("numMinDelayRetries", COUNT),
-    ("numMaxDelayRetries", COUNT),
     ("minDelayTarget", SECONDS),
     ("maxDelayTarget", SECONDS),
+    ("numRetries", COUNT),
+    ("numMaxDelayRetries", COUNT),
+    ("numNoDelayRetries", COUNT),
+    ("numMinDelayRetries", COUNT),
     ("backoffFunction", Form::Backoff),
 ]);
 const THROTTLE: Form = Form::Object(&[("maxReceivesPerSecond", Form::Rate)]);
@@ -109,6 +109,19 @@ impl Form {
         Err(format!("{path} {problem}"))
     }
 
+    /// Returns a value as JSON with all members of this form, in its order.
+    fn complete(self, value: &Value) -> String {
+        match (self, value) {
+            (Self::Boolean, Value::Null) => false.to_string(),
+            (Self::Object(fields), Value::Object(_)) => object(
+                fields
+                    .iter()
+                    .map(|(name, form)| (*name, form.complete(&value[*name]))),
+            ),
+            _ => value.to_string(),
+        }
+    }
+
     const fn type_name(self) -> &'static str {
         match self {
             Self::Object(_) => "object",
@@ -140,6 +153,13 @@ fn check_delays(path: &str, object: &Value) -> Result<(), String> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Returns the policy of a subscription as AWS shows it; `None` for one that an earlier version has stored unchecked.
+pub(crate) fn completed(policy: &str) -> Option<String> {
+    let policy = serde_json::from_str(policy).ok()?;
+    OF_SUBSCRIPTION.fits("", &policy).ok()?;
+    Some(OF_SUBSCRIPTION.complete(&policy))
 }
 
 /// Returns the policy in force for a subscription, with its members in the order of AWS. Each part of its own policy replaces that of
@@ -200,11 +220,9 @@ fn retries(given: &Value) -> String {
 }
 
 /// Joins members whose values are JSON already.
-fn object<const N: usize>(members: [(&str, String); N]) -> String {
-    format!(
-        "{{{}}}",
-        members
-            .map(|(name, value)| format!("\"{name}\":{value}"))
-            .join(",")
-    )
+fn object<'a>(members: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    let members = members
+        .into_iter()
+        .map(|(name, value)| format!("\"{name}\":{value}"));
+    format!("{{{}}}", Vec::from_iter(members).join(","))
 }

@@ -118,6 +118,21 @@ impl Draft<'_> {
         })
     }
 
+    /// Returns the answer for a message that goes nowhere. Its attributes are not checked: those of SMS have reserved names.
+    pub(crate) fn discard(&self, context: &Context<'_>) -> Result<Accepted<'static>, SnsError> {
+        self.check_subject()?;
+        match self.message.len() {
+            0 => Err(invalid("Empty message")),
+            1..=limits::PUBLISHED_BYTES_MAX => Ok(Accepted {
+                id: None,
+                message_id: context.broker().new_message_id().to_string(),
+                sequence_number: None,
+                deliveries: None,
+            }),
+            _ => Err(invalid("Message too long")),
+        }
+    }
+
     fn check_ids(&self, topic: &TopicName) -> Result<(), SnsError> {
         match self.message_group_id {
             Some(group) => check_id(group, "MessageGroupId")?,

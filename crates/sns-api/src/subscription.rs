@@ -1,6 +1,7 @@
 //! Subscriptions as SNS sees them: their ARNs, attributes and confirmation tokens.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use queue_core::{Subscription, Texts, Topic, TopicError};
 use serde_json::Value;
@@ -36,6 +37,8 @@ const REPLAY_POLICY: &str = "ReplayPolicy";
 const NEVER_RAW: [&str; 5] = ["application", "email", "email-json", "lambda", "sms"];
 /// The length of the random start of a token.
 const TOKEN_RANDOM_DIGITS: usize = 64;
+/// Where the token of a SubscriptionConfirmation has a checksum in place of random digits.
+const TOKEN_CHECKSUM: Range<usize> = TOKEN_RANDOM_DIGITS - 8..TOKEN_RANDOM_DIGITS;
 
 /// Returns the number of the subscription whose ARN ends in this id.
 pub(crate) fn number(topic: &Topic, id: Option<MessageId>) -> Result<u32, TopicError> {
@@ -54,6 +57,29 @@ pub(crate) fn new_token(context: &Context<'_>, topic: &TopicName) -> String {
     let random = [(); 2].map(|()| *context.broker().new_message_id().as_bytes());
     let bytes = random.into_iter().flatten().chain(topic.as_str().bytes());
     bytes.map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns a token that [`was_issued`] recognises when its subscription is gone.
+pub(crate) fn new_confirmation_token(context: &Context<'_>, topic: &TopicName) -> String {
+    let mut token = new_token(context, topic);
+    token.replace_range(TOKEN_CHECKSUM, &checksum(&token));
+    token
+}
+
+/// Whether a token is that of a SubscriptionConfirmation, and not mistyped. Anybody can compute this, so it only chooses the refusal.
+pub(crate) fn was_issued(token: &str) -> bool {
+    token.get(TOKEN_CHECKSUM) == Some(checksum(token).as_str())
+}
+
+fn checksum(token: &str) -> String {
+    let others = token
+        .bytes()
+        .enumerate()
+        .filter(|(at, _)| !TOKEN_CHECKSUM.contains(at));
+    let sum = others.fold(1_u32, |sum, (_, byte)| {
+        sum.wrapping_mul(31).wrapping_add(byte.into())
+    });
+    format!("{sum:08x}")
 }
 
 /// Returns the topic that a token names.
@@ -180,6 +206,11 @@ fn dead_letter_queue(
 pub(crate) fn settings(subscription: &Subscription) -> Texts {
     let mut all = topics::public_attributes(&subscription.attributes);
     all.insert(RAW.into(), subscription.is_raw.to_string().into());
+    if let Some(policy) = all.get_mut(DELIVERY_POLICY)
+        && let Some(complete) = delivery_policy::completed(policy)
+    {
+        *policy = complete.into();
+    }
     all.entry(FILTER_POLICY_SCOPE.into())
         .or_insert_with(|| "MessageAttributes".into());
     all

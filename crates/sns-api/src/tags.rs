@@ -5,7 +5,7 @@ use queue_core::{Texts, TopicError};
 use serde::{Deserialize, Serialize};
 use types::limits;
 
-use crate::error::{SnsError, invalid};
+use crate::error::{Code, SnsError, invalid};
 
 /// The member `Tags` of a request or an answer.
 #[derive(Default, Deserialize, Serialize)]
@@ -37,7 +37,13 @@ impl<'a> Tags<'a> {
     pub(crate) fn parse(self) -> Result<Texts, SnsError> {
         check_count(self.tags.len())?;
         let mut stored = Texts::new();
-        for Tag { key, value } in self.tags {
+        for (place, Tag { key, value }) in (1..).zip(self.tags) {
+            check_length(key, &format!("tags.{place}.member.key"), tags::KEY_CHARACTERS_MAX)?;
+            check_length(
+                value,
+                &format!("tags.{place}.member.value"),
+                tags::VALUE_CHARACTERS_MAX,
+            )?;
             check_tag(key, value)?;
             if stored.insert(key.into(), value.into()).is_some() {
                 return Err(invalid("Duplicated keys are not allowed."));
@@ -47,7 +53,24 @@ impl<'a> Tags<'a> {
     }
 }
 
-pub(crate) fn check_tag(key: &str, value: &str) -> Result<(), SnsError> {
+/// Checks the key of a tag to remove.
+pub(crate) fn check_key(key: &str) -> Result<(), SnsError> {
+    check_length(key, "tagKeys", tags::KEY_CHARACTERS_MAX)?;
+    check_tag(key, "")
+}
+
+/// AWS checks lengths against its model of the request, so they have another code than the rules of SNS itself.
+fn check_length(text: &str, path: &str, characters_max: usize) -> Result<(), SnsError> {
+    if text.chars().count() <= characters_max {
+        return Ok(());
+    }
+    Err(Code::ValidationError.with(format!(
+        "1 validation error detected: Value '{text:.300}' at '{path}' failed to satisfy constraint: Member must have \
+         length less than or equal to {characters_max}"
+    )))
+}
+
+fn check_tag(key: &str, value: &str) -> Result<(), SnsError> {
     tags::check_tag(key, value).map_err(|error| invalid(format!("Tags Reason: {error}")))
 }
 

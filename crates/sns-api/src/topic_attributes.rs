@@ -6,7 +6,9 @@ use api_core::topic_policy::POLICY;
 use auth::Policy;
 use queue_core::{Texts, Topic, TopicStep};
 use serde_json::{Map, Value, json};
-use topics::{LARGE_MESSAGE_PROTOCOLS, LARGE_MESSAGE_SUBSCRIPTIONS_MAX, MAXIMUM_MESSAGE_SIZE};
+use topics::{
+    LARGE_MESSAGE_PROTOCOLS, LARGE_MESSAGE_SUBSCRIPTIONS_MAX, Leniencies, Leniency, MAXIMUM_MESSAGE_SIZE,
+};
 use types::{TopicName, limits};
 
 use crate::delivery_policy;
@@ -105,6 +107,20 @@ pub(crate) fn parse(
         ),
         _ => unknown(),
     }
+}
+
+/// Whether a client's attribute is one that [`parse`] refuses, and that the server passes over as an emulator does.
+pub(crate) fn is_ignored(leniencies: &Leniencies, topic: &str, name: &str, value: &str) -> bool {
+    let source = Source {
+        is_in_map: true,
+        is_operator: false,
+    };
+    leniencies.has(Leniency::TopicAttribute)
+        && name != FIFO_TOPIC
+        && topic
+            .parse()
+            .is_ok_and(|topic: TopicName| parse(&topic, name, value, source).is_err())
+        && leniencies.allow(Leniency::TopicAttribute, format_args!("{name} of {topic}"))
 }
 
 /// Checks that a topic, as it is now, can get a value that [`parse`] has returned. Returns whether that depended on the topic.

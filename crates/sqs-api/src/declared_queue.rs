@@ -5,6 +5,7 @@
 use api_core::ApiOptions;
 use broker::{BrokerError, QueueDescription};
 use queue_core::{AttributeChange, QueueError};
+use topics::Leniency;
 use types::QueueKey;
 
 use crate::{SqsApi, attribute_values};
@@ -86,6 +87,18 @@ impl SqsApi {
         let Some(policy) = policy else {
             return Ok(());
         };
+        if policy.dead_letter_queue.name.is_fifo() != queue.key.name.is_fifo()
+            && !self
+                .core
+                .options()
+                .leniencies()
+                .allow(Leniency::DeadLettersOfOtherType, &queue.key)
+        {
+            return Err(DeclareError {
+                reason: "only one of the queue and its dead-letter queue is FIFO".to_owned(),
+                is_retryable: false,
+            });
+        }
         match self
             .core
             .broker()

@@ -20,6 +20,7 @@ mod equivalence_tests;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod imported_queue;
+mod lenient_attributes;
 mod move_tasks;
 mod pages;
 mod peek;

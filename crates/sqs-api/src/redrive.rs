@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use api_core::{ApiError, ApiOptions};
 use queue_core::{RedrivePolicy, attributes::AttributeName};
 use serde::{Deserialize, Serialize};
-use topics::Arns;
+use topics::{Arns, Leniency};
 use types::{QueueArn, QueueKey, limits};
 
 /// Most queues that a RedriveAllowPolicy can name.
@@ -63,7 +63,11 @@ pub(crate) fn parse_policy(
         ));
     }
     let dead_letter_queue = arn.key;
-    if dead_letter_queue.name.is_fifo() != source.name.is_fifo() {
+    if dead_letter_queue.name.is_fifo() != source.name.is_fifo()
+        && !options
+            .leniencies()
+            .allow(Leniency::DeadLettersOfOtherType, source)
+    {
         // The two points are those of AWS.
         return Err(invalid(
             "Dead-letter queue must be same type of queue as the source..",

@@ -10,6 +10,7 @@ mod cancellation;
 mod envelope;
 mod filter;
 mod layout;
+mod leniency;
 mod message;
 mod number;
 mod options;
@@ -30,6 +31,7 @@ pub use filter::{
     Candidate, Cause, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Mismatch, Scope, TooExpensive,
 };
 pub use layout::Layout;
+pub use leniency::{Emulator, Leniencies, Leniency};
 pub use message::Message;
 pub use options::{CertificateBase, TopicOptions};
 pub use publisher::{PublishError, Publisher};

@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use types::Region;
 
 use crate::layout::Layout;
+use crate::leniency::Leniencies;
 use crate::regions::{Arns, Regions};
 use crate::signer::Vault;
 
@@ -22,6 +23,8 @@ pub struct TopicOptions {
     pub is_dev: bool,
     /// `None` if all regions have the same queues and topics.
     pub regions: Option<Arc<Regions>>,
+    /// What the server accepts although AWS refuses it.
+    pub leniencies: Leniencies,
 }
 
 impl TopicOptions {
@@ -40,6 +43,7 @@ impl Default for TopicOptions {
             certificate_base: CertificateBase::default(),
             is_dev: false,
             regions: None,
+            leniencies: Leniencies::default(),
         }
     }
 }

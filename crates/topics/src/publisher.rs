@@ -132,6 +132,7 @@ impl Publisher {
             topic,
             arns: self.options.arns(&self.region),
             is_dev: self.options.is_dev,
+            leniencies: &self.options.leniencies,
         }
     }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use auth::Policy;
 use broker::{Broker, BrokerError, QueuePolicy};
-use queue_core::{DELIVERY_LEVEL, Denied, PublishEntry};
+use queue_core::{DELIVERY_LEVEL, Denied, PublishEntry, WEBHOOK_QUEUE_PREFIX};
 use turns::LongWork;
 use types::{QueueKey, QueueName, TopicKey};
 
+use crate::leniency::{Leniencies, Leniency};
 use crate::regions::Arns;
 
 /// Most bytes of policies that a quick turn evaluates.
@@ -22,6 +23,7 @@ pub(crate) struct QueuePolicies<'a> {
     pub(crate) arns: Arns<'a>,
     /// Whether the regions in a policy's ARNs are ignored.
     pub(crate) is_dev: bool,
+    pub(crate) leniencies: &'a Leniencies,
 }
 
 /// A queue that has a policy, and that a subscription leads to.
@@ -35,6 +37,9 @@ struct Guarded {
 impl QueuePolicies<'_> {
     /// Whether a queue of the topic's account lets the topic deliver.
     pub(crate) fn admit(self, queue: &QueueName) -> bool {
+        if self.leniencies.has(Leniency::DeniedDelivery) {
+            return true;
+        }
         let key = self.topic.queue(queue);
         let policy = self.broker.policy(&key).filter(|_| self.are_in_force());
         policy.is_none_or(|policy| self.admits(&key, &policy, &self.arns.topic_in_policy(self.topic)))
@@ -72,7 +77,7 @@ impl QueuePolicies<'_> {
         let work = || {
             let (arn, mut denied) = (self.arns.topic_in_policy(self.topic), Denied::default());
             for queue in self.guarded(entries) {
-                if !self.admits(&queue.key, &queue.policy, &arn) {
+                if !self.admits(&queue.key, &queue.policy, &arn) && !self.excuses(&queue.key.name) {
                     match queue.is_dead_letter {
                         true => denied.dead_letter_queues.insert(queue.number),
                         false => denied.queues.insert(queue.number),
@@ -86,6 +91,14 @@ impl QueuePolicies<'_> {
             1..=QUICK_BYTES_MAX => long_work.run(|| Some(self.topic.tenant), bytes, work).await,
             _ => long_work.run_slow(self.topic.tenant, work).await,
         }
+    }
+
+    fn excuses(self, queue: &QueueName) -> bool {
+        // The name of a webhook's queue is a secret.
+        let name = Some(queue.as_str()).filter(|name| !name.starts_with(WEBHOOK_QUEUE_PREFIX));
+        let name = name.unwrap_or("a webhook");
+        self.leniencies
+            .allow(Leniency::DeniedDelivery, format_args!("{} to {name}", self.topic))
     }
 
     fn guarded(self, entries: &[PublishEntry]) -> Vec<Guarded> {

@@ -4,6 +4,7 @@
 //! and a subscription or a dead-letter queue can lead from one to another. Clients see the name without the prefix.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use types::{QueueKey, Region, TenantId, TopicKey, limits};
 
@@ -27,9 +28,17 @@ pub struct Regions {
     pub is_home_shared: bool,
     /// The names in the configuration, which every region sees.
     pub declared: BTreeSet<(Resource, String)>,
+    /// An account, and what the URLs and ARNs of its queues have in place of its number.
+    pub account_name: Option<(TenantId, String)>,
 }
 
 impl Regions {
+    /// Returns what stands for an account in the URLs and ARNs of its queues, unless that is its number.
+    pub fn name_of(&self, account: TenantId) -> Option<&str> {
+        let (named, name) = self.account_name.as_ref()?;
+        (*named == account).then_some(name.as_str())
+    }
+
     /// Whether a region has queues and topics of its own. All that AWS does not have count as the home region.
     pub fn is_separate(&self, region: &Region) -> bool {
         is_of_aws(region.as_str()) && (self.is_home_shared || region.as_str() != self.home.as_str())
@@ -120,7 +129,7 @@ impl Arns<'_> {
 
     fn in_policy(self, resource: Resource, account: TenantId, stored: &str) -> String {
         let parts = self.regions.and_then(|_| split(stored));
-        arn(
+        self.named(
             resource,
             self.region,
             account,
@@ -133,11 +142,20 @@ impl Arns<'_> {
             return arn(resource, self.region, account, stored);
         };
         let (region, name) = regions.locate(resource, stored, self.region);
-        arn(resource, &region, account, name)
+        self.named(resource, &region, account, name)
+    }
+
+    /// A topic keeps the account's number: its ARN comes back in unsigned requests, which have no account of their own.
+    fn named(self, resource: Resource, region: &Region, account: TenantId, name: &str) -> String {
+        let regions = self.regions.filter(|_| resource == Resource::Queue);
+        match regions.and_then(|regions| regions.name_of(account)) {
+            Some(account) => arn(resource, region, account, name),
+            None => arn(resource, region, account, name),
+        }
     }
 }
 
-fn arn(resource: Resource, region: &Region, account: TenantId, name: &str) -> String {
+fn arn(resource: Resource, region: &Region, account: impl Display, name: &str) -> String {
     let service = match resource {
         Resource::Queue => "sqs",
         Resource::Topic => "sns",

@@ -134,8 +134,8 @@ def redrive_across_regions() -> None:
 
 def localstack() -> None:
     us, eu = client("sqs", US), client("sqs", EU, "AKIAIOSFODNN7EXAMPLE")
-    url = eu.create_queue(QueueName="q")["QueueUrl"]
-    same(url, f"{ENDPOINT}/queue/{EU}/{ACCOUNT}/q")
+    same(eu.create_queue(QueueName="q")["QueueUrl"], f"{ENDPOINT}/{ACCOUNT}/q")
+    url = f"{ENDPOINT}/queue/{EU}/{ACCOUNT}/q"
     hosts = [f"sqs.{EU}.localhost.localstack.cloud:4566", f"{EU}.queue.localhost.localstack.cloud:4566"]
     for form in [url, *(f"http://{host}/{ACCOUNT}/q" for host in hosts)]:
         us.send_message(QueueUrl=form, MessageBody=form)

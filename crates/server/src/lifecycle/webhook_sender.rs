@@ -26,6 +26,7 @@ pub(crate) fn topic_options(options: &Options, vault: Arc<dyn Vault>) -> TopicOp
         },
         is_dev: options.auth.dev,
         regions: emulation::regions(options),
+        leniencies: emulation::leniencies(options),
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use api_core::{Emulation, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
-use config::{EndpointStrategy, Options, Preset};
-use topics::{Regions, Resource};
+use api_core::{Emulation, Forwards, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
+use config::{CompatOptions, EndpointStrategy, Options, Preset};
+use topics::{Emulator, Leniencies, Leniency, Regions, Resource};
+use types::{QueueKey, QueueName};
 
 use super::declared_queues::declared;
 
@@ -28,6 +29,7 @@ pub(crate) fn of_api(options: &Options, bound_port: u16) -> Emulation {
         },
         Some(Preset::ElasticMq) => Emulation {
             account: Some(compat.account),
+            forwards: forwards(compat),
             auto_create: compat
                 .auto_create
                 .as_ref()
@@ -46,6 +48,33 @@ pub(crate) fn of_api(options: &Options, bound_port: u16) -> Emulation {
     }
 }
 
+fn forwards(compat: &CompatOptions) -> Option<Forwards> {
+    let tenant = compat.account;
+    let keyed = |(name, target): (QueueName, QueueName)| (QueueKey { tenant, name }, target);
+    (!compat.copy_to.is_empty() || !compat.move_to.is_empty()).then(|| Forwards {
+        copy_to: compat.copy_to.iter().cloned().map(keyed).collect(),
+        move_to: compat.move_to.iter().cloned().map(keyed).collect(),
+    })
+}
+
+/// Returns what the server accepts although AWS refuses it, and warns of what the configuration uses of that.
+pub(crate) fn leniencies(options: &Options) -> Leniencies {
+    let compat = &options.compat;
+    let leniencies = Leniencies::of(match preset(options) {
+        Some(Preset::LocalStack) if compat.enforces_iam => Emulator::LocalStackWithIam,
+        Some(Preset::LocalStack) => Emulator::LocalStack,
+        Some(Preset::ElasticMq) => Emulator::ElasticMq,
+        Some(Preset::TinyMq | Preset::SharedSqs) | None => return Leniencies::default(),
+    });
+    for (source, _) in compat.copy_to.iter().chain(&compat.move_to) {
+        leniencies.allow(Leniency::Forwarding, source);
+    }
+    if let Some(name) = &compat.account_name {
+        leniencies.allow(Leniency::AccountName, name);
+    }
+    leniencies
+}
+
 /// Returns which names belong to which region, if regions have their own.
 pub(crate) fn regions(options: &Options) -> Option<Arc<Regions>> {
     let is_home_shared = match preset(options)? {
@@ -59,15 +88,21 @@ pub(crate) fn regions(options: &Options) -> Option<Arc<Regions>> {
         home: options.server.region.clone(),
         is_home_shared,
         declared: queues.chain(topics).collect(),
+        account_name: options
+            .compat
+            .account_name
+            .clone()
+            .map(|name| (options.compat.account, name)),
     }))
 }
 
 /// Without a strategy, URLs have the host of the request: that needs no DNS, and works from other containers and behind mapped ports.
+/// Their path is the account and the name, because tools such as Terraform read no other.
 fn queue_urls(options: &Options, bound_port: u16) -> QueueUrls {
     let chosen = options.compat.localstack_host.clone();
     let fixed = || Some(chosen.clone().unwrap_or_else(|| LOCALSTACK_DOMAIN.to_owned()));
     let (region_in, host) = match options.compat.endpoint_strategy {
-        None => (RegionIn::Path, chosen.clone()),
+        None => (RegionIn::Nowhere, chosen.clone()),
         Some(EndpointStrategy::Dynamic) => (RegionIn::Path, None),
         Some(EndpointStrategy::Standard) => (RegionIn::SqsHost, fixed()),
         Some(EndpointStrategy::Domain) => (RegionIn::QueueHost, fixed()),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use broker::KnownTopic;
-use queue_core::{Subscription, Topic, TopicStep};
+use queue_core::{Subscription, Topic, TopicError, TopicStep};
 use serde::Serialize;
 use subtle::ConstantTimeEq;
 use topics::Cancellation;
@@ -37,9 +37,9 @@ impl Action for ConfirmSubscription {
                 "`true` lets only the owner unsubscribe. The request must then be signed by the owner.",
             ),
         ],
-        errors: &[],
+        errors: &[Code::NotFound],
         notes: &[
-            "It can be repeated. A token is valid as long as its subscription exists.",
+            "It can be repeated. A token is valid as long as its subscription exists; after that, the answer is `NotFound`.",
             "The token of an UnsubscribeConfirmation restores the subscription with its attributes, under a new ARN.",
         ],
     };
@@ -59,7 +59,7 @@ impl Action for ConfirmSubscription {
         if is_authenticated {
             context.check_owner(&key)?;
         }
-        let topic = context.find(&key).await?.ok_or_else(|| invalid("Token"))?;
+        let topic = context.find(&key).await?.ok_or_else(|| unknown(token))?;
         let (topic, number) = match holder(&topic, token) {
             Some(number) => (topic, number),
             None => restore(context, &topic, token).await?,
@@ -73,7 +73,7 @@ impl Action for ConfirmSubscription {
         let subscription_arn = format!("{topic_arn}:{}", topic.subscription_id(number));
         drop(topic);
         let confirmed = context.change(&key, |topic| {
-            let known = &**topic.subscriptions.get(&number).ok_or_else(|| invalid("Token"))?;
+            let known = &**topic.subscriptions.get(&number).ok_or_else(|| unknown(token))?;
             let mut subscription = Subscription {
                 is_pending: false,
                 ..known.clone()
@@ -87,6 +87,14 @@ impl Action for ConfirmSubscription {
         });
         confirmed.await?;
         context.reply(&Response { subscription_arn })
+    }
+}
+
+/// Returns the refusal of a token that no subscription has. It depends on the token alone, so a stranger learns nothing of the topic.
+fn unknown(token: &str) -> SnsError {
+    match subscription::was_issued(token) {
+        true => TopicError::NoSuchSubscription.into(),
+        false => invalid("Token"),
     }
 }
 
@@ -107,7 +115,7 @@ async fn restore(
 ) -> Result<(Arc<KnownTopic>, u32), SnsError> {
     let now = context.broker().for_account(topic.key.tenant)?.time();
     let cancellation = Cancellation::with_token(topic, token, now.unwrap_or_default());
-    let Cancellation { subscription, .. } = cancellation.ok_or_else(|| invalid("Token"))?;
+    let Cancellation { subscription, .. } = cancellation.ok_or_else(|| unknown(token))?;
     context.check_restoring(topic, &subscription.protocol, &subscription.endpoint)?;
     topics::check_message_size(topic, &subscription.protocol).map_err(invalid)?;
     let restored = context

@@ -2,7 +2,7 @@
 
 use queue_core::Texts;
 use serde::{Deserialize, Serialize};
-use topics::MAXIMUM_MESSAGE_SIZE;
+use topics::{Leniency, MAXIMUM_MESSAGE_SIZE};
 use types::TopicKey;
 use wire::Pairs;
 
@@ -43,7 +43,11 @@ impl Action for CreateTopic {
             optional("Tags", "As in TagResource."),
             optional("DataProtectionPolicy", "As in PutDataProtectionPolicy."),
         ],
-        errors: &[Code::TagLimitExceeded, Code::TopicLimitExceeded],
+        errors: &[
+            Code::TagLimitExceeded,
+            Code::TopicLimitExceeded,
+            Code::ValidationError,
+        ],
         notes: &[
             "If the topic exists, it must have the attributes and tags that are given. Others are not compared.",
             "A topic counts as a queue for the account's `queues_max`.",
@@ -58,6 +62,10 @@ impl Action for CreateTopic {
             .iter()
             .map(|(name, value)| (name.as_str(), *value));
         let is_operator = matches!(context.caller, Caller::Operator(_));
+        let leniencies = context.api.options().leniencies();
+        let given = given.filter(|(name, value)| {
+            is_operator || !topic_attributes::is_ignored(leniencies, request.name, name, value)
+        });
         let (name, attributes) =
             new_topic::parse(request.name, given, request.data_protection_policy, is_operator)?;
         let mut key = TopicKey {
@@ -86,7 +94,9 @@ impl Action for CreateTopic {
         let mut in_force = topic_attributes::shown(&topic, &topic_arn);
         let size = topics::message_bytes_max(&topic).to_string();
         in_force.insert(MAXIMUM_MESSAGE_SIZE.into(), size.into());
-        if !includes(&in_force, &attributes) {
+        if !includes(&in_force, &attributes)
+            && (is_operator || !leniencies.allow(Leniency::TopicDiffers, &key))
+        {
             return Err(
                 invalid("Attributes Reason: Topic already exists with different attributes")
                     .because(types::Reason::AlreadyExists),

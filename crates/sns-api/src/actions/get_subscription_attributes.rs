@@ -25,6 +25,7 @@ impl Action for GetSubscriptionAttributes {
             "Always shown: `ConfirmationWasAuthenticated`, `Endpoint`, `Owner`, `PendingConfirmation`, `Protocol`, \
              `RawMessageDelivery`, `SubscriptionArn`, `SubscriptionPrincipal`, `TopicArn`. Others are shown if set, \
              `FilterPolicyScope` only with a policy.",
+            "`DeliveryPolicy` has `null` for the members that are not set, and `false` for `guaranteed`.",
             "`EffectiveDeliveryPolicy` is shown for an HTTP endpoint, and for any subscription with a `DeliveryPolicy`.",
             "Not at AWS: `ReturnDeliveryDenied=true` adds `DeliveryDenied`, which says whether the queue's policy refuses the topic.",
             "The password of a URL is shown as `****`.",

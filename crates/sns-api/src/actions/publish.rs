@@ -1,8 +1,10 @@
 //! Publish: sends a message to every subscription whose filter it passes.
 
 use api_core::topic_policy::PUBLISH;
+use topics::Leniency;
 use types::TopicKey;
 
+use super::subscribe::is_phone_number;
 use super::{Action, Doc, optional, required};
 use crate::context::{Access, Context, Reply};
 use crate::error::{Code, SnsError, invalid, missing};
@@ -56,6 +58,14 @@ impl Action for Publish {
     };
 
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
+        if context.api.options().leniencies().has(Leniency::TextMessage)
+            && let Some(number) = context
+                .parameters
+                .get("PhoneNumber")
+                .filter(|number| !number.is_empty())
+        {
+            return text_message(context, number);
+        }
         let key = destination(context)?;
         let draft: Draft<'_> = context.decode()?;
         draft.check_subject()?;
@@ -63,6 +73,22 @@ impl Action for Publish {
         let mut results = publish(context, &key, &outgoing, || invalid("Message too long")).await?;
         context.reply(&results.pop().expect("each message has a result")?)
     }
+}
+
+/// Accepts a message to a phone number, and sends nothing.
+fn text_message(context: &Context<'_>, number: &str) -> Reply {
+    if !is_phone_number(number) {
+        return Err(invalid(format!(
+            "PhoneNumber Reason: {number:.80} is not valid to publish to"
+        )));
+    }
+    let accepted = context.decode::<Draft<'_>>()?.discard(context)?;
+    context
+        .api
+        .options()
+        .leniencies()
+        .allow(Leniency::TextMessage, number);
+    context.reply(&accepted)
 }
 
 fn destination(context: &Context<'_>) -> Result<TopicKey, SnsError> {

@@ -1,6 +1,6 @@
 //! SetTopicAttributes: sets or removes one attribute of a topic.
 
-use queue_core::TopicStep;
+use queue_core::{TopicError, TopicStep};
 use topics::MAXIMUM_MESSAGE_SIZE;
 
 use super::{Action, Doc, TOPIC_ARN, optional, required};
@@ -47,6 +47,11 @@ impl Action for SetTopicAttributes {
             is_in_map: false,
             is_operator: matches!(context.caller, Caller::Operator(_)),
         };
+        let leniencies = context.api.options().leniencies();
+        if !source.is_operator && topic_attributes::is_ignored(leniencies, key.name.as_str(), name, value) {
+            context.find(&key).await?.ok_or(TopicError::NoSuchTopic)?;
+            return context.reply(&());
+        }
         let value = topic_attributes::parse(&key.name, name, value, source)?;
         let changed = context.change(&key, |topic| {
             if name == MAXIMUM_MESSAGE_SIZE {

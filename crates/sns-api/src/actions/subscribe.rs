@@ -160,7 +160,9 @@ impl Request<'_> {
             }
             "http" | "https" if is_url(protocol, endpoint) => {
                 (new.owns_queue, new.is_pending) = (true, true);
-                new.secret = subscription::new_token(context, &topic.name).as_bytes().into();
+                new.secret = subscription::new_confirmation_token(context, &topic.name)
+                    .as_bytes()
+                    .into();
                 if *context.region() != context.api.options().region {
                     new.attributes
                         .insert(SUBSCRIBER_REGION.into(), context.region().as_str().into());
@@ -298,7 +300,7 @@ fn is_arn_of(service: &str, text: &str) -> bool {
 }
 
 /// Whether a text is an E.164 number, with single separators between its digits.
-fn is_phone_number(text: &str) -> bool {
+pub(super) fn is_phone_number(text: &str) -> bool {
     let mut groups = text.strip_prefix('+').unwrap_or(text).split(['-', '.', '/']);
     (2..=15).contains(&text.bytes().filter(u8::is_ascii_digit).count())
         && groups.all(|group| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_digit()))

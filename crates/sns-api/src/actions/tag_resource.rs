@@ -19,7 +19,11 @@ impl Action for TagResource {
                 "A list of `Key` (1 to 128 characters, not beginning with `aws:`) and `Value` (up to 256). A topic has at most 50.",
             ),
         ],
-        errors: &[Code::ResourceNotFound, Code::TagLimitExceeded],
+        errors: &[
+            Code::ResourceNotFound,
+            Code::TagLimitExceeded,
+            Code::ValidationError,
+        ],
         notes: &[],
     };
 

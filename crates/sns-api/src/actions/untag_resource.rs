@@ -6,7 +6,7 @@ use serde::Deserialize;
 use super::{Action, Doc, RESOURCE_ARN, required};
 use crate::context::{Context, Reply};
 use crate::error::{Code, SnsError};
-use crate::tags::{Changed, check_count, check_tag};
+use crate::tags::{Changed, check_count, check_key};
 
 pub(crate) struct UntagResource;
 
@@ -24,7 +24,11 @@ impl Action for UntagResource {
             RESOURCE_ARN,
             required("TagKeys", "A list of up to 50 keys. Unknown ones are ignored."),
         ],
-        errors: &[Code::ResourceNotFound, Code::TagLimitExceeded],
+        errors: &[
+            Code::ResourceNotFound,
+            Code::TagLimitExceeded,
+            Code::ValidationError,
+        ],
         notes: &[],
     };
 
@@ -32,7 +36,7 @@ impl Action for UntagResource {
         let key = context.topic_key("ResourceArn").map_err(SnsError::of_resource)?;
         let Request { tag_keys } = context.decode()?;
         check_count(tag_keys.len())?;
-        tag_keys.iter().try_for_each(|key| check_tag(key, ""))?;
+        tag_keys.iter().try_for_each(|key| check_key(key))?;
         let step = TopicStep::Tag {
             set: Texts::new(),
             remove: tag_keys.into_iter().map(Box::from).collect(),

@@ -5,11 +5,13 @@ use api_core::{ApiError, Code, Context, Reply};
 use broker::{BrokerError, QueueDescription};
 use queue_core::{AttributeChange, AttributeName, QueueAttributes, QueueError};
 use serde::{Deserialize, Serialize};
+use topics::Leniency;
 use types::{QueueKey, QueueName};
 use wire::{Pairs, Text};
 
 use super::{Action, Doc, optional, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
+use crate::lenient_attributes::{LenientAttributes, fit_type};
 use crate::policy_text;
 
 pub(crate) struct CreateQueue;
@@ -64,7 +66,7 @@ impl Action for CreateQueue {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let name = request.queue_name.ok_or_else(|| ApiError::missing("QueueName"))?;
         let mut attributes = request.attributes.unwrap_or_default();
-        context.resolve_aliases(&mut attributes).await?;
+        fit_type(context, &name, &mut attributes);
         let mut key = QueueKey {
             tenant: context.principal.tenant,
             name: parse_name(&name, &attributes)?,
@@ -72,20 +74,31 @@ impl Action for CreateQueue {
         if let Some(names) = context.regional_names() {
             key = names.queue(key, None).await?;
         }
+        let lenient = LenientAttributes {
+            context,
+            key: &key,
+            is_new: true,
+        };
+        lenient.prepare(&mut attributes).await?;
         let Passed { mut changes, .. } = attribute_values::parse(&attributes, &key, context.options)?;
         let mut wanted = QueueAttributes::defaults(key.name.is_fifo());
         changes.iter().for_each(|change| wanted.change(change));
-        attribute_values::check_throughput(&wanted)?;
+        let checked = attribute_values::check_throughput(&wanted);
+        context
+            .options
+            .leniencies()
+            .excuse(Leniency::ThroughputLimit, &key, checked)?;
         let tags = tags::parse(&request.tags.unwrap_or_default(), &key.name)?;
         check_redrive(context, &key, &changes, &attributes).await?;
         context.note_policy(&key, &changes);
         let present = present(context, &key, &changes, &tags).await?;
         if let Some(present) = &present {
             ignore_names(&mut changes, present);
+            ignore_differences(context, &key, &mut changes, present);
         }
         let has_other_tags = present.is_some_and(|present| !tags.is_empty() && present.tags != tags);
         context.broker.create_queue(key.clone(), changes, tags).await?;
-        if has_other_tags {
+        if has_other_tags && !context.options.leniencies().allow(Leniency::TagsDiffer, &key) {
             return Err(ApiError::QueueTagsDiffer);
         }
         Ok(context.reply(&Response {
@@ -143,6 +156,14 @@ pub(crate) async fn check_redrive(
         .broker
         .describe_queue(policy.dead_letter_queue.clone())
         .await;
+    if matches!(target, Err(BrokerError::Queue(QueueError::NoSuchQueue)))
+        && context
+            .options
+            .leniencies()
+            .allow(Leniency::DeadLettersMissing, &policy.dead_letter_queue)
+    {
+        return Ok(());
+    }
     let target = target.map_err(|error| {
         if error != BrokerError::Queue(QueueError::NoSuchQueue) {
             return error.into();
@@ -176,7 +197,7 @@ async fn present(
     let has_policy = changes
         .iter()
         .any(|change| change.name() == AttributeName::Policy);
-    if tags.is_empty() && !has_policy {
+    if tags.is_empty() && !has_policy && !context.options.leniencies().has(Leniency::QueueDiffers) {
         return Ok(None);
     }
     match context.broker.describe_queue(key.clone()).await {
@@ -198,6 +219,28 @@ fn ignore_names(changes: &mut [AttributeChange], present: &QueueDescription) {
             text.clone_from(stored);
         }
     }
+}
+
+/// Leaves out the attributes in which an existing queue may differ.
+fn ignore_differences(
+    context: &Context<'_>,
+    key: &QueueKey,
+    changes: &mut Vec<AttributeChange>,
+    present: &QueueDescription,
+) {
+    const COMPARED: [AttributeName; 3] = [
+        AttributeName::VisibilityTimeout,
+        AttributeName::DelaySeconds,
+        AttributeName::ReceiveMessageWaitTimeSeconds,
+    ];
+    let leniencies = context.options.leniencies();
+    changes.retain(|change| {
+        let (name, mut changed) = (change.name(), present.attributes.clone());
+        changed.change(change);
+        changed == present.attributes
+            || COMPARED.contains(&name)
+            || !leniencies.allow(Leniency::QueueDiffers, format_args!("{name} of {key}"))
+    });
 }
 
 #[cfg(test)]

@@ -91,8 +91,12 @@ impl Action for SendMessage {
         let mut outgoing = draft.check(&key.name)?;
         outgoing.hash_in_group(context).await;
         let (entry, sent) = outgoing.into_entry(context, &key);
-        let is_fifo = key.name.is_fifo();
-        let mut results = context.broker.enqueue(key, vec![entry]).await?;
+        let (entries, is_fifo) = (vec![entry], key.name.is_fifo());
+        let mut results = match &context.options.emulation.forwards {
+            None => context.broker.enqueue(key, entries).await?,
+            // Boxed, so that no other server needs memory for it.
+            Some(forwards) => Box::pin(forwards.enqueue(context, key, entries)).await?,
+        };
         let enqueued = results
             .pop()
             .expect("the broker gives a result for every entry")?;

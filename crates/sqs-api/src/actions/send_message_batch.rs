@@ -104,6 +104,8 @@ impl Action for SendMessageBatch {
         let results = if to_store.is_empty() {
             context.broker.find_queue(key).await?;
             Vec::new()
+        } else if let Some(forwards) = &context.options.emulation.forwards {
+            Box::pin(forwards.enqueue(context, key, to_store)).await?
         } else {
             context.broker.enqueue(key, to_store).await?
         };

@@ -3,11 +3,13 @@
 use api_core::{ApiError, Code, Context, Reply};
 use queue_core::{AttributeChange, AttributeName};
 use serde::Deserialize;
+use topics::Leniency;
 use wire::{Pairs, Text};
 
 use super::create_queue::check_redrive;
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
+use crate::lenient_attributes::LenientAttributes;
 
 pub(crate) struct SetQueueAttributes;
 
@@ -58,10 +60,15 @@ impl Action for SetQueueAttributes {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
         let mut attributes = request.attributes.unwrap_or_default();
-        context.resolve_aliases(&mut attributes).await?;
         if attributes.0.is_empty() {
             return Err(ApiError::missing("Attribute.Name"));
         }
+        let lenient = LenientAttributes {
+            context,
+            key: &key,
+            is_new: false,
+        };
+        lenient.prepare(&mut attributes).await?;
         let Passed {
             mut changes,
             fifo_queue,
@@ -90,7 +97,11 @@ impl Action for SetQueueAttributes {
         if changes.iter().any(is_about_throughput) {
             let mut wanted = context.broker.describe_queue(key.clone()).await?.attributes;
             changes.iter().for_each(|change| wanted.change(change));
-            attribute_values::check_throughput(&wanted)?;
+            let checked = attribute_values::check_throughput(&wanted);
+            context
+                .options
+                .leniencies()
+                .excuse(Leniency::ThroughputLimit, &key, checked)?;
         }
         context.broker.set_queue_attributes(key, changes).await?;
         Ok(context.reply(&()))

@@ -68,6 +68,21 @@ fn only_a_repeated_subscribe_asks_a_pending_endpoint_again() -> Result<()> {
 }
 
 #[test]
+fn a_token_is_not_found_after_unsubscribe_and_a_mistyped_one_is_invalid() -> Result<()> {
+    let (server, endpoint) = (Server::dev()?, Endpoint::new()?);
+    let subscription = Subscription::pending(&server, &endpoint)?;
+    let request = endpoint.next()?.answer(OK)?.json()?;
+    let token = text(&request["Token"])?;
+    let confirm = |token: &str| call(&server, "ConfirmSubscription", &[("Token", token)]);
+    confirm(token)?;
+    call(&server, "Unsubscribe", &[("SubscriptionArn", &subscription.arn)])?;
+    ensure!(confirm(token).is_err_and(|error| error.to_string().contains("NotFound")));
+    let mistyped = confirm(&format!("{}{}", u8::from(token.starts_with('0')), &token[1..]));
+    ensure!(mistyped.is_err_and(|error| error.to_string().contains("Invalid parameter: Token")));
+    Ok(())
+}
+
+#[test]
 fn an_endpoint_is_told_of_an_unsigned_unsubscribe_and_can_undo_it_for_two_days() -> Result<()> {
     let (mut server, endpoint) = (Server::dev()?, Endpoint::new()?);
     let subscription = Subscription::raw(&server, &endpoint)?;

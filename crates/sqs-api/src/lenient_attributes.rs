@@ -1,0 +1,151 @@
+//! Turns the queue attributes that an emulator accepts into those that AWS accepts, before the usual checks read them.
+//!
+//! Which emulator accepts what is in [`Leniency`]. What none accepts stays as it is, and is refused as on any server.
+
+use std::ops::RangeInclusive;
+
+use api_core::{ApiError, Context};
+use serde_json::{Map, Value};
+use topics::{Arns, Leniency};
+use types::{Arn, QueueKey, QueueName, limits};
+use wire::{Pairs, Text};
+
+use crate::attribute_values::{self, FIFO_QUEUE};
+
+const REDRIVE_POLICY: &str = "RedrivePolicy";
+
+/// The attributes of one request, on their way to the checks.
+pub(crate) struct LenientAttributes<'a> {
+    pub(crate) context: &'a Context<'a>,
+    pub(crate) key: &'a QueueKey,
+    /// Whether the request creates the queue.
+    pub(crate) is_new: bool,
+}
+
+/// Makes `FifoQueue` agree with the name of a new queue.
+pub(crate) fn fit_type(context: &Context<'_>, name: &str, attributes: &mut Pairs<'_, Text<'_>>) {
+    let (leniencies, pairs) = (context.options.leniencies(), &mut attributes.0);
+    let given = pairs.iter().rfind(|(name, _)| name.as_str() == FIFO_QUEUE);
+    let given = given.map(|(_, value)| value.eq_ignore_ascii_case("true"));
+    if name.ends_with(QueueName::FIFO_SUFFIX) {
+        if given != Some(true) && leniencies.allow(Leniency::FifoByName, name) {
+            pairs.push((FIFO_QUEUE.into(), "true".into()));
+        }
+    } else if given == Some(false)
+        && leniencies.allow(Leniency::UnknownAttribute, format_args!("{FIFO_QUEUE} of {name}"))
+    {
+        pairs.retain(|(name, _)| name.as_str() != FIFO_QUEUE);
+    }
+}
+
+impl LenientAttributes<'_> {
+    /// Resolves the ARNs in the attributes, and corrects or removes those that the server is lenient about.
+    pub(crate) async fn prepare(self, attributes: &mut Pairs<'_, Text<'_>>) -> Result<(), ApiError> {
+        // An operator in the console is better served by the refusal.
+        if self.context.options.leniencies().is_empty() || self.context.entrance.is_none() {
+            return self.context.resolve_aliases(attributes).await;
+        }
+        for (name, value) in &mut attributes.0 {
+            let corrected = match range_of(name) {
+                Some(range) => self.nearest(name, value, range).map(|number| number.to_string()),
+                None if name.as_str() == REDRIVE_POLICY => self.redrive_policy(value),
+                None => None,
+            };
+            if let Some(corrected) = corrected {
+                *value = corrected.into();
+            }
+        }
+        self.context.resolve_aliases(attributes).await?;
+        let pairs = &mut attributes.0;
+        let has_key = pairs
+            .iter()
+            .any(|(name, value)| name.as_str() == "KmsMasterKeyId" && !value.is_empty());
+        pairs.retain(|(name, value)| {
+            !self
+                .flaw(name, value, has_key)
+                .is_some_and(|flaw| self.allow(flaw, name))
+        });
+        Ok(())
+    }
+
+    fn allow(&self, leniency: Leniency, name: &str) -> bool {
+        let leniencies = self.context.options.leniencies();
+        leniencies.allow(leniency, format_args!("{name} of {}", self.key))
+    }
+
+    /// Returns the end of the range that a number lies beyond.
+    fn nearest(&self, name: &str, value: &str, range: RangeInclusive<u32>) -> Option<i64> {
+        let given: i64 = value.parse().ok()?;
+        let nearest = given.clamp(i64::from(*range.start()), i64::from(*range.end()));
+        (nearest != given && self.allow(Leniency::OutOfRange, name)).then_some(nearest)
+    }
+
+    /// Returns a redrive policy with its count in range and its target as an ARN, if that changes it.
+    fn redrive_policy(&self, text: &str) -> Option<String> {
+        let text = Some(text).filter(|text| text.len() <= limits::POLICY_BYTES_MAX)?;
+        let given: Map<String, Value> = serde_json::from_str(text).ok()?;
+        let mut policy = given.clone();
+        let count = policy.get_mut("maxReceiveCount")?;
+        let digits = count.as_str().map_or_else(|| count.to_string(), str::to_owned);
+        // Only where any policy passes: elsewhere the emulators check the count.
+        if self.is_new
+            && self
+                .context
+                .options
+                .leniencies()
+                .has(Leniency::InvalidRedrivePolicy)
+            && let Some(nearest) = self.nearest("maxReceiveCount", &digits, limits::MAX_RECEIVE_COUNT)
+        {
+            *count = nearest.into();
+        }
+        let target = policy.get_mut("deadLetterTargetArn")?;
+        if let Some(arn) = self.as_arn(target.as_str()?) {
+            *target = arn.into();
+        }
+        (policy != given).then(|| Value::Object(policy).to_string())
+    }
+
+    /// Returns the ARN for a name, a URL, or an ARN that lacks parts.
+    fn as_arn(&self, target: &str) -> Option<String> {
+        if Arn::parse(target).is_some_and(|arn| arn.to_region().is_some()) {
+            return None;
+        }
+        let key = QueueKey {
+            tenant: self.key.tenant,
+            name: target.rsplit([':', '/']).next()?.parse().ok()?,
+        };
+        self.allow(Leniency::DeadLettersByName, REDRIVE_POLICY)
+            .then(|| Arns::from(self.context.region()).queue(&key))
+    }
+
+    /// Returns the leniency under which an attribute is ignored; `None` if it is valid, or always refused.
+    fn flaw(&self, name: &str, value: &str, has_key: bool) -> Option<Leniency> {
+        if name == FIFO_QUEUE && !self.key.name.is_fifo() {
+            return Some(Leniency::UnknownAttribute);
+        }
+        if has_key && name == "SqsManagedSseEnabled" && value.eq_ignore_ascii_case("true") {
+            return Some(Leniency::InvalidValue);
+        }
+        let alone = Pairs(vec![(name.into(), value.into())]);
+        let refusal = attribute_values::parse(&alone, self.key, self.context.options).err()?;
+        if matches!(refusal, ApiError::InvalidAttributeName(_)) {
+            Some(Leniency::UnknownAttribute)
+        } else if name == REDRIVE_POLICY {
+            self.is_new.then_some(Leniency::InvalidRedrivePolicy)
+        } else {
+            range_of(name).is_none().then_some(Leniency::InvalidValue)
+        }
+    }
+}
+
+fn range_of(name: &str) -> Option<RangeInclusive<u32>> {
+    Some(match name {
+        "VisibilityTimeout" => limits::VISIBILITY_SECONDS,
+        "DelaySeconds" => limits::DELAY_SECONDS,
+        "MessageRetentionPeriod" => limits::RETENTION_SECONDS,
+        "MaximumMessageSize" => limits::MESSAGE_BYTES,
+        "ReceiveMessageWaitTimeSeconds" => limits::WAIT_SECONDS,
+        "KmsDataKeyReusePeriodSeconds" => limits::KMS_REUSE_SECONDS,
+        _ => return None,
+    })
+}

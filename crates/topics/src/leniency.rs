@@ -1,0 +1,208 @@
+//! What an emulator accepts and AWS refuses: the one table of which preset allows what, and its warning.
+//!
+//! A check asks [`Leniencies::allow`] only when it is about to refuse, so a valid call pays nothing. The table is in this crate because
+//! deliveries need it as well as both APIs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Most warnings of one row. Test suites create queues under random names without end.
+const WARNINGS_MAX: usize = 200;
+/// Most characters of a warning's subject, which can have a client's text.
+const SUBJECT_CHARACTERS_MAX: usize = 400;
+
+/// The program whose leniencies a server has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Emulator {
+    /// LocalStack.
+    LocalStack,
+    /// LocalStack with `ENFORCE_IAM`.
+    LocalStackWithIam,
+    /// ElasticMQ.
+    ElasticMq,
+}
+
+/// Something that AWS refuses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Leniency {
+    /// An attribute that no queue has, or none of this type.
+    UnknownAttribute,
+    /// A number beyond the range of its attribute.
+    OutOfRange,
+    /// An invalid value of a queue's attribute, other than a number or a redrive policy.
+    InvalidValue,
+    /// A throughput limit that the scope of deduplication does not allow.
+    ThroughputLimit,
+    /// A name that ends in `.fifo`, without `FifoQueue`.
+    FifoByName,
+    /// CreateQueue for an existing queue that differs, but not in its visibility timeout, delay or wait time.
+    QueueDiffers,
+    /// CreateQueue for an existing queue that has other tags.
+    TagsDiffer,
+    /// A redrive policy of a new queue that cannot be read.
+    InvalidRedrivePolicy,
+    /// A dead-letter queue that is given by its name or URL.
+    DeadLettersByName,
+    /// A dead-letter queue that does not exist.
+    DeadLettersMissing,
+    /// A dead-letter queue of the other type.
+    DeadLettersOfOtherType,
+    /// A queue with `copyTo` or `moveTo`.
+    Forwarding,
+    /// An account id that is not twelve digits.
+    AccountName,
+    /// An unknown or invalid attribute of a topic.
+    TopicAttribute,
+    /// CreateTopic for an existing topic that has other attributes.
+    TopicDiffers,
+    /// A delivery that the queue's policy does not allow.
+    DeniedDelivery,
+    /// A publish to a phone number. AWS accepts this one, and this server cannot send it.
+    TextMessage,
+}
+
+const LOCALSTACK: &[Emulator] = &[Emulator::LocalStack, Emulator::LocalStackWithIam];
+const WITHOUT_IAM: &[Emulator] = &[Emulator::LocalStack];
+const ELASTICMQ: &[Emulator] = &[Emulator::ElasticMq];
+const BOTH: &[Emulator] = &[
+    Emulator::LocalStack,
+    Emulator::LocalStackWithIam,
+    Emulator::ElasticMq,
+];
+
+impl Leniency {
+    /// Returns who allows it, and the warning.
+    const fn row(self) -> (&'static [Emulator], &'static str) {
+        match self {
+            Self::UnknownAttribute => (
+                ELASTICMQ,
+                "AWS would refuse an attribute that this queue cannot have: it is ignored",
+            ),
+            Self::OutOfRange => (
+                BOTH,
+                "AWS would refuse a value that is out of range: the nearest allowed one is used",
+            ),
+            Self::InvalidValue => (
+                BOTH,
+                "AWS would refuse the value of this attribute: it is ignored",
+            ),
+            Self::ThroughputLimit => (
+                BOTH,
+                "AWS would refuse this FifoThroughputLimit unless DeduplicationScope is messageGroup",
+            ),
+            Self::FifoByName => (
+                ELASTICMQ,
+                "AWS would refuse this name without FifoQueue=true: the queue is a FIFO queue",
+            ),
+            Self::QueueDiffers => (
+                ELASTICMQ,
+                "AWS would refuse to create a queue that exists with other attributes: it stays as it is",
+            ),
+            Self::TagsDiffer => (
+                BOTH,
+                "AWS would refuse to create a queue that exists with other tags: it stays as it is",
+            ),
+            Self::InvalidRedrivePolicy => (
+                LOCALSTACK,
+                "AWS would refuse this RedrivePolicy: the queue gets no dead-letter queue",
+            ),
+            Self::DeadLettersByName => (
+                BOTH,
+                "AWS would refuse a deadLetterTargetArn that is no ARN: its last part names the queue",
+            ),
+            Self::DeadLettersMissing => (
+                BOTH,
+                "AWS would refuse a dead-letter queue that does not exist: messages move once it does",
+            ),
+            Self::DeadLettersOfOtherType => (
+                BOTH,
+                "AWS would refuse a dead-letter queue of the other type: here it gets the dead letters",
+            ),
+            Self::Forwarding => (
+                ELASTICMQ,
+                "AWS would refuse copyTo and moveTo: there, only a topic passes messages on",
+            ),
+            Self::AccountName => (
+                ELASTICMQ,
+                "AWS would refuse an account id that is not twelve digits: queue URLs and ARNs have it",
+            ),
+            Self::TopicAttribute => (
+                LOCALSTACK,
+                "AWS would refuse this attribute of a topic: it is ignored",
+            ),
+            Self::TopicDiffers => (
+                LOCALSTACK,
+                "AWS would refuse to create a topic that exists with other attributes: it stays as it is",
+            ),
+            Self::DeniedDelivery => (
+                WITHOUT_IAM,
+                "AWS would refuse this delivery, because the queue's policy does not let this topic send: \
+                 it is delivered unless ENFORCE_IAM=1 is set",
+            ),
+            Self::TextMessage => (
+                LOCALSTACK,
+                "a publish to a phone number is accepted, but nothing is sent",
+            ),
+        }
+    }
+}
+
+/// The leniencies of a server. The default has none. Clones share what they have warned of.
+#[derive(Debug, Clone, Default)]
+pub struct Leniencies {
+    emulator: Option<Emulator>,
+    warned: Arc<Mutex<BTreeMap<Leniency, BTreeSet<String>>>>,
+}
+
+impl Leniencies {
+    /// Returns those of an emulator.
+    pub fn of(emulator: Emulator) -> Self {
+        Self {
+            emulator: Some(emulator),
+            warned: Arc::default(),
+        }
+    }
+
+    /// Whether the server has none.
+    pub fn is_empty(&self) -> bool {
+        self.emulator.is_none()
+    }
+
+    /// Whether the server has a leniency. Warns of nothing.
+    pub fn has(&self, leniency: Leniency) -> bool {
+        self.emulator
+            .is_some_and(|emulator| leniency.row().0.contains(&emulator))
+    }
+
+    /// Whether the server has a leniency. If so, warns once for each subject.
+    pub fn allow(&self, leniency: Leniency, subject: impl Display) -> bool {
+        if !self.has(leniency) {
+            return false;
+        }
+        let subject: String = subject.to_string().chars().take(SUBJECT_CHARACTERS_MAX).collect();
+        if self.is_new(leniency, &subject) {
+            tracing::warn!(subject = subject.as_str(), "{}", leniency.row().1);
+        }
+        true
+    }
+
+    /// Returns the result of a check, without its refusal if the server allows that.
+    pub fn excuse<E>(
+        &self,
+        leniency: Leniency,
+        subject: impl Display,
+        checked: Result<(), E>,
+    ) -> Result<(), E> {
+        match checked {
+            Err(_) if self.allow(leniency, subject) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    fn is_new(&self, leniency: Leniency, subject: &str) -> bool {
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        let subjects = warned.entry(leniency).or_default();
+        subjects.len() < WARNINGS_MAX && subjects.insert(subject.to_owned())
+    }
+}
