@@ -1,3 +1,3 @@
 #!/bin/sh
 # Testcontainers replaces the entry point by a script of its own, which then calls this file.
-exec holdfast serve "$@"
+exec holdfast serve --container-command "$@"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Succeeds when the server is ready and, in place of LocalStack, has run its init scripts.
+# Succeeds when the server is ready and, in place of LocalStack, has run its init scripts. With --url, only prints the server's URL.
 set -e
 
 fail() {
@@ -18,6 +18,10 @@ done
 [ -n "$port" ] || fail 'the server does not listen yet'
 
 url=http://127.0.0.1:$port
+if [ "$1" = --url ]; then
+    echo "$url"
+    exit
+fi
 if [ "$HOLDFAST_COMPAT" = localstack ]; then
     wget -q -Y off -O - "$url/_localstack/init/ready" | grep -q '"completed": true' || fail 'the init scripts have not finished'
 fi

@@ -5,6 +5,7 @@ mod allocator;
 mod any_case;
 mod backup_choice;
 mod backup_states;
+mod container_command;
 mod dry_run;
 mod export_backup;
 mod help;

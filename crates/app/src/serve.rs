@@ -11,6 +11,7 @@ use config::{ConfigError, Flags, Options};
 use tempfile::TempDir;
 
 use crate::allocator;
+use crate::container_command::ContainerCommand;
 
 /// Whatever clients can ask for, as metrics name it.
 static CALLS: LazyLock<Vec<&str>> =
@@ -21,11 +22,17 @@ pub(crate) fn command() -> Command {
     Command::new("serve")
         .about("Runs a server")
         .args(config::arguments())
+        .arg(ContainerCommand::argument())
 }
 
 /// Serves until it is told to stop.
 pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
-    let mut options = match server::load_options(&Flags::from_matches(matches)) {
+    let container = ContainerCommand::from_matches(matches);
+    let flags = match &container {
+        Some(command) => Flags::from_matches(&command.options()),
+        None => Flags::from_matches(matches),
+    };
+    let mut options = match server::load_options(&flags) {
         Ok(options) => options,
         Err(error) => {
             cli::complain(error);
@@ -39,6 +46,9 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     if let Err(error) = telemetry::init_log(&options.log.level, format) {
         cli::complain(format_args!("error: {error}"));
         return ExitCode::from(ConfigError::EXIT_CODE);
+    }
+    if let Some(command) = container {
+        command.warn();
     }
     options
         .warnings

@@ -1,10 +1,10 @@
-//! The three images, built with buildah from `deploy/Dockerfile` and written as files for `docker load`.
+//! The images, built with buildah from `deploy/Dockerfile` and written as files for `docker load`.
 //!
 //! No base image and no daemon are needed: folders take the place of the stages that would run a program.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -21,13 +21,36 @@ struct Image {
     /// Its stage in the Dockerfile.
     stage: &'static str,
     name: &'static str,
+    /// The beginning of its file's name.
+    file: &'static str,
     tags: [String; 2],
 }
 
+/// Returns the folder with the programs that go into images, for an architecture.
+type Collect = fn(&str) -> Result<PathBuf>;
+
 pub(super) fn pack(job: &Job) -> Result<()> {
+    pack_all(job, &images(), image_tools::collected)
+}
+
+/// Packs the image with moto. It takes minutes, so it is a kind of its own, which a test run leaves out.
+pub(super) fn pack_full(job: &Job) -> Result<()> {
+    let image = Image {
+        stage: "localstack-full",
+        name: "holdfast-localstack",
+        file: "holdfast-localstack-full",
+        tags: [
+            format!("{LOCALSTACK}-full"),
+            format!("{LOCALSTACK}-full-{VERSION}"),
+        ],
+    };
+    pack_all(job, &[image], image_tools::collected_full)
+}
+
+fn pack_all(job: &Job, images: &[Image], collect: Collect) -> Result<()> {
     let linux = job.binaries.iter().filter(|binary| binary.target.os == Os::Linux);
     for binary in linux {
-        pack_for(job, binary)?;
+        pack_for(job, binary, images, collect)?;
     }
     Ok(())
 }
@@ -40,23 +63,28 @@ fn images() -> [Image; 3] {
         ("localstack", "holdfast-localstack", theirs),
         ("elasticmq", "holdfast-elasticmq", ours()),
     ]
-    .map(|(stage, name, tags)| Image { stage, name, tags })
+    .map(|(stage, name, tags)| Image {
+        stage,
+        name,
+        file: name,
+        tags,
+    })
 }
 
-fn pack_for(job: &Job, binary: &Binary) -> Result<()> {
+fn pack_for(job: &Job, binary: &Binary, images: &[Image], collect: Collect) -> Result<()> {
     let architecture = match binary.target.arch {
         Arch::X86_64 => "amd64",
         Arch::Aarch64 => "arm64",
     };
     let work = job.scratch(&format!("image-{architecture}"))?;
-    let collected = image_tools::collected(architecture)?;
+    let collected = collect(architecture)?;
     stage_server(&binary.path, &collected.join("out"), &work.join("build/out"))?;
     // Without the rest of the repository, buildah has less to look through.
     fs::create_dir_all(work.join("context/deploy"))?;
     copy_tree(&root().join("deploy/images"), &work.join("context/deploy/images"))?;
 
     let mut command = Command::new(image_tools::sandbox()?);
-    let script = build_script(architecture);
+    let script = build_script(architecture, images);
     command.args(["bash", "-e", "-o", "pipefail", "-c", &script]);
     command
         .env("DOCKERFILE", root().join("deploy/Dockerfile"))
@@ -66,21 +94,29 @@ fn pack_for(job: &Job, binary: &Binary) -> Result<()> {
 }
 
 /// Returns the commands that build and save the images. The files are not compressed: podman 4.3 fails to load them with gzip.
-fn build_script(architecture: &str) -> String {
+fn build_script(architecture: &str, images: &[Image]) -> String {
     let build = format!(
         "buildah build --quiet --file \"$DOCKERFILE\" --platform linux/{architecture} --format docker --timestamp 0 \
-         --build-context build=build --build-context collect=\"$COLLECTED\""
+         --build-context build=build --build-context collect=\"$COLLECTED\" --build-context collect-full=\"$COLLECTED\""
     );
     // Built once and then handed to the others, since packing the binary takes most of the time.
     let mut script = format!("{build} --target server --tag localhost/server context\n");
-    for Image { stage, name, tags } in images() {
+    for Image {
+        stage,
+        name,
+        file,
+        tags,
+    } in images
+    {
         // Docker and podman both take `NAME` for this name; Docker would keep podman's own prefix, `localhost/`.
-        let [first, second] = tags.map(|tag| format!("docker.io/library/{name}:{tag}"));
+        let [first, second] = tags
+            .each_ref()
+            .map(|tag| format!("docker.io/library/{name}:{tag}"));
         script += &format!(
             "{build} --build-context server=container-image://localhost/server --target {stage} \
              --label org.opencontainers.image.title={name} --label org.opencontainers.image.version={VERSION} \
              --tag {first} --tag {second} context
-             podman save --quiet {first} {second} > \"$OUT/{name}_{VERSION}_{architecture}.image\"\n"
+             podman save --quiet {first} {second} > \"$OUT/{file}_{VERSION}_{architecture}.image\"\n"
         );
     }
     script

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use crate::clients::Variables;
-use crate::install::{Missing, conda_package, home, in_path, once, private_apt, remove};
+use crate::install::{Missing, apt_install, conda_package, home, in_path, once, private_apt, remove};
 use crate::tools::{capture, root, works};
 
 const ENGINE: &str =
@@ -84,14 +84,36 @@ fn unpack_engine(folder: &Path) -> Result<()> {
     remove(&archives)
 }
 
+/// Installs what the full image needs beyond [`install`]: Debian's own Python, whose bytecode suits the one in the image.
+pub(super) fn install_for_full() -> Result<()> {
+    install()?;
+    if !works(Command::new("/usr/bin/python3").args(["-c", "import ensurepip"])) {
+        apt_install(&["python3-venv"])?;
+    }
+    Ok(())
+}
+
 /// Returns a folder with what the stage `collect` of the Dockerfile makes, for one of Debian's architectures.
 pub(super) fn collected(architecture: &str) -> Result<PathBuf> {
-    let folder = home()?.join(format!("image-tools-{architecture}"));
+    collect("image-programs", architecture, None)
+}
+
+/// Does the same for the stage `collect-full`.
+pub(super) fn collected_full(architecture: &str) -> Result<PathBuf> {
+    let requirements = root().join("deploy/images/requirements-full.txt");
+    collect("image-programs-full", architecture, Some(&requirements))
+}
+
+fn collect(name: &str, architecture: &str, requirements: Option<&Path>) -> Result<PathBuf> {
+    let folder = home()?.join(format!("{name}-{architecture}"));
     let script = root().join("deploy/images/collect-tools.sh");
-    once(&folder, &fs::read_to_string(&script)?, || {
-        eprintln!("    collecting the shell and the tools of the images for {architecture}");
+    let mut recipe = fs::read_to_string(&script)?;
+    recipe.extend(requirements.map(fs::read_to_string).transpose()?);
+    once(&folder, &recipe, || {
+        eprintln!("    collecting {name} for {architecture}");
         let mut shell = Command::new("sh");
-        capture(shell.arg(&script).arg(architecture).arg(folder.join("out"))).map(drop)
+        shell.arg(&script).arg(architecture).arg(folder.join("out"));
+        capture(shell.args(requirements)).map(drop)
     })?;
     Ok(folder)
 }

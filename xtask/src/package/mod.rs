@@ -47,12 +47,13 @@ struct Kind {
 }
 
 #[rustfmt::skip]
-const KINDS: [Kind; 6] = [
+const KINDS: [Kind; 7] = [
     Kind { name: "archive", install: || Ok(()), pack: archive::pack },
     Kind { name: "deb", install: || system_program("dpkg-deb", "dpkg").map(drop), pack: deb::pack },
     Kind { name: "wheel", install: || wheel::install().map(drop), pack: wheel::pack },
     Kind { name: "npm", install: || Ok(()), pack: npm::pack },
     Kind { name: "image", install: || image_tools::install().map(drop), pack: image::pack },
+    Kind { name: "full-image", install: image_tools::install_for_full, pack: image::pack_full },
     Kind { name: "chart", install: || chart::helm().map(drop), pack: chart::pack },
 ];
 

@@ -175,6 +175,11 @@ fn the_shell_scripts_pass_shellcheck() -> Result<()> {
     };
     let mut command = Command::new(shellcheck);
     command.args(["install.sh", "debian/postinst", "debian/prerm", "debian/postrm"]);
+    command.args([
+        "images/collect-tools.sh",
+        "images/docker-entrypoint-full.sh",
+        "images/localstack.sh",
+    ]);
     succeed(command.current_dir(repository().join("deploy"))).map(drop)
 }
 

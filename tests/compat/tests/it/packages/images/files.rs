@@ -42,12 +42,37 @@ fn every_image_has_its_names_and_its_licences() -> Result<()> {
                 has("usr/share/doc/holdfast/THIRD-PARTY-LICENSES.txt.gz"),
                 "{paths}"
             );
-            for (program, package) in [("sh", "busybox"), ("bash", "bash"), ("curl", "curl")] {
+            for (program, package) in [
+                ("sh", "busybox"),
+                ("bash", "bash"),
+                ("curl", "curl"),
+                ("nc", "netcat-openbsd"),
+            ] {
                 let is_there = has(&format!("usr/bin/{program}"));
                 ensure!(is_there == (name != "holdfast"), "{name}: {program}");
                 ensure!(is_there == has(&format!("usr/share/doc/{package}/copyright.gz")));
             }
         }
+        if are_packages_real() {
+            check_full_image(architecture)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_full_image(architecture: &str) -> Result<()> {
+    let file = format!("holdfast-localstack-full_{VERSION}_{architecture}.image");
+    let image = Unpacked::new(&packages("full-image")?.join(file))?;
+    ensure!(image.config()?["architecture"] == architecture);
+    let paths = image.contents()?;
+    let pinned = include_str!("../../../../../../deploy/images/requirements-full.txt");
+    for package in pinned.lines().filter(|line| !line.starts_with('#')) {
+        // This file names the package's licence.
+        let metadata = format!(
+            "/{}.dist-info/METADATA",
+            package.replace('-', "_").replace("==", "-")
+        );
+        ensure!(paths.contains(&metadata), "{architecture}: no {metadata}");
     }
     Ok(())
 }

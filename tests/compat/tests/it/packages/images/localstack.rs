@@ -44,6 +44,8 @@ fn health_waits_for_the_init_scripts(podman: &Podman) -> Result<()> {
            -v $PWD/late.sh:/etc/localstack/init/ready.d/late.sh holdfast-localstack:4.14
         docker exec slow holdfast health --ready --wait 30s
         if podman healthcheck run slow; then exit 1; fi
+        if docker exec slow localstack wait -t 0.3; then exit 1; fi
+        docker exec slow localstack status services
         docker exec slow touch /tmp/go",
     )?;
     podman.wait_until_healthy("slow")?;

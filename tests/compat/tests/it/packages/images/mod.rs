@@ -3,6 +3,8 @@
 mod elasticmq;
 mod engine;
 mod files;
+mod full;
+mod habits;
 mod holdfast;
 mod localstack;
 
