@@ -9,6 +9,7 @@ pub mod browser;
 mod build;
 pub mod chaos;
 pub mod clients;
+pub mod elasticmq;
 pub mod fixture;
 pub mod fuzz;
 pub mod install;

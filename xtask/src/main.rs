@@ -4,7 +4,8 @@ use std::env;
 use std::process::ExitCode;
 
 use xtask::{
-    advisories, bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy, upgrade,
+    advisories, bench, chaos, elasticmq, fixture, fuzz, package, screenshot, signatures, sim, test, tidy,
+    upgrade,
 };
 
 const USAGE: &str = "\
@@ -37,6 +38,7 @@ usage: cargo xtask COMMAND
   screenshot [--all DIR] [--binary FILE]
                   docs/console.png, from a server with an hour of traffic; --all writes every screen into DIR instead,
                   light and dark, wide and narrow
+  elasticmq [--binary FILE]       compares the preset with real ElasticMQ on the same files; needs Maven, Java and Python
   check-macos     lints xtask, the program and the first tier of tests for macOS
   advisories      checks Cargo.lock against the RustSec database; needs the network
   signatures [--count 1000000]    changed bits of signed requests, of which none may be accepted
@@ -61,6 +63,7 @@ fn main() -> ExitCode {
         ["upgrade", options @ ..] => upgrade::run(options),
         ["package", options @ ..] => package::run(options),
         ["screenshot", options @ ..] => screenshot::run(options),
+        ["elasticmq", options @ ..] => elasticmq::run(options),
         ["advisories"] => advisories::run(),
         ["check-macos"] => package::check_macos(),
         ["signatures", options @ ..] => signatures::run(options),

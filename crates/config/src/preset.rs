@@ -4,9 +4,12 @@
 
 mod dotenv;
 pub(crate) mod elasticmq;
+mod elasticmq_queues;
 pub(crate) mod fauxqs;
 mod form;
 mod hocon_file;
+mod hocon_merge;
+mod hocon_setting;
 pub(crate) mod localstack;
 pub(crate) mod variables;
 
@@ -150,6 +153,9 @@ pub(crate) fn apply(
     };
     if raw.given(&table::cluster::LISTEN).is_none() {
         variables::drop_unused_cluster(&mut layer);
+    }
+    if raw.text(&table::OTHER_SERVICES_URL).is_some() {
+        localstack::allow_other_services(&mut layer);
     }
     layer.compat.preset = preset;
     init_dir(&mut layer, &raw, read_file)?;

@@ -14,7 +14,7 @@ use crate::raw::Raw;
 use crate::table::{QUEUES, queue as table};
 
 /// Most tags of a queue, longest key and longest value of one, as SQS has it.
-const TAGS_MAX: usize = 50;
+pub(crate) const TAGS_MAX: usize = 50;
 const TAG_KEY_CHARACTERS_MAX: usize = 128;
 const TAG_VALUE_CHARACTERS_MAX: usize = 256;
 
@@ -90,6 +90,7 @@ pub(crate) fn gather(
 pub(crate) fn check(tables: &[QueueTable]) -> Result<Vec<QueueOptions>, ConfigError> {
     let mut queues: BTreeMap<QueueKey, QueueOptions> = BTreeMap::new();
     let mut keys = Vec::with_capacity(tables.len());
+    let mut implied = BTreeSet::new();
     for table in tables {
         let queue = check_one(table)?;
         if let Some(other) = queues.get(&queue.key) {
@@ -101,6 +102,7 @@ pub(crate) fn check(tables: &[QueueTable]) -> Result<Vec<QueueOptions>, ConfigEr
             .at(other.origin.clone())
             .at(queue.origin));
         }
+        implied.extend(queue.dead_letter_key().filter(|_| !table.takes_any_dlq));
         keys.push(queue.key.clone());
         queues.insert(queue.key.clone(), queue);
     }
@@ -113,7 +115,7 @@ pub(crate) fn check(tables: &[QueueTable]) -> Result<Vec<QueueOptions>, ConfigEr
         while let Some(queue) = next {
             taken.insert(queue.key.clone());
             next = queue.dead_letter_key().and_then(|dead| {
-                let is_new = !taken.contains(&dead);
+                let is_new = implied.contains(&dead) && !taken.contains(&dead);
                 let named = queues.remove(&dead);
                 named.or_else(|| is_new.then(|| QueueOptions::plain(dead, queue.origin.clone())))
             });
@@ -174,7 +176,7 @@ fn dead_letters(
         Err(ConfigError::new(what, cause, hint).at(table.origin.clone()))
     };
     match (dead, max_receives) {
-        (Some(dead), Some(_)) if dead.is_fifo() != name.is_fifo() => refuse(
+        (Some(dead), Some(_)) if dead.is_fifo() != name.is_fifo() && !table.takes_any_dlq => refuse(
             format!("\"{dead}\" cannot be the dead-letter queue of \"{name}\""),
             "both must be FIFO queues, or neither",
         ),
@@ -187,12 +189,13 @@ fn dead_letters(
     }
 }
 
+pub(crate) fn is_tag(key: &str, value: &str) -> bool {
+    (1..=TAG_KEY_CHARACTERS_MAX).contains(&key.chars().count())
+        && value.chars().count() <= TAG_VALUE_CHARACTERS_MAX
+}
+
 fn tags(table: &QueueTable) -> Result<Vec<(String, String)>, ConfigError> {
-    let is_valid = |(key, value): (&String, &String)| {
-        (1..=TAG_KEY_CHARACTERS_MAX).contains(&key.chars().count())
-            && value.chars().count() <= TAG_VALUE_CHARACTERS_MAX
-    };
-    if table.tags.len() > TAGS_MAX || !table.tags.iter().all(is_valid) {
+    if table.tags.len() > TAGS_MAX || !table.tags.iter().all(|(key, value)| is_tag(key, value)) {
         return Err(ConfigError::new(
             "a queue cannot have these tags",
             "a queue has at most 50, with keys of 1 to 128 characters and values of at most 256",

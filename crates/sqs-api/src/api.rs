@@ -80,7 +80,7 @@ impl SqsApi {
         if let Some(action) = targeted {
             exchange.action = action.name;
         }
-        if !["POST", "GET"].contains(&request.method) {
+        if !["POST", "GET"].contains(&request.method) && !self.takes_as_probe(request, body) {
             return Err(ApiError::MethodNotAllowed(request.method.to_owned()));
         }
         if protocol == Protocol::Json && wire::is_other_json(request.headers) {
@@ -102,7 +102,7 @@ impl SqsApi {
         }
         let action = match targeted {
             Some(action) => action,
-            None => find_action(protocol, request, path, &input)?,
+            None => find_action(protocol, request, path, &input, self.is_elasticmq())?,
         };
         exchange.action = action.name;
         check_body_size(body, action.body_bytes_max)?;
@@ -111,6 +111,21 @@ impl SqsApi {
         let call = core.long_work().begin(context.principal.tenant, body.len(), call);
         context.actor().audit(call).await
     }
+
+    /// Only ElasticMQ's preset fixes the account.
+    fn is_elasticmq(&self) -> bool {
+        self.core.options().emulation.account.is_some()
+    }
+
+    /// Whether this is a health check by HEAD, as from `wget --spider`, which ElasticMQ answers. Its action must only read.
+    #[cold]
+    fn takes_as_probe(&self, request: &Request<'_>, body: &[u8]) -> bool {
+        let only_reads = |name: &str| name.starts_with("List") || name.starts_with("Get");
+        self.is_elasticmq()
+            && request.method == "HEAD"
+            && Input::of(Protocol::QueryXml, request, body)
+                .is_ok_and(|input| input.action_name(request).is_some_and(only_reads))
+    }
 }
 
 fn find_action(
@@ -118,6 +133,7 @@ fn find_action(
     request: &Request<'_>,
     path: &str,
     input: &Input<'_>,
+    takes_any_path: bool,
 ) -> Result<&'static Entry, ApiError> {
     let is_queue_address = path != "/";
     let Some(name) = input.action_name(request) else {
@@ -134,6 +150,8 @@ fn find_action(
     match dry_run::find_action(name) {
         // JSON clients may send everything to a queue's address; PHP's does.
         Some(entry) if entry.is_for_queue || !is_queue_address || !protocol.is_query() => Ok(entry),
+        // The endpoint of an ElasticMQ may end with its `context-path`, or with `/queue/`.
+        Some(entry) if takes_any_path => Ok(entry),
         Some(_) | None => Err(ApiError::InvalidAction(name.to_owned())),
     }
 }

@@ -13,7 +13,7 @@ use crate::browser;
 use crate::clients::{self, Variables, debian_program, proxy, python};
 use crate::install::{Missing, node, system_program};
 use crate::package::{chart, image_tools, npm, wheel};
-use crate::recipes::{go, spring};
+use crate::recipes::{go, serverless, spring, terraform};
 use crate::tools::works;
 
 /// Installations spend much of their time waiting for a registry.
@@ -26,8 +26,10 @@ type Tool = (&'static str, &'static [Tier], fn() -> Result<Variables>);
 #[rustfmt::skip]
 const TOOLS: &[Tool] = &[
     ("Go", &[Clients], go::install),
+    ("OpenTofu and the AWS provider", &[Clients], terraform::install),
     ("Chromium", &[Clients], browser::install),
     ("Celery, Dramatiq and moto", &[Clients], || named("HOLDFAST_TEST_PYTHON_WORKERS", python("-workers"))),
+    ("Serverless", &[Clients], serverless::install),
     ("Helm and Kubernetes", &[Packages], chart::install),
     ("containers", &[Packages], image_tools::install),
     ("Spring", &[Packages], spring::install),

@@ -17,6 +17,8 @@ pub(crate) struct QueueTable {
     pub(crate) fields: Fields,
     /// Tags in the order of their keys.
     pub(crate) tags: BTreeMap<String, String>,
+    /// Whether the dead-letter queue may be of the other type, and stays missing if no table names it, as in ElasticMQ.
+    pub(crate) takes_any_dlq: bool,
     pub(crate) origin: Origin,
 }
 
@@ -25,6 +27,7 @@ impl QueueTable {
         Self {
             fields: Fields::from([(declared::NAME.name, FileValue::new(name, origin))]),
             tags: BTreeMap::new(),
+            takes_any_dlq: false,
             origin: origin.clone(),
         }
     }
@@ -64,6 +67,7 @@ impl Reader<'_> {
             let mut queue = QueueTable {
                 fields: BTreeMap::new(),
                 tags: BTreeMap::new(),
+                takes_any_dlq: false,
                 origin: self.origin(table.span().start),
             };
             self.queue_fields("queue", fields, &mut queue)?;

@@ -3,52 +3,88 @@
 use std::io;
 use std::path::Path;
 
-use types::{QueueName, TenantId};
+use types::TenantId;
 
-use super::hocon_file::{HoconFile, Node};
+use super::elasticmq_queues::{Purpose, QueueReader};
+use super::hocon_file::{HoconFile, Node, variables_of_process};
+use super::hocon_setting::{set, without_counterpart};
 use super::{Layer, unreadable};
 use crate::base_url::base_url;
 use crate::declared::Declared;
 use crate::error::ConfigError;
-use crate::file::{FileValue, QueueTable};
+use crate::file::FileValue;
 use crate::flags::Flags;
-use crate::queues;
 use crate::sources::{Environment, ReadFile};
-use crate::table::{self, queue};
+use crate::table;
 
-/// Where ElasticMQ's images have the file, and their data.
-const FILE: &str = "/opt/elasticmq.conf";
+/// Where images of ElasticMQ look for the file: its makers' first, then those of others.
+const FILES: [&str; 4] = [
+    "/opt/elasticmq.conf",
+    "/opt/custom/elasticmq.conf",
+    "/opt/config/elasticmq.conf",
+    "/etc/elasticmq/elasticmq.conf",
+];
+/// Where its images have their data.
 pub(super) const VOLUME: &str = "/data";
+const ACCOUNT_NAME_BYTES_MAX: usize = 64;
+/// ElasticMQ's defaults, for a file that refers to one, as in `port = ${rest-sqs.bind-port}`.
+const DEFAULTS: [(&str, &str); 13] = [
+    ("node-address.protocol", "http"),
+    ("node-address.host", "localhost"),
+    ("node-address.port", "9324"),
+    ("node-address.context-path", ""),
+    ("rest-sqs.enabled", "true"),
+    ("rest-sqs.bind-port", "9324"),
+    ("rest-sqs.bind-hostname", "0.0.0.0"),
+    ("rest-sqs.sqs-limits", "strict"),
+    ("rest-stats.bind-port", "9325"),
+    ("queues-storage.enabled", "false"),
+    ("messages-storage.enabled", "false"),
+    ("aws.region", "elasticmq"),
+    ("aws.accountId", "000000000000"),
+];
 
-/// Reads the file that `-Dconfig.file` names, or else the one of the image if it is there.
+/// Reads the file that `-Dconfig.file` names, or else the first of the images' that is there.
 pub(super) fn find(
     flags: &Flags,
     environment: Environment<'_>,
     read_file: ReadFile<'_>,
     is_open: bool,
 ) -> Result<Layer, ConfigError> {
-    let variables = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS"];
+    let variables = [
+        "JAVA_TOOL_OPTIONS",
+        "JDK_JAVA_OPTIONS",
+        "JAVA_OPTS",
+        "_JAVA_OPTIONS",
+    ];
     let java: Vec<String> = variables.into_iter().filter_map(environment).collect();
     let words = java.iter().flat_map(|text| text.split_whitespace());
     let given = words
         .filter_map(|word| word.strip_prefix("-D"))
         .chain(flags.properties.iter().map(String::as_str));
-    let (mut named, mut properties) = (None, Vec::new());
+    let (mut named, mut properties, mut is_forced) = (None, Vec::new(), false);
     for property in given {
         match property.split_once('=').unwrap_or((property, "")) {
             ("config.file", path) => named = Some(path),
+            ("config.override_with_env_vars", value) => is_forced = value.eq_ignore_ascii_case("true"),
             (key, value) => properties.push((key.to_owned(), value.to_owned())),
         }
     }
-    let path = Path::new(named.unwrap_or(FILE));
-    let text = match read_file(path) {
-        Ok(text) => text,
-        // The image's own command names its file, which it has even if nobody mounted one.
-        Err(error) if error.kind() == io::ErrorKind::NotFound && path == Path::new(FILE) => String::new(),
-        Err(error) => return Err(unreadable(path, &error)),
-    };
-    let file = HoconFile::parse(path, &text, &properties)?;
-    let mut layer = layer(&file.root(), is_open)?;
+    if is_forced {
+        properties
+            .extend(variables_of_process().filter_map(|(name, value)| Some((forced_key(&name)?, value))));
+    }
+    let (path, text) = first_file(named, read_file)?;
+    let file = HoconFile::parse(path, &text, &properties, &DEFAULTS)?;
+    let mut layer = settings(&file.root(), is_open)?;
+    let stored = stored_queues(&file.root(), read_file).unwrap_or_else(|error| {
+        layer.note(
+            &file.root().origin(),
+            format!("queues-storage: {}: {}", error.what, error.cause),
+        );
+        None
+    });
+    add_queues(&mut layer, &file, stored.as_ref(), Purpose::Preset)?;
     let mounts = is_open
         .then(|| read_file(Path::new("/proc/self/mountinfo")).ok())
         .flatten();
@@ -59,6 +95,54 @@ pub(super) fn find(
     layer.storage = storage_directory(&file.root());
     layer.is_persistent = (layer.is_persistent || is_mounted) && !is_pruned;
     Ok(layer)
+}
+
+/// Returns the setting that a variable such as `CONFIG_FORCE_rest__sqs_bind__port` overrides.
+fn forced_key(variable: &str) -> Option<String> {
+    let parts = variable.strip_prefix("CONFIG_FORCE_")?.split("___");
+    Some(Vec::from_iter(parts.map(|part| part.replace("__", "-").replace('_', "."))).join("_"))
+}
+
+fn first_file<'a>(
+    named: Option<&'a str>,
+    read_file: ReadFile<'_>,
+) -> Result<(&'a Path, String), ConfigError> {
+    for name in named.into_iter().chain(FILES) {
+        let path = Path::new(name);
+        match read_file(path) {
+            Ok(text) => return Ok((path, text)),
+            // An image's own command names its file, which it has even if nobody mounted one.
+            Err(error)
+                if FILES.contains(&name)
+                    && matches!(
+                        error.kind(),
+                        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                    ) => {}
+            Err(error) => return Err(unreadable(path, &error)),
+        }
+    }
+    Ok((Path::new(FILES[0]), String::new()))
+}
+
+/// Returns the file of `queues-storage`, if ElasticMQ would create queues from it.
+fn stored_queues(root: &Node<'_>, read_file: ReadFile<'_>) -> Result<Option<HoconFile>, ConfigError> {
+    let path = enabled(root, "queues-storage")?.and_then(|storage| storage.field("path"));
+    let (Some(path), None) = (path, enabled(root, "messages-storage")?) else {
+        return Ok(None);
+    };
+    let path = Path::new(path.text()?);
+    match read_file(path) {
+        Ok(text) => HoconFile::parse(path, &text, &[], &[]).map(Some),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(unreadable(path, &error)),
+    }
+}
+
+fn enabled<'a>(root: &Node<'a>, section: &str) -> Result<Option<Node<'a>>, ConfigError> {
+    match root.field(section) {
+        Some(section) => Ok(section.is_on("enabled")?.then_some(section)),
+        None => Ok(None),
+    }
 }
 
 /// Returns the directory of the first storage that is enabled and is a file: a volume is likely to be mounted there.
@@ -78,9 +162,10 @@ fn storage_directory(root: &Node<'_>) -> Option<String> {
 
 /// Reads a file to migrate.
 pub(crate) fn read(path: &Path, text: &str) -> Result<Layer, ConfigError> {
-    let file = HoconFile::parse(path, text, &[])?;
+    let file = HoconFile::parse(path, text, &[], &DEFAULTS)?;
     let root = file.root();
-    let mut layer = layer(&root, false)?;
+    let mut layer = settings(&root, false)?;
+    add_queues(&mut layer, &file, None, Purpose::Migration)?;
     for (option, text) in [
         (&table::PORT, "9324"),
         (&table::CONTROL_PORT, "9325"),
@@ -97,6 +182,12 @@ pub(crate) fn read(path: &Path, text: &str) -> Result<Layer, ConfigError> {
             "auto-create-queues works only with --compat elasticmq and the original file",
         );
     }
+    if let Some(node) = root.field("aws").filter(|_| layer.compat.account_name.is_some()) {
+        layer.note(
+            &node.origin(),
+            "aws.accountId: without the preset, URLs and ARNs have twelve digits",
+        );
+    }
     let account = layer.compat.account;
     if let Some(node) = root.field("aws").filter(|_| account != TenantId::DEV) {
         layer.note(
@@ -107,31 +198,63 @@ pub(crate) fn read(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     Ok(layer)
 }
 
-fn layer(root: &Node<'_>, is_open: bool) -> Result<Layer, ConfigError> {
+/// Reads all but the queues.
+fn settings(root: &Node<'_>, is_open: bool) -> Result<Layer, ConfigError> {
     let mut layer = Layer::default();
-    // First, because the queues belong to its account.
-    if let Some(aws) = root.field("aws") {
-        section(&mut layer, &aws, is_open)?;
-    }
     for node in root.fields()? {
         match node.key() {
-            "aws" | "generate-node-address" => {}
+            "queues" | "generate-node-address" => {}
             "node-address" if root.is_on("generate-node-address")? => {}
             "node-address" => node_address(&mut layer, &node)?,
-            "rest-sqs" | "rest-stats" | "queues-storage" | "messages-storage" | "auto-create-queues" => {
+            "aws" | "rest-sqs" | "queues-storage" | "messages-storage" | "auto-create-queues" => {
                 section(&mut layer, &node, is_open)?;
             }
-            "queues" => {
-                for declared in node.fields()? {
-                    let name = queue_name(&declared, declared.key(), declared.is_on("fifo")?)?;
-                    let table = queue_table(&mut layer, &declared, &name)?;
-                    layer.file.queues.push(table);
+            // ElasticMQ 1.7 does not read this section, so no mistake in it stops a start.
+            "rest-stats" => {
+                if let Err(error) = section(&mut layer, &node, is_open) {
+                    layer.note(&node.origin(), format!("{}, and has no effect", error.what));
                 }
             }
             _ => without_counterpart(&mut layer, &node),
         }
     }
+    let port = |option: &Declared, usual: u16| {
+        let given = layer.file.options.get(option.name);
+        given
+            .and_then(|given| option.kind.number(&given.text))
+            .unwrap_or(usual)
+    };
+    // ElasticMQ 1.7 has only one port, which may be 9325.
+    if port(&table::PORT, 9324) == port(&table::CONTROL_PORT, 9325) {
+        free_control_port(&mut layer, root);
+    }
     Ok(layer)
+}
+
+/// The control port cannot be closed, but it need not take a port that is wanted for something else.
+fn free_control_port(layer: &mut Layer, cause: &Node<'_>) {
+    let any = FileValue::new("0", &cause.origin());
+    layer.file.options.insert(table::CONTROL_PORT.name, any);
+}
+
+/// As in ElasticMQ, a stored queue outranks one of the same name in the file.
+fn add_queues(
+    layer: &mut Layer,
+    file: &HoconFile,
+    stored: Option<&HoconFile>,
+    purpose: Purpose,
+) -> Result<(), ConfigError> {
+    let mut nodes = Vec::new();
+    for queues in stored
+        .into_iter()
+        .chain([file])
+        .filter_map(|file| file.root().field("queues"))
+    {
+        nodes.extend(queues.fields()?);
+    }
+    let mut reader = QueueReader::new(layer, purpose);
+    reader.declare(&nodes)?;
+    enabled(&file.root(), "auto-create-queues")?.map_or(Ok(()), |section| reader.auto_create(&section))
 }
 
 fn section(layer: &mut Layer, section: &Node<'_>, is_open: bool) -> Result<(), ConfigError> {
@@ -139,13 +262,12 @@ fn section(layer: &mut Layer, section: &Node<'_>, is_open: bool) -> Result<(), C
     for node in section.fields()? {
         let origin = node.origin();
         match (section.key(), node.key()) {
-            ("aws", "region") => set(layer, &table::REGION, &node)?,
-            ("aws", "accountId") => {
-                // Without quotes it is a number, which may have lost its leading zeros.
-                let digits =
-                    |text: &str| TenantId::from_digits(&format!("{text:0>12}")).filter(|_| !text.is_empty());
-                layer.compat.account = node.parse("twelve digits", digits)?;
-            }
+            ("aws", "region") if table::REGION.accepts(node.text()?) => set(layer, &table::REGION, &node)?,
+            ("aws", "region") => layer.note(
+                &origin,
+                format!("aws.region has no effect: a region has {}", table::REGION.kind),
+            ),
+            ("aws", "accountId") => account(layer, &node)?,
             ("rest-sqs", "enabled") if !is_enabled => {
                 layer.note(&origin, "rest-sqs.enabled has no effect: SQS is always served")
             }
@@ -161,20 +283,13 @@ fn section(layer: &mut Layer, section: &Node<'_>, is_open: bool) -> Result<(), C
                     layer.note(&origin, "rest-sqs.sqs-limits has no effect: the limits of SQS on messages and batches always hold");
                 }
             }
-            ("rest-stats", "enabled") if !is_enabled => {
-                // The control port cannot be closed, but it need not take the port of another server.
-                layer
-                    .file
-                    .options
-                    .insert(table::CONTROL_PORT.name, FileValue::new("0", &origin));
-            }
+            ("rest-stats", "enabled") if !is_enabled => free_control_port(layer, &node),
             ("rest-stats", "bind-port") => set(layer, &table::CONTROL_PORT, &node)?,
             ("queues-storage" | "messages-storage", "enabled") if is_enabled => {
                 layer.is_persistent = true;
                 let name = section.key();
-                layer.note(&origin, format!("{name}: queues and messages are kept in store.data_dir; what ElasticMQ has stored is not read"));
+                layer.note(&origin, format!("{name}: queues and messages are kept in store.data_dir; ElasticMQ's database is not read"));
             }
-            ("auto-create-queues", "enabled") if is_enabled => auto_create(layer, section)?,
             (_, "enabled")
             | ("queues-storage" | "messages-storage", _)
             | ("auto-create-queues", "template") => {}
@@ -188,138 +303,53 @@ fn section(layer: &mut Layer, section: &Node<'_>, is_open: bool) -> Result<(), C
     Ok(())
 }
 
+/// ElasticMQ puts any text into URLs as it is written, and `queue` for none.
+fn account(layer: &mut Layer, node: &Node<'_>) -> Result<(), ConfigError> {
+    let text = Some(node.text()?)
+        .filter(|text| !text.is_empty())
+        .unwrap_or("queue");
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    if text.len() > ACCOUNT_NAME_BYTES_MAX || !text.bytes().all(is_plain) {
+        let form = format!("at most {ACCOUNT_NAME_BYTES_MAX} letters, digits, hyphens and underscores");
+        layer.note(
+            &node.origin(),
+            format!("aws.accountId has no effect: an account has {form}"),
+        );
+        return Ok(());
+    }
+    layer.compat.account = TenantId::from_digits(&format!("{text:0>12}")).unwrap_or(TenantId::DEV);
+    layer.compat.account_name = TenantId::from_digits(text).is_none().then(|| text.to_owned());
+    Ok(())
+}
+
 fn node_address(layer: &mut Layer, address: &Node<'_>) -> Result<(), ConfigError> {
     let (mut protocol, mut host, mut port, mut path) = ("http", "localhost", 9324_u16, "");
     for node in address.fields()? {
         match node.key() {
-            "protocol" => {
-                protocol = node.parse("http or https", |text| {
-                    ["http", "https"].contains(&text).then_some(text)
-                })?
-            }
+            "protocol" => protocol = node.text()?,
             "host" => host = node.text()?,
             "port" => port = node.parse(&table::PORT.kind, |text| text.parse().ok())?,
-            "context-path" => path = node.text()?.trim_matches('/'),
+            "context-path" => path = node.text()?.trim().trim_matches('/'),
             _ => without_counterpart(layer, &node),
         }
     }
-    let refuse = |cause: String, hint| {
-        Err(ConfigError::new("node-address cannot be used", cause, hint).at(address.origin()))
-    };
+    let origin = address.origin();
     if host == "*" {
-        return match path.is_empty() {
-            true => Ok(()),
-            false => refuse(
-                "a context-path works only with a fixed host".to_owned(),
-                "name the host, or leave out context-path",
-            ),
-        };
-    }
-    let url = format!("{protocol}://{host}:{port}/{path}");
-    let Some(url) = base_url(&url).filter(|_| !host.is_empty() && !host.contains('/')) else {
-        return refuse(
-            format!("{} is not a URL", url.escape_debug()),
-            "correct host or context-path",
-        );
-    };
-    layer.set(&table::PUBLIC_URL, url, &address.origin());
-    Ok(())
-}
-
-fn auto_create(layer: &mut Layer, section: &Node<'_>) -> Result<(), ConfigError> {
-    let table = match section.field("template") {
-        Some(template) => {
-            let name = queue_name(&template, "template", template.is_on("fifo")?)?;
-            queue_table(layer, &template, &name)?
+        if !path.is_empty() {
+            layer.note(
+                &origin,
+                "node-address.context-path is in queue URLs only with a fixed host",
+            );
         }
-        None => QueueTable::named("template", &section.origin()),
-    };
-    layer.compat.auto_create = queues::check(&[table])?.pop();
-    Ok(())
-}
-
-/// ElasticMQ adds the suffix to the name of a FIFO queue.
-fn queue_name(node: &Node<'_>, name: &str, is_fifo: bool) -> Result<QueueName, ConfigError> {
-    let suffix = if is_fifo && !name.ends_with(".fifo") {
-        ".fifo"
-    } else {
-        ""
-    };
-    let parsed = format!("{name}{suffix}").parse();
-    parsed.map_err(|_| super::bad_value(&node.name(), name, &queue::NAME.kind, &node.origin()))
-}
-
-fn queue_table(layer: &mut Layer, declared: &Node<'_>, name: &QueueName) -> Result<QueueTable, ConfigError> {
-    let mut table = QueueTable::named(name.as_str(), &declared.origin());
-    if layer.compat.account != TenantId::DEV {
-        table.set(
-            &queue::ACCOUNT,
-            layer.compat.account.to_string(),
-            &declared.origin(),
-        );
+        return Ok(());
     }
-    for node in declared.fields()? {
-        let origin = node.origin();
-        match node.key() {
-            "defaultVisibilityTimeout" => seconds(&mut table, &queue::VISIBILITY, &node)?,
-            "delay" => seconds(&mut table, &queue::DELAY, &node)?,
-            "receiveMessageWait" => seconds(&mut table, &queue::WAIT, &node)?,
-            "contentBasedDeduplication" => match (node.boolean()?, name.is_fifo()) {
-                (is_on, true) => table.set(&queue::CONTENT_BASED_DEDUPLICATION, is_on.to_string(), &origin),
-                (true, false) => layer.note(
-                    &origin,
-                    format!("{} has no effect: the queue is not FIFO", node.name()),
-                ),
-                (false, false) => {}
-            },
-            "deadLettersQueue" => {
-                let (dead, count) = (node.required("name")?, node.required("maxReceiveCount")?);
-                let dead = queue_name(&dead, dead.text()?, name.is_fifo())?;
-                table.set(&queue::DLQ_QUEUE, dead.as_str(), &origin);
-                table.set(
-                    &queue::DLQ_MAX_RECEIVES,
-                    checked(&queue::DLQ_MAX_RECEIVES, &count)?,
-                    &origin,
-                );
-            }
-            "tags" => {
-                for tag in node.fields()? {
-                    table.tags.insert(tag.key().to_owned(), tag.text()?.to_owned());
-                }
-            }
-            "copyTo" | "moveTo" => {
-                let error = ConfigError::new(
-                    format!("{} is not supported", node.name()),
-                    "SQS does not pass the messages of one queue on to another",
-                    "remove it; to reach several queues, publish to a topic that they subscribe to",
-                );
-                return Err(error.at(origin));
-            }
-            // ElasticMQ writes the two times when it stores its queues.
-            "fifo" | "created" | "lastModified" => {}
-            _ => without_counterpart(layer, &node),
-        }
+    let url = format!("{}://{host}:{port}/{path}", protocol.to_ascii_lowercase());
+    match base_url(&url).filter(|_| !host.is_empty() && !host.contains('/')) {
+        Some(url) => layer.set(&table::PUBLIC_URL, url, &origin),
+        None => layer.note(
+            &origin,
+            format!("node-address has no effect: {url:?} is not a URL"),
+        ),
     }
-    Ok(table)
-}
-
-/// ElasticMQ drops fractions of a second, and a number without a unit is milliseconds.
-fn seconds(table: &mut QueueTable, option: &Declared, node: &Node<'_>) -> Result<(), ConfigError> {
-    let text = format!("{}s", node.duration()?.as_secs());
-    node.parse(queues::form(option), |_| option.accepts(&text).then_some(()))?;
-    table.set(option, text, &node.origin());
     Ok(())
-}
-
-pub(super) fn checked<'a>(option: &Declared, node: &Node<'a>) -> Result<&'a str, ConfigError> {
-    node.parse(queues::form(option), |text| option.accepts(text).then_some(text))
-}
-
-pub(super) fn set(layer: &mut Layer, option: &Declared, node: &Node<'_>) -> Result<(), ConfigError> {
-    layer.set(option, checked(option, node)?, &node.origin());
-    Ok(())
-}
-
-pub(super) fn without_counterpart(layer: &mut Layer, node: &Node<'_>) {
-    layer.note(&node.origin(), format!("{} has no counterpart", node.name()));
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::Layer;
-use super::elasticmq::{checked, set, without_counterpart};
 use super::hocon_file::{HoconFile, Node};
+use super::hocon_setting::{checked, set, without_counterpart};
 use crate::declared::Declared;
 use crate::error::ConfigError;
 use crate::file::{Fields, FileValue, QueueTable, TopicTable};
@@ -22,7 +22,7 @@ static QUEUE_ATTRIBUTES: [(&str, &Declared); 5] = [
 
 /// Reads a file to migrate.
 pub(crate) fn read(path: &Path, text: &str) -> Result<Layer, ConfigError> {
-    let file = HoconFile::parse(path, text, &[])?;
+    let file = HoconFile::parse(path, text, &[], &[])?;
     let root = file.root();
     let mut layer = Layer::default();
     layer.set(&table::PORT, "4566", &root.origin());

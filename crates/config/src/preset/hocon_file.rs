@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use hocon::parser::AstNode;
-use hocon::{Config, HoconError, HoconValue, ParseOptions, ResolveOptions};
+use hocon::resolver::{InternalResolveOptions, resolve};
+use hocon::{HoconError, HoconValue};
 
 use super::bad_value;
+use super::hocon_merge::merged;
 use crate::error::ConfigError;
 use crate::origin::Origin;
 use crate::sources::BYTE_ORDER_MARK;
@@ -32,34 +33,48 @@ pub(super) struct Node<'a> {
 
 impl HoconFile {
     /// Properties override the file, as in Java. Includes and `${VARIABLE}` are read from this machine and process.
+    /// `defaults` serve only substitutions.
     pub(super) fn parse(
         path: &Path,
         text: &str,
         properties: &[(String, String)],
+        defaults: &[(&str, &str)],
     ) -> Result<Self, ConfigError> {
         // With CR alone at the ends of lines, a comment would take the rest of the file with it.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let text = without_classpath(text.trim_start_matches(BYTE_ORDER_MARK));
         let refuse = |error: HoconError| refusal(path, error);
-        let unresolved = || ParseOptions::defaults().with_resolve_substitutions(false);
-        let beside = path.parent().unwrap_or(path).to_owned();
-        let mut config =
-            hocon::parse_string_with_options(&text, unresolved().with_base_dir(beside)).map_err(refuse)?;
+        let tree_of = |text: &str| {
+            let tree = hocon::tokenize(text).and_then(|tokens| hocon::parser::parse_tokens(&tokens));
+            tree.map_err(|error| refuse(HoconError::Parse(error)))
+        };
+        let mut tree = tree_of(&text)?;
+        let mut lines = BTreeMap::new();
+        note_lines(&tree, &[], &mut lines);
+        let AstNode::Object { fields, .. } = &mut tree else {
+            let what = format!("{} cannot be parsed", path.display());
+            return Err(ConfigError::new(
+                what,
+                "it is a list",
+                "write the settings as an object",
+            ));
+        };
         for (key, value) in properties {
             let keys: Vec<String> = key.split('.').map(quoted).collect();
-            let line = format!("{} = {}", keys.join("."), quoted(value));
-            config = hocon::parse_string_with_options(&line, unresolved())
-                .map_err(refuse)?
-                .with_fallback(&config);
+            if let AstNode::Object { fields: more, .. } =
+                tree_of(&format!("{} = {}", keys.join("."), quoted(value)))?
+            {
+                fields.extend(more);
+            }
         }
-        let config = config.resolve(ResolveOptions::defaults()).map_err(refuse)?;
-        let mut lines = BTreeMap::new();
-        if let Ok(tree) = hocon::tokenize(&text).and_then(|tokens| hocon::parser::parse_tokens(&tokens)) {
-            note_lines(&tree, &[], &mut lines);
-        }
+        let defaults = defaults
+            .iter()
+            .map(|&(key, value)| (key.to_owned(), value.to_owned()));
+        let options = InternalResolveOptions::new(variables_of_process().chain(defaults).collect())
+            .with_base_dir(path.parent().unwrap_or(path).to_owned());
         Ok(Self {
             path: path.to_owned(),
-            root: object(&config),
+            root: resolve(merged(tree), &options).map_err(|error| refuse(HoconError::Resolve(error)))?,
             lines,
             properties: properties.iter().map(|(key, _)| key.clone()).collect(),
         })
@@ -173,10 +188,13 @@ impl<'a> Node<'a> {
         self.field(key).map_or(Ok(false), |field| field.boolean())
     }
 
-    pub(super) fn duration(&self) -> Result<Duration, ConfigError> {
+    /// Returns the whole seconds of a time, which may be negative.
+    pub(super) fn seconds(&self) -> Result<i64, ConfigError> {
         self.parse("a time such as 10 seconds", |text| {
+            let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
             let alone = hocon::parse_with_env(&format!("time = {}", quoted(text)), &HashMap::new());
-            alone.ok()?.get_duration("time").ok()
+            let time = alone.ok()?.get_duration("time").ok()?;
+            Some(sign * i64::try_from(time.as_secs()).unwrap_or(i64::MAX))
         })
     }
 
@@ -191,18 +209,21 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn object(config: &Config) -> HoconValue {
-    let field = |key: &str| Some((key.to_owned(), config.get(&quoted(key))?.clone()));
-    HoconValue::Object(config.keys().into_iter().filter_map(field).collect())
+/// Returns the variables of this process that are text.
+pub(super) fn variables_of_process() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
 }
 
 /// Drops `include classpath(…)`, which names the defaults in ElasticMQ's own jar. Lines keep their numbers.
 fn without_classpath(text: &str) -> String {
     let rest_of = |line: &str| {
-        let target = line.trim_start().strip_prefix("include")?.trim_start();
+        let (before, target) = line
+            .split_once("include")
+            .filter(|(before, _)| matches!(before.trim(), "" | "{"))?;
+        let target = target.trim_start();
         let target = target.strip_prefix("required(").unwrap_or(target).trim_start();
         let (_, rest) = target.strip_prefix("classpath(")?.split_once(')')?;
-        Some(rest.trim_start_matches([')', ',', ' ']).to_owned())
+        Some(before.to_owned() + rest.trim_start_matches([')', ',', ' ']))
     };
     let lines: Vec<String> = text
         .lines()

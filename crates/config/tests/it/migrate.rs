@@ -30,6 +30,7 @@ queues {
   }
   orders-dlq { }
   events { fifo = true, deadLettersQueue { name = lost, maxReceiveCount = 1 } }
+  lost { fifo = true }
   "x.fifo" { fifo = true, contentBasedDeduplication = true }
 }
 "#;

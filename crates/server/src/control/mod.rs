@@ -1,6 +1,7 @@
 //! The control port: probes, metrics, the admin API and the console, on a runtime of its own.
 
 pub(crate) mod console_pages;
+pub(crate) mod elasticmq_pages;
 mod own_node;
 mod pages;
 mod plane;

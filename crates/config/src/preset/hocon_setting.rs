@@ -1,0 +1,20 @@
+//! One value of a HOCON or JSON file as an option of ours, or as a note.
+
+use super::Layer;
+use super::hocon_file::Node;
+use crate::declared::Declared;
+use crate::error::ConfigError;
+use crate::queues;
+
+pub(super) fn checked<'a>(option: &Declared, node: &Node<'a>) -> Result<&'a str, ConfigError> {
+    node.parse(queues::form(option), |text| option.accepts(text).then_some(text))
+}
+
+pub(super) fn set(layer: &mut Layer, option: &Declared, node: &Node<'_>) -> Result<(), ConfigError> {
+    layer.set(option, checked(option, node)?, &node.origin());
+    Ok(())
+}
+
+pub(super) fn without_counterpart(layer: &mut Layer, node: &Node<'_>) {
+    layer.note(&node.origin(), format!("{} has no counterpart", node.name()));
+}
