@@ -1,9 +1,9 @@
 //! Where the API answers as another program does.
 
-use queue_core::AttributeChange;
-use types::{Region, TenantId};
+use std::collections::BTreeMap;
 
-use crate::forwards::Forwards;
+use queue_core::AttributeChange;
+use types::{QueueKey, QueueName, Region, TenantId};
 
 /// The name under which LocalStack's documentation reaches this machine. All its subdomains do too.
 pub const LOCALSTACK_DOMAIN: &str = "localhost.localstack.cloud";
@@ -23,6 +23,15 @@ pub struct Emulation {
     pub shows_messages: bool,
     /// Whether a publish over REST creates its topic, and is answered as by TinyMQ.
     pub is_tinymq: bool,
+}
+
+/// The targets of ElasticMQ's `copyTo` and `moveTo`, which are in the same account.
+#[derive(Debug, Clone)]
+pub struct Forwards {
+    /// These get a message as well.
+    pub copy_to: BTreeMap<QueueKey, QueueName>,
+    /// These get it instead.
+    pub move_to: BTreeMap<QueueKey, QueueName>,
 }
 
 /// The settings of a queue without its name.

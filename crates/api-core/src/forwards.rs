@@ -10,15 +10,7 @@ use queue_core::{Content, Deduplication, EnqueueEntry, Enqueued, QueueError, STA
 use types::{QueueKey, QueueName};
 
 use crate::Context;
-
-/// The targets of queues, which are in the same account.
-#[derive(Debug, Clone)]
-pub struct Forwards {
-    /// These get a message as well.
-    pub copy_to: BTreeMap<QueueKey, QueueName>,
-    /// These get it instead.
-    pub move_to: BTreeMap<QueueKey, QueueName>,
-}
+use crate::emulation::Forwards;
 
 impl Forwards {
     /// Stores messages wherever a send to `source` leads, and returns the result of each.

@@ -73,77 +73,27 @@ const BOTH: &[Emulator] = &[
 
 impl Leniency {
     /// Returns who allows it, and the warning.
+    #[rustfmt::skip]
     const fn row(self) -> (&'static [Emulator], &'static str) {
         match self {
-            Self::UnknownAttribute => (
-                ELASTICMQ,
-                "AWS would refuse an attribute that this queue cannot have: it is ignored",
-            ),
-            Self::OutOfRange => (
-                BOTH,
-                "AWS would refuse a value that is out of range: the nearest allowed one is used",
-            ),
-            Self::InvalidValue => (
-                BOTH,
-                "AWS would refuse the value of this attribute: it is ignored",
-            ),
-            Self::ThroughputLimit => (
-                BOTH,
-                "AWS would refuse this FifoThroughputLimit unless DeduplicationScope is messageGroup",
-            ),
-            Self::FifoByName => (
-                ELASTICMQ,
-                "AWS would refuse this name without FifoQueue=true: the queue is a FIFO queue",
-            ),
-            Self::QueueDiffers => (
-                ELASTICMQ,
-                "AWS would refuse to create a queue that exists with other attributes: it stays as it is",
-            ),
-            Self::TagsDiffer => (
-                BOTH,
-                "AWS would refuse to create a queue that exists with other tags: it stays as it is",
-            ),
-            Self::InvalidRedrivePolicy => (
-                LOCALSTACK,
-                "AWS would refuse this RedrivePolicy: the queue gets no dead-letter queue",
-            ),
-            Self::DeadLettersByName => (
-                BOTH,
-                "AWS would refuse a deadLetterTargetArn that is no ARN: its last part names the queue",
-            ),
-            Self::DeadLettersMissing => (
-                BOTH,
-                "AWS would refuse a dead-letter queue that does not exist: messages move once it does",
-            ),
-            Self::DeadLettersOfOtherType => (
-                BOTH,
-                "AWS would refuse a dead-letter queue of the other type: here it gets the dead letters",
-            ),
-            Self::Forwarding => (
-                ELASTICMQ,
-                "AWS would refuse copyTo and moveTo: there, only a topic passes messages on",
-            ),
-            Self::AccountName => (
-                ELASTICMQ,
-                "AWS would refuse an account id that is not twelve digits: queue URLs and ARNs have it",
-            ),
-            Self::TopicAttribute => (
-                LOCALSTACK,
-                "AWS would refuse this attribute of a topic: it is ignored",
-            ),
-            Self::TopicDiffers => (
-                LOCALSTACK,
-                "AWS would refuse to create a topic that exists with other attributes: it stays as it is",
-            ),
-            Self::DeniedDelivery => (
-                WITHOUT_IAM,
-                "AWS would refuse this delivery, because the queue's policy does not let this topic send: \
-                 it is delivered unless ENFORCE_IAM=1 is set",
-            ),
-            Self::TextMessage => (
-                LOCALSTACK,
-                "a publish to a phone number is accepted, but nothing is sent",
-            ),
+            Self::UnknownAttribute => (ELASTICMQ, "AWS would refuse an attribute that this queue cannot have: it is ignored"),
+            Self::OutOfRange => (BOTH, "AWS would refuse a value that is out of range: the nearest allowed one is used"),
+            Self::InvalidValue => (BOTH, "AWS would refuse the value of this attribute: it is ignored"),
+            Self::ThroughputLimit => (BOTH, "AWS would refuse this FifoThroughputLimit unless DeduplicationScope is messageGroup"),
+            Self::FifoByName => (ELASTICMQ, "AWS would refuse this name without FifoQueue=true: the queue is a FIFO queue"),
+            Self::QueueDiffers => (ELASTICMQ, "AWS would refuse to create a queue that exists with other attributes: it stays as it is"),
+            Self::TagsDiffer => (BOTH, "AWS would refuse to create a queue that exists with other tags: it stays as it is"),
+            Self::InvalidRedrivePolicy => (LOCALSTACK, "AWS would refuse this RedrivePolicy: the queue gets no dead-letter queue"),
+            Self::DeadLettersByName => (BOTH, "AWS would refuse a deadLetterTargetArn that is no ARN: its last part names the queue"),
+            Self::DeadLettersMissing => (BOTH, "AWS would refuse a dead-letter queue that does not exist: messages move once it does"),
+            Self::DeadLettersOfOtherType => (BOTH, "AWS would refuse a dead-letter queue of the other type: here it gets the dead letters"),
+            Self::Forwarding => (ELASTICMQ, "AWS would refuse copyTo and moveTo: there, only a topic passes messages on"),
+            Self::AccountName => (ELASTICMQ, "AWS would refuse an account id that is not twelve digits: queue URLs and ARNs have it"),
+            Self::TopicAttribute => (LOCALSTACK, "AWS would refuse this attribute of a topic: it is ignored"),
+            Self::TopicDiffers => (LOCALSTACK, "AWS would refuse to create a topic that exists with other attributes: it stays as it is"),
+            Self::DeniedDelivery => (WITHOUT_IAM, "AWS would refuse this delivery, because the queue's policy does not let this topic send: \
+                 it is delivered unless ENFORCE_IAM=1 is set"),
+            Self::TextMessage => (LOCALSTACK, "a publish to a phone number is accepted, but nothing is sent"),
         }
     }
 }

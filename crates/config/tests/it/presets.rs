@@ -137,6 +137,11 @@ fn localstack_takes_its_variables_below_our_own() {
     assert_eq!(options.compat.localstack_host.as_deref(), Some("localstack"));
     assert_eq!(options.compat.localstack_port, Some(7000));
     assert_eq!(options.compat.endpoint_strategy, Some(EndpointStrategy::Path));
+    assert_eq!(options.compat.services, ["sqs", "s3", "sns", "dynamodb"]);
+    assert_eq!(
+        options.compat.legacy_init_dir.to_str(),
+        Some("/docker-entrypoint-initaws.d")
+    );
     warns(&options, "SERVICES names s3, dynamodb:");
     warns(&options, "not on 0.0.0.0:443");
     assert_eq!(

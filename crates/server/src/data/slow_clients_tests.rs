@@ -96,14 +96,7 @@ fn plane(broker: &Broker) -> DataPlane {
     let health = Health::new(&defaults, broker, endpoints, &Deployment::Alone, &directory, None);
     let pages = ServerPages::without_extras(health);
     let (recorder, open_files) = (Recorder::new(metrics, &[], None), OpenFiles::raise(0, 0));
-    DataPlane::new(
-        &defaults,
-        api,
-        pages,
-        recorder,
-        Addresses::default(),
-        open_files,
-    )
+    DataPlane::new(&defaults, api, pages, recorder, Addresses::default(), open_files)
 }
 
 /// Serves one connection whose client does something, between looks of the watchdog.

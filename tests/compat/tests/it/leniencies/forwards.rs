@@ -6,6 +6,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::{bodies, preset, warned_once};
+use crate::verbs::Shell;
 
 fn elasticmq(text: &str) -> Result<(Server, TempDir)> {
     let folder = tempfile::tempdir()?;
@@ -86,5 +87,6 @@ fn d13_urls_and_arns_have_the_account_id_as_it_was_written() -> Result<()> {
         json!({"QueueUrl": "/000000000000/d"}),
     )?;
     assert_eq!(sources["queueUrls"], json!([url]));
+    Shell::of(&server).done(&["peek", "a"])?;
     Ok(())
 }
