@@ -28,14 +28,17 @@ impl Forwards {
         let own = if home == source {
             entries.clone()
         } else {
-            check_source(context, source, &entries).await?;
-            entries.iter().map(|entry| fitted(entry, &home)).collect()
+            check_source(context, source.clone(), &entries).await?;
+            entries
+                .iter()
+                .map(|entry| fitted(entry, &source, &home))
+                .collect()
         };
         let mut results = broker.enqueue(home, own).await?;
         for target in copies {
             // A repeat to a FIFO queue is copied too: the first try may have ended before its copy.
             let stored = entries.iter().zip(&results).filter(|(_, result)| result.is_ok());
-            let copied = Vec::from_iter(stored.map(|(entry, _)| fitted(entry, &target)));
+            let copied = Vec::from_iter(stored.map(|(entry, _)| fitted(entry, &source, &target)));
             if copied.is_empty() {
                 break;
             }
@@ -117,7 +120,7 @@ async fn check_source(
 }
 
 /// Returns a message as a queue of either type takes it.
-fn fitted(entry: &EnqueueEntry, queue: &QueueKey) -> EnqueueEntry {
+fn fitted(entry: &EnqueueEntry, source: &QueueKey, queue: &QueueKey) -> EnqueueEntry {
     let mut fitted = entry.clone();
     fitted.deduplication = None;
     if queue.name.is_fifo() {
@@ -125,7 +128,8 @@ fn fitted(entry: &EnqueueEntry, queue: &QueueKey) -> EnqueueEntry {
             .ok()
             .and_then(|content| content.deduplication_id);
         let id = given.map_or_else(|| entry.message_id.to_string(), str::to_owned);
-        fitted.deduplication = Some(Deduplication::Id(id.into()));
+        // Senders to different queues choose their ids independently, so equal ids are no duplicates.
+        fitted.deduplication = Some(Deduplication::Id(format!("{} {id}", source.name).into()));
         fitted.group.get_or_insert_with(|| STAND_IN_GROUP.into());
     }
     fitted

@@ -5,6 +5,7 @@ use queue_core::{AttributeChange, QueueError};
 use topics::Leniency;
 use types::{QueueAddress, QueueKey, QueueName, Region, TenantId};
 
+use crate::emulation::RegionIn;
 use crate::regional_names::RegionalNames;
 use crate::{ApiCore, ApiError, Context};
 
@@ -75,6 +76,22 @@ impl Context<'_> {
                 .entrance
                 .is_some_and(|entrance| entrance.region.get().is_none())
             && !matches!(self.action, "DeleteQueue" | "GetQueueUrl")
+    }
+
+    /// Warns if a queue that is about to be created gets the URL of a queue in another region. `key` has the client's name for it.
+    pub async fn warn_of_shared_url(&self, key: &QueueKey, stored: &QueueKey) -> Result<(), ApiError> {
+        if let (Some(urls), Some(names)) = (&self.options.emulation.queue_urls, self.regional_names())
+            && urls.region_in == RegionIn::Nowhere
+            && !names.exists(stored).await?
+            && !names.in_all_regions(key).await?.is_empty()
+        {
+            tracing::warn!(
+                queue = %key,
+                "queues in several regions share one URL, so the client's region chooses among them; \
+                 SQS_ENDPOINT_STRATEGY=dynamic puts the region into URLs"
+            );
+        }
+        Ok(())
     }
 
     /// Returns a page of the caller's queues by their stored names, and the name after which the next one begins.

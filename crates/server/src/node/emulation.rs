@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use api_core::{Emulation, Forwards, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
 use config::{CompatOptions, EndpointStrategy, Options, Preset};
+use queue_core::AttributeChange;
 use topics::{Emulator, Leniencies, Leniency, Regions, Resource};
 use types::{QueueKey, QueueName};
 
@@ -72,7 +73,26 @@ pub(crate) fn leniencies(options: &Options) -> Leniencies {
     if let Some(name) = &compat.account_name {
         leniencies.allow(Leniency::AccountName, name);
     }
+    for target in undeclared_dead_letter_queues(options) {
+        leniencies.allow(Leniency::DeadLettersMissing, target);
+    }
     leniencies
+}
+
+/// Returns the dead-letter queues that the configuration names, but leaves for a client to create.
+fn undeclared_dead_letter_queues(options: &Options) -> Vec<QueueKey> {
+    let mut targets = Vec::new();
+    for change in options.queues.iter().flat_map(|queue| declared(queue).attributes) {
+        if let AttributeChange::RedrivePolicy(Some(policy)) = change
+            && options
+                .queues
+                .iter()
+                .all(|queue| queue.key != policy.dead_letter_queue)
+        {
+            targets.push(policy.dead_letter_queue);
+        }
+    }
+    targets
 }
 
 /// Returns which names belong to which region, if regions have their own.
@@ -82,7 +102,10 @@ pub(crate) fn regions(options: &Options) -> Option<Arc<Regions>> {
         Preset::ElasticMq => true,
         Preset::TinyMq | Preset::SharedSqs => return None,
     };
-    let queues = (options.queues.iter()).map(|queue| (Resource::Queue, queue.key.name.to_string()));
+    // A redrive policy must find its target, whichever region the target's creator signs for.
+    let targets = undeclared_dead_letter_queues(options);
+    let keys = options.queues.iter().map(|queue| &queue.key).chain(&targets);
+    let queues = keys.map(|key| (Resource::Queue, key.name.to_string()));
     let topics = (options.declared_topics.iter()).map(|topic| (Resource::Topic, topic.key.name.to_string()));
     Some(Arc::new(Regions {
         home: options.server.region.clone(),

@@ -72,7 +72,9 @@ impl Action for CreateQueue {
             name: parse_name(&name, &attributes)?,
         };
         if let Some(names) = context.regional_names() {
-            key = names.queue(key, None).await?;
+            let stored = names.queue(key.clone(), None).await?;
+            context.warn_of_shared_url(&key, &stored).await?;
+            key = stored;
         }
         let lenient = LenientAttributes {
             context,

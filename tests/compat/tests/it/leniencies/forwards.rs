@@ -1,11 +1,11 @@
 //! What only ElasticMQ's file can ask for: `copyTo`, `moveTo`, and an account id that is no number.
 
 use anyhow::Result;
-use harness::Server;
+use harness::{Server, wait_for};
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{bodies, preset, warned_once};
+use super::{LIMIT, bodies, preset, warned_once};
 use crate::verbs::Shell;
 
 fn elasticmq(text: &str) -> Result<(Server, TempDir)> {
@@ -66,6 +66,39 @@ fn d10_a_send_is_not_acknowledged_if_its_queue_or_a_target_refuses_it() -> Resul
     assert!(!send("late", Some("3"))?);
     assert_eq!(bodies(&server, "b")?, ["short"]);
     Ok(())
+}
+
+#[test]
+fn equal_deduplication_ids_of_two_sources_are_no_duplicates() -> Result<()> {
+    let (server, _folder) = elasticmq(
+        r#"queues { a { fifo = true, moveTo = "c.fifo" }, b { fifo = true, copyTo = "c.fifo" }, c { fifo = true } }"#,
+    )?;
+    for queue in ["a.fifo", "b.fifo", "a.fifo", "b.fifo"] {
+        let input = json!({"QueueUrl": queue, "MessageBody": queue, "MessageGroupId": "g", "MessageDeduplicationId": "1"});
+        server.sqs().call("SendMessage", input)?;
+    }
+    assert_eq!(bodies(&server, "c.fifo")?, ["a.fifo", "b.fifo"]);
+    Ok(())
+}
+
+#[test]
+fn an_undeclared_dead_letter_queue_works_once_any_region_creates_it() -> Result<()> {
+    let (server, _folder) = elasticmq("queues.a.deadLettersQueue { name = later, maxReceiveCount = 1 }")?;
+    warned_once(&server, "a dead-letter queue that does not exist")?;
+    let signed = [(
+        "authorization",
+        "AWS4-HMAC-SHA256 Credential=test/20260101/us-east-1/sqs/aws4_request",
+    )];
+    server
+        .connect()?
+        .request("GET", "/?Action=CreateQueue&QueueName=later", &signed, b"")?;
+    server
+        .sqs()
+        .call("SendMessage", json!({"QueueUrl": "a", "MessageBody": "1"}))?;
+    wait_for("the dead letter", LIMIT, || {
+        bodies(&server, "a")?;
+        Ok((bodies(&server, "later")? == ["1"]).then_some(()))
+    })
 }
 
 #[test]

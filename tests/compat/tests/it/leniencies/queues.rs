@@ -47,6 +47,7 @@ fn d1_urls_have_two_segments_and_the_signature_gives_the_region() -> Result<()> 
             &format!("/000000000000/a?Action=SendMessage&MessageBody={region}"),
         )?;
     }
+    warned_once(&server, "queues in several regions share one URL")?;
     let receive = |region, path: &str| {
         call(
             region,
