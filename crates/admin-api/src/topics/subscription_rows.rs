@@ -35,6 +35,8 @@ pub(crate) struct SubscriptionRow {
     #[serde(flatten)]
     subscriber: Subscriber,
     state: SubscriptionState,
+    /// Why its queue rejects every message, although the state is `ok`
+    blocked_by: Option<BlockedBy>,
     /// Whether it gets messages without an envelope
     raw: bool,
     /// Its filter policy, as JSON text
@@ -54,17 +56,22 @@ pub(crate) struct SubscriptionRow {
     attributes: BTreeMap<String, String>,
 }
 
-/// `pending` is not confirmed yet; `denied` has a queue whose policy refuses the topic; `queue_type` leads from a standard topic to a
-/// FIFO queue; `unsupported` has a protocol that gets no messages
+/// `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum SubscriptionState {
     Ok,
     Pending,
     QueueMissing,
+    Unsupported,
+}
+
+/// `denied`: the queue's policy refuses the topic; `queue_type`: the queue is FIFO and the topic is not
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum BlockedBy {
     Denied,
     QueueType,
-    Unsupported,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -141,24 +148,23 @@ impl<'a> SubscriptionRows<'a> {
             Some(_) | None => FilterScope::Attributes,
         };
         let region = &self.api.apis.core.options().region;
+        let (publisher, target) = (self.api.apis.core.publisher(), one.queue.as_ref());
+        let obstacle = target
+            .filter(|_| !one.is_pending)
+            .and_then(|name| publisher.obstacle(&topic.key, name, queue.is_some()));
         SubscriptionRow {
             arn: sees_secrets.then(|| format!("{}:{}", topic.key.arn(region), topic.subscription_id(number))),
             subscriber: Subscriber::of(topic, number, one, sees_secrets),
             state: match &one.queue {
                 None => SubscriptionState::Unsupported,
                 Some(_) if one.is_pending => SubscriptionState::Pending,
-                Some(name) => match self
-                    .api
-                    .apis
-                    .core
-                    .publisher()
-                    .obstacle(&topic.key, name, queue.is_some())
-                {
-                    Some(Obstacle::QueueMissing) => SubscriptionState::QueueMissing,
-                    Some(Obstacle::Denied) => SubscriptionState::Denied,
-                    Some(Obstacle::QueueType) => SubscriptionState::QueueType,
-                    Some(Obstacle::NeedsEnvelope) | None => SubscriptionState::Ok,
-                },
+                Some(_) if obstacle == Some(Obstacle::QueueMissing) => SubscriptionState::QueueMissing,
+                Some(_) => SubscriptionState::Ok,
+            },
+            blocked_by: match obstacle {
+                Some(Obstacle::Denied) => Some(BlockedBy::Denied),
+                Some(Obstacle::QueueType) => Some(BlockedBy::QueueType),
+                Some(Obstacle::QueueMissing | Obstacle::NeedsEnvelope) | None => None,
             },
             dead_letter_queue: one.dead_letter_queue.as_ref().map(ToString::to_string),
             totals: self.totals.get(&topic.key).map(|totals| {

@@ -45,7 +45,8 @@ function subscriberCell(topic, { type, queue, target, raw, state, filter, filter
  * @type {(subscription: Api.Subscription) => View}
  */
 function stateCell(subscription) {
-  const { refused, state, totals } = subscription;
+  const { refused, totals } = subscription;
+  const state = subscription.blocked_by ?? subscription.state;
   const label = refused ? say(w.webhookRefused, subscription) : word(w.subscriptionStates, state);
   const failures = totals?.failures.map((failure) =>
     html`<p class=${LEVELS[failure.result]}>${say(word(w.failedDeliveries, failure.result), failure)}: ${explain(failure)}</p>`);

@@ -71,13 +71,13 @@ fn totals_count_each_result_with_its_cause() -> Result<()> {
     assert_eq!(
         rows(
             &shell.json(&words("sub stats t"))?["subscriptions"],
-            "/state /totals/failures/0/causes/0/code"
+            "/state /blocked_by /totals/failures/0/causes/0/code"
         ),
         json!([
-            ["ok", null],
-            ["denied", "denied"],
-            ["queue_missing", "queue_missing"],
-            ["ok", "needs_envelope"]
+            ["ok", null, null],
+            ["ok", "denied", "denied"],
+            ["queue_missing", null, "queue_missing"],
+            ["ok", null, "needs_envelope"]
         ])
     );
     says(&shell, "sub stats t", "3 messages published since 2")?;
