@@ -226,7 +226,7 @@ impl Shared {
 
     fn run(&self, stage: usize, path: &Path) -> io::Result<ExitStatus> {
         let mut command = script::command(path, path.starts_with(&self.legacy_dir))?;
-        let _clients = environment::prepare(&mut command, &self.url, &self.region)?;
+        let _clients = environment::prepare(&mut command, path, &self.url, &self.region)?;
         // Under the lock, so that a stop finds the script either running or not to be started.
         let mut progress = self.progress();
         if stage < progress.first_stage {

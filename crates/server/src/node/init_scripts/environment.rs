@@ -1,9 +1,10 @@
 //! What an init script finds around it: the AWS CLI, this server's address, and a region and a key for want of its own.
 //!
-//! `AWS_DEFAULT_REGION` and `AWS_ACCESS_KEY_ID` are never set. They would outrank the files that `aws configure` writes, and a
-//! script's `${AWS_DEFAULT_REGION:-eu-west-1}`, and so put queues where the application does not look.
+//! The region and the key are set as variables only for a script that depends on them. Otherwise they would outrank the files that
+//! `aws configure` writes, and a script's `${AWS_DEFAULT_REGION:-eu-west-1}`, and so put queues where the application does not look.
 
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 use std::{env, fs, io};
 
@@ -19,7 +20,12 @@ const BOTO_FILE: &str = "boto.cfg";
 const BOTO_KEY: &str = "[Credentials]\naws_access_key_id = test\naws_secret_access_key = test\n";
 
 /// Sets the variables of a script, and returns a directory that must outlive it.
-pub(super) fn prepare(command: &mut Command, bound_url: &str, region: &str) -> io::Result<Option<TempDir>> {
+pub(super) fn prepare(
+    command: &mut Command,
+    script: &Path,
+    bound_url: &str,
+    region: &str,
+) -> io::Result<Option<TempDir>> {
     // A script must reach this server, whichever endpoint the user's own shell names.
     let url = (bound_url.replace("//0.0.0.0:", "//127.0.0.1:")).replace("//[::]:", "//[::1]:");
     command.env("AWS_ENDPOINT_URL", &url);
@@ -42,6 +48,15 @@ pub(super) fn prepare(command: &mut Command, bound_url: &str, region: &str) -> i
             command.env_remove(name);
         }
     }
+    let bytes = fs::read(script)?;
+    let text = input::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    let key = [("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")];
+    // An SDK refuses half a key.
+    for group in [&[("AWS_DEFAULT_REGION", region)][..], &key] {
+        if group.iter().any(|(name, _)| depends_on(&text, name)) {
+            command.envs(group.iter().copied().filter(|(name, _)| !is_set(name)));
+        }
+    }
     let clients = clients().inspect_err(|error| warn!(%error, "cannot add awslocal to PATH"));
     if let Ok(clients) = &clients {
         // Ours come first, because only they know the fallback. They run the real CLI for other services.
@@ -52,6 +67,23 @@ pub(super) fn prepare(command: &mut Command, bound_url: &str, region: &str) -> i
         }
     }
     Ok(clients.ok())
+}
+
+/// Whether a script, in a shell or in Python, reads a variable and has no default of its own for it.
+fn depends_on(script: &str, name: &str) -> bool {
+    let has = |forms: &[&str]| forms.iter().any(|form| script.contains(&form.replace('#', name)));
+    let reads = has(&["$#", "${#}", "[\"#\"]", "['#']", "(\"#\")", "('#')"]);
+    reads
+        && !has(&[
+            "${#:-",
+            "${#-",
+            "${#:=",
+            "${#=",
+            "\"#\",",
+            "'#',",
+            "\"#\") or ",
+            "'#') or ",
+        ])
 }
 
 fn is_set(name: &str) -> bool {

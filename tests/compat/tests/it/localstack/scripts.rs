@@ -35,6 +35,29 @@ fn the_servers_region_and_key_rank_below_all_that_a_script_configures() -> Resul
 }
 
 #[test]
+fn a_script_that_reads_the_region_or_the_key_gets_them() -> Result<()> {
+    let shell = r#"set -eu
+        awslocal sqs create-queue --queue-name "$AWS_DEFAULT_REGION-${AWS_ACCESS_KEY_ID}""#;
+    let own_default = r#"REGION=${AWS_DEFAULT_REGION:-sa-east-1}
+        awslocal sqs create-queue --queue-name "own$AWS_DEFAULT_REGION" --region $REGION"#;
+    let python =
+        "import boto3, os\nboto3.client('sqs').create_queue(QueueName=os.environ['AWS_DEFAULT_REGION'])";
+    let project = Project::with(&[
+        ("ready.d/1.sh", shell),
+        ("ready.d/2.sh", own_default),
+        ("ready.d/3.py", python),
+    ])?;
+    let server = Server::start(project.launch()?.variable("HOLDFAST_REGION", "ap-south-1"))?;
+    wait_for_scripts(&server)?;
+    assert_eq!(
+        queues(&server, "test", "ap-south-1")?,
+        ["ap-south-1", "ap-south-1-test"]
+    );
+    assert_eq!(queues(&server, "test", "sa-east-1")?, ["own"]);
+    Ok(())
+}
+
+#[test]
 fn python_scripts_get_the_same_defaults_at_the_same_rank() -> Result<()> {
     let python = "import boto3, pathlib\n\
                   if __name__ == '__main__': boto3.client('sqs').create_queue(QueueName=pathlib.Path(__file__).stem)";
