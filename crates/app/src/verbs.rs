@@ -60,7 +60,7 @@ static VERBS: &[Verb] = &[
     verb!(
         chosen::command,
         chosen::run,
-        ["messages sources", "messages show"]
+        ["messages sources", "messages count", "messages show"]
     ),
     verb!(
         jobs::command,

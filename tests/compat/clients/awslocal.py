@@ -115,7 +115,9 @@ def real(arguments: list[str]) -> Outcome:
 
 
 def ours(arguments: list[str]) -> Outcome:
-    done = subprocess.run([AWSLOCAL, *arguments], capture_output=True, encoding="utf-8", check=False)
+    # With a real CLI in PATH, awslocal would leave `sts help` to that one.
+    alone = {**os.environ, "PATH": FOLDER}
+    done = subprocess.run([AWSLOCAL, *arguments], capture_output=True, encoding="utf-8", check=False, env=alone)
     return done.returncode, done.stdout, done.stderr
 
 

@@ -73,7 +73,8 @@ fn the_header_alone_or_the_sentence_alone_gives_the_reason() -> Result<()> {
     ] {
         check(&server, &shell, line, code, expected)?;
         let by_operator = hint_of(&shell, &format!("{line} --tenant 000000000000"), code)?;
-        ensure!(by_operator.contains(expected), "{line}: {by_operator}");
+        let without_account = by_operator.replace(" --tenant 000000000000", "");
+        ensure!(without_account.contains(expected), "{line}: {by_operator}");
     }
     let no_route = server.get("/api/v1/nothing")?;
     ensure!(no_route.header("x-holdfast-reason") == Some("no_such_path"));

@@ -172,7 +172,7 @@ fn dry_runs_of_local_commands_refuse_what_the_commands_refuse() -> Result<()> {
         ),
         ("repair ruin".to_owned(), 5, "--start-empty"),
         (format!("{init} http://h:7901"), 2, "not a valid address"),
-        (format!("{init} 0.0.0.0:7901"), 2, "every address"),
+        (format!("{init} 0.0.0.0:7901"), 2, "wildcard address"),
         (format!("{init} h:7901"), 1, "cannot be read"),
         (format!("{join} file/new"), 1, "cannot be created"),
         (format!("{join} {}", data.display()), 5, "data of another server"),

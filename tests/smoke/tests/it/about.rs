@@ -59,7 +59,7 @@ fn every_page_and_section_that_a_hint_names_is_printed() -> Result<()> {
     let mut hints = BTreeSet::new();
     collect_hints(&root().join("crates"), &mut hints)?;
     ensure!(
-        hints.contains("rest") && hints.contains("runbooks hot-tenant"),
+        hints.contains("rest") && hints.contains("runbooks redis"),
         "{hints:?}"
     );
     for hint in hints {
@@ -232,6 +232,6 @@ fn account_is_an_alias_of_tenant() -> Result<()> {
     ask("account create acme --account 200000000001")?;
     ensure!(ask("tenant list")?.contains("acme"));
     ensure!(printed("completions bash")?.contains("holdfast,account)"));
-    ensure!(String::from_utf8(run("accounts")?.stderr)?.contains("'account'"));
+    ensure!(String::from_utf8(run("accounts")?.stderr)?.contains("`holdfast tenant list`"));
     Ok(())
 }

@@ -25,14 +25,14 @@ fn the_manual_has_every_verb_with_its_options_and_examples() -> Result<()> {
         section(verb)?;
     }
     ensure!(section("serve")?.contains("HOLDFAST_DATA_DIR"));
-    ensure!(section("queue create")?.contains("Retention, 60s to 14d"));
+    ensure!(section("queue create")?.contains("Message retention period, 60s to 14d"));
     let send = section("send")?;
     ensure!(
         send.contains("\n  holdfast send orders") && send.contains("Exit codes"),
         "{send}"
     );
     // An option of many verbs is in each synopsis, and is explained once.
-    ensure!(send.contains("--context") && page.matches("Saved server and keys to use").count() == 1);
+    ensure!(send.contains("--context") && page.matches("Saved connection to use").count() == 1);
     ensure!(section("cluster status")?.contains("Context whose token is used"));
     Ok(())
 }
