@@ -154,6 +154,9 @@ export type BackupReport = {
   backup: string;
 };
 
+/** `denied`: the queue's policy refuses the topic; `queue_type`: the queue is FIFO and the topic is not */
+export type BlockedBy = "denied" | "queue_type";
+
 /** What happens to the jobs. `run` takes queued and waiting jobs, `cancel` also running ones, and `replay` and `discard` quarantined ones */
 export type BulkJobAction = "run" | "replay" | "cancel" | "discard";
 
@@ -2479,6 +2482,8 @@ export type Subscription = {
   arn?: string | null;
   /** Attributes as for SetSubscriptionAttributes */
   attributes: { [key: string]: string };
+  /** Why its queue rejects every message, although the state is `ok` */
+  blocked_by?: BlockedBy | null;
   /** Gets the messages that cannot be delivered */
   dead_letter_queue?: string | null;
   /** Credentials in a URL are masked; for a viewer, so are its path and query */
@@ -2513,8 +2518,8 @@ export type SubscriptionList = {
   totals?: PublishTotals | null;
 };
 
-/** `pending` is not confirmed yet; `denied` has a queue whose policy refuses the topic; `queue_type` leads from a standard topic to a FIFO queue; `unsupported` has a protocol that gets no messages */
-export type SubscriptionState = "ok" | "pending" | "queue_missing" | "denied" | "queue_type" | "unsupported";
+/** `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages */
+export type SubscriptionState = "ok" | "pending" | "queue_missing" | "unsupported";
 
 export type TestAttribute = {
   /** String, Number, String.Array or Binary */
