@@ -187,13 +187,15 @@ fn a_node_that_lost_its_disk_gets_the_whole_state() -> Result<()> {
         patiently(&mut sqs, "SendMessage", input)?;
     }
     // A leader keeps its log for a voter that is away. The next one has let the beginning go.
-    trio.nodes[leader].stop()?;
-    trio.nodes[leader].restart()?;
-    let leader = trio.leader()?;
+    let leader = wait_for("the other node to lead", 3 * LIMIT, || {
+        trio.nodes[leader].stop()?;
+        trio.nodes[leader].restart()?;
+        Ok(Some(trio.leader()?).filter(|next| *next != leader))
+    })?;
     trio.nodes[lost].restart().with_context(|| trio.logs())?;
     wait_for("the whole state to be sent", LIMIT, || {
-        let log = trio.nodes[lost].log_tail();
-        Ok(log.contains("receiving the state of the leader").then_some(()))
+        let is_sent = trio.nodes[lost].logged("receiving the state of the leader");
+        Ok(is_sent.then_some(()))
     })
     .with_context(|| trio.logs())?;
     // With the other follower away, the new node is needed for every commit, and has it all.
