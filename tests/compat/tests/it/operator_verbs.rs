@@ -338,7 +338,6 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "redrive start dead --to orders",
         "messages move dead 1 --to orders",
         "messages delete dead --until 1",
-        "messages resend dead 1 --to orders --body new --delete-original",
         "messages release held 1",
         "operator create new --role admin",
         "operator remove old",
@@ -430,6 +429,14 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         );
     }
 
+    // This one reads the body, so the audit log gains an entry.
+    let resend = "messages resend dead 1 --to orders --body new --delete-original --dry-run";
+    ensure!(shell.done(&words(resend))?.contains("would send"));
+    for queue in ["dead", "orders"] {
+        let left = shell.json(&["messages", "count", queue])?;
+        ensure!(left["matches"] == 1, "{queue}: {left}");
+    }
+
     // While a task runs, something changes all the time.
     for _ in 0..20 {
         shell.done(&["send", "dead", "--body", "m"])?;
@@ -446,7 +453,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
     for verb in with_dry_run().filter(|verb| !verb.starts_with("outbox ")) {
         let is_tried = |line: &&str| *line == verb || line.starts_with(&format!("{verb} "));
         ensure!(
-            verb == "redrive cancel" || lines.iter().any(is_tried),
+            ["redrive cancel", "messages resend"].contains(&verb) || lines.iter().any(is_tried),
             "{verb} was not tried"
         );
     }
