@@ -3,8 +3,8 @@
 use job_core::Refused;
 use serde::{Deserialize, Serialize};
 
-use crate::schedule::ScheduleError;
-use crate::{AttributeName, PlacementError, Quota, Skipped, TopicError};
+use crate::jobs::schedule::ScheduleError;
+use crate::{AttributeName, PlacementError, Skipped, TopicError};
 
 /// Why a command, or one entry of it, was refused. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -146,4 +146,29 @@ pub enum FollowUpError {
     /// It is no new job, or does not fit the type of its queue. The API refuses that before.
     #[error("it is no job that its queue can take")]
     Malformed,
+}
+
+/// A quota that the state enforces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quota {
+    /// [`Quotas::queues_max`](crate::Quotas::queues_max).
+    Queues,
+    /// [`Quotas::messages_max`](crate::Quotas::messages_max).
+    Messages,
+    /// [`Quotas::bytes_max`](crate::Quotas::bytes_max).
+    Bytes,
+    /// [`Quotas::in_flight_max`](crate::Quotas::in_flight_max).
+    InFlight,
+}
+
+impl Quota {
+    /// Returns what is limited, for people.
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Queues => "queues",
+            Self::Messages => "messages",
+            Self::Bytes => "bytes",
+            Self::InFlight => "messages in flight",
+        }
+    }
 }

@@ -8,172 +8,102 @@
 //! Message bodies are not here either. The state knows a message by its [`Slot`](types::Slot) and its place in the
 //! journal; the owner keeps the bodies in a column beside it, see [`content`] for their stored form.
 //!
-//! Start reading at [`command`], then `partition.rs`, then one file of `commands/`.
+//! `messages/`, `queues/`, `jobs/`, `topics/`, `placement/` and `accounts/` hold the data of one subject each, and do not know
+//! [`Partition`]. `rules/` and `commands/` join them.
+//! Start reading at [`command`], then `partition/state.rs` and `commands/apply.rs`, then one command.
 
 #![forbid(unsafe_code)]
 
-mod account_image;
-mod addition;
-mod adopted;
-mod adoption;
-mod aging;
-mod agreement;
-mod amend;
-mod attempts;
-pub mod attributes;
-mod blocked_group;
-mod bulk;
-mod chunked;
-pub mod codec;
-mod column;
-pub mod command;
+mod accounts;
+mod base;
 mod commands;
-pub mod content;
-mod deduplication;
-mod deleted_names;
-mod disposal;
-mod encrypted;
-mod enqueue_entry;
-pub mod entry;
 mod error;
-mod exported_account;
-mod fair;
-mod fate;
-mod fifo;
-mod gate;
-mod group;
-mod handle;
-mod hash_table;
-mod header;
-mod history;
-mod host_change;
-mod hosting;
-mod invariants;
-mod job_call;
-mod job_growth;
-mod job_holds;
-mod job_keys;
-mod job_level;
-mod job_limits;
-mod job_retention;
-mod job_template;
-mod job_timeouts;
-mod job_timers;
 mod jobs;
-mod key_details;
-mod leases;
-mod lifecycle;
-mod limiter;
-mod line;
-mod losing;
-mod loss_cause;
-mod losses;
-mod memory;
-mod operator;
-mod order;
-mod outcome;
-mod outputs;
-mod page;
+mod messages;
 mod partition;
 mod placement;
-mod publish;
-mod queue;
-mod rate_window;
-mod regroup;
-mod relocate;
-mod renumbering;
-mod scan;
-mod schedule;
-mod schedule_table;
-mod sealing;
-mod sections;
-mod selective_task;
-mod settle;
-mod sites;
-mod slab;
-mod snapshot;
-mod sources;
-mod staging;
-mod stored_header;
-mod success;
-mod tags;
-mod task;
-mod tenant;
-mod timers;
-mod topic;
-mod topic_table;
-mod totals;
-mod usage;
-mod used_ids;
-mod vectors;
-mod view;
-mod work_step;
+mod protocol;
+mod queues;
+mod rules;
+mod stored;
+mod topics;
+mod views;
 
-pub use agreement::{
-    CONSOLE_LEVEL, DELIVERY_LEVEL, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL,
-    PARTITIONS_LEVEL, RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, WORKERS_LEVEL, act_as_version_of,
-    entry_hash, level_max,
-};
-pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
-pub use blocked_group::BlockedGroup;
-pub use bulk::{
+pub use base::codec;
+pub use messages::content;
+pub use protocol::command;
+pub use queues::attributes;
+pub use stored::entry;
+
+pub use accounts::bulk::{
     ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, Bulk, BulkChange, BulkKind, BulkPlan, BulkProgress,
     BulkStatus, RUNNING_BULKS_MAX,
 };
-pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};
-pub use content::{Content, Publication};
-pub use disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, SelectiveTask, Skipped};
-pub use encrypted::EncryptedHead;
-pub use enqueue_entry::{Deduplication, EnqueueEntry};
-pub use entry::{DecodeError, Entry, EntryEncoder};
-pub use error::{FollowUpError, QueueError};
-pub use exported_account::ExportedAccount;
-pub use fate::{Fate, Obstacle, TopicTotals};
-pub use handle::Handle;
-pub use host_change::{HostChange, TransferStep};
-pub use hosting::{Mark, MarkState};
-pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary};
-pub use job_growth::JobGrowth;
-pub use key_details::{KeyDetails, KeyUse};
-pub use lifecycle::STAND_IN_GROUP;
-pub use limiter::{JobLimits, LimitsStatus};
-pub use loss_cause::LossCause;
-pub use losses::{LossSite, Losses, RecentLoss};
-pub use operator::{
+pub use accounts::key_details::{KeyDetails, KeyUse};
+pub use accounts::losses::{LossSite, Losses, RecentLoss};
+pub use accounts::operator::{
     BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, Operator,
     OperatorChange, OperatorRole, Operators, Tenants,
 };
-pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, PayloadId};
-pub use page::Page;
-pub use partition::{Context, Partition};
-pub use placement::{
-    AccountMove, ENDED_MOVES_MAX, FoundLog, MovePhase, PARTITIONS_MAX, PartitionEntry, Placement,
-    PlacementChange, PlacementError, UsedIds,
+pub use accounts::sealing::{DATA_KEYS_MAX, DataKey, Resealed, SealChange, SealedSecret, Sealing};
+pub use accounts::tenant::{AccessKey, Quotas, Tenant};
+pub use accounts::usage::Usage;
+pub use base::level::{
+    CONSOLE_LEVEL, DELIVERY_LEVEL, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL,
+    PARTITIONS_LEVEL, RECOVERY_LEVEL, TOPICS_LEVEL, WORKERS_LEVEL, act_as_version_of, level_max,
 };
-pub use publish::{Denied, Publish, PublishEntry, Published, SharedContent};
-pub use queue::{Counters, Queue};
-pub use rate_window::Rate;
-pub use regroup::{RegroupError, regroup};
-pub use relocate::RelocatedQueue;
-pub use scan::{Located, Retries, WEBHOOK_LEASE_SECONDS};
-pub use schedule::{
+pub use base::vectors::RestoreError;
+pub use error::{FollowUpError, QueueError, Quota};
+pub use jobs::call::{JobAnswer, JobCall, JobStep, JobSummary};
+pub use jobs::schedule::{
     JobTemplate, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError, ScheduleKey,
     SchedulePage, ScheduleStep,
 };
-pub use schedule_table::first_schedule_key;
-pub use sealing::{DATA_KEYS_MAX, DataKey, Resealed, SealChange, SealedSecret, Sealing};
-pub use sites::{Fit, ShardSpace, Sites};
-pub use snapshot::PartitionSnapshot;
-pub use sources::{SourceCount, Sources};
-pub use success::{FollowUp, Success};
-pub use task::{MoveTask, TaskFailure, TaskId, TaskStatus};
-pub use tenant::{AccessKey, Quota, Quotas, Tenant};
-pub use topic::{
-    Backfill, SUBSCRIPTIONS_DELETED, Subscription, Texts, Topic, TopicChange, TopicError, TopicStep, Via,
+pub use jobs::schedule_table::first_schedule_key;
+pub use jobs::success::{FollowUp, Success};
+pub use jobs::work_step::WorkStep;
+pub use messages::content::{Content, Publication};
+pub use messages::delivery::{Claim, Delivery};
+pub use messages::encrypted::EncryptedHead;
+pub use messages::enqueue_entry::{Deduplication, EnqueueEntry};
+pub use messages::handle::Handle;
+pub use messages::loss_cause::LossCause;
+pub use messages::payload::{Payload, PayloadId};
+pub use messages::via::Via;
+pub use partition::state::{Context, Partition};
+pub use placement::hosting::{Mark, MarkState};
+pub use placement::sites::{Fit, ShardSpace, Sites};
+pub use placement::table::{
+    AccountMove, ENDED_MOVES_MAX, FoundLog, MovePhase, PARTITIONS_MAX, PartitionEntry, Placement,
+    PlacementChange, PlacementError, UsedIds,
+};
+pub use protocol::command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};
+pub use protocol::host_change::{HostChange, TransferStep};
+pub use protocol::outcome::{Applied, Effect, Enqueued, Outcome};
+pub use protocol::running_hash::{RunningHash, entry_hash};
+pub use queues::attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
+pub use queues::disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, SelectiveTask, Skipped};
+pub use queues::held::Held;
+pub use queues::limiter::{JobLimits, LimitsStatus};
+pub use queues::page::Page;
+pub use queues::queue::{Counters, Queue};
+pub use queues::rate_window::Rate;
+pub use queues::task::{MoveTask, TaskFailure, TaskId, TaskStatus};
+pub use queues::totals::Totals;
+pub use rules::jobs::growth::JobGrowth;
+pub use rules::messages::lifecycle::STAND_IN_GROUP;
+pub use rules::placement::exported_account::ExportedAccount;
+pub use rules::placement::regroup::{RegroupError, regroup};
+pub use rules::queues::relocate::RelocatedQueue;
+pub use stored::entry::{DecodeError, Entry, EntryEncoder};
+pub use stored::snapshot::PartitionSnapshot;
+pub use topics::fate::{Fate, Obstacle, TopicTotals};
+pub use topics::publish::{Denied, Publish, PublishEntry, Published, SharedContent};
+pub use topics::topic::{
+    Backfill, SUBSCRIPTIONS_DELETED, Subscription, Texts, Topic, TopicChange, TopicError, TopicStep,
     WEBHOOK_QUEUE_PREFIX,
 };
-pub use totals::Totals;
-pub use usage::{Held, Usage};
-pub use vectors::RestoreError;
-pub use view::{MessageState, MessageView, PeekOptions, QueueView};
-pub use work_step::WorkStep;
+pub use views::blocked_group::BlockedGroup;
+pub use views::scan::{Located, Retries, WEBHOOK_LEASE_SECONDS};
+pub use views::sources::{SourceCount, Sources};
+pub use views::view::{MessageState, MessageView, PeekOptions, QueueView};

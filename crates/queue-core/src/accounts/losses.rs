@@ -1,0 +1,178 @@
+//! The record of what a partition has lost: totals by cause, and the losses of the last day by queue and topic.
+//!
+//! It is part of the state from [`DIAGNOSIS_LEVEL`](crate::DIAGNOSIS_LEVEL) on, so all nodes have the same and a replay counts nothing
+//! twice. Below that level it is kept in memory only. No rule of delivery reads it. `rules/messages/losing.rs` fills it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use types::{QueueName, TenantId, Timestamp, TopicName};
+
+use crate::LossCause;
+
+/// How long a loss is listed.
+const LISTED_FOR: Duration = Duration::from_secs(24 * 3_600);
+const HOUR_MILLIS: u64 = 3_600_000;
+/// Most rows of one account and cause. Further losses are counted without their queue and topic.
+const ACCOUNT_ROWS_MAX: usize = 32;
+/// Most rows of one cause. Further losses are counted without their account.
+const CAUSE_ROWS_MAX: usize = 256;
+
+/// What a partition has lost.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Losses {
+    causes: BTreeMap<LossCause, Tally>,
+}
+
+/// Where something was lost. The names outlive what they name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LossSite {
+    /// The account; `None` for the whole partition.
+    pub account: Option<TenantId>,
+    /// The queue that had the message, or was to get it.
+    pub queue: Option<QueueName>,
+    /// The topic that it was published to.
+    pub topic: Option<TopicName>,
+}
+
+/// The losses of one cause and site within the last day.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecentLoss<'a> {
+    /// Why.
+    pub cause: LossCause,
+    /// Where.
+    pub site: &'a LossSite,
+    /// How many. It can include losses that are up to an hour older.
+    pub count: u64,
+    /// When the last one happened.
+    pub last: Timestamp,
+}
+
+/// The losses of one cause.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Tally {
+    total: u64,
+    /// The hour in which old rows were last removed.
+    swept_hour: u64,
+    /// For each hour with losses: the time of the last one, and their number.
+    rows: BTreeMap<LossSite, Vec<(Timestamp, u64)>>,
+}
+
+impl Losses {
+    /// Returns all losses of a cause since the record began.
+    pub fn total(&self, cause: LossCause) -> u64 {
+        self.causes.get(&cause).map_or(0, |tally| tally.total)
+    }
+
+    /// Returns the losses of the day before `now`.
+    pub fn recent(&self, now: Timestamp) -> impl Iterator<Item = RecentLoss<'_>> {
+        self.causes.iter().flat_map(move |(cause, tally)| {
+            tally.rows.iter().filter_map(move |(site, hours)| {
+                let mut listed = hours.iter().filter(|(at, _)| now.since(*at) < LISTED_FOR);
+                let (last, newest) = *listed.next_back()?;
+                Some(RecentLoss {
+                    cause: *cause,
+                    site,
+                    count: listed.fold(newest, |sum, (_, count)| sum.saturating_add(*count)),
+                    last,
+                })
+            })
+        })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.causes.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, cause: LossCause, site: LossSite, count: u64, now: Timestamp) {
+        let tally = self.causes.entry(cause).or_default();
+        tally.total = tally.total.saturating_add(count);
+        tally.sweep(now);
+        let site = tally.site_with_room(site);
+        let hours = tally.rows.entry(site).or_default();
+        let same_hour = hours.pop_if(|(at, _)| hour(*at) == hour(now));
+        hours.push((now, count.saturating_add(same_hour.map_or(0, |(_, count)| count))));
+    }
+
+    /// Adds the totals and the rows of another record.
+    pub(crate) fn absorb(&mut self, other: &Self) {
+        for (cause, theirs) in &other.causes {
+            let tally = self.causes.entry(*cause).or_default();
+            tally.total = tally.total.saturating_add(theirs.total);
+            for (site, hours) in &theirs.rows {
+                tally.merge(site.clone(), hours);
+            }
+        }
+    }
+
+    /// Counts the losses of an account as those of the whole partition.
+    pub(crate) fn anonymize(&mut self, account: TenantId) {
+        for tally in self.causes.values_mut() {
+            let own = tally.rows.extract_if(.., |site, _| site.account == Some(account));
+            for (_, hours) in Vec::from_iter(own) {
+                tally.merge(LossSite::default(), &hours);
+            }
+        }
+    }
+
+    /// Removes the rows of one account, or of all. The totals stay, because a counter never falls.
+    pub(crate) fn forget(&mut self, account: Option<TenantId>) {
+        for tally in self.causes.values_mut() {
+            tally
+                .rows
+                .retain(|site, _| account.is_some() && site.account != account);
+        }
+    }
+}
+
+impl Tally {
+    fn merge(&mut self, site: LossSite, more: &[(Timestamp, u64)]) {
+        let hours = self.rows.entry(site).or_default();
+        hours.extend(more);
+        hours.sort_unstable();
+        hours.dedup_by(|later, kept| {
+            let is_same_hour = hour(later.0) == hour(kept.0);
+            if is_same_hour {
+                *kept = (later.0, kept.1.saturating_add(later.1));
+            }
+            is_same_hour
+        });
+    }
+
+    fn sweep(&mut self, now: Timestamp) {
+        if std::mem::replace(&mut self.swept_hour, hour(now)) != hour(now) {
+            self.rows.retain(|_, hours| {
+                hours.retain(|(at, _)| now.since(*at) < LISTED_FOR);
+                !hours.is_empty()
+            });
+        }
+    }
+
+    /// Returns the site, or a wider one if there is no row left for it. So a full record loses names, but never a count.
+    fn site_with_room(&self, site: LossSite) -> LossSite {
+        if self.rows.contains_key(&site) {
+            return site;
+        }
+        let account = LossSite {
+            account: site.account,
+            ..LossSite::default()
+        };
+        let has_room = self.rows.len() < CAUSE_ROWS_MAX;
+        let own = self
+            .rows
+            .range(&account..)
+            .take_while(|(other, _)| other.account == site.account);
+        if has_room && own.count() < ACCOUNT_ROWS_MAX {
+            site
+        } else if has_room || self.rows.contains_key(&account) {
+            account
+        } else {
+            LossSite::default()
+        }
+    }
+}
+
+const fn hour(at: Timestamp) -> u64 {
+    at.as_millis() / HOUR_MILLIS
+}

@@ -1,0 +1,9 @@
+//! Accounts as data: their keys, quotas, usage and losses, and everything else that operators manage.
+
+pub(crate) mod bulk;
+pub(crate) mod key_details;
+pub(crate) mod losses;
+pub(crate) mod operator;
+pub(crate) mod sealing;
+pub(crate) mod tenant;
+pub(crate) mod usage;

@@ -1,0 +1,8 @@
+//! What every subject builds on: feature levels, the encoding of numbers and vectors, and containers.
+
+pub(crate) mod chunked;
+pub mod codec;
+pub(crate) mod column;
+pub(crate) mod hash_table;
+pub(crate) mod level;
+pub(crate) mod vectors;

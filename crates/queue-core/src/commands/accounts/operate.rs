@@ -1,0 +1,225 @@
+//! What operators change: accounts with their keys and limits, the delivery of queues, notes, personal tokens.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use types::{QueueKey, TenantId};
+
+use super::seal;
+use crate::accounts::operator::{
+    BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange,
+};
+use crate::accounts::tenant::{AccessKey, Quotas, Tenant};
+use crate::{Context, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    change: &OperatorChange,
+) -> Result<Outcome, QueueError> {
+    // Earlier changes have always been applied at any level.
+    if change.level() >= RECOVERY_LEVEL && partition.level < change.level() {
+        return Err(QueueError::LevelTooLow);
+    }
+    match change {
+        OperatorChange::Seal(change) => seal::apply(partition, context, change)?,
+        OperatorChange::ReportBackup { id } => report_backup(partition, context, id),
+        OperatorChange::RecordLoss(cause) => partition.record_loss(*cause, LossSite::default(), 1),
+        OperatorChange::ForgetLosses(account) => {
+            Arc::make_mut(&mut partition.operations.losses).forget(*account)
+        }
+        OperatorChange::Bulk(id, change) => {
+            change.apply(*id, &mut partition.operations.bulks, context.wall)?
+        }
+        OperatorChange::CreateTenant { tenant, name } => create(partition, context, *tenant, name)?,
+        OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
+        OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
+        OperatorChange::SuspendTenant { tenant, is_suspended } => suspend(partition, *tenant, *is_suspended)?,
+        OperatorChange::SetQuotas { tenant, quotas } => set_quotas(partition, *tenant, *quotas)?,
+        OperatorChange::AddKey {
+            tenant,
+            id,
+            secret,
+            scopes,
+            expires,
+        } => {
+            let key = AccessKey {
+                secret: secret.clone(),
+                scopes: scopes.clone(),
+                created: context.wall,
+                expires: *expires,
+            };
+            add_key(partition, *tenant, id, key)?;
+        }
+        OperatorChange::ExpireKey { tenant, id, expires } => {
+            let key = managed(partition, *tenant)?.keys.get_mut(id);
+            key.ok_or(QueueError::NoSuchKey)?.expires = *expires;
+        }
+        OperatorChange::RemoveKey { tenant, id } => remove_key(partition, *tenant, id)?,
+        OperatorChange::LabelKey { tenant, id, label } => {
+            partition.operations.label_key(*tenant, id, label.as_deref())?;
+        }
+        OperatorChange::ReportKeyUses(uses) => partition.operations.record_key_uses(uses, context.wall),
+        OperatorChange::PauseQueue { key, is_paused } => pause(partition, key, *is_paused)?,
+        OperatorChange::Note(note) => add_note(partition, context, note),
+        OperatorChange::AddOperator {
+            name,
+            role,
+            reads_bodies,
+            accounts,
+            token_hash,
+        } => {
+            let operator = Operator {
+                role: *role,
+                reads_bodies: *reads_bodies,
+                accounts: accounts.clone(),
+                token_hash: *token_hash,
+                created: context.wall,
+            };
+            add_operator(partition, name, operator)?;
+        }
+        OperatorChange::RemoveOperator { name } => remove_operator(partition, name)?,
+    }
+    Ok(Outcome::Done)
+}
+
+fn set_quotas(partition: &mut Partition, tenant: TenantId, quotas: Quotas) -> Result<(), QueueError> {
+    managed(partition, tenant)?.quotas = quotas;
+    partition.note_holds_of(tenant);
+    partition.accounts.set_quotas(tenant, quotas);
+    Ok(())
+}
+
+fn remove_operator(partition: &mut Partition, name: &str) -> Result<(), QueueError> {
+    let removed = Arc::make_mut(&mut partition.operations.operators).remove(name);
+    removed.ok_or(QueueError::NoSuchKey)?;
+    Ok(())
+}
+
+fn suspend(partition: &mut Partition, tenant: TenantId, is_suspended: bool) -> Result<(), QueueError> {
+    managed(partition, tenant)?;
+    partition.note_holds_of(tenant);
+    managed(partition, tenant)?.is_suspended = is_suspended;
+    Ok(())
+}
+
+fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(), QueueError> {
+    let id = partition.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
+    partition.note_hold(id);
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    queue.is_paused = is_paused;
+    if queue.has_available() {
+        partition.effects.push(Effect::Available(id));
+    }
+    Ok(())
+}
+
+fn report_backup(partition: &mut Partition, context: Context, id: &str) {
+    let (at, id) = (context.wall, id.into());
+    partition.operations.last_backup = Some(BackupReport { at, id });
+}
+
+fn add_note(partition: &mut Partition, context: Context, note: &Note) {
+    let notes = Arc::make_mut(&mut partition.operations.notes);
+    notes.push_back(Note {
+        at: context.wall,
+        ..note.clone()
+    });
+    while notes.len() > NOTES_MAX {
+        notes.pop_front();
+    }
+}
+
+fn add_operator(partition: &mut Partition, name: &str, operator: Operator) -> Result<(), QueueError> {
+    let operators = &mut partition.operations.operators;
+    if operators.contains_key(name) {
+        return Err(QueueError::KeyExists);
+    }
+    if operators.len() >= OPERATORS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    Arc::make_mut(operators).insert(name.into(), operator);
+    Ok(())
+}
+
+fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str) -> Result<(), QueueError> {
+    require_new(partition, id, name)?;
+    let tenant = Tenant {
+        name: name.into(),
+        created: context.wall,
+        is_suspended: false,
+        quotas: Quotas::default(),
+        keys: BTreeMap::new(),
+    };
+    Arc::make_mut(&mut partition.operations.tenants).insert(id, tenant);
+    Ok(())
+}
+
+fn restore(partition: &mut Partition, id: TenantId, record: &Tenant) -> Result<(), QueueError> {
+    require_new(partition, id, &record.name)?;
+    if record.keys.len() > KEYS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    let shares_key = |other: &Tenant| other.keys.keys().any(|key| record.keys.contains_key(key));
+    if partition.operations.tenants.values().any(shares_key) {
+        return Err(QueueError::KeyExists);
+    }
+    partition.accounts.set_quotas(id, record.quotas);
+    Arc::make_mut(&mut partition.operations.tenants).insert(id, record.clone());
+    Ok(())
+}
+
+fn require_new(partition: &Partition, id: TenantId, name: &str) -> Result<(), QueueError> {
+    let tenants = &partition.operations.tenants;
+    match tenants.contains_key(&id) || tenants.values().any(|tenant| &*tenant.name == name) {
+        true => Err(QueueError::TenantExists),
+        false => Ok(()),
+    }
+}
+
+fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
+    managed(partition, id)?;
+    if partition.accounts.usage(id).queues + partition.accounts.topics(id) > 0 {
+        return Err(QueueError::TenantHasQueues);
+    }
+    partition.accounts.set_quotas(id, Quotas::default());
+    let removed = Arc::make_mut(&mut partition.operations.tenants).remove(&id);
+    for key in removed.iter().flat_map(|tenant| tenant.keys.keys()) {
+        partition.operations.forget_key(key);
+    }
+    partition.anonymize_losses(id);
+    // The number may be given to somebody else later.
+    for operator in Arc::make_mut(&mut partition.operations.operators).values_mut() {
+        operator.accounts.remove(&id);
+    }
+    Ok(())
+}
+
+fn add_key(partition: &mut Partition, tenant: TenantId, id: &str, key: AccessKey) -> Result<(), QueueError> {
+    let is_taken = |tenant: &Tenant| tenant.keys.contains_key(id);
+    if partition.operations.tenants.values().any(is_taken) {
+        return Err(QueueError::KeyExists);
+    }
+    let keys = &mut managed(partition, tenant)?.keys;
+    if keys.len() >= KEYS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    keys.insert(id.into(), key);
+    Ok(())
+}
+
+fn remove_key(partition: &mut Partition, tenant: TenantId, id: &str) -> Result<(), QueueError> {
+    let key = managed(partition, tenant)?.keys.remove(id);
+    key.ok_or(QueueError::NoSuchKey)?;
+    partition.operations.forget_key(id);
+    Ok(())
+}
+
+fn managed(partition: &mut Partition, id: TenantId) -> Result<&mut Tenant, QueueError> {
+    // Looked for first: a copy of all accounts would be made to find that there is none.
+    if !partition.operations.tenants.contains_key(&id) {
+        return Err(QueueError::NoSuchTenant);
+    }
+    let tenants = Arc::make_mut(&mut partition.operations.tenants);
+    tenants.get_mut(&id).ok_or(QueueError::NoSuchTenant)
+}

@@ -1,0 +1,78 @@
+//! Changes of the seal key, of sealed secrets and of data keys.
+
+use std::sync::Arc;
+
+use crate::{
+    Context, DATA_KEYS_MAX, DataKey, Partition, QueueError, Resealed, SealChange, SealedSecret, Sealing,
+};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    change: &SealChange,
+) -> Result<(), QueueError> {
+    let sealing = Arc::make_mut(&mut partition.operations.sealing);
+    match change {
+        SealChange::UseSealKey { id } => sealing.seal_key = Some(*id),
+        SealChange::Reseal(secrets) => secrets.iter().for_each(|secret| reseal(partition, secret)),
+        SealChange::AddDataKey { generation, .. }
+            if sealing.current().is_some_and(|key| key.generation >= *generation) => {}
+        SealChange::AddDataKey { id, .. } if sealing.data_keys.contains_key(id) => {
+            return Err(QueueError::KeyExists);
+        }
+        SealChange::AddDataKey {
+            id,
+            generation,
+            sealed,
+        } => {
+            let key = DataKey {
+                id: *id,
+                generation: *generation,
+                revision: 0,
+                created: context.wall,
+                sealed: sealed.clone(),
+            };
+            merge(sealing, &[key])?;
+        }
+        SealChange::MergeDataKeys(keys) => merge(sealing, keys)?,
+        SealChange::Encrypt { is_on } => {
+            sealing.encrypted_since = is_on.then_some(sealing.encrypted_since.unwrap_or(context.wall));
+        }
+    }
+    Ok(())
+}
+
+fn merge(sealing: &mut Sealing, keys: &[DataKey]) -> Result<(), QueueError> {
+    let mut count = sealing.data_keys.len();
+    for key in keys {
+        match sealing.data_keys.get(&key.id) {
+            // Replacing it would make its contents unreadable.
+            Some(known) if known.created != key.created => return Err(QueueError::KeyExists),
+            Some(_) => {}
+            None => count += 1,
+        }
+    }
+    if count > DATA_KEYS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    sealing.merge(keys);
+    Ok(())
+}
+
+fn reseal(partition: &mut Partition, Resealed { secret, old, new }: &Resealed) {
+    let stored = match secret {
+        SealedSecret::AccessKey { tenant, id } => {
+            let account = Arc::make_mut(&mut partition.operations.tenants).get_mut(tenant);
+            account.and_then(|account| Some(&mut account.keys.get_mut(id)?.secret))
+        }
+        SealedSecret::SigningKey => partition
+            .topics
+            .root
+            .signing_keys
+            .iter_mut()
+            .find(|key| **key == *old),
+    };
+    if let Some(stored) = stored.filter(|stored| **stored == *old) {
+        stored.clone_from(new);
+    }
+}

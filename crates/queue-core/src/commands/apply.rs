@@ -1,0 +1,51 @@
+//! What every command does before and after its own work.
+
+use super::dispatch;
+use crate::base::level::TASK_TURNS_LEVEL;
+use crate::partition::budget::Budget;
+use crate::partition::state::{Context, Partition};
+use crate::{Applied, Command};
+
+impl Partition {
+    /// Applies one command. The same commands give the same state on every node.
+    pub fn apply(&mut self, context: Context, command: &Command) -> Applied {
+        self.clock = self.clock.max(context.at);
+        self.wall = context.wall;
+        // A delivery that did not arrive is taken back before its lease lapses, which could quarantine a job that no worker saw.
+        if self.jobs.is_empty() || !matches!(command, Command::GiveBack { .. }) {
+            self.work(context, matches!(command, Command::Tick));
+        }
+        let context = match self.hosting.is_used {
+            true => self.pass_gate(context, command),
+            false => Ok(context),
+        };
+        let outcome = context.and_then(|context| dispatch::apply(self, context, command));
+        let applied = Applied {
+            outcome,
+            effects: std::mem::take(&mut self.effects),
+        };
+        self.running_hash.add_applied(&applied);
+        applied
+    }
+
+    /// Does the background work that comes with a command.
+    fn work(&mut self, context: Context, is_tick: bool) {
+        let budget = self.work_left.begin(context.index, self.level, is_tick);
+        let settled = self.settle(budget.transitions);
+        let has_backlog = self.level >= TASK_TURNS_LEVEL && settled == budget.transitions;
+        let steps = if has_backlog {
+            Budget::ENTRY.moves
+        } else {
+            budget.transitions - settled
+        };
+        let moves = self.run_tasks(budget.moves.min(steps), has_backlog);
+        let reclaimed = self.reclaim(budget.reclaim_slots);
+        if is_tick {
+            self.run_job_timers();
+            self.forget_ids(budget.reclaim_slots);
+            self.forget_topic_ids(budget.reclaim_slots);
+        } else {
+            self.work_left.spend(settled, moves, reclaimed);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The table that leads from a command to its file.
+
+use types::{LeaseToken, QueueId, Sequence, Slot};
+
+use super::accounts::operate;
+use super::jobs::{job, limit_jobs, replay_jobs, schedule, succeed};
+use super::messages::{change_visibility, delete, discard, give_back, receive};
+use super::placement::{host, place};
+use super::queues::{
+    create_queue, delete_queue, dispose, move_task, purge_queue, set_queue_attributes, tags,
+};
+use super::topics::{publish, topic};
+use crate::base::level::CHANGED_RULES_LEVEL;
+use crate::{Command, Context, Handle, Outcome, Partition, QueueError};
+
+/// Does the work of one command on a state whose due timers were settled.
+pub(super) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    command: &Command,
+) -> Result<Outcome, QueueError> {
+    match command {
+        Command::CreateQueue {
+            key,
+            attributes,
+            tags,
+            deleted_name_wait_seconds: wait,
+        } => create_queue::apply(partition, context, key, attributes, tags, *wait),
+        Command::DeleteQueue { queue } => delete_queue::apply(partition, *queue),
+        Command::SetQueueAttributes { queue, attributes } => {
+            set_queue_attributes::apply(partition, context, *queue, attributes)
+        }
+        Command::PurgeQueue {
+            queue,
+            purge_wait_seconds,
+        } => purge_queue::apply(partition, *queue, *purge_wait_seconds),
+        Command::Enqueue { queue, entries } => schedule::enqueue(partition, context, *queue, entries),
+        Command::Receive {
+            queue,
+            max,
+            visibility_timeout_seconds,
+            is_long_poll,
+            attempt,
+            worker,
+            ..
+        } => {
+            let (seconds, worker) = (*visibility_timeout_seconds, worker.as_ref());
+            let request = receive::Request::new(*max, seconds, *is_long_poll, *attempt, worker);
+            receive::apply(partition, context, *queue, &request)
+        }
+        Command::Delete { queue, handles } => delete::apply(partition, *queue, handles),
+        Command::ChangeVisibility { queue, entries } => change_visibility::apply(partition, *queue, entries),
+        Command::GiveBack { queue, handles } => give_back::apply(partition, *queue, handles),
+        Command::Withhold { queue, handles } => give_back::withhold(partition, *queue, handles),
+        Command::Discard { queue, handles } => discard::apply(partition, *queue, handles),
+        Command::TagQueue { queue, tags } => tags::tag(partition, *queue, tags),
+        Command::UntagQueue { queue, keys } => tags::untag(partition, *queue, keys),
+        Command::StartMoveTask {
+            source,
+            task,
+            destination,
+            rate,
+        } => move_task::start(partition, context, *source, *task, destination.as_ref(), *rate),
+        Command::CancelMoveTask { source, task } => move_task::cancel(partition, *source, task),
+        Command::Dispose { queue, disposal } => dispose::apply(partition, context, *queue, disposal),
+        Command::SetLimits { in_flight_max } => Ok(partition.set_in_flight_max(*in_flight_max)),
+        Command::AddSealKey { key } => Ok(partition.add_seal_key(*key)),
+        Command::RaiseLevel { level } => Ok(partition.raise_level(*level, context.index)),
+        Command::Operate(change) => operate::apply(partition, context, change),
+        Command::Job { queue, call } => job::apply(partition, context, *queue, call),
+        Command::Succeed { queue, success } => succeed::apply(partition, context, *queue, success),
+        Command::ReplayJobs { queue, plan } => replay_jobs::apply(partition, *queue, plan.as_deref()),
+        Command::Schedule { queue, change } => schedule::apply(partition, context, *queue, change),
+        Command::ForgetJobs { before } => Ok(job::forget(partition, *before)),
+        Command::LimitJobs { queue, limits } => limit_jobs::apply(partition, *queue, *limits),
+        Command::Topic(change) => topic::apply(partition, context, change),
+        Command::Publish(messages) => publish::apply(partition, context, messages),
+        Command::Place(change) => place::apply(partition, context, change),
+        Command::Host(change) => host::apply(partition, context, change),
+        // For the second the owner takes the state at this entry.
+        Command::Tick | Command::Compare => Ok(Outcome::Done),
+    }
+}
+
+impl Partition {
+    /// Says what is wrong with a handle of another queue than the one that is asked: that one may have been deleted.
+    pub(crate) fn foreign(&self, handle: &Handle) -> QueueError {
+        if self.level >= CHANGED_RULES_LEVEL && self.queue(handle.queue).is_none() {
+            QueueError::NoSuchQueue
+        } else {
+            QueueError::ForeignReceipt
+        }
+    }
+
+    /// Returns the slot of the message that a handle names, unless it is gone.
+    pub(crate) fn resolve(&self, handle: &Handle) -> Option<Slot> {
+        // Token 0 is no lease: a message that was never received has no handle.
+        if handle.token == LeaseToken(0) {
+            return None;
+        }
+        self.locate(handle.queue, handle.sequence, handle.slot)
+    }
+
+    /// Returns the slot of a message, unless it is gone. `hint` is where it lay, perhaps in another partition.
+    #[inline]
+    pub(crate) fn locate(&self, queue: QueueId, sequence: Sequence, hint: Slot) -> Option<Slot> {
+        if self.slab.find(queue, sequence, hint).is_none() {
+            return self.locate_adopted(queue, sequence);
+        }
+        self.is_live(hint).then_some(hint)
+    }
+
+    #[cold]
+    fn locate_adopted(&self, queue: QueueId, sequence: Sequence) -> Option<Slot> {
+        let slot = self.queue(queue)?.adopted.find(sequence)?;
+        self.slab.find(queue, sequence, slot)?;
+        self.is_live(slot).then_some(slot)
+    }
+}

@@ -1,0 +1,7 @@
+//! Commands about jobs, their limits and their schedules.
+
+pub(crate) mod job;
+pub(crate) mod limit_jobs;
+pub(crate) mod replay_jobs;
+pub(crate) mod schedule;
+pub(crate) mod succeed;

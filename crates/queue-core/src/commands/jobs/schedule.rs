@@ -1,0 +1,317 @@
+//! Schedule: creates, changes and deletes one. Also the enqueue of a schedule's job, which moves the schedule on.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use job_core::limits::{SCHEDULES_MAX, TICK_SUFFIX_BYTES};
+use job_core::{Advance, Coverage, NewJob, State, Via, Word};
+use types::{QueueId, WallTime};
+
+use crate::base::codec::DecodeError;
+use crate::commands::messages::enqueue;
+use crate::jobs::schedule::{
+    Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError, ScheduleKey, SchedulePage,
+    ScheduleStep,
+};
+use crate::{Command, Context, EnqueueEntry, Held, Outcome, Partition, QueueError};
+
+/// A page ends with the schedule at which it counts as so many bytes.
+const PAGE_BYTES_MAX: u64 = 1 << 20;
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    queue: QueueId,
+    change: &ScheduleChange,
+) -> Result<Outcome, QueueError> {
+    partition.queue(queue).ok_or(QueueError::NoSuchQueue)?;
+    let key = (queue, change.name.clone());
+    let old = partition.schedules.get(&key).cloned();
+    let mut schedule = match (&old, &change.step) {
+        (Some(old), _) => old.clone(),
+        (None, ScheduleStep::Put(definition)) => create(partition, &key, definition, context.wall)?,
+        (None, _) => return Err(ScheduleError::Missing.into()),
+    };
+    match &change.step {
+        ScheduleStep::Put(definition) => {
+            check_size(partition, &key, definition)?;
+            redefine(&mut schedule, definition, context.wall);
+        }
+        ScheduleStep::Pause => schedule.set_paused(true, context.wall),
+        ScheduleStep::Resume => schedule.set_paused(false, context.wall),
+        ScheduleStep::Advance(advance) => {
+            check_revision(&schedule, *advance)?;
+            schedule.advance(*advance);
+            partition.lose_ticks(queue, *advance);
+        }
+        ScheduleStep::Delete => {}
+    }
+    let before = old.as_ref().map(|old| old.definition.held_bytes());
+    if matches!(change.step, ScheduleStep::Delete) {
+        partition.schedules.remove(&key);
+        partition.recount_schedule(queue, before, None);
+    } else if old.as_ref() != Some(&schedule) {
+        partition.recount_schedule(queue, before, Some(schedule.definition.held_bytes()));
+        schedule = partition.schedules.put(schedule).clone();
+    }
+    let is_new = old.is_none();
+    Ok(Outcome::Schedule(Box::new(ScheduleAnswer { schedule, is_new })))
+}
+
+fn create(
+    partition: &Partition,
+    (queue, name): &ScheduleKey,
+    definition: &Arc<ScheduleDefinition>,
+    now: WallTime,
+) -> Result<Schedule, ScheduleError> {
+    if partition.queues[queue].schedules >= SCHEDULES_MAX {
+        return Err(ScheduleError::TooMany);
+    }
+    Ok(Schedule {
+        queue: *queue,
+        name: name.clone(),
+        definition: definition.clone(),
+        is_paused: definition.paused == Some(true),
+        coverage: Coverage::new(now),
+        last: None,
+        skipped: 0,
+        revision: 0,
+    })
+}
+
+/// Refuses a job that the queue would refuse at each tick.
+fn check_size(
+    partition: &Partition,
+    (queue, name): &ScheduleKey,
+    definition: &ScheduleDefinition,
+) -> Result<(), QueueError> {
+    let max_bytes = partition.queues[queue].attributes().maximum_message_bytes;
+    match definition.job.size_bytes(name.len() + TICK_SUFFIX_BYTES) > max_bytes {
+        true => Err(QueueError::MessageTooLong { max_bytes }),
+        false => Ok(()),
+    }
+}
+
+fn redefine(schedule: &mut Schedule, new: &Arc<ScheduleDefinition>, now: WallTime) {
+    let old = std::mem::replace(&mut schedule.definition, new.clone());
+    if old.timing != new.timing {
+        // What the new timing would have done until now is not missed.
+        schedule.coverage.reach(now, true);
+    }
+    if let Some(is_paused) = new.paused.filter(|_| old.paused != new.paused) {
+        schedule.set_paused(is_paused, now);
+    }
+}
+
+fn check_revision(schedule: &Schedule, advance: Advance) -> Result<(), ScheduleError> {
+    match schedule.revision == advance.revision && !schedule.is_paused {
+        true => Ok(()),
+        false => Err(ScheduleError::Changed),
+    }
+}
+
+/// Returns the job of an enqueue and the name of its schedule, if it has one.
+#[inline]
+fn scheduled_job(entries: &[EnqueueEntry]) -> Option<(&NewJob, &Word)> {
+    let [entry] = entries else { return None };
+    let job = entry.job.as_deref()?;
+    Some((job, job.extras.schedule.as_ref()?))
+}
+
+/// Adds messages, and tells a schedule if the message is its job.
+#[inline]
+pub(in crate::commands) fn enqueue(
+    partition: &mut Partition,
+    context: Context,
+    queue: QueueId,
+    entries: &[EnqueueEntry],
+) -> Result<Outcome, QueueError> {
+    match scheduled_job(entries) {
+        Some(job) => submit(partition, context, (queue, entries), job),
+        None => enqueue::apply(partition, context, queue, entries),
+    }
+}
+
+/// Submits the job of a schedule. A tick that is refused leaves the schedule as it is, so it stays due.
+#[cold]
+fn submit(
+    partition: &mut Partition,
+    context: Context,
+    (queue, entries): (QueueId, &[EnqueueEntry]),
+    (job, name): (&NewJob, &Word),
+) -> Result<Outcome, QueueError> {
+    let schedule = partition.schedules.get(&(queue, name.clone())).cloned();
+    let tick = if let Via::Tick(advance) = job.via {
+        check_revision(schedule.as_ref().ok_or(ScheduleError::Missing)?, advance)?;
+        Some(advance)
+    } else {
+        None
+    };
+    let outcome = enqueue::apply(partition, context, queue, entries)?;
+    let (Some(mut schedule), Ok(is_added)) = (schedule, outcome.added_one()) else {
+        return Ok(outcome);
+    };
+    if let Some(advance) = tick {
+        let advance = Advance {
+            is_overlap: !is_added,
+            ..advance
+        };
+        schedule.advance(advance);
+        partition.lose_ticks(queue, advance);
+    }
+    if is_added {
+        let at = tick.map_or(context.wall, |advance| advance.to);
+        schedule.last = Some((at, job.spec.id.clone()));
+    }
+    if is_added || tick.is_some() {
+        partition.schedules.put(schedule);
+    }
+    Ok(outcome)
+}
+
+impl Outcome {
+    /// Returns whether the enqueue of one job added it, or why that may work later. It is not added if another job has its id or its
+    /// unique key.
+    pub fn added_one(&self) -> Result<bool, &QueueError> {
+        let Self::Enqueued(results) = self else {
+            return Ok(false);
+        };
+        match results.first() {
+            Some(Ok(enqueued)) => Ok(enqueued.slot.is_some()),
+            Some(Err(QueueError::JobConflict)) | None => Ok(false),
+            Some(Err(refused)) => Err(refused),
+        }
+    }
+}
+
+impl Command {
+    /// Returns the queue and the name of the schedule that the command is about, and its step if the owner has computed one.
+    #[inline]
+    pub fn schedule(&self) -> Option<(QueueId, &Word, Option<Advance>)> {
+        if let Self::Enqueue { queue, entries } = self {
+            let (job, name) = scheduled_job(entries)?;
+            let advance = if let Via::Tick(advance) = job.via {
+                Some(advance)
+            } else {
+                None
+            };
+            Some((*queue, name, advance))
+        } else if let Self::Schedule { queue, change } = self {
+            let advance = if let ScheduleStep::Advance(advance) = change.step {
+                Some(advance)
+            } else {
+                None
+            };
+            Some((*queue, &change.name, advance))
+        } else {
+            None
+        }
+    }
+}
+
+impl ScheduleChange {
+    /// Returns the bytes of the texts that a client chose.
+    pub fn text_bytes(&self) -> usize {
+        if let ScheduleStep::Put(definition) = &self.step {
+            definition.text_bytes()
+        } else {
+            0
+        }
+    }
+}
+
+impl Partition {
+    /// Whether any queue has a schedule.
+    #[inline]
+    pub fn has_schedules(&self) -> bool {
+        !self.schedules.is_empty()
+    }
+
+    /// Returns a schedule.
+    pub fn find_schedule(&self, key: &ScheduleKey) -> Option<&Schedule> {
+        self.schedules.get(key)
+    }
+
+    /// Returns the schedules that follow a key, or all, in the order of queue and name.
+    pub fn schedules_after(&self, after: Option<ScheduleKey>) -> impl Iterator<Item = &Schedule> {
+        self.schedules
+            .starting(after.map_or(Bound::Unbounded, Bound::Excluded))
+    }
+
+    /// Returns up to `max` schedules of a queue whose names follow `after`; fewer if they are large.
+    pub fn schedule_page(&self, queue: QueueId, after: Option<Word>, max: usize) -> SchedulePage {
+        let (mut page, mut bytes) = (SchedulePage::default(), 0);
+        for schedule in self.schedules.of_queue(queue, after) {
+            page.has_more = page.schedules.len() >= max || bytes >= PAGE_BYTES_MAX;
+            if page.has_more {
+                break;
+            }
+            bytes += schedule.definition.held_bytes();
+            page.schedules.push(schedule.clone());
+        }
+        page
+    }
+
+    /// Whether the last job of a schedule is queued, running or waiting. A quarantined one does not count: one failure would stop the
+    /// schedule until somebody looks.
+    pub fn is_last_job_active(&self, schedule: &Schedule) -> bool {
+        let job = schedule
+            .last
+            .as_ref()
+            .and_then(|(_, id)| self.job(schedule.queue, id));
+        job.is_some_and(|(job, _)| matches!(job.state, State::Queued | State::Running | State::Waiting))
+    }
+
+    /// Returns what a change would add to its account.
+    pub(crate) fn added_by_schedule(&self, queue: QueueId, change: &ScheduleChange) -> Option<Held> {
+        let ScheduleStep::Put(definition) = &change.step else {
+            return None;
+        };
+        let old = self.schedules.get(&(queue, change.name.clone()));
+        let before = old.map_or(0, |old| old.definition.held_bytes());
+        let bytes = definition.held_bytes().saturating_sub(before);
+        (bytes > 0).then_some(Held::of_memory(bytes))
+    }
+
+    /// Counts the bytes of a schedule again. `None` stands for one that does not exist.
+    pub(crate) fn recount_schedule(&mut self, queue: QueueId, before: Option<u64>, now: Option<u64>) {
+        if let Some(queue) = self.queues.get_mut(&queue).filter(|_| before != now) {
+            queue.schedules = queue.schedules + u32::from(now.is_some()) - u32::from(before.is_some());
+            queue.schedule_bytes = queue.schedule_bytes + now.unwrap_or(0) - before.unwrap_or(0);
+            self.accounts.recount_own(queue);
+        }
+    }
+
+    /// Returns the number and the bytes of the schedules of each queue that has some.
+    fn schedules_by_queue(&self) -> BTreeMap<QueueId, (u32, u64)> {
+        let mut queues = BTreeMap::<_, (u32, u64)>::new();
+        for schedule in self.schedules.stored().iter() {
+            let (count, bytes) = queues.entry(schedule.queue).or_default();
+            *count += 1;
+            *bytes += schedule.definition.held_bytes();
+        }
+        queues
+    }
+
+    /// Counts the schedules for their queues and accounts, after the state was read back.
+    pub(crate) fn count_schedules(&mut self) -> Result<(), DecodeError> {
+        for (id, counted) in self.schedules_by_queue() {
+            let queue = self.queues.get_mut(&id);
+            let queue = queue.ok_or(DecodeError::Invalid("queue of a schedule"))?;
+            (queue.schedules, queue.schedule_bytes) = counted;
+            self.accounts.recount_own(queue);
+        }
+        Ok(())
+    }
+
+    /// Panics if the schedules are not what their queues count.
+    pub(crate) fn check_schedules(&self) {
+        self.schedules.check_invariants();
+        let counts = self
+            .queues()
+            .map(|queue| (queue.id(), (queue.schedules, queue.schedule_bytes)));
+        let counts = BTreeMap::from_iter(counts.filter(|(_, counts)| *counts != (0, 0)));
+        assert_eq!(counts, self.schedules_by_queue(), "schedules of queues");
+    }
+}

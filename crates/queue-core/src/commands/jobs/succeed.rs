@@ -1,0 +1,152 @@
+//! Succeed: ends a job well, stores its output and submits its follow-ups, all or nothing.
+//!
+//! Everything that could refuse a follow-up is checked before the job ends. A success that is late or repeated is answered like one
+//! without contents, and adds nothing.
+
+use std::collections::BTreeMap;
+
+use job_core::State;
+use types::{QueueId, QueueKey, TenantId};
+
+use super::job;
+use crate::commands::messages::enqueue;
+use crate::{
+    Context, Effect, EnqueueEntry, FollowUp, FollowUpError, Held, Outcome, Partition, PayloadId, QueueError,
+    Quota, Success, Via,
+};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    queue: QueueId,
+    success: &Success,
+) -> Result<Outcome, QueueError> {
+    let call = success.to_call();
+    let message = partition.resolve(&success.handle);
+    let Some(message) = message.filter(|_| success.handle.queue == queue) else {
+        return job::apply(partition, context, queue, &call);
+    };
+    let (row, freed_bytes) = (
+        partition.job_at_home(message),
+        partition.slab.header(message).content_bytes,
+    );
+    let tenant = partition.queues[&queue].key().tenant;
+    let targets = check(partition, tenant, &success.follow_ups, freed_bytes)?;
+    let mut outcome = job::apply(partition, context, queue, &call)?;
+    let Outcome::Job(answer) = &mut outcome else {
+        return Ok(outcome);
+    };
+    if answer.refused.is_some()
+        || answer
+            .job
+            .as_ref()
+            .is_some_and(|job| job.state != State::Succeeded)
+    {
+        return Ok(outcome);
+    }
+    let mut context = context;
+    for (FollowUp { entry, .. }, target) in success.follow_ups.iter().zip(targets) {
+        let added = enqueue::add(partition, context, target, entry, None, Via::DIRECT);
+        debug_assert!(added.is_ok(), "follow-ups are checked before the success");
+        if let Some(slot) = added.ok().and_then(|added| added.slot) {
+            let ordinal = PayloadId::place(context.ordinal);
+            partition.effects.push(Effect::Stored { slot, ordinal });
+        }
+        context.ordinal += 1;
+    }
+    // A message that is no job has no row that could keep an output.
+    if let (Some(row), Some(output)) = (row, &success.output) {
+        partition.store_output(row, context, output);
+        answer.job = Some(Box::new(partition.jobs.read(row).job));
+    }
+    Ok(outcome)
+}
+
+/// Returns the queue of each follow-up, or why they cannot all be submitted. The message of the job that ends makes room for one.
+fn check(
+    partition: &Partition,
+    tenant: TenantId,
+    follow_ups: &[FollowUp],
+    freed_bytes: u32,
+) -> Result<Vec<QueueId>, QueueError> {
+    let (mut targets, mut digests) = (Vec::with_capacity(follow_ups.len()), BTreeMap::new());
+    let (mut messages, mut bytes) = (0_u64, 0_u64);
+    for (position, follow_up) in (0..).zip(follow_ups) {
+        let refuse = |reason| QueueError::FollowUp { position, reason };
+        let entry = &follow_up.entry;
+        let target = partition.follow_up_queue(tenant, follow_up);
+        let target = target.ok_or(refuse(FollowUpError::NoSuchQueue))?;
+        let new = entry.job.as_ref().filter(|new| new.via == job_core::Via::Call);
+        let new = new.ok_or(refuse(FollowUpError::Malformed))?;
+        check_entry(partition, target, entry).map_err(refuse)?;
+        match digests.insert((target, &new.spec.id), new.digest()) {
+            Some(earlier) if earlier != new.digest() => return Err(refuse(FollowUpError::Conflict)),
+            None if partition.may_add(target, entry) => {
+                messages += 1;
+                bytes += entry.content.len() as u64;
+            }
+            Some(_) | None => {}
+        }
+        targets.push(target);
+    }
+    let accounts = &partition.accounts;
+    accounts.check(tenant, Quota::Messages, messages.saturating_sub(1))?;
+    accounts.check(tenant, Quota::Bytes, bytes.saturating_sub(freed_bytes.into()))?;
+    Ok(targets)
+}
+
+fn check_entry(partition: &Partition, target: QueueId, entry: &EnqueueEntry) -> Result<(), FollowUpError> {
+    let queue = &partition.queues[&target];
+    if enqueue::check(queue, entry).is_err() {
+        Err(FollowUpError::Malformed)
+    } else if entry.size_bytes > queue.attributes().maximum_message_bytes {
+        Err(FollowUpError::TooLong)
+    } else if partition.is_other_job(target, entry) {
+        Err(FollowUpError::Conflict)
+    } else {
+        Ok(())
+    }
+}
+
+impl Partition {
+    /// Returns the queues that get the follow-ups of a success of this queue, each with its message. Missing queues are left out.
+    pub fn follow_ups_of<'a>(
+        &'a self,
+        queue: QueueId,
+        success: &'a Success,
+    ) -> impl Iterator<Item = (&'a crate::Queue, &'a EnqueueEntry)> {
+        let tenant = self.queue(queue).map(|queue| queue.key().tenant);
+        success.follow_ups.iter().filter_map(move |follow_up| {
+            Some((
+                self.queue(self.follow_up_queue(tenant?, follow_up)?)?,
+                &follow_up.entry,
+            ))
+        })
+    }
+
+    /// Returns what new follow-ups would take beyond the message of the job that ends; `None` if nothing. So a chain of jobs goes on
+    /// while its account is at a limit.
+    pub(crate) fn added_by_follow_ups(&self, queue: QueueId, success: &Success) -> Option<(TenantId, Held)> {
+        let (tenant, mut added) = (self.queue(queue)?.key().tenant, Held::default());
+        for (target, entry) in self.follow_ups_of(queue, success) {
+            if self.may_add(target.id(), entry) {
+                added += Held::of_message(target, entry.group.is_some(), entry.content.len() as u64);
+            }
+        }
+        let freed = self.held_by(self.slab.header(self.resolve(&success.handle)?));
+        added.bytes = added.bytes.saturating_sub(freed.bytes);
+        added.memory = added.memory.saturating_sub(freed.memory);
+        (added != Held::default()).then_some((tenant, added))
+    }
+
+    /// Whether a follow-up counts as new. Its unique key does not decide that: the job that ends may be the one that holds it.
+    fn may_add(&self, queue: QueueId, entry: &EnqueueEntry) -> bool {
+        let new = entry.job.as_ref();
+        new.is_none_or(|new| self.job_row(queue, &new.spec.id).is_none())
+    }
+
+    fn follow_up_queue(&self, tenant: TenantId, follow_up: &FollowUp) -> Option<QueueId> {
+        let name = follow_up.queue.clone();
+        self.queue_id(&QueueKey { tenant, name })
+    }
+}

@@ -1,0 +1,216 @@
+//! Enqueue: adds messages, each with its own result.
+
+use types::QueueId;
+
+use crate::base::level::CHANGED_RULES_LEVEL;
+use crate::messages::enqueue_entry::EnqueueEntry;
+use crate::messages::header::{Aging, Delivery, Header};
+use crate::messages::history::NO_HISTORY;
+use crate::queues::deduplication::{self, Accepted, Key};
+use crate::queues::queue::Queue;
+use crate::{Context, Enqueued, Outcome, Partition, QueueError, Quota, Via};
+
+/// Deduplication ids that one send frees at most.
+pub(in crate::commands) const FORGET_MAX: u32 = 64;
+
+#[inline(always)] // With its second caller, the compiler would make every send pay for a call.
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    id: QueueId,
+    entries: &[EnqueueEntry],
+) -> Result<Outcome, QueueError> {
+    let clock = partition.clock;
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    let is_fifo = queue.is_fifo();
+    if is_fifo {
+        // More than are added, so that a memory that has grown shrinks again.
+        queue.deduplication.forget(clock, FORGET_MAX);
+        partition.accounts.recount_ids(queue);
+    }
+    // What comes after a message that is refused must not overtake it when its sender tries again.
+    let max_bytes = queue.attributes().maximum_message_bytes;
+    let is_whole =
+        is_fifo && partition.level >= CHANGED_RULES_LEVEL && !entries.iter().any(EnqueueEntry::is_job_call);
+    if is_whole && entries.iter().any(|entry| entry.size_bytes > max_bytes) {
+        return Err(QueueError::MessageTooLong { max_bytes });
+    }
+    if is_whole && entries.iter().any(|entry| partition.is_other_job(id, entry)) {
+        return Err(QueueError::JobConflict);
+    }
+    let queue = &partition.queues[&id];
+    // Stays empty, and allocates nothing, for a standard queue.
+    let mut keys = Vec::new();
+    for entry in entries {
+        let key = check(queue, entry)?;
+        if is_fifo {
+            keys.push(key);
+        }
+    }
+    let keys = keys.iter().copied().chain(std::iter::repeat(None));
+    check_quotas(partition, queue, entries, keys.clone())?;
+    let mut results = Vec::with_capacity(entries.len());
+    for (ordinal, (entry, key)) in (context.ordinal..).zip(entries.iter().zip(keys)) {
+        results.push(add(
+            partition,
+            Context { ordinal, ..context },
+            id,
+            entry,
+            key,
+            Via::DIRECT,
+        ));
+    }
+    if is_fifo && let Some(queue) = partition.queues.get_mut(&id) {
+        partition.accounts.recount_ids(queue);
+    }
+    Ok(Outcome::Enqueued(results))
+}
+
+impl Partition {
+    /// Whether every one of these messages repeats an earlier one, so that none would be added.
+    pub fn are_repeated(&self, queue: QueueId, entries: &[EnqueueEntry]) -> bool {
+        let is_repeated = |queue: &Queue, entry: &EnqueueEntry| {
+            let key = check(queue, entry).ok().flatten();
+            key.is_some_and(|key| queue.deduplication.find(&key, self.clock).is_some())
+                || self.is_known_job(queue.id(), entry)
+        };
+        let queue = self.queue(queue);
+        queue.is_some_and(|queue| entries.iter().all(|entry| is_repeated(queue, entry)))
+    }
+}
+
+/// Refuses all messages if those that are new would be too much for the account.
+#[inline(always)]
+fn check_quotas(
+    partition: &Partition,
+    queue: &Queue,
+    entries: &[EnqueueEntry],
+    keys: impl Iterator<Item = Option<Key>>,
+) -> Result<(), QueueError> {
+    let (id, accounts) = (queue.id(), &partition.accounts);
+    let tenant = queue.key().tenant;
+    if accounts.room(tenant, Quota::Messages).is_none() && accounts.room(tenant, Quota::Bytes).is_none() {
+        return Ok(());
+    }
+    let is_new = |(entry, key): &(&EnqueueEntry, Option<Key>)| {
+        key.is_none_or(|key| queue.deduplication.find(&key, partition.clock).is_none())
+            && !partition.is_known_job(id, entry)
+    };
+    let new = entries.iter().zip(keys).filter(is_new);
+    let (messages, bytes) = new.fold((0, 0), |(messages, bytes), (entry, _)| {
+        (messages + 1, bytes + entry.content.len() as u64)
+    });
+    accounts.check(tenant, Quota::Messages, messages)?;
+    accounts.check(tenant, Quota::Bytes, bytes)
+}
+
+/// Refuses what would refuse the whole command; returns the deduplication key of a FIFO queue's message.
+#[inline(always)]
+pub(in crate::commands) fn check(queue: &Queue, entry: &EnqueueEntry) -> Result<Option<Key>, QueueError> {
+    let Some(fifo) = &queue.attributes().fifo else {
+        return if entry.deduplication.is_some() {
+            Err(QueueError::WrongQueueType)
+        } else {
+            Ok(None)
+        };
+    };
+    let group = entry.group.as_deref().ok_or(QueueError::WrongQueueType)?;
+    // A job is known by its id, for longer than any message.
+    if entry.job.is_some() {
+        return Ok(None);
+    }
+    let given = entry
+        .deduplication
+        .as_ref()
+        .ok_or(QueueError::MissingDeduplicationId)?;
+    deduplication::key(
+        fifo.effective_scope,
+        fifo.content_based_deduplication,
+        group,
+        given,
+    )
+    .map(Some)
+    .ok_or(QueueError::MissingDeduplicationId)
+}
+
+pub(in crate::commands) fn add(
+    partition: &mut Partition,
+    context: Context,
+    id: QueueId,
+    entry: &EnqueueEntry,
+    key: Option<Key>,
+    via: Via,
+) -> Result<Enqueued, QueueError> {
+    let clock = partition.clock;
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    let max_bytes = queue.attributes().maximum_message_bytes;
+    if entry.size_bytes > max_bytes {
+        return Err(QueueError::MessageTooLong { max_bytes });
+    }
+    if let Some(job) = &entry.job
+        && let Some(before) = partition.submitted_before(id, entry, job)
+    {
+        return before;
+    }
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    if let Some(first) = key.and_then(|key| queue.deduplication.find(&key, clock)) {
+        let repeated = Enqueued {
+            message_id: first.message_id,
+            sequence: first.sequence,
+            slot: None,
+        };
+        queue.totals.deduplicated += 1;
+        return Ok(repeated);
+    }
+    let delay_seconds = delay(queue, entry, context);
+    let sequence = queue.take_sequence();
+    queue.totals.sent += 1;
+    if let Some(key) = key {
+        queue.deduplication.remember(Accepted {
+            key,
+            at: clock,
+            message_id: entry.message_id,
+            sequence,
+        });
+    }
+    let group = partition.group_for(id, entry.group.as_deref());
+    let header = Header {
+        sequence,
+        queue: id,
+        index: context.index,
+        ordinal: context.ordinal,
+        content_bytes: u32::try_from(entry.content.len()).unwrap_or(u32::MAX),
+        sent: context.wall,
+        age_from: clock,
+        group,
+        history: NO_HISTORY,
+        delivery: if delay_seconds > 0 {
+            Delivery::Delayed
+        } else {
+            Delivery::Available
+        },
+        marks: 0,
+        is_job: false,
+        aging: Aging::Steady,
+        via,
+    };
+    let slot = partition.insert(header, partition.ends_after(delay_seconds));
+    entry.job.iter().for_each(|job| partition.submit(slot, job));
+    Ok(Enqueued {
+        message_id: entry.message_id,
+        sequence,
+        slot: Some(slot),
+    })
+}
+
+/// Returns the seconds until a new message can be received.
+fn delay(queue: &Queue, entry: &EnqueueEntry, context: Context) -> u32 {
+    match entry.job.as_ref().and_then(|job| job.spec.run_at) {
+        // By the clock of the leader, not of the node that took the request.
+        Some(run_at) if !queue.is_fifo() => {
+            let millis = run_at.as_millis().saturating_sub(context.wall.as_millis());
+            u32::try_from(millis.div_ceil(1_000)).unwrap_or(u32::MAX)
+        }
+        Some(_) | None => queue.delay_of(entry),
+    }
+}

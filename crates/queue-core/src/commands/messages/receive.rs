@@ -1,0 +1,487 @@
+//! Receive: takes the messages that are due, and dead-letters those that were received too often.
+
+use job_core::limits::CLAIM_BYTES;
+use job_core::{Verdict, Word};
+use types::{QueueId, Slot, Timestamp, limits};
+
+use crate::base::level::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL, SHORT_ENTRIES_LEVEL};
+use crate::messages::header::Delivery as State;
+use crate::messages::slab::Whose;
+use crate::queues::attempts::{Attempt, Key};
+use crate::queues::order::Order;
+use crate::{Claim, Context, Delivery, Handle, Outcome, Partition, QueueError, Quota};
+
+pub(in crate::commands) struct Request<'a> {
+    max: usize,
+    visibility_timeout_seconds: Option<u32>,
+    is_long_poll: bool,
+    attempt: Option<Key>,
+    worker: Option<&'a Word>,
+}
+
+impl<'a> Request<'a> {
+    pub(in crate::commands) const fn new(
+        max: u32,
+        visibility_timeout_seconds: Option<u32>,
+        is_long_poll: bool,
+        attempt: Option<Key>,
+        worker: Option<&'a Word>,
+    ) -> Self {
+        Self {
+            max: max as usize,
+            visibility_timeout_seconds,
+            is_long_poll,
+            attempt,
+            worker,
+        }
+    }
+}
+
+/// Most messages that one receive moves to the dead-letter queue.
+const MOVES_MAX: u32 = 100;
+/// Due timers that a receive settles at a time when it would otherwise find nothing.
+const SETTLE_STEP: u32 = 1_000;
+/// How often it does so at most: what other queues have due may take long, and ticks go on with it.
+const SETTLE_STEPS_MAX: u32 = 4;
+/// Most FIFO groups at their limit that one receive passes over.
+const HELD_GROUPS_MAX: u32 = 100;
+
+/// What becomes of the first message in line.
+enum Step {
+    Taken(Slot),
+    /// It was removed or moved: look at the next.
+    Gone,
+    /// As many messages were moved as one receive may move.
+    Enough,
+}
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    id: QueueId,
+    request: &Request<'_>,
+) -> Result<Outcome, QueueError> {
+    let clock = partition.clock;
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    let timeout = queue.lease_seconds(request.visibility_timeout_seconds);
+    let attempt = request.attempt.filter(|_| queue.is_fifo());
+    if let Some(key) = attempt {
+        queue.attempts.forget(clock, u32::MAX);
+        partition.accounts.recount_ids(queue);
+        let earlier = queue.attempts.find(&key, clock).cloned();
+        if let Some(earlier) = earlier
+            && !was_given_back(partition, &earlier)
+        {
+            return repeat(partition, id, &earlier, timeout).map(Outcome::Received);
+        }
+    }
+    let queue = &partition.queues[&id];
+    let allowed = queue.room_by_limits(clock);
+    if queue.is_paused || allowed == 0 {
+        return Ok(Outcome::Received(Vec::new()));
+    }
+    if queue.is_at_limit() {
+        let is_error = !queue.is_fifo() && !request.is_long_poll;
+        return if is_error {
+            Err(QueueError::OverLimit)
+        } else {
+            Ok(Outcome::Received(Vec::new()))
+        };
+    }
+    let room = allowed.min(queue.in_flight_max - queue.counters.in_flight);
+    let per_group = queue.limits().concurrency_per_group;
+    let account_room = partition.accounts.room(queue.key().tenant, Quota::InFlight);
+    if account_room == Some(0) {
+        return Err(QueueError::QuotaExceeded(Quota::InFlight));
+    }
+    let room = room.min(account_room.unwrap_or(u64::MAX));
+    let max = request.max.min(usize::try_from(room).unwrap_or(usize::MAX));
+    let shares_moves = partition.level >= SHORT_ENTRIES_LEVEL;
+    let moves_max = match shares_moves {
+        true => MOVES_MAX.min(partition.work_left.on_request()),
+        false => MOVES_MAX,
+    };
+    let mut take = Take {
+        partition,
+        context,
+        id,
+        max,
+        timeout,
+        moves_left: moves_max,
+        taken: Vec::with_capacity(max.min(limits::RECEIVE_MESSAGES_MAX as usize)),
+        worker: request.worker,
+        per_group,
+        claimed_bytes: 0,
+    };
+    take.run_with_timers();
+    let (taken, partition) = (take.taken, take.partition);
+    if shares_moves {
+        partition.work_left.spend_on_request(moves_max - take.moves_left);
+    }
+    record(partition, id, &taken, timeout, attempt);
+    Ok(Outcome::Received(taken))
+}
+
+/// Counts what a receive has taken, and remembers it for a repetition.
+fn record(partition: &mut Partition, id: QueueId, taken: &[Delivery], timeout: u32, attempt: Option<Key>) {
+    let clock = partition.clock;
+    let until = partition.ends_after(timeout);
+    if let Some(queue) = partition.queues.get_mut(&id) {
+        queue.totals.count_received(taken.len() as u64, clock);
+        queue.count_starts(clock, taken.len());
+        if let Some(key) = attempt.filter(|_| !taken.is_empty()) {
+            queue.attempts.remember_taken(key, clock, until, taken);
+            partition.accounts.recount_ids(queue);
+        }
+        if queue.live_jobs > 0 && !taken.is_empty() {
+            partition.note_hold(id);
+        }
+    }
+}
+
+/// Whether the answer of the receive did not reach its client, who then asks for the first time.
+fn was_given_back(partition: &Partition, earlier: &Attempt) -> bool {
+    earlier.handles.iter().any(|handle| {
+        let slot = partition.resolve(handle);
+        slot.is_some_and(|slot| !partition.slab.history(slot).has_lease())
+    })
+}
+
+/// Gives the answer of an earlier receive again: the same messages, the same handles, the leases begun anew.
+fn repeat(
+    partition: &mut Partition,
+    id: QueueId,
+    earlier: &Attempt,
+    timeout: u32,
+) -> Result<Vec<Delivery>, QueueError> {
+    let deadline = |partition: &Partition, slot| partition.deadline_of(slot).unwrap_or(Timestamp::NEVER);
+    let is_unchanged = |handle: &Handle| {
+        partition.resolve(handle).is_some_and(|slot| {
+            let history = partition.slab.history(slot);
+            history.token == handle.token
+                && partition.slab.header(slot).delivery == State::InFlight
+                && history.visible_at == earlier.visible_at.min(deadline(partition, slot))
+        })
+    };
+    if !earlier.handles.iter().all(is_unchanged) {
+        return Err(QueueError::AttemptChanged);
+    }
+    let clock = partition.clock;
+    let visible_at = partition.ends_after(timeout);
+    let mut taken = Vec::with_capacity(earlier.handles.len());
+    for handle in &earlier.handles {
+        // The timeout of a job counts from the first answer.
+        let deadline = deadline(partition, handle.slot);
+        if deadline == Timestamp::NEVER {
+            partition.slab.history_mut(handle.slot).leased_at = clock;
+        }
+        if timeout > 0 {
+            partition.hide(handle.slot, visible_at.min(deadline));
+        } else {
+            partition.show(handle.slot);
+        }
+        taken.push(partition.delivery(id, handle.slot));
+    }
+    if let Some(queue) = partition.queues.get_mut(&id) {
+        queue.attempts.remember(Attempt {
+            visible_at,
+            ..earlier.clone()
+        });
+        partition.accounts.recount_ids(queue);
+    }
+    Ok(taken)
+}
+
+struct Take<'a> {
+    partition: &'a mut Partition,
+    context: Context,
+    id: QueueId,
+    max: usize,
+    timeout: u32,
+    moves_left: u32,
+    taken: Vec<Delivery>,
+    worker: Option<&'a Word>,
+    /// Most messages of one group that may run.
+    per_group: Option<u32>,
+    /// The length of the contents that a worker has got so far.
+    claimed_bytes: u64,
+}
+
+impl Take<'_> {
+    /// Takes messages; if there are none, ends due timers and looks again.
+    fn run_with_timers(&mut self) {
+        self.run();
+        let mut steps_left = match self.partition.level >= BOUNDED_LEVEL {
+            true => SETTLE_STEPS_MAX,
+            false => u32::MAX,
+        };
+        while steps_left > 0 && self.may_find_more() && self.partition.settle_for(self.id, SETTLE_STEP) > 0 {
+            self.run();
+            steps_left -= 1;
+        }
+    }
+
+    fn run(&mut self) {
+        match &self.partition.queues[&self.id].order {
+            Order::Standard(_) => self.take_oldest(),
+            Order::Fifo(_) => self.take_groups(),
+        }
+    }
+
+    /// Whether nothing was found, and timers may bring something.
+    fn may_find_more(&self) -> bool {
+        let may_come = self.partition.level < BOUNDED_LEVEL || self.partition.queues[&self.id].hides_some();
+        self.taken.is_empty() && self.moves_left > 0 && may_come
+    }
+
+    /// Standard queues: the oldest available messages, or those of the groups whose turn it is.
+    fn take_oldest(&mut self) {
+        // With a timeout of 0 messages stay available, and go back to their lines when all are taken.
+        let mut passed: Vec<Slot> = Vec::new();
+        while self.taken.len() < self.max {
+            let next = match self.per_group {
+                Some(most) => self.partition.pop_next_below(self.id, most),
+                None if self.timeout > 0 => self.partition.pop_next(self.id),
+                None => self.pop_oldest(),
+            };
+            let Some(slot) = next else { break };
+            // A message can stand twice in the line of its queue.
+            if passed.contains(&slot) {
+                continue;
+            }
+            match self.step(slot, !self.taken.is_empty()) {
+                Step::Taken(slot) => {
+                    if self.worker.is_some() {
+                        self.weigh(slot);
+                    }
+                    self.lease(slot);
+                    passed.extend((self.timeout == 0).then_some(slot));
+                }
+                Step::Gone => {}
+                Step::Enough => {
+                    self.partition.put_back(slot);
+                    break;
+                }
+            }
+        }
+        // Groups are taken in turn; what one receive hands out stands in the order in which it was sent.
+        self.taken.sort_by_key(|delivery| delivery.handle.sequence);
+        for slot in passed {
+            self.partition.put_back(slot);
+            self.partition.effects.push(crate::Effect::Available(self.id));
+        }
+    }
+
+    /// Ends a large claim early if its contents are long, so that no answer is longer than ten of the longest messages.
+    fn weigh(&mut self, slot: Slot) {
+        self.claimed_bytes += u64::from(self.partition.slab.header(slot).content_bytes);
+        if self.claimed_bytes >= CLAIM_BYTES {
+            self.max = self.max.min(limits::RECEIVE_MESSAGES_MAX as usize);
+        }
+    }
+
+    fn pop_oldest(&mut self) -> Option<Slot> {
+        let Partition { queues, slab, .. } = &mut *self.partition;
+        let standard = queues.get_mut(&self.id)?.order.standard()?;
+        standard.line.pop(Whose::Queue, slab, self.id)
+    }
+
+    /// FIFO queues: from each group that can be served, in order, what stands before its first hidden message.
+    fn take_groups(&mut self) {
+        let mut touched = Vec::new();
+        let mut slots = Vec::new();
+        let (mut interrupted, mut held) = (None, 0);
+        while slots.len() < self.max && interrupted.is_none() && held < HELD_GROUPS_MAX {
+            let Some((ticket, group)) = self.partition.next_group(self.id) else {
+                break;
+            };
+            // Out of the order while its messages are taken; it gets a new place at the tail if it can be served.
+            self.partition.set_ticket(group, 0);
+            let room = self
+                .per_group
+                .map(|most| self.partition.room_in_fifo_group(group, most));
+            if room == Some(0) {
+                self.partition.hold_group(self.id, group);
+                held += 1;
+                continue;
+            }
+            touched.push(group);
+            if self.take_group(group, room.unwrap_or(self.max), &mut slots) {
+                interrupted = Some((group, ticket));
+            }
+            // Messages that left the group may have brought it back into the order.
+            if self.partition.groups.get(group).queue == self.id {
+                self.partition.set_ticket(group, 0);
+            }
+        }
+        let taken_from = |slots: &[Slot], partition: &Partition, group: u32| {
+            slots
+                .iter()
+                .any(|slot| partition.slab.header(*slot).group == group)
+        };
+        if let Some((group, ticket)) = interrupted
+            && !taken_from(&slots, self.partition, group)
+        {
+            self.partition.set_ticket(group, ticket);
+        }
+        for group in &touched {
+            // With a timeout of 0 the messages stay available, and the group goes to the tail.
+            let is_whole = self.timeout > 0 && taken_from(&slots, self.partition, *group);
+            if !is_whole && self.partition.groups.get(*group).queue == self.id {
+                self.partition.refresh_group(*group);
+            }
+        }
+        slots.into_iter().for_each(|slot| self.lease(slot));
+    }
+
+    /// Takes at most `room` messages from the head of one group. Returns whether the receive has moved as many messages as it may.
+    fn take_group(&mut self, group: u32, room: usize, slots: &mut Vec<Slot>) -> bool {
+        let end = slots.len().saturating_add(room);
+        let mut next = self.partition.groups.head(group);
+        while let Some(slot) = next
+            && slots.len() < self.max.min(end)
+            && self.partition.slab.header(slot).delivery == State::Available
+        {
+            next = self.partition.next_in_group(slot);
+            match self.step(slot, !slots.is_empty()) {
+                // A worker may run the jobs of a claim side by side, so it gets one of each group.
+                Step::Taken(slot) if self.worker.is_some() => {
+                    self.weigh(slot);
+                    slots.push(slot);
+                    break;
+                }
+                Step::Taken(slot) => slots.push(slot),
+                // A job that is quarantined in its own queue holds up its group.
+                Step::Gone if self.partition.job_at_home(slot).is_some() => break,
+                Step::Gone => {}
+                Step::Enough => return true,
+            }
+        }
+        false
+    }
+
+    /// Decides about one available message: expired, to be moved, or taken.
+    fn step(&mut self, slot: Slot, has_others: bool) -> Step {
+        let header = *self.partition.slab.header(slot);
+        let queue = &self.partition.queues[&self.id];
+        let attributes = queue.attributes();
+        if header.age_from.plus_seconds(attributes.message_retention_seconds) <= self.partition.clock
+            && self.partition.may_expire(slot)
+        {
+            self.partition.expire(slot);
+            return Step::Gone;
+        }
+        // How often a job may be tried is its own matter.
+        match header.is_job.then(|| self.partition.may_run(slot)).flatten() {
+            // A job that may take its worker with it takes no neighbours.
+            Some(true) if self.worker.is_some() && self.partition.is_claimed_alone(slot) => {
+                self.max = self.max.min(1);
+                return if has_others {
+                    Step::Enough
+                } else {
+                    Step::Taken(slot)
+                };
+            }
+            Some(true) => return Step::Taken(slot),
+            Some(false) => return Step::Gone,
+            None => {}
+        }
+        let queue = &self.partition.queues[&self.id];
+        let attributes = queue.attributes();
+        let policy = attributes
+            .redrive_policy
+            .as_ref()
+            .filter(|policy| self.partition.slab.history(slot).receives_here >= policy.max_receive_count);
+        let Some(target) = policy.and_then(|policy| self.partition.dead_letter_target(self.id, policy))
+        else {
+            return Step::Taken(slot);
+        };
+        if self.moves_left == 0 {
+            return Step::Enough;
+        }
+        self.moves_left -= 1;
+        self.partition.dead_letter(slot, target);
+        Step::Gone
+    }
+
+    /// Hands one message out.
+    fn lease(&mut self, slot: Slot) {
+        let partition = &mut *self.partition;
+        let clock = partition.clock;
+        let token = partition.serials.take_token();
+        let history = partition.slab.history_mut(slot);
+        history.token = token;
+        history.leased_at = clock;
+        history.receive_count = history.receive_count.saturating_add(1);
+        history.receives_here = history.receives_here.saturating_add(1);
+        if history.first_received.as_millis() == 0 {
+            history.first_received = self.context.wall;
+        }
+        if self.timeout > 0 {
+            partition.hide(slot, partition.ends_after(self.timeout));
+        }
+        let worker = self.worker;
+        let mut seconds = self.timeout;
+        partition.tell_job(slot, |job, now| {
+            job.deliver(worker.is_some(), worker, now)?;
+            seconds = seconds.min(job.timeout_seconds().unwrap_or(seconds));
+            Ok(Verdict::Keep)
+        });
+        if seconds < self.timeout {
+            partition.hide(slot, partition.ends_after(seconds));
+        }
+        let mut delivery = partition.delivery(self.id, slot);
+        delivery.claim = worker.map(|_| {
+            let mut job = partition.job_in_hand(slot);
+            // A worker has no use for stack traces and earlier errors, and the answers between nodes have no room for them.
+            if let Some(job) = &mut job {
+                job.extras_mut().error_detail = None;
+                job.extras_mut().earlier_errors.clear();
+            }
+            Box::new(Claim {
+                job,
+                lease_until: self.context.wall.plus_seconds(seconds),
+                rank: 0,
+            })
+        });
+        self.taken.push(delivery);
+    }
+}
+
+impl Partition {
+    /// Says what the client is told of a message that it was given.
+    fn delivery(&self, id: QueueId, slot: Slot) -> Delivery {
+        let (header, history) = (self.slab.header(slot), self.slab.history(slot));
+        Delivery {
+            handle: Handle {
+                queue: id,
+                slot,
+                sequence: header.sequence,
+                token: history.token,
+            },
+            receive_count: history.receive_count,
+            sent: header.sent,
+            first_received: history.first_received,
+            dead_letter_source: self.catalog.origin(history.origin).cloned(),
+            payload: header.payload(),
+            content_bytes: header.content_bytes,
+            message_id: history.message_id,
+            via: header.via,
+            claim: None,
+        }
+    }
+
+    fn next_in_group(&self, slot: Slot) -> Option<Slot> {
+        Some(self.slab.links(slot).next)
+            .filter(|next| *next != crate::messages::slab::NO_SLOT)
+            .map(Slot)
+    }
+
+    /// Returns the dead-letter queue if it is there, of a fitting type, and lets this one use it.
+    pub(crate) fn dead_letter_target(&self, from: QueueId, policy: &crate::RedrivePolicy) -> Option<QueueId> {
+        let source = self.queue(from)?;
+        let target = self.queue(self.queue_id(&policy.dead_letter_queue)?)?;
+        let admits = self.level < CHANGED_RULES_LEVEL || target.attributes().admits(source.key());
+        (admits && self.may_transfer(source, target)).then_some(target.id())
+    }
+}

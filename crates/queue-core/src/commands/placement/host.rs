@@ -1,0 +1,208 @@
+//! Host: founds a partition, copies quotas to it, and takes the steps by which an account arrives or leaves.
+//!
+//! ```text
+//! target  Begin -> Arriving -> Adopt -> Adopted -> OpenCopy -> Serving
+//! source  Freeze -> Frozen -> Drop -> Gone, or Open -> Serving
+//! ```
+
+use std::sync::Arc;
+
+use types::{LogIndex, QueueId, TenantId, Timestamp};
+
+use super::restore;
+use crate::placement::hosting::{ID_SPACE_MAX, QUEUE_NUMBER_BITS};
+use crate::rules::placement::staging::stage;
+use crate::{
+    Context, Effect, HostChange, Mark, MarkState, Outcome, PARTITIONS_LEVEL, Partition, PlacementError,
+    QueueError, Quotas, RECOVERY_LEVEL, TransferStep,
+};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    change: &HostChange,
+) -> Result<Outcome, QueueError> {
+    if partition.level < PARTITIONS_LEVEL || (partition.level < RECOVERY_LEVEL && change.is_recovery()) {
+        return Err(QueueError::LevelTooLow);
+    }
+    match change {
+        HostChange::Found { id_space, clock } => partition.found(*id_space, *clock)?,
+        HostChange::Quotas { .. } if !partition.is_founded() => return Err(PlacementError::NotReady.into()),
+        HostChange::Quotas { account, quotas } => partition.copy_quotas(*account, *quotas),
+        HostChange::Transfer { account, epoch, step } => {
+            transfer(partition, context, *account, *epoch, step)?
+        }
+        HostChange::BeginRestore {
+            account,
+            contents,
+            after,
+        } => {
+            return restore::begin(partition, context, *account, *contents, *after).map(Outcome::Moved);
+        }
+        HostChange::Restore { account, id, step } => restore::step(partition, context, *account, *id, step)?,
+    }
+    Ok(Outcome::Done)
+}
+
+fn transfer(
+    partition: &mut Partition,
+    context: Context,
+    account: TenantId,
+    epoch: u64,
+    step: &TransferStep,
+) -> Result<(), PlacementError> {
+    let before = partition.hosting.root.marks.get(&account).copied();
+    if before.is_some_and(|mark| epoch < mark.epoch) {
+        return Err(PlacementError::Stale);
+    }
+    let state = before.map(|mark| mark.state);
+    let this_attempt = before.filter(|mark| mark.epoch == epoch).map(|mark| mark.state);
+    let next = match (step, this_attempt) {
+        (TransferStep::Begin, Some(MarkState::Arriving | MarkState::Adopted)) => return Ok(()),
+        (TransferStep::Begin, Some(_)) => return Err(PlacementError::Stale),
+        (TransferStep::Begin, None) => begin(partition, account, state)?,
+        (TransferStep::Contents(contents), Some(MarkState::Arriving)) => {
+            stage(partition, context, account, contents, |id| id);
+            MarkState::Arriving
+        }
+        (TransferStep::State { offset, bytes }, Some(MarkState::Arriving)) => {
+            partition.hosting.pieces.insert((account, *offset), bytes.clone());
+            MarkState::Arriving
+        }
+        (TransferStep::Adopt { bytes }, Some(MarkState::Arriving)) => {
+            partition.adopt_staged(account, *bytes, context.index)?;
+            MarkState::Adopted
+        }
+        (TransferStep::Contents(_) | TransferStep::State { .. } | TransferStep::Adopt { .. }, found) => {
+            let repeated = found.filter(|state| *state == MarkState::Adopted);
+            repeated.ok_or(PlacementError::NotAdopted)?
+        }
+        (TransferStep::Freeze, _) => freeze(state)?,
+        (TransferStep::OpenCopy { since }, _) if before.is_none_or(|mark| mark.epoch < *since) => {
+            return Err(PlacementError::NotAdopted);
+        }
+        (TransferStep::Open | TransferStep::OpenCopy { .. }, _) => open(partition, account, state)?,
+        (TransferStep::Drop, _) => drop_account(partition, account),
+    };
+    // A move ends a restore.
+    if matches!(state, Some(MarkState::Restoring { .. })) {
+        partition.discard_staged(account);
+    }
+    let mark = Mark {
+        epoch,
+        state: next,
+        has_stayed: before.is_some_and(|mark| mark.has_stayed) || next != MarkState::Arriving,
+    };
+    let hosting = &mut partition.hosting;
+    hosting.is_used = true;
+    hosting.root.marks.insert(account, mark);
+    hosting.root.last_index = LogIndex::max(hosting.root.last_index, context.index);
+    hosting.recount();
+    Ok(())
+}
+
+fn begin(
+    partition: &mut Partition,
+    account: TenantId,
+    state: Option<MarkState>,
+) -> Result<MarkState, PlacementError> {
+    // A copy that was ever served may have acknowledged messages that no other copy has.
+    if state != Some(MarkState::Adopted) && partition.has_account(account) {
+        return Err(PlacementError::AlreadyServed);
+    }
+    clear(partition, account);
+    Ok(MarkState::Arriving)
+}
+
+const fn freeze(state: Option<MarkState>) -> Result<MarkState, PlacementError> {
+    match state {
+        None | Some(MarkState::Serving | MarkState::Restoring { .. } | MarkState::Frozen) => {
+            Ok(MarkState::Frozen)
+        }
+        Some(MarkState::Arriving | MarkState::Adopted | MarkState::Gone) => Err(PlacementError::NotAdopted),
+    }
+}
+
+fn open(
+    partition: &mut Partition,
+    account: TenantId,
+    state: Option<MarkState>,
+) -> Result<MarkState, PlacementError> {
+    let is_whole = match state {
+        Some(MarkState::Serving | MarkState::Restoring { .. } | MarkState::Frozen | MarkState::Adopted) => {
+            true
+        }
+        Some(MarkState::Arriving | MarkState::Gone) => false,
+        // A target whose log has lost the whole move must not serve an empty account.
+        None => partition.has_account(account),
+    };
+    if !is_whole {
+        return Err(PlacementError::NotAdopted);
+    }
+    for id in queues_of(partition, account) {
+        if partition.has_available(id) {
+            partition.effects.push(Effect::Available(id));
+        }
+    }
+    Ok(MarkState::Serving)
+}
+
+fn drop_account(partition: &mut Partition, account: TenantId) -> MarkState {
+    clear(partition, account);
+    if partition.operations.copied_quotas.contains_key(&account) {
+        partition.copy_quotas(account, Quotas::default());
+    }
+    MarkState::Gone
+}
+
+/// Removes what the partition has of an account, staged or not. The slots and job rows of its queues are reclaimed bit by bit.
+fn clear(partition: &mut Partition, account: TenantId) {
+    partition.discard_staged(account);
+    let topics = partition.topics().filter(|topic| topic.key.tenant == account);
+    for topic in Vec::from_iter(topics.cloned()) {
+        partition.remove_topic(&topic);
+    }
+    for id in queues_of(partition, account) {
+        partition.remove_queue(id);
+        partition.hosting.root.departed.insert(id, account);
+    }
+    partition.catalog.forget_deleted(account);
+}
+
+fn queues_of(partition: &Partition, account: TenantId) -> Vec<QueueId> {
+    let own = partition.queues().filter(|queue| queue.key().tenant == account);
+    own.map(|queue| queue.id()).collect()
+}
+
+impl Partition {
+    /// Gives a new partition its id space, and lets its clock jump forward.
+    pub(crate) fn found(&mut self, id_space: u32, clock: Timestamp) -> Result<(), PlacementError> {
+        if !(1..=ID_SPACE_MAX).contains(&id_space) {
+            return Err(PlacementError::NoSuchPartition);
+        }
+        if self.hosting.root.id_space == id_space {
+            return Ok(());
+        }
+        // It has given out ids of another space, or is the first partition. Marks alone do not count: a log that was lost can get
+        // the last step of a move before it is founded again.
+        if self.catalog.last_id() != QueueId(0) || self.operations.placement.count() > 1 {
+            return Err(PlacementError::Changed);
+        }
+        (self.hosting.is_used, self.hosting.root.id_space) = (true, id_space);
+        self.catalog
+            .set_last_id(QueueId(u64::from(id_space) << QUEUE_NUMBER_BITS));
+        self.clock = self.clock.max(clock);
+        Ok(())
+    }
+
+    /// Sets the quotas of an account in another partition than the first.
+    pub(crate) fn copy_quotas(&mut self, account: TenantId, quotas: Quotas) {
+        let copies = Arc::make_mut(&mut self.operations.copied_quotas);
+        match quotas == Quotas::default() {
+            true => copies.remove(&account),
+            false => copies.insert(account, quotas),
+        };
+        self.note_holds_of(account);
+        self.accounts.set_quotas(account, quotas);
+    }
+}

@@ -1,0 +1,37 @@
+//! DeleteQueue: the queue and its name go at once, the slots of its messages are reclaimed bit by bit.
+
+use types::QueueId;
+
+use crate::{Effect, LossCause, Outcome, Partition, QueueError};
+
+pub(in crate::commands) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
+    let messages = partition.queue(id).map_or(0, |queue| queue.counters.total());
+    partition.record_loss_in(id, LossCause::QueueDeleted, messages);
+    delete(partition, id)
+}
+
+/// Deletes a queue whose messages the caller has recorded as lost.
+pub(in crate::commands) fn delete(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
+    let key = partition.queue(id).ok_or(QueueError::NoSuchQueue)?.key().clone();
+    partition.remove_queue(id);
+    partition.catalog.add_deleted(key, partition.clock);
+    Ok(Outcome::Done)
+}
+
+impl Partition {
+    /// Removes a queue that exists, with its jobs, schedules and tasks.
+    pub(in crate::commands) fn remove_queue(&mut self, id: QueueId) {
+        self.unlist_source(id);
+        self.jobs.forget_queue(self.home(id));
+        self.recount_jobs(id);
+        self.schedules.remove_queue(id);
+        let mut queue = self.queues.remove(&id).expect("the caller found the queue");
+        let counters = self.accounts.clear(&mut queue);
+        self.accounts.remove_queue(&queue);
+        self.garbage.add(counters.total());
+        self.hidden -= usize::try_from(counters.delayed + counters.in_flight).unwrap_or(usize::MAX);
+        self.tasks.remove_source(id);
+        self.catalog.remove(queue.key());
+        self.effects.push(Effect::QueueDeleted(id));
+    }
+}

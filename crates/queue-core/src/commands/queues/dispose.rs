@@ -1,0 +1,108 @@
+//! Dispose: moves or deletes messages that an operator chose. Listed ones are taken at once, a selection by a task.
+
+use types::{QueueId, QueueKey, Sequence, Slot};
+
+use super::move_task;
+use crate::messages::header::Delivery;
+use crate::queues::disposal::SelectiveTask;
+use crate::queues::task::{MoveTask, TaskFailure, TaskStatus, new_id};
+use crate::{
+    CONSOLE_LEVEL, Chosen, Context, Disposal, DisposalAction, LossCause, Outcome, Partition, QueueError,
+    Selection, Skipped,
+};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    id: QueueId,
+    disposal: &Disposal,
+) -> Result<Outcome, QueueError> {
+    if partition.level < CONSOLE_LEVEL {
+        return Err(QueueError::LevelTooLow);
+    }
+    let queue = partition.queue(id).filter(|_| id == disposal.incarnation);
+    let queue = queue.ok_or(QueueError::NoSuchQueue)?;
+    if let Some(destination) = disposal.destination() {
+        let is_other = destination.tenant == queue.key().tenant && destination != queue.key();
+        if !is_other || partition.queue_id(destination).is_none() {
+            return Err(QueueError::NoSuchDestination);
+        }
+        if destination.name.is_fifo() != queue.is_fifo() {
+            return Err(QueueError::WrongDestinationType);
+        }
+    }
+    match &disposal.chosen {
+        Chosen::Listed(messages) => {
+            let take_one = |(number, message): (u64, &(Sequence, Slot))| {
+                take(partition, disposal, number, *message).map_err(QueueError::Skipped)
+            };
+            Ok(Outcome::Entries((1..).zip(messages).map(take_one).collect()))
+        }
+        Chosen::Matching { .. } if queue.record.moving.is_some() => Err(QueueError::TaskRunning),
+        Chosen::Matching {
+            selection,
+            expected,
+            rate,
+        } => {
+            // Messages that come later stay, however large a number was named.
+            let last = Sequence(queue.record.next_sequence.0.saturating_sub(1));
+            let selection = Selection {
+                until: selection.until.min(last),
+                origins: selection.origins.clone(),
+            };
+            let deletes = disposal.action == DisposalAction::Delete;
+            let task = MoveTask {
+                id: disposal.id,
+                source: id,
+                destination: disposal.destination().cloned(),
+                rate: *rate,
+                started: context.wall,
+                status: TaskStatus::Running,
+                to_move: *expected,
+                moved: 0,
+                next_at: partition.clock,
+                selective: Some(Box::new(SelectiveTask::new(selection, deletes))),
+            };
+            // It keeps track of its messages itself, so none lies before its boundary.
+            move_task::begin(partition, task, Sequence(0), 0);
+            Ok(Outcome::Done)
+        }
+    }
+}
+
+fn take(
+    partition: &mut Partition,
+    disposal: &Disposal,
+    number: u64,
+    (sequence, slot): (Sequence, Slot),
+) -> Result<(), Skipped> {
+    let slot = partition.locate(disposal.incarnation, sequence, slot);
+    let slot = slot.ok_or(Skipped::Gone)?;
+    if partition.slab.header(slot).delivery == Delivery::InFlight {
+        return Err(Skipped::InFlight);
+    }
+    if disposal.action == DisposalAction::Delete {
+        partition.lose(slot, LossCause::Deleted);
+        return Ok(());
+    }
+    let target = partition.move_target(slot, disposal.destination());
+    let target = target.map_err(|failure| match failure {
+        TaskFailure::NoOrigin => Skipped::NoOrigin,
+        TaskFailure::NoDestination => Skipped::NoDestination,
+    })?;
+    let tenant = |id: QueueId| partition.queue(id).map(|queue| queue.key().tenant);
+    if tenant(target) != tenant(disposal.incarnation) {
+        return Err(Skipped::NoDestination);
+    }
+    partition.move_as_new(slot, target, new_id(&disposal.id, number));
+    Ok(())
+}
+
+impl Disposal {
+    const fn destination(&self) -> Option<&QueueKey> {
+        match &self.action {
+            DisposalAction::MoveTo(key) => Some(key),
+            DisposalAction::MoveBack | DisposalAction::Delete => None,
+        }
+    }
+}

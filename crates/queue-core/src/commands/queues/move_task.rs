@@ -1,0 +1,80 @@
+//! StartMoveTask and CancelMoveTask: what a task does between them is in `rules/queues/task.rs`.
+
+use types::{QueueId, QueueKey, Sequence};
+
+use crate::queues::task::{MoveTask, Moving, TaskId, TaskStatus};
+use crate::{Context, Outcome, Partition, QueueError};
+
+/// Tasks of one source that are kept to be listed, the newest and a running one among them.
+const KEPT: usize = 10;
+
+pub(in crate::commands) fn start(
+    partition: &mut Partition,
+    context: Context,
+    source: QueueId,
+    task: TaskId,
+    destination: Option<&QueueKey>,
+    rate: Option<u32>,
+) -> Result<Outcome, QueueError> {
+    let queue = partition.queue(source).ok_or(QueueError::NoSuchQueue)?;
+    if partition.dead_letter_sources(queue.key(), None).next().is_none() {
+        return Err(QueueError::NotADeadLetterQueue);
+    }
+    if let Some(destination) = destination {
+        let target = partition.queue_id(destination).and_then(|id| partition.queue(id));
+        let target = target.ok_or(QueueError::NoSuchDestination)?;
+        if target.is_fifo() != queue.is_fifo() {
+            return Err(QueueError::WrongDestinationType);
+        }
+    }
+    if queue.record.moving.is_some() {
+        return Err(QueueError::TaskRunning);
+    }
+    let (to_move, boundary) = (queue.counters().total(), queue.record.next_sequence);
+    let task = MoveTask {
+        id: task,
+        source,
+        destination: destination.cloned(),
+        rate,
+        started: context.wall,
+        status: TaskStatus::Running,
+        to_move,
+        moved: 0,
+        next_at: partition.clock,
+        selective: None,
+    };
+    begin(partition, task, boundary, to_move);
+    Ok(Outcome::Done)
+}
+
+/// Lets a task run on a queue that has none running. `remaining` messages lie before `boundary`.
+pub(in crate::commands) fn begin(
+    partition: &mut Partition,
+    task: MoveTask,
+    boundary: Sequence,
+    remaining: u64,
+) {
+    let source = task.source;
+    partition.tasks.forget_oldest(source, KEPT);
+    let number = partition.tasks.add(task);
+    if let Some(queue) = partition.queues.get_mut(&source) {
+        queue.record.moving = Some(Moving::new(number, boundary, remaining));
+    }
+}
+
+pub(in crate::commands) fn cancel(
+    partition: &mut Partition,
+    source: QueueId,
+    task: &TaskId,
+) -> Result<Outcome, QueueError> {
+    let queue = partition.queue(source).ok_or(QueueError::NoSuchQueue)?;
+    let moving = queue.record.moving.ok_or(QueueError::NoSuchTask)?;
+    let moved = partition
+        .tasks
+        .get(&(source, moving.task))
+        .filter(|running| running.id == *task)
+        .map(|task| task.moved);
+    let moved = moved.ok_or(QueueError::NoSuchTask)?;
+    partition.end_task(source, TaskStatus::Cancelled);
+    Ok(Outcome::Moved(moved))
+}

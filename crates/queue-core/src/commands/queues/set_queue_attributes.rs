@@ -1,0 +1,71 @@
+//! SetQueueAttributes: changes what is named and nothing else.
+
+use std::sync::Arc;
+
+use types::QueueId;
+
+use crate::base::level::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL};
+use crate::queues::attributes::AttributeChange;
+use crate::{Context, Outcome, Partition, QueueError};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    id: QueueId,
+    changes: &[AttributeChange],
+) -> Result<Outcome, QueueError> {
+    let queue = partition.queue(id).ok_or(QueueError::NoSuchQueue)?;
+    if changes
+        .iter()
+        .any(|change| queue.attributes().has_moved_on(change))
+    {
+        return Err(QueueError::PolicyChanged);
+    }
+    let old_delay_seconds = queue.attributes().delay_seconds;
+    partition.unlist_source(id);
+    let counts_at_once = partition.level >= CHANGED_RULES_LEVEL;
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    let settings = Arc::make_mut(&mut queue.record.settings);
+    changes
+        .iter()
+        .for_each(|change| settings.attributes.change(change));
+    if counts_at_once {
+        settings.attributes.enforce_scope();
+    }
+    settings.modified = context.wall;
+    let delay_seconds = settings.attributes.delay_seconds;
+    partition.accounts.recount_own(queue);
+    if queue.is_fifo() && delay_seconds != old_delay_seconds {
+        delay_anew(partition, id, delay_seconds);
+    }
+    partition.list_source(id);
+    // A shorter retention may make the oldest message expire sooner than the queue's timer says.
+    partition.schedule_expiry(id);
+    Ok(Outcome::Done)
+}
+
+/// Messages that a change of the delay makes available at once at most; the others follow with the next entries.
+const SHOWN_AT_ONCE: u32 = 1_000;
+
+/// Gives the messages of a FIFO queue whose delay still runs the new delay, counted from when they were sent. The
+/// delays of a standard queue stay what they were. In the order of sending, as groups are served in the order in
+/// which they become available.
+fn delay_anew(partition: &mut Partition, id: QueueId, delay_seconds: u32) {
+    if partition.level >= BOUNDED_LEVEL {
+        partition.time_first_delay(id);
+        partition.settle_for(id, SHOWN_AT_ONCE);
+        return;
+    }
+    let Some(fifo) = partition.queues.get_mut(&id).and_then(|queue| queue.order.fifo()) else {
+        return;
+    };
+    let delayed: Vec<_> = fifo.delayed(&partition.slab, id).collect();
+    for slot in delayed {
+        let visible_at = partition.slab.header(slot).age_from.plus_seconds(delay_seconds);
+        if visible_at <= partition.clock {
+            partition.show(slot);
+        } else {
+            partition.schedule(slot, visible_at);
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Commands that change topics and publish to them.
+
+pub(crate) mod publish;
+pub(crate) mod topic;

@@ -1,0 +1,288 @@
+//! Publish: adds each message to the queues of its subscriptions. Their messages share one content.
+
+use job_core::NewJob;
+use types::{QueueId, QueueName, Sequence, TopicKey};
+
+use crate::commands::messages::enqueue::{self, FORGET_MAX};
+use crate::queues::deduplication::{Accepted, Memory};
+use crate::{
+    Context, DELIVERY_LEVEL, Denied, Effect, EnqueueEntry, Held, Outcome, Partition, PayloadId, Publish,
+    PublishEntry, Published, Queue, QueueError, Quota, SharedContent, Topic, TopicError, Via,
+};
+
+/// Where one subscription's copy of a message goes.
+struct Target<'a> {
+    via: Via,
+    /// `None` if the copy is dropped.
+    queue: Option<&'a Queue>,
+    is_dead_letter: bool,
+}
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    mut context: Context,
+    publish: &Publish,
+) -> Result<Outcome, QueueError> {
+    let topic = partition
+        .topic(&publish.key)
+        .cloned()
+        .ok_or(TopicError::NoSuchTopic)?;
+    if publish
+        .revision
+        .is_some_and(|revision| revision != topic.revision)
+    {
+        return Err(TopicError::Changed.into());
+    }
+    check(partition, publish)?;
+    let mut results = Vec::with_capacity(publish.messages.len());
+    for message in &publish.messages {
+        let repeated = partition.published_before(&topic.key, message);
+        results.push(repeated.unwrap_or_else(|| add(partition, context, (&topic, &publish.denied), message)));
+        context.ordinal += u32::try_from(message.contents.len()).unwrap_or_default();
+    }
+    Ok(Outcome::Published(results))
+}
+
+/// Refuses all messages if their copies are too many for the account, or if a queue knows another job by the id of one.
+fn check(partition: &Partition, publish: &Publish) -> Result<(), QueueError> {
+    let jobs = || {
+        publish
+            .messages
+            .iter()
+            .filter_map(|message| message.job.as_deref())
+    };
+    let tenant = publish.key.tenant;
+    if jobs().next().is_none() && partition.accounts.room(tenant, Quota::Messages).is_none() {
+        return Ok(());
+    }
+    let mut copies = 0;
+    for (message, _, queue) in partition.copies(publish) {
+        copies += 1;
+        let Some(new) = message.job.as_deref() else {
+            continue;
+        };
+        let known = partition.job(queue.id(), &new.spec.id);
+        let is_other = |other: &NewJob| other.spec.id == new.spec.id && other.digest() != new.digest();
+        if known.is_some_and(|(job, _)| !new.is_same_as(&job.spec)) || jobs().any(is_other) {
+            return Err(QueueError::JobConflict);
+        }
+    }
+    partition.accounts.check(tenant, Quota::Messages, copies)
+}
+
+fn add(
+    partition: &mut Partition,
+    context: Context,
+    (topic, denied): (&Topic, &Denied),
+    message: &PublishEntry,
+) -> Published {
+    let (message_id, at) = (message.message_id, partition.clock);
+    let sequence = PayloadId {
+        index: context.index,
+        ordinal: context.ordinal,
+    }
+    .sequence();
+    let mut published = Published {
+        message_id,
+        sequence,
+        ..Published::default()
+    };
+    for (ordinal, content) in (context.ordinal..).zip(&message.contents) {
+        fan_out(
+            partition,
+            Context { ordinal, ..context },
+            (topic, denied),
+            (message, content),
+            &mut published,
+        );
+    }
+    // What no queue could take may be published again, when its queues are back.
+    let is_lost = published.dropped > 0 && published.delivered + published.dead_lettered == 0;
+    if let Some(key) = message.deduplication.filter(|_| !is_lost) {
+        partition.change_topic_ids(&topic.key, |ids| {
+            ids.forget(at, FORGET_MAX);
+            ids.remember(Accepted {
+                key,
+                at,
+                message_id,
+                sequence: Sequence(sequence),
+            });
+        });
+    }
+    published
+}
+
+/// Gives one content to its subscriptions.
+fn fan_out(
+    partition: &mut Partition,
+    context: Context,
+    (topic, denied): (&Topic, &Denied),
+    (message, content): (&PublishEntry, &SharedContent),
+    published: &mut Published,
+) {
+    let mut entry = EnqueueEntry {
+        message_id: message.message_id,
+        content: content.bytes.clone(),
+        size_bytes: partition.limited_bytes(content),
+        delay_seconds: message.delay_seconds,
+        group: None,
+        deduplication: None,
+        job: None,
+    };
+    let (ordinal, mut previous) = (PayloadId::place(context.ordinal), None);
+    for number in &content.subscriptions {
+        let Some(target) = partition.target((topic, denied), *number, message, content) else {
+            continue;
+        };
+        let (id, via, is_dead_letter) = (target.queue.map(Queue::id), target.via, target.is_dead_letter);
+        entry.group = message
+            .group
+            .clone()
+            .filter(|_| target.queue.is_some_and(Queue::is_fifo) == topic.key.name.is_fifo());
+        entry.job = message
+            .job
+            .clone()
+            .filter(|_| !is_dead_letter && !topic.subscriptions[number].owns_queue);
+        let Some(Ok(added)) = id.map(|id| enqueue::add(partition, context, id, &entry, None, via)) else {
+            published.dropped += 1;
+            partition.lose_delivery(topic, denied, *number);
+            continue;
+        };
+        if is_dead_letter && let Some(queue) = id.and_then(|id| partition.queues.get_mut(&id)) {
+            queue.totals.count_dead_letter(partition.clock);
+        }
+        published.dead_lettered += u32::from(is_dead_letter);
+        published.delivered += u32::from(!is_dead_letter);
+        if let Some(slot) = added.slot {
+            let shared = previous.replace(slot).map(|from| Effect::Shared { slot, from });
+            partition
+                .effects
+                .push(shared.unwrap_or(Effect::Stored { slot, ordinal }));
+        }
+    }
+}
+
+impl Partition {
+    /// Returns the queues in which a publish makes a message available at once, each as often as it does.
+    pub fn queues_served_by(&self, publish: &Publish) -> Vec<QueueId> {
+        let at_once = self
+            .copies(publish)
+            .filter(|(message, _, queue)| queue.delay_for(message.delay_seconds) == 0);
+        at_once.map(|(_, _, queue)| queue.id()).collect()
+    }
+
+    /// Returns what a publish would add to its account: each copy counts with all its bytes.
+    pub(crate) fn added_by_publish(&self, publish: &Publish) -> Option<Held> {
+        let ids = self
+            .new_messages(publish)
+            .filter(|message| message.deduplication.is_some());
+        let mut held = Held::of_ids(ids.count() as u64);
+        let has_groups = publish.messages.iter().any(|message| message.group.is_some());
+        for (_, content, queue) in self.copies(publish) {
+            held += Held::of_message(queue, has_groups, content.bytes.len() as u64);
+        }
+        (held.bytes > 0).then_some(held)
+    }
+
+    /// Returns each copy that a publish would add, with its queue.
+    fn copies<'a>(
+        &'a self,
+        publish: &'a Publish,
+    ) -> impl Iterator<Item = (&'a PublishEntry, &'a SharedContent, &'a Queue)> {
+        let topic = self.topic(&publish.key);
+        let contents = self
+            .new_messages(publish)
+            .flat_map(|message| message.contents.iter().map(move |content| (message, content)));
+        contents.flat_map(move |(message, content)| {
+            let copy = move |number: &u32| {
+                Some((
+                    message,
+                    content,
+                    self.target((topic?, &publish.denied), *number, message, content)?
+                        .queue?,
+                ))
+            };
+            content.subscriptions.iter().filter_map(copy)
+        })
+    }
+
+    fn new_messages<'a>(&'a self, publish: &'a Publish) -> impl Iterator<Item = &'a PublishEntry> {
+        publish
+            .messages
+            .iter()
+            .filter(|message| self.published_before(&publish.key, message).is_none())
+    }
+
+    /// Returns where a subscription's copy goes; `None` if the subscription is gone.
+    fn target(
+        &self,
+        (topic, denied): (&Topic, &Denied),
+        number: u32,
+        message: &PublishEntry,
+        content: &SharedContent,
+    ) -> Option<Target<'_>> {
+        let subscription = topic.subscriptions.get(&number)?;
+        let usable = |name: &Option<QueueName>| {
+            self.queue_of(&topic.key, name.as_ref()).filter(|queue| {
+                let fits_type = !queue.is_fifo() || (topic.key.name.is_fifo() && message.group.is_some());
+                fits_type && self.limited_bytes(content) <= queue.attributes().maximum_message_bytes
+            })
+        };
+        // A webhook gets no attributes with a raw message.
+        let is_unshowable = subscription.is_raw && message.needs_envelope && !subscription.owns_queue;
+        let own = usable(&subscription.queue).filter(|_| !is_unshowable && !denied.queues.contains(&number));
+        let dead_letter_queue = || {
+            usable(&subscription.dead_letter_queue).filter(|_| !denied.dead_letter_queues.contains(&number))
+        };
+        Some(Target {
+            via: Via::new(number, subscription.is_raw && !is_unshowable),
+            queue: own.or_else(dead_letter_queue),
+            is_dead_letter: own.is_none(),
+        })
+    }
+
+    /// Returns what a content counts against a queue's size limit. As at AWS, that limit is for direct sends only.
+    const fn limited_bytes(&self, content: &SharedContent) -> u32 {
+        if self.level >= DELIVERY_LEVEL {
+            0
+        } else {
+            content.size_bytes
+        }
+    }
+
+    /// Returns a queue of a topic's account.
+    pub(in crate::commands) fn queue_of(&self, key: &TopicKey, name: Option<&QueueName>) -> Option<&Queue> {
+        self.queue(self.queue_id(&key.queue(name?))?)
+    }
+
+    /// Returns the answer to a message that repeats an earlier one.
+    fn published_before(&self, key: &TopicKey, message: &PublishEntry) -> Option<Published> {
+        let id = message.deduplication.as_ref()?;
+        let first = self.topics.by_key.get(key)?.1.find(id, self.clock)?;
+        Some(Published {
+            message_id: first.message_id,
+            sequence: first.sequence.0,
+            is_repeated: true,
+            ..Published::default()
+        })
+    }
+
+    pub(crate) fn change_topic_ids(&mut self, key: &TopicKey, change: impl FnOnce(&mut Memory)) {
+        let (before, now) = self.topics.change_ids(key, change);
+        self.accounts
+            .recount_topic(key.tenant, Some(Held::of_ids(before)), Some(Held::of_ids(now)));
+    }
+
+    /// Frees at most so many deduplication ids of topics that are over.
+    pub(crate) fn forget_topic_ids(&mut self, mut most: u32) {
+        let clock = self.clock;
+        while let Some((_, key)) = self
+            .topics
+            .next_ids_over()
+            .filter(|(at, _)| *at <= clock && most > 0)
+            .cloned()
+        {
+            self.change_topic_ids(&key, |ids| most -= ids.forget(clock, most));
+        }
+    }
+}

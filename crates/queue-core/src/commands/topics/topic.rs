@@ -1,0 +1,391 @@
+//! Topic: creates, changes and deletes a topic and its subscriptions.
+
+use std::sync::Arc;
+
+use job_core::{Job, NewJob};
+use types::{QueueName, Sequence, Slot, TopicKey, limits};
+
+use crate::commands::queues::{create_queue, delete_queue};
+use crate::messages::header::{Aging, Delivery, Header, NO_GROUP};
+use crate::messages::history::NO_HISTORY;
+use crate::queues::deduplication::Memory;
+use crate::queues::held::QUEUE_BYTES;
+use crate::topics::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, WEBHOOK_QUEUE_PREFIX, text_bytes};
+use crate::{
+    Backfill, Context, DELIVERY_LEVEL, Effect, Held, LossCause, LossSite, Outcome, Partition, QueueError,
+    Quota, SUBSCRIPTIONS_DELETED, Subscription, Topic, TopicChange, TopicError, TopicStep, Via,
+};
+
+pub(in crate::commands) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    change: &TopicChange,
+) -> Result<Outcome, QueueError> {
+    let TopicChange { key, step } = change;
+    let Some(known) = partition.topic(key).cloned() else {
+        // The topic that needs a signing key may be in another partition than the keys.
+        if let TopicStep::AddSigningKey { known, key } = step
+            && partition.hosting.is_used
+        {
+            let root = &mut partition.topics.root;
+            root.add_signing_key(*known, key);
+            root.last_revision += 1;
+            return Ok(Outcome::Done);
+        }
+        return create(partition, context, change);
+    };
+    let mut topic = Topic {
+        revision: partition.topics.root.last_revision + 1,
+        ..Topic::clone(&known)
+    };
+    match step {
+        TopicStep::Create { .. } => return Ok(Outcome::Done),
+        TopicStep::Delete => return delete(partition, &known),
+        TopicStep::SetAttribute {
+            revision: Some(revision),
+            ..
+        } if *revision != known.revision => {
+            return Err(TopicError::Changed.into());
+        }
+        TopicStep::SetAttribute { name, value, .. } => {
+            topic.attributes.remove(name);
+            topic
+                .attributes
+                .extend(value.clone().map(|value| (name.clone(), value)));
+        }
+        TopicStep::Tag { set, remove } => {
+            topic.tags.retain(|key, _| !remove.contains(key));
+            topic.tags.extend(set.clone());
+        }
+        TopicStep::Subscribe { subscription, .. } if known.find(subscription).is_some() => {
+            return Ok(Outcome::Done);
+        }
+        TopicStep::Subscribe {
+            subscription,
+            backfill_from,
+        } => {
+            subscribe(
+                partition,
+                context,
+                &mut topic,
+                subscription,
+                backfill_from.as_ref(),
+            )?;
+        }
+        TopicStep::Update { number, subscription } => update(&mut topic, *number, subscription)?,
+        TopicStep::Unsubscribe { number } => match topic.subscriptions.remove(number) {
+            Some(subscription) => unsubscribed(partition, &mut topic, &subscription)?,
+            None => return Ok(Outcome::Done),
+        },
+        TopicStep::Backfill { number, messages } => backfill(partition, &mut topic, *number, messages)?,
+        TopicStep::AddSigningKey { known, key } => partition.topics.root.add_signing_key(*known, key),
+    }
+    store(partition, topic)
+}
+
+fn create(partition: &mut Partition, context: Context, change: &TopicChange) -> Result<Outcome, QueueError> {
+    let TopicStep::Create {
+        seed,
+        attributes,
+        tags,
+    } = change.step.clone()
+    else {
+        return Err(TopicError::NoSuchTopic.into());
+    };
+    partition.accounts.check(change.key.tenant, Quota::Queues, 1)?;
+    let topic = Topic {
+        key: change.key.clone(),
+        created: context.wall,
+        seed,
+        revision: partition.topics.root.last_revision + 1,
+        attributes,
+        tags,
+        subscriptions: Default::default(),
+    };
+    store(partition, topic)
+}
+
+fn store(partition: &mut Partition, topic: Topic) -> Result<Outcome, QueueError> {
+    if topic.tags.len() > limits::TOPIC_TAGS_MAX {
+        return Err(TopicError::TooManyTags.into());
+    }
+    if topic.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+        return Err(TopicError::TooLarge.into());
+    }
+    let (before, ids) = partition.topics.by_key.remove(&topic.key).unzip();
+    let before = before.as_deref().map(Held::of_topic);
+    partition
+        .accounts
+        .recount_topic(topic.key.tenant, before, Some(Held::of_topic(&topic)));
+    partition.topics.root.last_revision = topic.revision;
+    partition
+        .topics
+        .by_key
+        .insert(topic.key.clone(), (Arc::new(topic), ids.unwrap_or_default()));
+    Ok(Outcome::Done)
+}
+
+fn delete(partition: &mut Partition, topic: &Topic) -> Result<Outcome, QueueError> {
+    for subscription in topic.subscriptions.values() {
+        delete_own_queue(partition, &topic.key, subscription)?;
+    }
+    partition.remove_topic(topic);
+    Ok(Outcome::Done)
+}
+
+fn subscribe(
+    partition: &mut Partition,
+    context: Context,
+    topic: &mut Topic,
+    new: &Subscription,
+    backfill_from: Option<&QueueName>,
+) -> Result<(), QueueError> {
+    let last = partition.topics.root.last_subscription;
+    if topic.subscriptions.len() >= limits::SUBSCRIPTIONS_MAX || last >= Via::NUMBER_MAX {
+        return Err(TopicError::TooManySubscriptions.into());
+    }
+    // Checked before its queue is created.
+    if topic.text_bytes() + new.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+        return Err(TopicError::TooLarge.into());
+    }
+    let source = partition.queue_of(&topic.key, backfill_from);
+    let backfill = source.map(|source| Backfill {
+        source: source.id(),
+        after: Sequence(0),
+        before: source.record.next_sequence,
+    });
+    let mut subscription = Subscription {
+        backfill,
+        revision: topic.revision,
+        ..new.clone()
+    };
+    if new.owns_queue {
+        let name = format!("{WEBHOOK_QUEUE_PREFIX}{}", topic.subscription_id(last + 1))
+            .parse()
+            .expect("that is a queue name");
+        create_queue::apply(partition, context, &topic.key.queue(&name), &[], &[], 0)?;
+        subscription.queue = Some(name);
+    }
+    partition.topics.root.last_subscription += 1;
+    topic.subscriptions.insert(last + 1, Arc::new(subscription));
+    Ok(())
+}
+
+fn update(topic: &mut Topic, number: u32, new: &Subscription) -> Result<(), TopicError> {
+    let known = topic
+        .subscriptions
+        .get_mut(&number)
+        .ok_or(TopicError::NoSuchSubscription)?;
+    if known.revision != new.revision {
+        return Err(TopicError::Changed);
+    }
+    *known = Arc::new(Subscription {
+        protocol: known.protocol.clone(),
+        endpoint: known.endpoint.clone(),
+        queue: known.queue.clone(),
+        owns_queue: known.owns_queue,
+        backfill: known.backfill,
+        revision: topic.revision,
+        ..new.clone()
+    });
+    Ok(())
+}
+
+/// Deletes the queue of a removed subscription, and counts the removal.
+fn unsubscribed(
+    partition: &mut Partition,
+    topic: &mut Topic,
+    removed: &Subscription,
+) -> Result<(), QueueError> {
+    if partition.level >= DELIVERY_LEVEL {
+        let before = topic.attributes.clone();
+        let count = before
+            .get(SUBSCRIPTIONS_DELETED)
+            .and_then(|text| text.parse().ok());
+        let count = count.unwrap_or(0_u64).saturating_add(1);
+        topic
+            .attributes
+            .insert(SUBSCRIPTIONS_DELETED.into(), count.to_string().into());
+        // A full topic must still be able to lose a subscription.
+        if topic.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+            topic.attributes = before;
+        }
+    }
+    delete_own_queue(partition, &topic.key, removed)
+}
+
+fn delete_own_queue(
+    partition: &mut Partition,
+    key: &TopicKey,
+    subscription: &Subscription,
+) -> Result<(), QueueError> {
+    match partition.queue_of(
+        key,
+        subscription.queue.as_ref().filter(|_| subscription.owns_queue),
+    ) {
+        Some(queue) => {
+            let (id, messages) = (queue.id(), queue.counters.total());
+            partition.record_loss(LossCause::Unsubscribed, LossSite::of_topic(key), messages);
+            delete_queue::delete(partition, id).map(drop)
+        }
+        None => Ok(()),
+    }
+}
+
+fn backfill(
+    partition: &mut Partition,
+    topic: &mut Topic,
+    number: u32,
+    messages: &[(Sequence, Slot)],
+) -> Result<(), QueueError> {
+    let subscription = topic
+        .subscriptions
+        .get_mut(&number)
+        .ok_or(TopicError::NoSuchSubscription)?;
+    let Some(mut backfill) = subscription.backfill else {
+        return Ok(());
+    };
+    let target = partition
+        .queue_of(&topic.key, subscription.queue.as_ref())
+        .ok_or(QueueError::NoSuchQueue)?;
+    // Older messages would stand behind newer ones of their group.
+    if target.is_fifo() {
+        return Err(QueueError::WrongQueueType);
+    }
+    let (queue, via) = (target.id(), Via::new(number, subscription.is_raw));
+    let originals = partition.originals(&mut backfill, messages);
+    partition
+        .accounts
+        .check(topic.key.tenant, Quota::Messages, originals.len() as u64)?;
+    for (from, original) in originals {
+        copy(
+            partition,
+            from,
+            Header {
+                queue,
+                via,
+                ..original
+            },
+        );
+    }
+    Arc::make_mut(subscription).backfill = (!messages.is_empty()).then_some(backfill);
+    Ok(())
+}
+
+/// Adds a message like the one in a slot to the queue of this header. A job becomes a new one there, unless that queue knows it.
+fn copy(partition: &mut Partition, from: Slot, like: Header) {
+    let job = partition.job_in_hand(from);
+    if job
+        .as_ref()
+        .is_some_and(|job| partition.job(like.queue, &job.spec.id).is_some())
+    {
+        return;
+    }
+    let name = (like.group != NO_GROUP).then(|| partition.groups.get(like.group).name.clone());
+    let header = Header {
+        sequence: partition
+            .queues
+            .get_mut(&like.queue)
+            .expect("the caller found it")
+            .take_sequence(),
+        group: partition.group_for(like.queue, name.as_deref()),
+        age_from: partition.clock,
+        history: NO_HISTORY,
+        delivery: match like.delivery {
+            Delivery::Delayed => Delivery::Delayed,
+            Delivery::Available | Delivery::InFlight => Delivery::Available,
+        },
+        marks: 0,
+        is_job: false,
+        aging: Aging::Steady,
+        ..like
+    };
+    let slot = partition.insert(header, partition.hidden_until(from));
+    partition.effects.push(Effect::Shared { slot, from });
+    if let Some(Job { spec, .. }) = job {
+        partition.submit(
+            slot,
+            &NewJob {
+                spec,
+                source: None,
+                created: None,
+                max_attempts: None,
+                via: job_core::Via::Message,
+                extras: job_core::Extras::default(),
+            },
+        );
+    }
+}
+
+impl Partition {
+    /// Returns a topic.
+    pub fn topic(&self, key: &TopicKey) -> Option<&Arc<Topic>> {
+        self.topics.by_key.get(key).map(|(topic, _)| topic)
+    }
+
+    /// Returns all topics in the order of tenant and name.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.topics.by_key.values().map(|(topic, _)| topic)
+    }
+
+    /// Removes a topic, and leaves the queues of its subscriptions alone.
+    pub(crate) fn remove_topic(&mut self, topic: &Topic) {
+        self.change_topic_ids(&topic.key, |ids| *ids = Memory::default());
+        self.topics.by_key.remove(&topic.key);
+        self.accounts
+            .recount_topic(topic.key.tenant, Some(Held::of_topic(topic)), None);
+    }
+
+    /// Whether several slots may have the same content. That of an account that comes back may be staged and not yet reclaimed.
+    pub const fn may_share_contents(&self) -> bool {
+        self.topics.root.is_used() || self.hosting.is_used
+    }
+
+    /// Returns the sealed keys that sign messages of topics, the newest last.
+    pub fn signing_keys(&self) -> &[Box<[u8]>] {
+        &self.topics.root.signing_keys
+    }
+
+    /// Returns those of these messages that a backfill still needs, and moves it past them.
+    fn originals(&self, backfill: &mut Backfill, messages: &[(Sequence, Slot)]) -> Vec<(Slot, Header)> {
+        let mut originals = Vec::new();
+        for &(sequence, slot) in messages {
+            if backfill.after < sequence && sequence < backfill.before {
+                backfill.after = sequence;
+                let slot = self.locate(backfill.source, sequence, slot);
+                originals.extend(slot.map(|slot| (slot, *self.slab.header(slot))));
+            }
+        }
+        originals
+    }
+
+    /// Returns what a change would add to its account at most.
+    pub(crate) fn added_by_change(&self, TopicChange { key, step }: &TopicChange) -> Option<Held> {
+        let (topic, texts) = (self.topic(key), TEXT_COPIES * step.text_bytes());
+        let bytes = match step {
+            TopicStep::Create { .. } => topic.is_none().then_some(TOPIC_BYTES + texts)?,
+            TopicStep::SetAttribute { .. } => texts,
+            TopicStep::Tag { set, .. } => TEXT_COPIES * text_bytes(set),
+            TopicStep::Subscribe { subscription, .. } => {
+                let webhooks = u64::from(subscription.owns_queue);
+                return topic?.find(subscription).is_none().then_some(Held {
+                    webhooks,
+                    ..Held::of_memory(SUBSCRIPTION_BYTES + QUEUE_BYTES * webhooks + texts)
+                });
+            }
+            TopicStep::Update { number, .. } => {
+                texts.saturating_sub(TEXT_COPIES * topic?.subscriptions.get(number)?.text_bytes())
+            }
+            TopicStep::Backfill { number, messages } => {
+                let (subscription, mut held) = (topic?.subscriptions.get(number)?, Held::default());
+                let queue = self.queue_of(key, subscription.queue.as_ref())?;
+                for (_, original) in self.originals(&mut subscription.backfill?, messages) {
+                    held += Held::of_message(queue, true, original.content_bytes.into());
+                }
+                return (held.bytes > 0).then_some(held);
+            }
+            TopicStep::Delete | TopicStep::Unsubscribe { .. } | TopicStep::AddSigningKey { .. } => 0,
+        };
+        (bytes > 0).then_some(Held::of_memory(bytes))
+    }
+}

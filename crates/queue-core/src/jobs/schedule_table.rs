@@ -1,0 +1,176 @@
+//! The schedules of a partition. They lie in shared chunks, so a snapshot copies one pointer for 64 of them.
+//!
+//! ```text
+//! block: last revision u64 | vector of blocks: a schedule in postcard, in the order of queue and name
+//! ```
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use cow::CowVec;
+use job_core::Word;
+use types::QueueId;
+
+use super::schedule::{Schedule, ScheduleKey};
+use crate::base::codec::{DecodeError, Decoder, postcard, put_postcard, read_block, write_block};
+use crate::base::vectors::{RestoreError, read_vec, write_all};
+
+/// All schedules, and where each one lies.
+#[derive(Debug, Default)]
+pub(crate) struct ScheduleTable {
+    stored: StoredSchedules,
+    places: BTreeMap<ScheduleKey, usize>,
+}
+
+/// What a snapshot has of them. Their order in memory means nothing.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StoredSchedules {
+    schedules: CowVec<Arc<Schedule>>,
+    last_revision: u64,
+}
+
+impl ScheduleTable {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.places.is_empty()
+    }
+
+    pub(crate) const fn stored(&self) -> &StoredSchedules {
+        &self.stored
+    }
+
+    pub(crate) fn get(&self, key: &ScheduleKey) -> Option<&Schedule> {
+        self.at(*self.places.get(key)?)
+    }
+
+    fn at(&self, place: usize) -> Option<&Schedule> {
+        self.stored.schedules.get(place).map(|schedule| &**schedule)
+    }
+
+    /// Returns the schedules from a key on, in order.
+    pub(crate) fn starting(&self, from: Bound<ScheduleKey>) -> impl Iterator<Item = &Schedule> {
+        let places = self.places.range((from, Bound::Unbounded));
+        places.filter_map(|(_, place)| self.at(*place))
+    }
+
+    /// Returns the schedules of a queue whose names follow `after`, in order.
+    pub(crate) fn of_queue(&self, queue: QueueId, after: Option<Word>) -> impl Iterator<Item = &Schedule> {
+        let from = after.map_or_else(
+            || Bound::Included(first_schedule_key(queue)),
+            |name| Bound::Excluded((queue, name)),
+        );
+        self.starting(from)
+            .take_while(move |schedule| schedule.queue == queue)
+    }
+
+    /// Adds a schedule or replaces the one of its name, under a new revision.
+    pub(crate) fn put(&mut self, mut schedule: Schedule) -> &Schedule {
+        self.stored.last_revision += 1;
+        schedule.revision = self.stored.last_revision;
+        let schedules = &mut self.stored.schedules;
+        let place = *self.places.entry(schedule.key()).or_insert(schedules.len());
+        match schedules.get_mut(place) {
+            Some(old) => *old = Arc::new(schedule),
+            None => schedules.push(Arc::new(schedule)),
+        }
+        self.at(place).expect("it was put there")
+    }
+
+    /// Adds the schedules of queues that come from another partition. They keep their revisions.
+    pub(crate) fn adopt(&mut self, other: &StoredSchedules) {
+        self.stored.last_revision = self.stored.last_revision.max(other.last_revision);
+        for schedule in other.iter() {
+            self.places.insert(schedule.key(), self.stored.schedules.len());
+            self.stored.schedules.push(Arc::clone(schedule));
+        }
+    }
+
+    /// Gives the queues other ids.
+    pub(crate) fn renumber(&mut self, new_id: impl Fn(QueueId) -> QueueId) {
+        for ((queue, name), place) in std::mem::take(&mut self.places) {
+            if let Some(schedule) = self.stored.schedules.get_mut(place) {
+                Arc::make_mut(schedule).queue = new_id(queue);
+            }
+            self.places.insert((new_id(queue), name), place);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: &ScheduleKey) {
+        let schedules = &mut self.stored.schedules;
+        if let Some(place) = self.places.remove(key)
+            && let Some(last) = schedules.pop()
+            && let Some(gap) = schedules.get_mut(place)
+        {
+            self.places.insert(last.key(), place);
+            *gap = last;
+        }
+    }
+
+    pub(crate) fn remove_queue(&mut self, queue: QueueId) {
+        let keys = Vec::from_iter(self.of_queue(queue, None).map(Schedule::key));
+        keys.iter().for_each(|key| self.remove(key));
+    }
+
+    pub(crate) fn read(input: &mut dyn Read) -> Result<Self, RestoreError> {
+        let last_revision = Decoder::new(&read_block(input)?).u64()?;
+        let schedules = read_vec(input, |decoder| postcard::<Schedule>(decoder).map(Arc::new))?;
+        let keys = schedules.iter().map(|schedule| schedule.key());
+        let places = BTreeMap::from_iter(keys.zip(0..));
+        if places.len() != schedules.len() {
+            return Err(DecodeError::Invalid("name of a schedule").into());
+        }
+        let stored = StoredSchedules {
+            schedules,
+            last_revision,
+        };
+        Ok(Self { stored, places })
+    }
+
+    /// Panics if a schedule is not where the index has it, or contradicts itself.
+    pub(crate) fn check_invariants(&self) {
+        assert_eq!(self.places.len(), self.stored.schedules.len(), "schedules");
+        for (place, schedule) in self.stored.iter().enumerate() {
+            assert_eq!(self.places.get(&schedule.key()), Some(&place), "{schedule:?}");
+            assert!(schedule.revision <= self.stored.last_revision, "{schedule:?}");
+            schedule.coverage.check_invariants();
+        }
+    }
+}
+
+impl StoredSchedules {
+    /// Whether there ever was a schedule.
+    pub(crate) const fn is_used(&self) -> bool {
+        self.last_revision > 0
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Schedule>> {
+        self.schedules.iter()
+    }
+
+    /// Returns the schedules of some queues.
+    pub(crate) fn of_queues(&self, is_wanted: impl Fn(QueueId) -> bool) -> Self {
+        let mut schedules = CowVec::default();
+        for schedule in self.iter().filter(|schedule| is_wanted(schedule.queue)) {
+            schedules.push(Arc::clone(schedule));
+        }
+        Self {
+            schedules,
+            last_revision: self.last_revision,
+        }
+    }
+
+    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        write_block(out, &self.last_revision.to_le_bytes())?;
+        let mut sorted = Vec::from_iter(self.iter().map(|schedule| &**schedule));
+        sorted.sort_unstable_by_key(|schedule| (schedule.queue, &schedule.name));
+        write_all(out, sorted.len(), sorted.into_iter(), |out, schedule| {
+            put_postcard(out, schedule);
+        })
+    }
+}
+
+/// Returns the key that sorts before those of all other schedules of a queue.
+pub fn first_schedule_key(queue: QueueId) -> ScheduleKey {
+    (queue, Word::known("-"))
+}

@@ -1,0 +1,81 @@
+//! From a submission to the template that a schedule keeps, and from there to the message of each job.
+
+use job_core::{JOB_ID_ATTRIBUTE, JobId, Via};
+use types::QueueKey;
+
+use super::schedule::{JobTemplate, Schedule};
+use crate::messages::content::{Attribute, AttributeValue};
+use crate::{Content, EnqueueEntry};
+
+const STRING: &str = "String";
+
+impl JobTemplate {
+    /// Returns what a submission says, without its id, sender and trace. `None` if it is no job, or has a binary attribute.
+    pub fn of(entry: &EnqueueEntry) -> Option<Self> {
+        let mut job = entry.job.as_deref()?.clone();
+        (job.spec.id, job.via) = (JobId::known("-"), Via::Call);
+        let content = Content::decode(&entry.content).ok()?;
+        let attributes = content
+            .attributes
+            .iter()
+            .filter(|one| one.name != JOB_ID_ATTRIBUTE);
+        let attributes = attributes.map(|one| match one.value {
+            AttributeValue::Text(value) => Some((one.name.into(), value.into())),
+            AttributeValue::Binary(_) => None,
+        });
+        Some(Self {
+            job,
+            group: entry.group.clone(),
+            attributes: attributes.collect::<Option<_>>()?,
+            body: content.body.into(),
+            body_md5: content.body_md5,
+        })
+    }
+
+    /// Returns the size of its message as SQS counts it, with an id of this length.
+    pub(crate) fn size_bytes(&self, id_bytes: usize) -> u32 {
+        let types = STRING.len() * (self.attributes.len() + 1);
+        u32::try_from(self.text_bytes() + types + JOB_ID_ATTRIBUTE.len() + id_bytes).unwrap_or(u32::MAX)
+    }
+}
+
+impl Schedule {
+    /// Returns the message that submits its job under this id. `queue` is the key of its queue, and `via` says whether it is a tick.
+    pub fn submission(&self, queue: &QueueKey, id: JobId, via: Via) -> EnqueueEntry {
+        let template = &self.definition.job;
+        let mut job = Box::new(template.job.clone());
+        (job.spec.id, job.via) = (id, via);
+        job.extras.schedule = Some(self.name.clone());
+        let (id, message_id) = (&*job.spec.id, job.spec.message_id(queue));
+        let own = template
+            .attributes
+            .iter()
+            .map(|(name, value)| (&**name, &**value));
+        let attributes = [(JOB_ID_ATTRIBUTE, id)].into_iter().chain(own);
+        let attributes = attributes.map(|(name, value)| Attribute {
+            name,
+            data_type: STRING,
+            value: AttributeValue::Text(value),
+        });
+        let content = Content {
+            message_id,
+            body_md5: template.body_md5,
+            sender: &queue.tenant.to_string(),
+            group: template.group.as_deref(),
+            deduplication_id: queue.name.is_fifo().then_some(id),
+            trace_header: None,
+            attributes: attributes.collect(),
+            body: &template.body,
+        }
+        .encode();
+        EnqueueEntry {
+            message_id,
+            content: content.into(),
+            size_bytes: template.size_bytes(id.len()),
+            delay_seconds: None,
+            group: template.group.clone(),
+            deduplication: None,
+            job: Some(job),
+        }
+    }
+}

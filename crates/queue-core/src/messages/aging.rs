@@ -1,0 +1,91 @@
+//! The lists that a queue needs for messages whose age does not follow their sequence numbers. Only jobs bring such messages, see
+//! `rules/jobs/retention.rs`.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use types::{QueueId, Sequence, Slot, Timestamp};
+
+use super::header::Aging;
+use super::line::Entry;
+use super::slab::Slab;
+use crate::base::chunked::ChunkedDeque;
+
+/// Entries that the search for the oldest paused job looks at.
+const SEARCHED_MAX: usize = 128;
+
+/// What a message's age is counted from, and the message. Messages expire in this order.
+pub(crate) type Age = (Timestamp, Sequence, Slot);
+
+/// The messages of one queue that are not [`Aging::Steady`]. Entries that no longer fit their message are passed over.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Unsteady {
+    /// Those that the search for the oldest message has passed, by sequence number. Pages of messages still list them.
+    pub(crate) passed: ChunkedDeque<Entry>,
+    restarted: BinaryHeap<Reverse<Age>>,
+}
+
+impl Unsteady {
+    /// Adds a message that the search has passed. Beyond `entries_max`, stale entries are dropped first.
+    pub(crate) fn pass(&mut self, slab: &Slab, id: QueueId, entry: Entry, entries_max: usize) {
+        if self.passed.len() > entries_max {
+            self.passed.retain(|entry| is_there(slab, id, *entry));
+        }
+        self.passed.push_back(entry);
+    }
+
+    /// Adds a message whose age has restarted, likewise.
+    pub(crate) fn restart(&mut self, slab: &Slab, id: QueueId, age: Age, entries_max: usize) {
+        if self.restarted.len() > entries_max {
+            self.restarted.retain(|Reverse(age)| is_current(slab, id, *age));
+        }
+        self.restarted.push(Reverse(age));
+    }
+
+    /// Returns the oldest of the restarted messages, and drops the stale entries at the front of both lists.
+    pub(crate) fn oldest(&mut self, slab: &Slab, id: QueueId) -> Option<Age> {
+        while self
+            .passed
+            .front()
+            .is_some_and(|entry| !is_there(slab, id, *entry))
+        {
+            self.passed.pop_front();
+        }
+        while let Some(Reverse(age)) = self.restarted.peek().copied() {
+            if is_current(slab, id, age) {
+                return Some(age);
+            }
+            self.restarted.pop();
+        }
+        None
+    }
+
+    /// Returns the earliest start of an age among the first passed messages. Later ones came later, so they are older only if all of
+    /// these have restarted.
+    pub(crate) fn earliest_passed(&self, slab: &Slab, id: QueueId) -> Option<Timestamp> {
+        let first = self.passed.iter().take(SEARCHED_MAX);
+        let headers = first.filter_map(|entry| slab.find(id, entry.sequence, entry.slot));
+        headers.map(|header| header.age_from).min()
+    }
+
+    /// Drops all stale entries.
+    pub(crate) fn compact(&mut self, slab: &Slab, id: QueueId) {
+        self.passed.retain(|entry| is_there(slab, id, *entry));
+        self.restarted.retain(|Reverse(age)| is_current(slab, id, *age));
+        // Without spare room the next entry would double the heap, and call for another compaction.
+        self.restarted.shrink_to(self.restarted.len() * 5 / 4);
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.passed.memory_bytes() + self.restarted.capacity() * size_of::<Age>()
+    }
+}
+
+fn is_there(slab: &Slab, id: QueueId, entry: Entry) -> bool {
+    slab.find(id, entry.sequence, entry.slot).is_some()
+}
+
+fn is_current(slab: &Slab, id: QueueId, (age_from, sequence, slot): Age) -> bool {
+    let header = slab.find(id, sequence, slot);
+    header.is_some_and(|header| header.aging == Aging::Restarted && header.age_from == age_from)
+}

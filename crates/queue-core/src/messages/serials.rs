@@ -1,0 +1,62 @@
+//! The numbers that a partition gives out only once: the tokens of leases, and the tickets of message groups.
+
+use types::LeaseToken;
+
+/// The last number given out of each kind.
+#[derive(Debug, Default)]
+pub(crate) struct Serials {
+    last_token: LeaseToken,
+    last_ticket: i64,
+    /// Tickets of groups that go back to the head of the order count down.
+    first_ticket: i64,
+}
+
+impl Serials {
+    pub(crate) const fn restore(last_token: LeaseToken, last_ticket: i64, first_ticket: i64) -> Self {
+        Self {
+            last_token,
+            last_ticket,
+            first_ticket,
+        }
+    }
+
+    pub(crate) const fn last_token(&self) -> LeaseToken {
+        self.last_token
+    }
+
+    pub(crate) const fn last_ticket(&self) -> i64 {
+        self.last_ticket
+    }
+
+    pub(crate) const fn first_ticket(&self) -> i64 {
+        self.first_ticket
+    }
+
+    /// Gives out the token of a new lease.
+    #[inline]
+    pub(crate) fn take_token(&mut self) -> LeaseToken {
+        self.last_token = self.last_token.next();
+        self.last_token
+    }
+
+    /// Gives out a ticket behind all others.
+    #[inline]
+    pub(crate) const fn take_last_ticket(&mut self) -> i64 {
+        self.last_ticket += 1;
+        self.last_ticket
+    }
+
+    /// Gives out a ticket ahead of all others.
+    #[inline]
+    pub(crate) const fn take_first_ticket(&mut self) -> i64 {
+        self.first_ticket -= 1;
+        self.first_ticket
+    }
+
+    /// Skips the numbers that another partition has given out.
+    pub(crate) fn skip(&mut self, other: &Self) {
+        self.last_token = self.last_token.max(other.last_token);
+        self.last_ticket = self.last_ticket.max(other.last_ticket);
+        self.first_ticket = self.first_ticket.min(other.first_ticket);
+    }
+}

@@ -1,0 +1,48 @@
+//! The subscription by which a message came, and the ids that follow from it.
+
+use sha2::{Digest, Sha256};
+use types::MessageId;
+
+/// The subscription that brought a message to its first queue. It stays with the message when that moves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Via(pub u32);
+
+impl Via {
+    /// Of a message that was sent to its queue.
+    pub const DIRECT: Self = Self(0);
+    /// The highest number of a subscription.
+    pub(crate) const NUMBER_MAX: u32 = u32::MAX / 2;
+
+    /// Names a subscription.
+    pub const fn new(number: u32, is_raw: bool) -> Self {
+        Self(number << 1 | is_raw as u32)
+    }
+
+    /// Returns the number of the subscription.
+    pub const fn number(self) -> u32 {
+        self.0 >> 1
+    }
+
+    /// Whether the message is shown without an envelope.
+    pub const fn is_raw(self) -> bool {
+        self.0 & 1 == 1
+    }
+
+    /// Returns the id that a published message has in its queue.
+    pub fn message_id(self, published: MessageId) -> MessageId {
+        derived_id(published.as_bytes(), self.0)
+    }
+
+    /// Returns the UUID in the subscription's ARN.
+    pub fn subscription_id(self, seed: &[u8; 16]) -> MessageId {
+        derived_id(seed, self.number())
+    }
+}
+
+pub(crate) fn derived_id(from: &[u8; 16], number: u32) -> MessageId {
+    let hash = Sha256::new()
+        .chain_update(from)
+        .chain_update(number.to_le_bytes())
+        .finalize();
+    MessageId::from_random(*hash.first_chunk().expect("a hash has 32 bytes"))
+}

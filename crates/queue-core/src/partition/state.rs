@@ -1,0 +1,376 @@
+//! The partition: all queues of one unit of order, and what can be read of it without a rule.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use job_core::Ledger;
+use types::{LogIndex, QueueId, QueueKey, QueueName, Slot, TenantId, Timestamp, WallTime, limits};
+
+use super::budget::WorkLeft;
+use crate::accounts::usage::Accounts;
+use crate::base::level::ends_after;
+use crate::jobs::schedule_table::ScheduleTable;
+use crate::messages::garbage::Garbage;
+use crate::messages::group::Groups;
+use crate::messages::serials::Serials;
+use crate::messages::slab::Slab;
+use crate::messages::timers::Timers;
+use crate::placement::hosting::Hosting;
+use crate::queues::catalog::Catalog;
+use crate::queues::move_tasks::MoveTasks;
+use crate::queues::queue::Queue;
+use crate::topics::table::TopicTable;
+use crate::{Effect, Handle, Losses, Operations, Outcome, Payload, RunningHash};
+
+/// When and where in the journal a command is applied.
+#[derive(Debug, Clone, Copy)]
+pub struct Context {
+    /// The state clock of the batch.
+    pub at: Timestamp,
+    /// The wall clock of the batch, which users read. It decides only when jobs with a `run_at` start.
+    pub wall: WallTime,
+    /// The journal entry.
+    pub index: LogIndex,
+    /// The number of contents that earlier commands of the entry brought.
+    pub ordinal: u32,
+}
+
+/// The state of a partition. Changed by [`Partition::apply`] alone.
+#[derive(Debug, Default)]
+pub struct Partition {
+    pub(crate) clock: Timestamp,
+    /// Most messages of one queue in flight; that of SQS if `None`.
+    pub(crate) in_flight_max: Option<u64>,
+    pub(crate) slab: Slab,
+    pub(crate) groups: Groups,
+    pub(crate) queues: BTreeMap<QueueId, Queue>,
+    pub(crate) catalog: Catalog,
+    pub(crate) timers: Timers,
+    /// Background jobs, each with its message.
+    pub(crate) jobs: Ledger,
+    pub(crate) topics: TopicTable,
+    pub(crate) schedules: ScheduleTable,
+    pub(crate) tasks: MoveTasks,
+    /// The wall clock of the command that is applied.
+    pub(crate) wall: WallTime,
+    /// Messages with a running delay or lease.
+    pub(crate) hidden: usize,
+    pub(crate) garbage: Garbage,
+    pub(crate) serials: Serials,
+    pub(crate) seal_keys: Vec<[u8; 32]>,
+    pub(crate) operations: Operations,
+    /// What was lost below the level at which losses are stored. Not part of the state.
+    pub(crate) unstored_losses: Arc<Losses>,
+    /// What it keeps as one of several partitions.
+    pub(crate) hosting: Hosting,
+    /// What accounts use and may use.
+    pub(crate) accounts: Accounts,
+    pub(crate) work_left: WorkLeft,
+    pub(crate) level: u32,
+    pub(crate) running_hash: RunningHash,
+    pub(crate) effects: Vec<Effect>,
+}
+
+impl Partition {
+    /// Returns the state clock: the time of the last command.
+    pub fn clock(&self) -> Timestamp {
+        self.clock
+    }
+
+    /// Returns when something ends that begins now and lasts so many seconds.
+    pub(crate) fn ends_after(&self, seconds: u32) -> Timestamp {
+        ends_after(self.level, self.clock, seconds)
+    }
+
+    /// Returns the queue of this tenant and name.
+    pub fn queue_id(&self, key: &QueueKey) -> Option<QueueId> {
+        self.catalog.id(key)
+    }
+
+    /// Returns a queue.
+    pub fn queue(&self, id: QueueId) -> Option<&Queue> {
+        self.queues.get(&id)
+    }
+
+    /// Returns the names of a tenant's queues that start with `prefix` and follow `after`, in order. It looks at no others.
+    pub fn queue_names<'a>(
+        &'a self,
+        tenant: TenantId,
+        prefix: &'a str,
+        after: Option<&'a QueueName>,
+    ) -> impl Iterator<Item = &'a QueueName> {
+        self.catalog.queue_names(tenant, prefix, after)
+    }
+
+    /// Returns the names of a tenant's queues that have this one as their dead-letter queue and follow `after`, in order.
+    pub fn dead_letter_sources<'a>(
+        &'a self,
+        key: &'a QueueKey,
+        after: Option<&'a QueueName>,
+    ) -> impl Iterator<Item = &'a QueueName> {
+        self.catalog.dead_letter_sources(key, after)
+    }
+
+    /// Enters a queue among the sources of its dead-letter queue.
+    pub(crate) fn list_source(&mut self, id: QueueId) {
+        if let Some(queue) = self.queues.get(&id) {
+            self.catalog.list_source(queue);
+        }
+    }
+
+    /// Takes a queue out of the sources of its dead-letter queue.
+    pub(crate) fn unlist_source(&mut self, id: QueueId) {
+        if let Some(queue) = self.queues.get(&id) {
+            self.catalog.unlist_source(queue);
+        }
+    }
+
+    /// Returns all queues in the order in which they were created.
+    pub fn queues(&self) -> impl Iterator<Item = &Queue> {
+        self.queues.values()
+    }
+
+    /// Returns how many messages of one queue may be in flight.
+    pub fn in_flight_max(&self) -> u64 {
+        self.in_flight_max.unwrap_or(limits::IN_FLIGHT_MAX)
+    }
+
+    /// Adds a key for receipt handles.
+    pub(crate) fn add_seal_key(&mut self, key: [u8; 32]) -> Outcome {
+        self.seal_keys.push(key);
+        Outcome::Done
+    }
+
+    /// Sets how many messages of one queue may be in flight. What is in flight stays so.
+    pub(crate) fn set_in_flight_max(&mut self, in_flight_max: u64) -> Outcome {
+        self.in_flight_max = Some(in_flight_max);
+        for queue in self.queues.values_mut() {
+            let was_at_limit = queue.is_at_limit();
+            queue.in_flight_max = in_flight_max;
+            if was_at_limit && !queue.is_at_limit() {
+                self.effects.push(Effect::Available(queue.id()));
+            }
+        }
+        Outcome::Done
+    }
+
+    /// Returns the number of queues.
+    pub fn queue_count(&self) -> usize {
+        self.queues.len()
+    }
+
+    /// Whether a receive from this queue would find a message, due timers and a rate limit aside.
+    pub fn has_available(&self, id: QueueId) -> bool {
+        self.queue(id).is_some_and(Queue::has_available)
+    }
+
+    /// Returns what an earlier receive under the id of this attempt took. One that comes now repeats its answer, or is refused
+    /// because of it: it has to be decided by a command though no message may be available.
+    pub fn attempted(&self, id: QueueId, attempt: &[u8; 16], at: Timestamp) -> &[Handle] {
+        self.queue(id)
+            .and_then(|queue| queue.attempts.find(attempt, at))
+            .map_or(&[], |earlier| &earlier.handles)
+    }
+
+    /// Returns the content of a slot's message or output, or a staged one, whose queue does not exist. `None` if the slot is free or its
+    /// queue was purged.
+    pub fn payload(&self, slot: Slot) -> Option<Payload> {
+        let header = self.slab.headers.get(slot.0 as usize)?;
+        if header.is_output() {
+            return self.output_payload(header);
+        }
+        (self.is_live(slot) || header.is_staged()).then(|| Payload {
+            queue: header.queue,
+            sequence: header.sequence,
+            id: header.payload(),
+            content_bytes: header.content_bytes,
+            via: header.via,
+        })
+    }
+
+    /// Returns the length of the content that a slot is kept for, also after its message was purged; `None` if the slot is
+    /// free.
+    pub fn content_bytes(&self, slot: Slot) -> Option<u32> {
+        let header = self.slab.headers.get(slot.0 as usize)?;
+        (!header.is_free()).then_some(header.content_bytes)
+    }
+
+    /// Returns the number of slots, free ones included.
+    pub fn slots(&self) -> usize {
+        self.slab.len()
+    }
+
+    /// Returns how many of them are free.
+    pub fn free_slots(&self) -> usize {
+        self.slab.free.len()
+    }
+
+    /// Returns the seal keys, the one in use last.
+    pub fn seal_keys(&self) -> &[[u8; 32]] {
+        &self.seal_keys
+    }
+
+    /// Returns what operators have said.
+    pub fn operations(&self) -> &Operations {
+        &self.operations
+    }
+
+    /// Whether the slot holds a message that was neither purged nor lost its queue.
+    pub(crate) fn is_live(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        self.queues
+            .get(&header.queue)
+            .is_some_and(|queue| header.sequence >= queue.record.floor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Command, EnqueueEntry, Handle, Outcome};
+
+    const MESSAGES: usize = 3_000;
+
+    fn apply(partition: &mut Partition, seconds: u64, command: &Command) -> Outcome {
+        let context = Context {
+            at: Timestamp::from_millis(seconds * 1_000),
+            wall: WallTime::from_millis(1),
+            index: LogIndex(1),
+            ordinal: 0,
+        };
+        let outcome = partition.apply(context, command).outcome.unwrap();
+        partition.check_invariants();
+        outcome
+    }
+
+    fn receive_from(partition: &mut Partition, queue: QueueId, seconds: u64, timeout: u32) -> Vec<Handle> {
+        let receive = Command::Receive {
+            queue,
+            max: u32::try_from(MESSAGES).unwrap() + 10,
+            visibility_timeout_seconds: Some(timeout),
+            is_long_poll: false,
+            attempt: None,
+            name: 0,
+            worker: None,
+        };
+        let Outcome::Received(deliveries) = apply(partition, seconds, &receive) else {
+            unreachable!("a receive has messages");
+        };
+        deliveries.into_iter().map(|delivery| delivery.handle).collect()
+    }
+
+    fn receive_all(partition: &mut Partition, seconds: u64) -> Vec<Handle> {
+        receive_from(partition, QueueId(1), seconds, 600)
+    }
+
+    fn create(name: &str, attributes: Vec<crate::AttributeChange>) -> Command {
+        Command::CreateQueue {
+            key: key(name),
+            attributes,
+            tags: Vec::new(),
+            deleted_name_wait_seconds: 0,
+        }
+    }
+
+    fn key(name: &str) -> QueueKey {
+        QueueKey {
+            tenant: TenantId::DEV,
+            name: name.parse().unwrap(),
+        }
+    }
+
+    fn send(queue: QueueId, messages: usize) -> Command {
+        let entry = EnqueueEntry {
+            message_id: types::MessageId::from_random([0; 16]),
+            content: [].into(),
+            size_bytes: 1,
+            delay_seconds: None,
+            group: None,
+            deduplication: None,
+            job: None,
+        };
+        let entries = vec![entry; messages];
+        Command::Enqueue { queue, entries }
+    }
+
+    #[test]
+    fn a_list_finds_what_a_scan_of_all_names_finds() {
+        let mut partition = Partition::default();
+        let names = ["-", "a", "a-b", "a.fifo", "ab", "ab.fifo", "b"];
+        for name in names {
+            apply(&mut partition, 0, &create(name, Vec::new()));
+        }
+        for prefix in ["", "a.", "a.fi", "a.x", "aa", "a b", ".", "c"]
+            .into_iter()
+            .chain(names)
+        {
+            for after in ["", "aa", "z"].into_iter().chain(names) {
+                let name = after.parse().ok();
+                let found = partition.queue_names(TenantId::DEV, prefix, name.as_ref());
+                let expected = names
+                    .into_iter()
+                    .filter(|name| name.starts_with(prefix) && *name > after);
+                assert!(
+                    found.map(QueueName::as_str).eq(expected),
+                    "{prefix:?} after {after:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn an_old_message_in_a_dead_letter_queue_does_not_keep_the_ages_of_those_that_are_gone() {
+        let mut partition = Partition::default();
+        let policy = crate::RedrivePolicy {
+            dead_letter_queue: key("dead"),
+            max_receive_count: 1,
+        };
+        let policy = crate::AttributeChange::RedrivePolicy(Some(policy));
+        apply(&mut partition, 0, &create("dead", Vec::new()));
+        apply(&mut partition, 0, &create("q", vec![policy]));
+        let (dead, source) = (QueueId(1), QueueId(2));
+        // Moves what is in the source. It comes late: the dead-letter queue has a younger message already.
+        let move_all = |partition: &mut Partition, seconds: u64| {
+            apply(partition, seconds, &send(dead, 1));
+            receive_from(partition, source, seconds, 1);
+            while partition.has_available(source) || partition.queues[&source].counters().in_flight > 0 {
+                receive_from(partition, source, seconds + 2, 1);
+            }
+        };
+        apply(&mut partition, 40, &send(source, MESSAGES));
+        move_all(&mut partition, 100);
+        assert_eq!(partition.queues[&dead].late_ages_len(), MESSAGES);
+        let mut handles = receive_from(&mut partition, dead, 103, 600);
+        handles.retain(|handle| handle.sequence.0 > 2);
+        apply(&mut partition, 103, &Command::Delete { queue: dead, handles });
+        apply(&mut partition, 104, &send(source, 1));
+        move_all(&mut partition, 110);
+        let (left, entries) = (
+            partition.queues[&dead].counters().total(),
+            partition.queues[&dead].late_ages_len(),
+        );
+        assert!(
+            left == 4 && entries < 100,
+            "{entries} entries for {left} messages"
+        );
+    }
+
+    #[test]
+    fn messages_shown_before_their_time_leave_no_timers_that_every_command_cleans() {
+        let mut partition = Partition::default();
+        let queue = QueueId(1);
+        apply(&mut partition, 0, &create("q", Vec::new()));
+        apply(&mut partition, 0, &send(queue, MESSAGES));
+        let handles = receive_all(&mut partition, 1);
+        let entries = handles.iter().map(|handle| (*handle, 0)).collect();
+        apply(&mut partition, 1, &Command::ChangeVisibility { queue, entries });
+        apply(&mut partition, 1, &Command::Tick);
+        assert!(!partition.timers.lapses.needs_clean(partition.hidden));
+        // Their next leases have timers of their own, although those end later.
+        assert_eq!(receive_all(&mut partition, 2).len(), MESSAGES);
+        apply(&mut partition, 601, &Command::Tick);
+        assert_eq!(partition.queues[&queue].counters().in_flight, MESSAGES as u64);
+        apply(&mut partition, 602, &Command::Tick);
+        assert_eq!(partition.queues[&queue].counters().visible, MESSAGES as u64);
+    }
+}

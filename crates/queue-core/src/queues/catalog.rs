@@ -1,0 +1,205 @@
+//! The catalog of a partition's queues: their names, the names that were deleted, and which queue names which.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use types::{QueueId, QueueKey, QueueName, TenantId, Timestamp};
+
+use super::deleted_names::DeletedNames;
+use super::queue::Queue;
+
+/// A queue that messages were dead-lettered from, kept while a message refers to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Origin {
+    key: QueueKey,
+    messages: u64,
+}
+
+/// Everything by which queues are found, other than their ids.
+#[derive(Debug, Default)]
+pub(crate) struct Catalog {
+    names: BTreeMap<QueueKey, QueueId>,
+    deleted_names: DeletedNames,
+    origins: BTreeMap<QueueId, Origin>,
+    /// Dead-letter queues, each with the queues that name it.
+    redrives: BTreeSet<(QueueKey, QueueKey)>,
+    last_id: QueueId,
+}
+
+impl Catalog {
+    /// Takes what a snapshot has. The sources of dead-letter queues are listed after.
+    pub(crate) fn restore(
+        queues: &BTreeMap<QueueId, Queue>,
+        deleted_names: Vec<(Timestamp, QueueKey)>,
+        origins: Vec<(QueueId, QueueKey, u64)>,
+        last_id: QueueId,
+    ) -> Self {
+        let names = queues.iter().map(|(id, queue)| (queue.key().clone(), *id));
+        let origins = origins
+            .into_iter()
+            .map(|(id, key, messages)| (id, Origin { key, messages }));
+        Self {
+            names: names.collect(),
+            deleted_names: DeletedNames::restore(deleted_names),
+            origins: origins.collect(),
+            redrives: BTreeSet::new(),
+            last_id,
+        }
+    }
+
+    /// Returns the highest queue id that counts as given out.
+    pub(crate) const fn last_id(&self) -> QueueId {
+        self.last_id
+    }
+
+    pub(crate) const fn set_last_id(&mut self, id: QueueId) {
+        self.last_id = id;
+    }
+
+    /// Makes sure that no id up to this one is given out.
+    pub(crate) fn skip_ids_to(&mut self, id: QueueId) {
+        self.last_id = self.last_id.max(id);
+    }
+
+    /// Gives out the id of a new queue.
+    pub(crate) fn take_id(&mut self) -> QueueId {
+        self.last_id = self.last_id.next();
+        self.last_id
+    }
+
+    #[inline]
+    pub(crate) fn id(&self, key: &QueueKey) -> Option<QueueId> {
+        self.names.get(key).copied()
+    }
+
+    pub(crate) fn insert(&mut self, key: QueueKey, id: QueueId) {
+        self.names.insert(key, id);
+    }
+
+    pub(crate) fn remove(&mut self, key: &QueueKey) {
+        self.names.remove(key);
+    }
+
+    /// Returns the queues whose keys follow `after`, in the order of their keys.
+    pub(crate) fn ids_after(&self, after: Option<&QueueKey>) -> impl Iterator<Item = QueueId> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.names.range((from, Bound::Unbounded)).map(|(_, id)| *id)
+    }
+
+    /// Returns the names of a tenant's queues that start with `prefix` and follow `after`, in order. It looks at no others.
+    pub(crate) fn queue_names<'a>(
+        &'a self,
+        tenant: TenantId,
+        prefix: &'a str,
+        after: Option<&'a QueueName>,
+    ) -> impl Iterator<Item = &'a QueueName> {
+        // Only the suffix of a FIFO queue has a dot.
+        let first = prefix
+            .split_once('.')
+            .map_or_else(|| prefix.parse(), |(stem, _)| format!("{stem}.fifo").parse());
+        self.names
+            .range(first_key(tenant, first.ok().as_ref().max(after))..)
+            .take_while(move |(key, _)| key.tenant == tenant && key.name.as_str().starts_with(prefix))
+            .map(|(key, _)| &key.name)
+            .skip_while(move |name| Some(*name) == after)
+    }
+
+    /// Returns the names of a tenant's queues that have this one as their dead-letter queue and follow `after`, in order.
+    pub(crate) fn dead_letter_sources<'a>(
+        &'a self,
+        key: &'a QueueKey,
+        after: Option<&'a QueueName>,
+    ) -> impl Iterator<Item = &'a QueueName> {
+        self.redrives
+            .range((key.clone(), first_key(key.tenant, after))..)
+            .take_while(move |(dlq, source)| dlq == key && source.tenant == key.tenant)
+            .map(|(_, source)| &source.name)
+            .skip_while(move |name| Some(*name) == after)
+    }
+
+    /// Enters a queue among the sources of its dead-letter queue.
+    pub(crate) fn list_source(&mut self, queue: &Queue) {
+        self.redrives.extend(redrive(queue));
+    }
+
+    /// Takes a queue out of the sources of its dead-letter queue.
+    pub(crate) fn unlist_source(&mut self, queue: &Queue) {
+        if let Some(pair) = redrive(queue) {
+            self.redrives.remove(&pair);
+        }
+    }
+
+    pub(crate) const fn deleted_names(&self) -> &DeletedNames {
+        &self.deleted_names
+    }
+
+    pub(crate) fn add_deleted(&mut self, key: QueueKey, now: Timestamp) {
+        self.deleted_names.add(key, now);
+    }
+
+    /// Adds the deleted names that an account brings along.
+    pub(crate) fn adopt_deleted(&mut self, names: Vec<(Timestamp, QueueKey)>) {
+        self.deleted_names.replace(|_| false, names);
+    }
+
+    /// Forgets the deleted names of an account.
+    pub(crate) fn forget_deleted(&mut self, account: TenantId) {
+        self.deleted_names.replace(|owner| owner == account, Vec::new());
+    }
+
+    /// Returns the key of a queue that a message was dead-lettered from, even if that queue is gone.
+    #[inline]
+    pub(crate) fn origin(&self, id: QueueId) -> Option<&QueueKey> {
+        self.origins.get(&id).map(|origin| &origin.key)
+    }
+
+    /// Returns each origin with the number of messages that refer to it.
+    pub(crate) fn origins(&self) -> impl Iterator<Item = (QueueId, &QueueKey, u64)> {
+        let origins = self.origins.iter();
+        origins.map(|(id, origin)| (*id, &origin.key, origin.messages))
+    }
+
+    /// Counts one more message that was dead-lettered from a queue.
+    pub(crate) fn retain_origin(&mut self, id: QueueId, key: &QueueKey) {
+        let origin = self.origins.entry(id).or_insert_with(|| Origin {
+            key: key.clone(),
+            messages: 0,
+        });
+        origin.messages += 1;
+    }
+
+    /// Counts one less, and forgets the origin with its last message.
+    pub(crate) fn release_origin(&mut self, id: QueueId) {
+        if let Some(origin) = self.origins.get_mut(&id) {
+            origin.messages -= 1;
+            if origin.messages == 0 {
+                self.origins.remove(&id);
+            }
+        }
+    }
+
+    /// Panics unless the names and the sources of dead-letter queues are those of these queues.
+    pub(crate) fn check_invariants(&self, queues: &BTreeMap<QueueId, Queue>) {
+        for (id, queue) in queues {
+            assert_eq!(self.names.get(queue.key()), Some(id), "name of {}", queue.key());
+        }
+        assert_eq!(self.names.len(), queues.len(), "names");
+        let named: BTreeSet<_> = queues.values().filter_map(redrive).collect();
+        assert_eq!(named, self.redrives, "queues that name a dead-letter queue");
+    }
+}
+
+/// Returns a queue behind the name of its dead-letter queue.
+fn redrive(queue: &Queue) -> Option<(QueueKey, QueueKey)> {
+    let policy = queue.attributes().redrive_policy.as_ref()?;
+    Some((policy.dead_letter_queue.clone(), queue.key().clone()))
+}
+
+/// Returns where a list begins: at this name, or before all of them.
+fn first_key(tenant: TenantId, from: Option<&QueueName>) -> QueueKey {
+    // "-" sorts before every other character of a queue name.
+    let name = from
+        .cloned()
+        .unwrap_or_else(|| "-".parse().expect("a hyphen is a queue name"));
+    QueueKey { tenant, name }
+}

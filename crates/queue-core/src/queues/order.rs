@@ -1,0 +1,115 @@
+//! The order in which a queue serves its messages. Its rules are in `rules/queues`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use types::{QueueId, Sequence, Slot};
+
+use crate::base::chunked::ChunkedDeque;
+use crate::messages::header::Delivery;
+use crate::messages::line::{Entry, Line};
+use crate::messages::slab::Slab;
+
+/// How a queue keeps its messages in order.
+#[derive(Debug, Clone)]
+pub(crate) enum Order {
+    /// The oldest first; if messages have groups, these take turns.
+    Standard(Standard),
+    /// Group by group, and within a group in the order of sending.
+    Fifo(Fifo),
+}
+
+impl Order {
+    /// Returns the order of a queue without messages.
+    pub(crate) fn new(is_fifo: bool) -> Self {
+        if is_fifo {
+            Self::Fifo(Fifo::default())
+        } else {
+            Self::Standard(Standard::default())
+        }
+    }
+
+    /// Returns the order of a standard queue.
+    pub(crate) fn standard(&mut self) -> Option<&mut Standard> {
+        match self {
+            Self::Standard(standard) => Some(standard),
+            Self::Fifo(_) => None,
+        }
+    }
+
+    /// Returns the order of a FIFO queue.
+    pub(crate) fn fifo(&mut self) -> Option<&mut Fifo> {
+        match self {
+            Self::Standard(_) => None,
+            Self::Fifo(fifo) => Some(fifo),
+        }
+    }
+
+    /// Returns the bytes that its lists of messages take.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Standard(standard) => standard.line.memory_bytes(),
+            Self::Fifo(fifo) => fifo.delays.memory_bytes(),
+        }
+    }
+}
+
+/// The place of a message group of a standard queue in the order of service: fewest in flight first, then the one
+/// that was served longest ago.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FairPlace {
+    pub(crate) in_flight: u32,
+    pub(crate) ticket: i64,
+    pub(crate) group: u32,
+}
+
+/// The order of a standard queue.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Standard {
+    /// The available messages.
+    pub(crate) line: Line,
+    /// Groups that have available messages, in the order in which they are to be served.
+    pub(crate) groups: BTreeSet<FairPlace>,
+    /// Available messages whose sender named a group: a limit on groups binds no others.
+    pub(crate) in_named_groups: u64,
+}
+
+/// The order of a FIFO queue.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Fifo {
+    /// Groups that can be served, by ticket.
+    pub(crate) ready: BTreeMap<i64, u32>,
+    /// The messages whose delay may still run, in the order in which they were sent.
+    pub(crate) delays: ChunkedDeque<Entry>,
+}
+
+impl Fifo {
+    /// Enters a message whose delay runs; it is the newest.
+    pub(crate) fn push_delay(&mut self, sequence: Sequence, slot: Slot) {
+        self.delays.push_back(Entry { sequence, slot });
+    }
+
+    /// Returns the messages whose delay still runs, in the order in which they were sent; `id` is the queue.
+    pub(crate) fn delayed(&self, slab: &Slab, id: QueueId) -> impl Iterator<Item = Slot> {
+        let delayed = self
+            .delays
+            .iter()
+            .filter(move |entry| is_delayed(slab, id, **entry));
+        delayed.map(|entry| entry.slot)
+    }
+
+    /// Returns the first of them.
+    pub(crate) fn first_delayed(&mut self, slab: &Slab, id: QueueId) -> Option<Slot> {
+        while let Some(entry) = self.delays.front().copied() {
+            if is_delayed(slab, id, entry) {
+                return Some(entry.slot);
+            }
+            self.delays.pop_front();
+        }
+        None
+    }
+}
+
+fn is_delayed(slab: &Slab, id: QueueId, entry: Entry) -> bool {
+    let header = slab.find(id, entry.sequence, entry.slot);
+    header.is_some_and(|header| header.delivery == Delivery::Delayed)
+}

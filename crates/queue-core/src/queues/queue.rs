@@ -1,0 +1,461 @@
+//! One queue: its attributes, its counters, and the orders in which its messages are received and expire.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
+
+use types::{QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
+
+use super::attempts::Attempts;
+use super::attributes::QueueAttributes;
+use super::deduplication::Memory;
+use super::held::Held;
+use super::limiter::Limiter;
+use super::order::Order;
+use super::page::Page;
+use super::tags::Tags;
+use super::task::Moving;
+use super::totals::Totals;
+use crate::base::chunked::{ChunkedDeque, RELOCATED_BYTES_MAX};
+use crate::base::level::{BOUNDED_LEVEL, ends_after};
+use crate::messages::adopted::Adopted;
+use crate::messages::aging::{Age, Unsteady};
+use crate::messages::enqueue_entry::EnqueueEntry;
+use crate::messages::header::{Aging, Delivery, Header};
+use crate::messages::history::History;
+use crate::messages::line::Entry;
+use crate::messages::slab::{Slab, Whose};
+
+/// How many messages a queue holds, each counted once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Messages that can be received, or would be if their group were not blocked.
+    pub visible: u64,
+    /// Messages whose delay still runs.
+    pub delayed: u64,
+    /// Messages received and neither deleted nor lapsed.
+    pub in_flight: u64,
+}
+
+impl Counters {
+    /// Returns the number of all messages.
+    pub const fn total(&self) -> u64 {
+        self.visible + self.delayed + self.in_flight
+    }
+
+    pub(crate) fn of(&mut self, delivery: Delivery) -> &mut u64 {
+        match delivery {
+            Delivery::Delayed => &mut self.delayed,
+            Delivery::Available => &mut self.visible,
+            Delivery::InFlight => &mut self.in_flight,
+        }
+    }
+}
+
+/// What a client sees of a queue and can set. Shared with snapshots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Settings {
+    pub(crate) key: QueueKey,
+    pub(crate) attributes: QueueAttributes,
+    pub(crate) tags: Tags,
+    pub(crate) created: WallTime,
+    pub(crate) modified: WallTime,
+}
+
+/// The stored part of a queue.
+#[derive(Debug, Clone)]
+pub(crate) struct Record {
+    pub(crate) id: QueueId,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) next_sequence: Sequence,
+    /// Messages before this sequence were purged.
+    pub(crate) floor: Sequence,
+    /// Counts purges: groups of an older generation are gone.
+    pub(crate) generation: u32,
+    pub(crate) purged_at: Option<Timestamp>,
+    /// Standard: whether a message ever had a group, so that groups are served in turn.
+    pub(crate) is_fair: bool,
+    /// Standard: takes so far, modulo four. Every fourth is the oldest message whatever its group.
+    pub(crate) takes: u8,
+    /// The move task that empties the queue.
+    pub(crate) moving: Option<Moving>,
+    /// Its limits, if it has any. A snapshot has them in a section of their own.
+    pub(crate) limiter: Option<Arc<Limiter>>,
+    /// Until when a limit or a pause last held its jobs back. A snapshot has it in a section of its own.
+    pub(crate) held_until: Option<Timestamp>,
+}
+
+impl Record {
+    /// Returns when the delay or lease of a hidden message ends. A FIFO queue has one delay for all its messages, counted from when
+    /// they were sent.
+    pub(crate) fn hidden_until(&self, level: u32, header: &Header, history: &History) -> Timestamp {
+        let attributes = &self.settings.attributes;
+        if level >= BOUNDED_LEVEL && attributes.fifo.is_some() && header.delivery == Delivery::Delayed {
+            return ends_after(level, header.age_from, attributes.delay_seconds);
+        }
+        history.visible_at
+    }
+}
+
+/// One queue.
+#[derive(Debug)]
+pub struct Queue {
+    pub(crate) record: Record,
+    pub(crate) counters: Counters,
+    /// Bytes of the contents of its messages.
+    pub(crate) bytes: u64,
+    /// What the queue takes with everything in it.
+    pub(crate) held: Held,
+    /// What it takes without messages and ids: its attributes, its tags and the jobs that it knows.
+    pub(crate) own_bytes: u64,
+    /// What its jobs take of that, with those that have ended.
+    pub(crate) job_bytes: u64,
+    /// The length of the outputs of its jobs, which lie on the disk.
+    pub(crate) output_bytes: u64,
+    /// Its jobs that have not ended.
+    pub(crate) open_jobs: u64,
+    /// Those of them that are not in quarantine.
+    pub(crate) live_jobs: u64,
+    /// FIFO: messages that are in flight while their job waits, and so do not run.
+    pub(crate) waiting_in_flight: u64,
+    /// How many schedules it has, and what they take of `own_bytes`.
+    pub(crate) schedules: u32,
+    pub(crate) schedule_bytes: u64,
+    pub(crate) totals: Totals,
+    /// Whether nothing is delivered: an operator said so.
+    pub(crate) is_paused: bool,
+    /// Most messages that may be in flight: the partition's limit.
+    pub(crate) in_flight_max: u64,
+    pub(crate) deduplication: Memory,
+    /// FIFO: receives that can be repeated.
+    pub(crate) attempts: Attempts,
+    /// In which order its messages are served.
+    pub(crate) order: Order,
+    /// The messages that a running task with a selection has found and not yet taken.
+    pub(crate) selected: BTreeMap<Sequence, Slot>,
+    /// The messages that it brought from another partition.
+    pub(crate) adopted: Adopted,
+    /// All messages but the late ones, in the order of age, which is also that of their sequence numbers.
+    ages: ChunkedDeque<Entry>,
+    /// Messages that came with an age: dead-letter moves.
+    late_ages: BinaryHeap<Reverse<(Timestamp, Sequence, Slot)>>,
+    /// Jobs whose age was paused or restarted; none until there is one.
+    unsteady: Option<Box<Unsteady>>,
+    /// The age of the last of `ages`.
+    last_age: Timestamp,
+    /// The time under which the queue stands in the expiry heap; `NEVER` if it does not.
+    pub(crate) expiry_at: Timestamp,
+    /// From when on a tick frees deduplication ids of the queue; `NEVER` if it has none.
+    pub(crate) ids_over_at: Timestamp,
+}
+
+/// Stale entries below which the list of ages is never cleaned.
+const CLEAN_FLOOR: usize = 1_024;
+/// Most late messages that a look at a page goes through.
+const LATE_SORTED_MAX: usize = 100_000;
+
+impl Queue {
+    pub(crate) fn new(record: Record) -> Self {
+        Self {
+            order: Order::new(record.settings.attributes.fifo.is_some()),
+            record,
+            counters: Counters::default(),
+            bytes: 0,
+            held: Held::default(),
+            own_bytes: 0,
+            job_bytes: 0,
+            output_bytes: 0,
+            open_jobs: 0,
+            live_jobs: 0,
+            waiting_in_flight: 0,
+            schedules: 0,
+            schedule_bytes: 0,
+            totals: Totals::default(),
+            is_paused: false,
+            in_flight_max: limits::IN_FLIGHT_MAX,
+            deduplication: Memory::default(),
+            attempts: Attempts::default(),
+            selected: BTreeMap::new(),
+            adopted: Adopted::default(),
+            ages: ChunkedDeque::default(),
+            late_ages: BinaryHeap::new(),
+            unsteady: None,
+            last_age: Timestamp::ZERO,
+            expiry_at: Timestamp::NEVER,
+            ids_over_at: Timestamp::NEVER,
+        }
+    }
+
+    /// Returns the queue's incarnation.
+    pub fn id(&self) -> QueueId {
+        self.record.id
+    }
+
+    /// Returns the queue's tenant and name.
+    pub fn key(&self) -> &QueueKey {
+        &self.record.settings.key
+    }
+
+    /// Returns the attributes that a client can set.
+    pub fn attributes(&self) -> &QueueAttributes {
+        &self.record.settings.attributes
+    }
+
+    /// Returns the tags in the order of their keys.
+    pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.record.settings.tags.iter()
+    }
+
+    /// Returns when the queue was created.
+    pub fn created(&self) -> WallTime {
+        self.record.settings.created
+    }
+
+    /// Returns when an attribute was last changed.
+    pub fn modified(&self) -> WallTime {
+        self.record.settings.modified
+    }
+
+    /// Returns the exact number of messages in each state, due timers aside.
+    pub fn counters(&self) -> Counters {
+        self.counters
+    }
+
+    /// Whether the queue is a FIFO queue.
+    pub fn is_fifo(&self) -> bool {
+        matches!(self.order, Order::Fifo(_))
+    }
+
+    /// Returns the seconds until a message becomes visible, once it is taken. In a FIFO queue that is never its own matter.
+    pub fn delay_of(&self, entry: &EnqueueEntry) -> u32 {
+        self.delay_for(entry.delay_seconds)
+    }
+
+    pub(crate) fn delay_for(&self, asked: Option<u32>) -> u32 {
+        let own = asked.filter(|_| !self.is_fifo());
+        own.unwrap_or(self.attributes().delay_seconds)
+    }
+
+    /// Whether a receive would find a message now, a rate limit aside.
+    pub(crate) fn has_available(&self) -> bool {
+        let available = match &self.order {
+            Order::Standard(_) => self.counters.visible > 0,
+            Order::Fifo(fifo) => !fifo.ready.is_empty(),
+        };
+        available && !self.is_at_limit() && !self.is_paused && (!self.has_limits() || self.has_free_slot())
+    }
+
+    /// Whether it knows jobs, ended ones included.
+    pub const fn has_jobs(&self) -> bool {
+        self.job_bytes > 0
+    }
+
+    /// Whether too many receives take a message out of delivery: the queue has a dead-letter queue, or jobs.
+    pub fn limits_receives(&self) -> bool {
+        self.has_jobs() || self.attributes().redrive_policy.is_some()
+    }
+
+    /// Whether a delay or a lease hides messages, so that its end brings one.
+    pub fn hides_some(&self) -> bool {
+        self.counters.delayed + self.counters.in_flight > 0
+    }
+
+    /// Whether as many messages are in flight as may be.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.counters.in_flight >= self.in_flight_max
+    }
+
+    pub(crate) fn take_sequence(&mut self) -> Sequence {
+        let sequence = self.record.next_sequence;
+        self.record.next_sequence = sequence.next();
+        sequence
+    }
+
+    /// Enters a message in the order of expiry.
+    pub(crate) fn push_age(&mut self, slab: &Slab, age_from: Timestamp, sequence: Sequence, slot: Slot) {
+        let id = self.record.id;
+        let entries_max = self.entries_max();
+        if age_from < self.last_age {
+            if self.late_ages.len() > entries_max {
+                self.late_ages
+                    .retain(|Reverse((_, sequence, slot))| slab.find(id, *sequence, *slot).is_some());
+            }
+            self.late_ages.push(Reverse((age_from, sequence, slot)));
+            return;
+        }
+        self.last_age = age_from;
+        if self.ages.len() > entries_max {
+            self.ages
+                .retain(|entry| slab.find(id, entry.sequence, entry.slot).is_some());
+        }
+        self.ages.push_back(Entry { sequence, slot });
+    }
+
+    /// Enters a message whose age has restarted in the order of expiry.
+    pub(crate) fn push_restarted(&mut self, slab: &Slab, age: Age) {
+        let (id, entries_max) = (self.id(), self.entries_max());
+        self.unsteady
+            .get_or_insert_default()
+            .restart(slab, id, age, entries_max);
+    }
+
+    /// Enters a message in the order of expiry after the state was read back, each after those with lower sequence numbers.
+    pub(crate) fn restore_age(&mut self, slab: &mut Slab, slot: Slot) {
+        let Header {
+            age_from,
+            sequence,
+            is_job,
+            aging,
+            ..
+        } = *slab.header(slot);
+        // A job is never among the late messages, as pages would lose it there once its age pauses.
+        if aging == Aging::Steady && !(is_job && age_from < self.last_age) {
+            return self.push_age(slab, age_from, sequence, slot);
+        }
+        self.ages.push_back(Entry { sequence, slot });
+        if aging != Aging::Paused {
+            slab.header_mut(slot).aging = Aging::Restarted;
+            self.push_restarted(slab, (age_from, sequence, slot));
+        }
+    }
+
+    /// Returns the length beyond which a list of ages is mostly stale.
+    fn entries_max(&self) -> usize {
+        2 * usize::try_from(self.counters.total()).unwrap_or(usize::MAX / 4) + CLEAN_FLOOR
+    }
+
+    /// Returns the oldest message that ages, and what its age is counted from.
+    pub(crate) fn oldest(&mut self, slab: &Slab) -> Option<(Timestamp, Slot)> {
+        let id = self.id();
+        let mut oldest = None;
+        while let Some(Entry { sequence, slot }) = self.ages.front().copied() {
+            if let Some(header) = slab.find(id, sequence, slot) {
+                if header.aging == Aging::Steady {
+                    oldest = Some((header.age_from, sequence, slot));
+                    break;
+                }
+                let entries_max = self.entries_max();
+                let unsteady = self.unsteady.get_or_insert_default();
+                unsteady.pass(slab, id, Entry { sequence, slot }, entries_max);
+            }
+            self.ages.pop_front();
+        }
+        while let Some(Reverse((age_from, sequence, slot))) = self.late_ages.peek().copied() {
+            if slab.find(id, sequence, slot).is_some() {
+                let late = (age_from, sequence, slot);
+                oldest = Some(oldest.map_or(late, |first| first.min(late)));
+                break;
+            }
+            self.late_ages.pop();
+        }
+        if let Some(restarted) = self
+            .unsteady
+            .as_mut()
+            .and_then(|unsteady| unsteady.oldest(slab, id))
+        {
+            oldest = Some(oldest.map_or(restarted, |first| first.min(restarted)));
+        }
+        oldest.map(|(age_from, _, slot)| (age_from, slot))
+    }
+
+    /// Returns what the age of the oldest message is counted from, jobs that cannot expire included.
+    pub(crate) fn oldest_of_all(&mut self, slab: &Slab) -> Option<Timestamp> {
+        let aging = self.oldest(slab).map(|(age_from, _)| age_from);
+        let unsteady = self.unsteady.as_ref();
+        let passed = unsteady.and_then(|unsteady| unsteady.earliest_passed(slab, self.id()));
+        aging.into_iter().chain(passed).min()
+    }
+
+    /// Returns the first `max` entries that a page can begin with, in its order. Some may be of messages that have left. `None` if
+    /// too many messages are late to sort them now.
+    pub(crate) fn entries(&self, page: Page, max: usize) -> Option<Vec<(Sequence, Slot)>> {
+        if self.late_ages.len() > LATE_SORTED_MAX {
+            return None;
+        }
+        let pair = |entry: &Entry| (entry.sequence, entry.slot);
+        let passed = self.unsteady.as_ref().map(|unsteady| &unsteady.passed);
+        let mut entries = Vec::new();
+        for list in passed.into_iter().chain([&self.ages]) {
+            match page {
+                Page::After(after) => {
+                    let later = list.iter_from(|entry| pair(entry).0 <= after);
+                    entries.extend(later.take(max).map(pair));
+                }
+                Page::Newest => entries.extend(list.iter().rev().take(max).map(pair)),
+            }
+        }
+        let late = self.late_ages.iter();
+        let late = late.map(|Reverse((_, sequence, slot))| (*sequence, *slot));
+        entries.extend(late.filter(|(sequence, _)| page.rank(*sequence).is_some()));
+        if entries.len() > max {
+            entries.select_nth_unstable_by_key(max, |(sequence, _)| page.rank(*sequence));
+            entries.truncate(max);
+        }
+        entries.sort_unstable_by_key(|(sequence, _)| page.rank(*sequence));
+        Some(entries)
+    }
+
+    /// Returns the bytes that the lists of messages take.
+    pub(crate) fn list_bytes(&self) -> usize {
+        let late = self.late_ages.capacity() * size_of::<Reverse<(Timestamp, Sequence, Slot)>>();
+        let unsteady = self.unsteady.as_deref().map_or(0, Unsteady::memory_bytes);
+        self.order.memory_bytes() + self.ages.memory_bytes() + late + unsteady + self.adopted.memory_bytes()
+    }
+
+    /// Moves those lists to new memory, unless they are long. Returns how many bytes that was.
+    pub(crate) fn relocate_lists(&mut self) -> usize {
+        let bytes = self.list_bytes();
+        if bytes > RELOCATED_BYTES_MAX {
+            return 0;
+        }
+        (self.order, self.ages, self.late_ages) =
+            (self.order.clone(), self.ages.clone(), self.late_ages.clone());
+        self.unsteady = self.unsteady.as_deref().cloned().map(Box::new);
+        bytes
+    }
+
+    /// Frees what those lists hold for messages that have left.
+    pub(crate) fn compact(&mut self, slab: &mut Slab) {
+        let id = self.id();
+        let is_there = |entry: &Entry| slab.find(id, entry.sequence, entry.slot).is_some();
+        self.ages.retain(is_there);
+        self.late_ages
+            .retain(|&Reverse((_, sequence, slot))| is_there(&Entry { sequence, slot }));
+        self.late_ages.shrink_to_fit();
+        self.adopted.compact(is_there);
+        if let Some(unsteady) = &mut self.unsteady {
+            unsteady.compact(slab, id);
+        }
+        match &mut self.order {
+            Order::Standard(standard) => standard.line.compact(Whose::Queue, slab, id),
+            Order::Fifo(fifo) => fifo.delays.retain(is_there),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn late_ages_len(&self) -> usize {
+        self.late_ages.len()
+    }
+
+    /// Forgets every message: they were purged, and are no longer counted.
+    pub(crate) fn clear(&mut self) {
+        self.record.floor = self.record.next_sequence;
+        self.record.generation += 1;
+        self.deduplication = Memory::default();
+        self.attempts = Attempts::default();
+        self.record.is_fair = false;
+        self.waiting_in_flight = 0;
+        if let Some(limiter) = &mut self.record.limiter {
+            Arc::make_mut(limiter).held_groups.clear();
+        }
+        if let Some(moving) = &mut self.record.moving {
+            moving.remaining = 0;
+        }
+        self.selected = BTreeMap::new();
+        self.order = Order::new(self.is_fifo());
+        self.ages = ChunkedDeque::default();
+        self.late_ages = BinaryHeap::new();
+        self.unsteady = None;
+        self.adopted = Adopted::default();
+    }
+}

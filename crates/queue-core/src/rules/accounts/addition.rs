@@ -1,0 +1,123 @@
+//! What a command would add to what its account holds. Whoever proposes commands asks before, and refuses those that would be too
+//! much: applying one never refuses it for that, so what is on its way together may be a little more than was allowed.
+
+use types::{QueueKey, TenantId, WallTime};
+
+use crate::queues::attributes::{AttributeChange, QueueAttributes};
+use crate::queues::held::ATTEMPT_IDS;
+use crate::queues::limiter::LIMITER_BYTES;
+use crate::queues::queue::{Queue, Settings};
+use crate::{Command, EnqueueEntry, Held, HostChange, JobLimits, Partition};
+
+impl Partition {
+    /// Returns what a command would add at most, and to which account; `None` if it adds nothing.
+    pub fn addition(&self, command: &Command) -> Option<(TenantId, Held)> {
+        let bytes_of = |queue: &Queue, change: &dyn Fn(&mut Settings)| {
+            let mut settings = Settings::clone(&queue.record.settings);
+            change(&mut settings);
+            let bytes = settings.bytes().saturating_sub(queue.record.settings.bytes());
+            (bytes > 0).then_some((queue.key().tenant, Held::of_memory(bytes)))
+        };
+        match command {
+            Command::Enqueue { queue, entries } => {
+                let queue = self.queue(*queue)?;
+                Some((queue.key().tenant, messages(queue, entries)))
+            }
+            Command::Receive { attempt: None, .. } => None,
+            Command::Receive { queue, .. } => {
+                let queue = self.queue(*queue).filter(|queue| queue.is_fifo())?;
+                Some((queue.key().tenant, Held::of_ids(ATTEMPT_IDS)))
+            }
+            Command::CreateQueue {
+                key,
+                attributes,
+                tags,
+                ..
+            } => {
+                let is_new = self.queue_id(key).is_none();
+                let bytes = Settings::new(key, attributes, tags, WallTime::default()).bytes();
+                is_new.then_some((key.tenant, Held::of_memory(bytes)))
+            }
+            Command::SetQueueAttributes { queue, attributes } => bytes_of(self.queue(*queue)?, &|settings| {
+                let changes = attributes.iter();
+                changes.for_each(|change| settings.attributes.change(change));
+            }),
+            Command::TagQueue { queue, tags } => bytes_of(self.queue(*queue)?, &|settings| settings.tags.set(tags)),
+            Command::LimitJobs { queue, limits } => {
+                let queue = self.queue(*queue)?;
+                let is_new = !queue.has_limits() && *limits != JobLimits::default();
+                is_new.then_some((queue.key().tenant, Held::of_memory(LIMITER_BYTES)))
+            }
+            Command::Schedule { queue, change } => {
+                Some((self.queue(*queue)?.key().tenant, self.added_by_schedule(*queue, change)?))
+            }
+            Command::Topic(change) => Some((change.key.tenant, self.added_by_change(change)?)),
+            Command::Publish(publish) => Some((publish.key.tenant, self.added_by_publish(publish)?)),
+            Command::Succeed { queue, success } => self.added_by_follow_ups(*queue, success),
+            Command::Host(change) => staged(change),
+            Command::DeleteQueue { .. }
+            | Command::PurgeQueue { .. }
+            | Command::Delete { .. }
+            | Command::ChangeVisibility { .. }
+            | Command::GiveBack { .. }
+            | Command::Withhold { .. }
+            | Command::Discard { .. }
+            | Command::UntagQueue { .. }
+            // What is kept of tasks counts with their queue.
+            | Command::StartMoveTask { .. }
+            | Command::CancelMoveTask { .. }
+            | Command::Dispose { .. }
+            | Command::Tick
+            | Command::SetLimits { .. }
+            | Command::AddSealKey { .. }
+            | Command::RaiseLevel { .. }
+            | Command::Operate(_)
+            | Command::Job { .. }
+            | Command::ReplayJobs { .. }
+            | Command::ForgetJobs { .. }
+            | Command::Place(_)
+            | Command::Compare => None,
+        }
+    }
+}
+
+/// Returns what messages would add that are all new.
+fn messages(queue: &Queue, entries: &[EnqueueEntry]) -> Held {
+    let ids = entries.iter().filter(|entry| entry.deduplication.is_some());
+    let mut held = Held::of_ids(ids.count() as u64);
+    for entry in entries {
+        held += Held::of_message(queue, entry.group.is_some(), entry.content.len() as u64);
+    }
+    held
+}
+
+/// Returns what a step of a move or a restore would stage.
+fn staged(change: &HostChange) -> Option<(TenantId, Held)> {
+    let (HostChange::Transfer { account, .. } | HostChange::Restore { account, .. }) = change else {
+        return None;
+    };
+    let mut held = Held::of_staged(change.contents().len() as u64, change.state_bytes() as u64);
+    held += Held::of_contents(change.content_bytes() as u64);
+    (held.bytes > 0).then_some((*account, held))
+}
+
+impl Settings {
+    /// Returns the settings of a new queue.
+    pub(crate) fn new(
+        key: &QueueKey,
+        changes: &[AttributeChange],
+        tags: &[(Box<str>, Box<str>)],
+        created: WallTime,
+    ) -> Self {
+        let mut attributes = QueueAttributes::defaults(key.name.is_fifo());
+        changes.iter().for_each(|change| attributes.change(change));
+        attributes.enforce_scope();
+        Self {
+            key: key.clone(),
+            attributes,
+            tags: tags.iter().map(|(key, value)| (&**key, &**value)).collect(),
+            created,
+            modified: created,
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! What accounts hold, and what a command would add to it.
+
+mod addition;
+mod usage;

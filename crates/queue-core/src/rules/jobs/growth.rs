@@ -1,0 +1,138 @@
+//! Which commands can make jobs larger. An account whose jobs take too much memory is refused these, and can still end its jobs.
+
+use job_core::ErrorDetail;
+use types::{QueueId, TenantId};
+
+use crate::messages::header::Delivery;
+use crate::{Command, DisposalAction, Handle, JobCall, JobStep, Partition, WorkStep};
+
+/// A result whose key is no longer than this takes less memory than the message that its success deletes.
+const SHORT_KEY_BYTES: usize = 200;
+
+/// What a command can add to jobs, besides the few bytes that each delivery is allowed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobGrowth {
+    /// Nothing.
+    None,
+    /// A job ends and keeps a little more, but less than its message frees.
+    Offset,
+    /// The account holds more afterwards.
+    Net,
+}
+
+impl JobGrowth {
+    const fn net_if(grows: bool) -> Self {
+        if grows { Self::Net } else { Self::None }
+    }
+}
+
+impl Command {
+    /// Whether it reports a failure with a stack trace.
+    pub fn has_stack(&self) -> bool {
+        let Self::Job { call, .. } = self else {
+            return false;
+        };
+        matches!(&call.step, JobStep::Work(_, WorkStep::Fail { detail: Some(detail), .. }) if detail.stack().is_some())
+    }
+
+    /// Takes the stack trace out of a failure report, for an account that has no room for it.
+    pub fn drop_stack(&mut self) {
+        if let Self::Job { call, .. } = self
+            && let JobStep::Work(_, WorkStep::Fail { detail, .. }) = &mut call.step
+        {
+            *detail = detail
+                .take()
+                .and_then(|detail| ErrorDetail::new(detail.error_type(), None));
+        }
+    }
+}
+
+impl Partition {
+    /// Returns the account whose existing jobs a command can change. Receives are admitted by themselves.
+    pub fn changes_jobs_of(&self, command: &Command) -> Option<TenantId> {
+        let owner = |queue: &QueueId| Some(self.queue(*queue)?.key().tenant);
+        if let Command::Job { queue, .. }
+        | Command::Succeed { queue, .. }
+        | Command::ChangeVisibility { queue, .. }
+        | Command::ReplayJobs { queue, .. }
+        | Command::StartMoveTask { source: queue, .. } = command
+        {
+            owner(queue)
+        } else if let Command::Dispose { queue, disposal } = command {
+            // Deleting is never refused: it is how an account gets below its limits.
+            owner(queue).filter(|_| disposal.action != DisposalAction::Delete)
+        } else if let Command::Enqueue { queue, entries } = command {
+            entries
+                .iter()
+                .find(|entry| entry.job.is_some())
+                .and_then(|_| owner(queue))
+        } else if let Command::Publish(publish) = command {
+            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
+            has_jobs.then_some(publish.key.tenant)
+        } else {
+            None
+        }
+    }
+
+    /// Returns what such a command can add.
+    pub fn job_growth(&self, command: &Command) -> JobGrowth {
+        if let Command::Job { queue, call } = command {
+            self.growth_by(*queue, call)
+        } else if let Command::Succeed { queue, success } = command {
+            // The slot of an output takes less memory than the message that goes.
+            let grows = !success.follow_ups.is_empty()
+                || self.growth_by(*queue, &success.to_call()) == JobGrowth::Net;
+            if grows { JobGrowth::Net } else { JobGrowth::Offset }
+        } else if let Command::ChangeVisibility { entries, .. } = command {
+            JobGrowth::net_if(
+                entries
+                    .iter()
+                    .any(|(handle, seconds)| *seconds > 0 && self.has_lapsed(handle)),
+            )
+        } else {
+            // Moves and repeated submissions take jobs out of quarantine too, and retention puts them back without any worker.
+            JobGrowth::net_if(!matches!(command, Command::ReplayJobs { plan: None, .. }))
+        }
+    }
+
+    fn growth_by(&self, queue: QueueId, call: &JobCall) -> JobGrowth {
+        let (handle, step) = match &call.step {
+            JobStep::Work(handle, step) => (handle, step),
+            JobStep::IfUnchanged { action, .. } => {
+                let (id, step) = (call.id.clone(), JobStep::from(*action));
+                return self.growth_by(queue, &JobCall { id, step });
+            }
+            JobStep::Replay => return JobGrowth::Net,
+            JobStep::Discard { .. } => return JobGrowth::Offset,
+            JobStep::Cancel { .. } | JobStep::Run => return JobGrowth::None,
+        };
+        match step {
+            WorkStep::Heartbeat { .. } | WorkStep::SetResult(_) => {
+                JobGrowth::net_if(call.stores_more() || self.has_lapsed(handle))
+            }
+            WorkStep::Fail { .. } => {
+                JobGrowth::net_if(self.delivery_of_job(handle) == Some(Delivery::InFlight))
+            }
+            WorkStep::Succeed(Some(result)) => {
+                let is_new = self.job(queue, &call.id).is_some_and(|(job, _)| {
+                    !job.has_ended() && job.result.is_none_or(|known| known.key != result.key)
+                });
+                match is_new && result.key.len() <= SHORT_KEY_BYTES {
+                    true => JobGrowth::Offset,
+                    false => JobGrowth::net_if(is_new),
+                }
+            }
+            WorkStep::Succeed(None) | WorkStep::Snooze { .. } => JobGrowth::None,
+        }
+    }
+
+    /// Whether a worker would take its job back after the lease ended. That adds two events each time, without a new delivery.
+    fn has_lapsed(&self, handle: &Handle) -> bool {
+        self.delivery_of_job(handle) == Some(Delivery::Available)
+    }
+
+    fn delivery_of_job(&self, handle: &Handle) -> Option<Delivery> {
+        let header = self.slab.header(self.resolve(handle)?);
+        header.is_job.then_some(header.delivery)
+    }
+}

@@ -1,0 +1,204 @@
+//! Limits on what a queue delivers: how many messages run at once, in all and in each group, and how many start in a time.
+//!
+//! A message runs while it is in flight under a lease, whether it carries a job or not. Only a receive starts one, or a client that
+//! takes a lapsed lease again, and both ask here first. `rules/queues/fair.rs` passes over the groups of a standard queue
+//! that are at their limit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use types::{LeaseToken, QueueId, Slot, Timestamp, limits};
+
+use crate::base::codec::DecodeError;
+use crate::messages::header::{Delivery, Header};
+use crate::messages::slab::NO_SLOT;
+use crate::queues::limiter::{JobLimits, Limiter, Limiters, LimitsStatus};
+use crate::queues::limits::{WAITS_IN_FLIGHT, waits_in_flight};
+use crate::queues::order::Order;
+use crate::queues::rate_window::ENTRIES_MAX;
+use crate::{Effect, Partition, PartitionSnapshot};
+
+/// Groups that an estimate of what can start looks at.
+const ESTIMATED_GROUPS_MAX: usize = 1_024;
+
+impl Partition {
+    /// Returns the limits of a queue, and how many of its messages run.
+    pub fn limits_status(&self, id: QueueId) -> Option<LimitsStatus> {
+        self.queue(id).map(|queue| LimitsStatus {
+            limits: queue.limits(),
+            running: queue.running(),
+        })
+    }
+
+    /// Whether a receive at this time would find a message after other receives have taken so many, due timers aside. It may say no
+    /// wrongly, but never for 0.
+    pub fn can_start_more_than(&self, id: QueueId, taken: u64, at: Timestamp) -> bool {
+        let Some(queue) = self.queue(id).filter(|queue| queue.has_available()) else {
+            return false;
+        };
+        let room = (queue.in_flight_max - queue.counters.in_flight).min(queue.room_by_limits(at));
+        let has_more = match (&queue.order, queue.limits().concurrency_per_group) {
+            (Order::Fifo(fifo), _) => fifo.ready.len() as u64 > taken,
+            (Order::Standard(_), None) => queue.counters.visible > taken,
+            (Order::Standard(standard), Some(most)) => {
+                let mut found = queue.counters.visible - standard.in_named_groups;
+                let free = standard.groups.iter().take_while(|place| place.in_flight < most);
+                let mut named = free
+                    .filter(|place| self.groups.is_named(place.group))
+                    .take(ESTIMATED_GROUPS_MAX);
+                found > taken
+                    || named.any(|place| {
+                        let (available, running) = self.groups.share_counts(place.group);
+                        found += u64::from(available.min(most - running));
+                        found > taken
+                    })
+            }
+        };
+        has_more && room > taken
+    }
+
+    /// Whether the limits let a client take a message again whose lease is over. That is no new delivery, so the rate has no say.
+    pub(crate) fn may_regain(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        if header.delivery != Delivery::Available {
+            return true;
+        }
+        let queue = &self.queues[&header.queue];
+        let most = queue.limits().concurrency_per_group;
+        queue.free_slots() > 0 && most.is_none_or(|most| self.is_below_limit(header.group, most))
+    }
+
+    /// Returns how many more messages of a FIFO group may start.
+    pub(crate) fn room_in_fifo_group(&self, group: u32, most: u32) -> usize {
+        let next = |slot: &Slot| {
+            Some(self.slab.links(*slot).next)
+                .filter(|next| *next != NO_SLOT)
+                .map(Slot)
+        };
+        // A receive takes from the head, so nothing further back is in flight.
+        let first =
+            std::iter::successors(self.groups.head(group), next).take(limits::RECEIVE_MESSAGES_MAX as usize);
+        let runs = |header: &&Header| header.delivery == Delivery::InFlight && !waits_in_flight(header);
+        let running = first.map(|slot| self.slab.header(slot)).filter(runs).count();
+        (most as usize).saturating_sub(running)
+    }
+
+    /// Remembers a FIFO group that lost its place in the order of service to its limit.
+    pub(crate) fn hold_group(&mut self, id: QueueId, group: u32) {
+        if let Some(limiter) = self
+            .queues
+            .get_mut(&id)
+            .and_then(|queue| queue.record.limiter.as_mut())
+        {
+            Arc::make_mut(limiter).held_groups.insert(group);
+        }
+    }
+
+    /// Takes a message out of those that run, if it stays in flight while its job waits.
+    pub(crate) fn wait_in_flight(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        if header.delivery == Delivery::InFlight
+            && !waits_in_flight(&header)
+            && let Some(queue) = self.queues.get_mut(&header.queue)
+        {
+            self.slab.header_mut(slot).marks |= WAITS_IN_FLIGHT;
+            queue.waiting_in_flight += 1;
+            if queue.has_limits() {
+                self.effects.push(Effect::Available(header.queue));
+            }
+        }
+    }
+
+    /// A message is in flight no more. If it ran, its slot is free for a receive that waits.
+    pub(crate) fn end_flight(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        if !waits_in_flight(&header) {
+            self.effects.push(Effect::Available(header.queue));
+        } else if let Some(queue) = self.queues.get_mut(&header.queue) {
+            self.slab.header_mut(slot).marks &= !WAITS_IN_FLIGHT;
+            queue.waiting_in_flight -= 1;
+        }
+    }
+
+    /// Returns the messages that are in flight for a job that nobody has.
+    fn jobs_waiting_in_flight(&self) -> Vec<Slot> {
+        self.jobs
+            .slots()
+            .filter(|slot| self.is_waiting_in_flight(*slot))
+            .collect()
+    }
+
+    pub(crate) fn is_waiting_in_flight(&self, slot: Slot) -> bool {
+        self.slab.header(slot).delivery == Delivery::InFlight
+            && self.slab.history(slot).token == LeaseToken(0)
+            && self.is_live(slot)
+            && self.job_at_home(slot).is_some()
+    }
+
+    /// Gives queues their limits, after the state was read back and its jobs were marked.
+    pub(crate) fn restore_limits(&mut self, limiters: Limiters) -> Result<(), DecodeError> {
+        for slot in self.jobs_waiting_in_flight() {
+            self.wait_in_flight(slot);
+        }
+        for (id, limiter) in limiters {
+            let queue = self.queues.get_mut(&id);
+            let queue = queue.ok_or(DecodeError::Invalid("limits of a queue"))?;
+            queue.record.limiter = Some(Arc::new(limiter));
+            self.accounts.recount_own(queue);
+        }
+        Ok(())
+    }
+
+    /// Panics if a queue miscounts what runs or what its groups hold.
+    pub(crate) fn check_limits(&self) {
+        let mut counted: BTreeMap<QueueId, (u64, u64)> = BTreeMap::new();
+        let waiting = BTreeSet::from_iter(self.jobs_waiting_in_flight().into_iter().map(|slot| slot.0));
+        for (slot, header) in (0..).map(Slot).zip(self.slab.headers.iter()) {
+            if self.is_live(slot) {
+                assert_eq!(
+                    waits_in_flight(header),
+                    waiting.contains(&slot.0),
+                    "whether slot {slot} runs"
+                );
+                let (waits, named) = counted.entry(header.queue).or_default();
+                *waits += u64::from(waits_in_flight(header));
+                *named +=
+                    u64::from(header.delivery == Delivery::Available && self.groups.is_named(header.group));
+            }
+        }
+        for (id, queue) in &self.queues {
+            let (waits, named) = counted.remove(id).unwrap_or_default();
+            assert_eq!(
+                queue.waiting_in_flight,
+                waits,
+                "jobs of {} that wait in flight",
+                queue.key()
+            );
+            if let Order::Standard(standard) = &queue.order {
+                assert_eq!(
+                    standard.in_named_groups,
+                    named,
+                    "messages of {} in groups",
+                    queue.key()
+                );
+            }
+            if let Some(limiter) = &queue.record.limiter {
+                assert_ne!(limiter.limits, JobLimits::default(), "a limiter without limits");
+                assert!(
+                    limiter.window.len() <= ENTRIES_MAX,
+                    "the window of {}",
+                    queue.key()
+                );
+            }
+        }
+    }
+}
+
+impl PartitionSnapshot {
+    /// Returns the limiters in the form of [`Limiters`].
+    pub(crate) fn limiters(&self) -> BTreeMap<QueueId, &Limiter> {
+        let records = self.queues.iter().map(|(record, ..)| record);
+        let limited = records.filter_map(|record| Some((record.id, record.limiter.as_deref()?)));
+        limited.collect()
+    }
+}

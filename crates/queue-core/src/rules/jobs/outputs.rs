@@ -1,0 +1,112 @@
+//! The outputs of jobs. Each has a slot that belongs to no queue, so the owner stores, cleans, transfers and backs up its content like
+//! that of a message, while no counter, order or view of a queue knows of it.
+//!
+//! The header of such a slot names the job's row in place of a sequence number, and the row names the slot. The slot is freed with the row.
+
+use job_core::{Output, RowId};
+use types::{QueueId, Sequence, Slot};
+
+use crate::messages::header::Header;
+use crate::{Context, Effect, EncryptedHead, KEYS_LEVEL, Partition, Payload, PayloadId};
+
+/// The queue in the header of an output. No queue ever has this id.
+const NO_QUEUE: QueueId = QueueId(u64::MAX);
+
+impl Header {
+    pub(crate) fn is_output(&self) -> bool {
+        self.queue == NO_QUEUE
+    }
+
+    /// Returns the row of the job, if this is the header of an output.
+    pub(crate) fn output_row(&self) -> Option<RowId> {
+        let number = u32::try_from(self.sequence.0).ok().filter(|_| self.is_output());
+        number.map(RowId::from_number)
+    }
+}
+
+impl Partition {
+    /// Returns the slot that holds the output of a job.
+    pub fn job_output(&self, queue: QueueId, id: &str) -> Option<Slot> {
+        let (job, _) = self.job(queue, id)?;
+        job.extras().output.map(|output| output.slot)
+    }
+
+    /// Returns the row of a job.
+    pub fn job_row(&self, queue: QueueId, id: &str) -> Option<RowId> {
+        self.queue(queue)?;
+        self.jobs.find(self.home(queue), id)
+    }
+
+    /// Gives a job the content with the ordinal of the context as its output.
+    pub(crate) fn store_output(&mut self, row: RowId, context: Context, content: &[u8]) {
+        let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        let is_encrypted = self.level >= KEYS_LEVEL && EncryptedHead::of(content).is_some();
+        let overhead_bytes = if is_encrypted {
+            EncryptedHead::OVERHEAD_BYTES as u8
+        } else {
+            0
+        };
+        let slot = self.slab.insert(Header {
+            queue: NO_QUEUE,
+            sequence: Sequence(row.number().into()),
+            index: context.index,
+            ordinal: context.ordinal,
+            content_bytes: bytes,
+            ..Header::FREE
+        });
+        self.update_job(row, |job, _| {
+            job.extras_mut().output = Some(Output {
+                slot,
+                bytes,
+                overhead_bytes,
+            })
+        });
+        let ordinal = PayloadId::place(context.ordinal);
+        self.effects.push(Effect::Stored { slot, ordinal });
+    }
+
+    /// Returns the content of an output, with the queue of its job. `None` for any other header, and once that queue was purged or deleted.
+    pub(crate) fn output_payload(&self, header: &Header) -> Option<Payload> {
+        let home = self.jobs.live_home(header.output_row()?)?;
+        Some(Payload {
+            queue: home.queue,
+            sequence: header.sequence,
+            id: header.payload(),
+            content_bytes: header.content_bytes,
+            via: header.via,
+        })
+    }
+
+    /// Frees the outputs of the jobs that the ledger has forgotten.
+    pub(crate) fn free_forgotten_outputs(&mut self) {
+        for slot in self.jobs.take_freed_outputs() {
+            self.free(slot);
+        }
+    }
+
+    /// Drops an output whose content is lost, if the slot holds one of a job of this queue. The job stays succeeded.
+    pub(crate) fn discard_output(&mut self, queue: QueueId, slot: Slot) {
+        let header = self.slab.headers.get(slot.0 as usize);
+        let row = header.and_then(Header::output_row);
+        if let Some(row) = row.filter(|row| self.jobs.live_home(*row).is_some_and(|home| home.queue == queue))
+        {
+            self.update_job(row, |job, _| job.extras_mut().output = None);
+            self.free(slot);
+        }
+    }
+
+    /// Whether outputs and their jobs name each other. It reads every header.
+    pub(crate) fn outputs_match_jobs(&self) -> bool {
+        let headers = (0..).map(Slot).zip(self.slab.headers.iter());
+        let mut count = 0;
+        for (slot, header) in headers.filter(|(_, header)| header.is_output()) {
+            let row = header.output_row().and_then(|row| self.jobs.try_read(row));
+            let output = row.and_then(|row| row.job.extras().output);
+            if output.map(|output| (output.slot, output.bytes)) != Some((slot, header.content_bytes)) {
+                return false;
+            }
+            count += 1;
+        }
+        count == self.jobs.outputs()
+    }
+}

@@ -1,0 +1,121 @@
+//! What retention means for jobs, from [`JOBS_2_LEVEL`] on: a job expires only when it has been due and unclaimed for the whole
+//! retention of its queue, without a break.
+//!
+//! A job does not age while it is delayed, running, waiting or quarantined, and its age restarts when it is due again. In a FIFO queue,
+//! a job also does not expire while an earlier message of its group is there. Limits and pauses are in `holds.rs`.
+
+use std::collections::BTreeMap;
+
+use types::{QueueId, Sequence, Slot, Timestamp};
+
+use crate::messages::header::{Aging, Delivery, Header};
+use crate::{JOBS_2_LEVEL, Partition};
+
+impl Partition {
+    /// Whether the age of a message stands still. It follows from the state alone.
+    fn is_age_paused(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        header.is_job
+            && self.level >= JOBS_2_LEVEL
+            && (header.delivery != Delivery::Available || self.job_at_home(slot).is_none())
+    }
+
+    /// Pauses or restarts the age of a live message that was hidden, shown or moved, or that has got or lost its job.
+    pub(crate) fn update_aging(&mut self, slot: Slot) {
+        if self.is_age_paused(slot) {
+            self.slab.header_mut(slot).aging = Aging::Paused;
+        } else if self.slab.header(slot).aging == Aging::Paused {
+            self.restart_age(slot);
+        }
+    }
+
+    /// Resets the age of a job that is older than the retention, but may not expire.
+    pub(crate) fn put_off_expiry(&mut self, slot: Slot) {
+        let held = self
+            .recent_hold(self.slab.header(slot).queue)
+            .filter(|_| !self.is_behind_in_group(slot));
+        self.count_age_from(slot, held.unwrap_or(self.clock));
+    }
+
+    fn restart_age(&mut self, slot: Slot) {
+        self.count_age_from(slot, self.clock);
+    }
+
+    fn count_age_from(&mut self, slot: Slot, from: Timestamp) {
+        let header = self.slab.header_mut(slot);
+        (header.age_from, header.aging) = (from, Aging::Restarted);
+        let (id, sequence) = (header.queue, header.sequence);
+        let queue = self.queues.get_mut(&id).expect("a live message has a queue");
+        queue.push_restarted(&self.slab, (from, sequence, slot));
+        self.schedule_expiry(id);
+    }
+
+    /// Whether a message expires once it is older than its queue's retention.
+    pub(crate) fn may_expire(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        if !header.is_job || self.level < JOBS_2_LEVEL {
+            return true;
+        }
+        header.aging != Aging::Paused
+            && !self.is_behind_in_group(slot)
+            && self.recent_hold(header.queue).is_none()
+    }
+
+    fn is_behind_in_group(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        self.queues[&header.queue].is_fifo() && self.groups.head(header.group) != Some(slot)
+    }
+
+    /// A message has left its FIFO group. If it was the first, a job behind it is due only from now on. An expired job is the
+    /// exception: nobody has served the group for the whole retention, and each of its jobs would take that long again.
+    pub(crate) fn unblock_next_job(&mut self, left: &Header) {
+        let Some(next) = self.groups.head(left.group) else {
+            return;
+        };
+        let header = self.slab.header(next);
+        let has_waited = header.is_job && header.aging != Aging::Paused && header.sequence > left.sequence;
+        if self.level >= JOBS_2_LEVEL && has_waited && left.aging != Aging::Expired {
+            self.restart_age(next);
+        }
+    }
+
+    /// Applies these rules to the jobs that are there when the level is raised.
+    pub(crate) fn pause_ages(&mut self) {
+        for slot in Vec::from_iter(self.jobs.slots()) {
+            if self.is_live(slot) {
+                self.update_aging(slot);
+            }
+        }
+    }
+
+    /// Finds out how each job ages, after the state was read back. `live` has all live messages, by sequence number.
+    pub(crate) fn restore_aging(&mut self, live: &[(Sequence, Slot)]) {
+        if self.jobs.is_empty() {
+            return;
+        }
+        let mut oldest_behind: BTreeMap<QueueId, Timestamp> = BTreeMap::new();
+        for &(_, slot) in live.iter().rev() {
+            let header = *self.slab.header(slot);
+            let oldest = oldest_behind.entry(header.queue).or_insert(Timestamp::NEVER);
+            if self.is_age_paused(slot) {
+                self.slab.header_mut(slot).aging = Aging::Paused;
+            } else if header.is_job && header.age_from > *oldest {
+                self.slab.header_mut(slot).aging = Aging::Restarted;
+            }
+            // Paused jobs count too: a younger steady job in front would hide them from the search for the oldest message.
+            *oldest = header.age_from.min(*oldest);
+        }
+    }
+
+    /// Panics unless a live message is paused exactly when the rules say so, and otherwise has a timer that expires it in time.
+    pub(crate) fn check_aging(&self, slot: Slot) {
+        let header = self.slab.header(slot);
+        let is_paused = header.aging == Aging::Paused;
+        assert_eq!(is_paused, self.is_age_paused(slot), "slot {slot}: paused age");
+        let queue = &self.queues[&header.queue];
+        let end = header
+            .age_from
+            .plus_seconds(queue.attributes().message_retention_seconds);
+        assert!(is_paused || queue.expiry_at <= end, "slot {slot}: expiry timer");
+    }
+}

@@ -1,0 +1,51 @@
+//! The timeout of an attempt: no lease of a job reaches past it, and a lease that ends there fails the attempt.
+//!
+//! It counts from the delivery, by the state clock. So it needs no timer besides that of the lease.
+
+use job_core::{Job, RowId};
+use types::{Slot, Timestamp, WallTime};
+
+use crate::Partition;
+use crate::base::level::ends_after;
+
+impl Partition {
+    /// Returns when the last attempt of a message's job times out, if the job has a timeout.
+    fn deadline(&self, slot: Slot, job: &Job) -> Option<Timestamp> {
+        let delivered = self.slab.history(slot).leased_at;
+        Some(ends_after(self.level, delivered, job.timeout_seconds()?))
+    }
+
+    /// Does the same for any message.
+    pub(crate) fn deadline_of(&self, slot: Slot) -> Option<Timestamp> {
+        self.deadline(slot, &self.job_in_hand(slot)?)
+    }
+
+    /// Whether the last attempt of a job is past its timeout. Its worker is then too late, even if nobody has got the job since.
+    pub(crate) fn is_overdue(&self, slot: Slot, job: &Job) -> bool {
+        self.deadline(slot, job)
+            .is_some_and(|deadline| deadline <= self.clock)
+    }
+
+    /// Hides a message for so many seconds, or until the timeout of its job. Returns the end of the lease, as its worker is told.
+    pub(crate) fn hide_for_worker(&mut self, slot: Slot, job: Option<&Job>, seconds: u32) -> WallTime {
+        let asked = self.ends_after(seconds);
+        let deadline = job.and_then(|job| self.deadline(slot, job));
+        let until = deadline.map_or(asked, |deadline| deadline.min(asked));
+        self.hide(slot, until);
+        // The state's last millisecond only makes up for rounding, and is not promised.
+        let left = until.as_millis().saturating_sub(self.clock.as_millis() + 1);
+        match until < asked {
+            true => WallTime::from_millis(self.wall.as_millis().saturating_add(left)),
+            false => self.wall.plus_seconds(seconds),
+        }
+    }
+
+    /// The lease of a running job has ended: at its timeout, or because its worker was silent.
+    pub(crate) fn end_lease(&mut self, slot: Slot, row: RowId) {
+        let deadline = self.deadline(slot, &self.jobs.read(row).job);
+        match deadline.is_some_and(|deadline| deadline <= self.hidden_until(slot)) {
+            true => self.tell_job(slot, Job::time_out),
+            false => self.tell_job(slot, Job::lapse),
+        };
+    }
+}

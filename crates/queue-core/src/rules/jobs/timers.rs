@@ -1,0 +1,95 @@
+//! What ticks do for jobs: start those whose `run_at` has come, advance bulk replays, and forget jobs that ended long ago.
+
+use std::time::Duration;
+
+use job_core::limits::{REMEMBERED_SECONDS, REPLAY_STEPS_MAX};
+use types::{QueueId, Timestamp};
+
+use crate::messages::header::Delivery;
+use crate::{JobSummary, Partition};
+
+const REMEMBERED: Duration = Duration::from_secs(REMEMBERED_SECONDS as u64);
+/// Jobs that one command starts or forgets at most.
+const JOBS_MAX: u32 = 1_000;
+/// How long an old job waits for others, so that one tick forgets them together.
+const FORGET_AFTER_SECONDS: u32 = 10;
+
+impl Partition {
+    /// Returns when a tick has work to do for jobs, by the state clock.
+    pub(crate) fn next_job_timer(&self) -> Option<Timestamp> {
+        let forget = self
+            .jobs
+            .first_end()
+            .map(|end| end.plus_seconds(REMEMBERED_SECONDS + FORGET_AFTER_SECONDS));
+        forget
+            .into_iter()
+            .chain(self.jobs.next_replay().map(|(at, _)| at))
+            .min()
+    }
+
+    pub(crate) fn run_job_timers(&mut self) {
+        self.start_scheduled();
+        self.run_replays();
+        self.forget_jobs_before(self.clock.minus(REMEMBERED));
+    }
+
+    /// Ends the delay of jobs whose `run_at` has come. Only here does the time of day decide anything: the delay runs by the state
+    /// clock, which stands still during an outage.
+    fn start_scheduled(&mut self) {
+        for _ in 0..JOBS_MAX {
+            let Some(row) = self.jobs.pop_start(self.wall) else {
+                return;
+            };
+            let Some(slot) = row.slot.filter(|slot| self.is_live(*slot)) else {
+                continue;
+            };
+            let header = self.slab.header(slot);
+            // The delay of a FIFO queue is the queue's own.
+            if header.delivery == Delivery::Delayed && !self.queues[&header.queue].is_fifo() {
+                self.show(slot);
+            }
+        }
+    }
+
+    fn run_replays(&mut self) {
+        for _ in 0..REPLAY_STEPS_MAX {
+            let Some((_, home)) = self.jobs.next_replay().filter(|(at, _)| *at <= self.clock) else {
+                return;
+            };
+            let row = self.jobs.replay_candidate(home, self.level);
+            let row = row.filter(|row| !self.has_lost_key(home.queue, *row));
+            let slot = row
+                .and_then(|row| self.jobs.read(row).slot)
+                .filter(|slot| self.is_live(*slot));
+            slot.into_iter().for_each(|slot| self.replay(slot, home.queue));
+            self.jobs.advance_replay(home, slot.and(row), self.clock);
+            self.recount_jobs(home.queue);
+        }
+    }
+
+    /// Forgets some of the jobs that ended before this time, the first to end first.
+    pub(crate) fn forget_jobs_before(&mut self, before: Timestamp) {
+        for home in self.jobs.forget_ended(before, JOBS_MAX) {
+            self.recount_jobs(home.queue);
+        }
+        self.free_forgotten_outputs();
+    }
+
+    /// Returns how far back from `now` a repeated submission is recognised.
+    pub fn jobs_remembered(&self, now: Timestamp) -> Duration {
+        self.jobs
+            .remembers_since()
+            .map_or(REMEMBERED, |since| now.since(since).min(REMEMBERED))
+    }
+
+    /// Sums up the jobs of a queue.
+    pub fn job_summary(&self, queue: QueueId, now: Timestamp) -> Option<JobSummary> {
+        let home = self.queue(queue).map(|_| self.home(queue))?;
+        Some(JobSummary {
+            home,
+            counts: self.jobs.counts(home),
+            remembered: self.jobs_remembered(now),
+            replay: self.jobs.replay(home).cloned(),
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! What happens to one message: it is added, shown, hidden, moved, removed. Every counter and list changes here.
+
+use types::{LeaseToken, QueueId, Slot, Timestamp};
+
+use crate::base::level::{BOUNDED_LEVEL, MIXED_TYPES_LEVEL};
+use crate::messages::header::{Aging, Delivery, Header, NO_GROUP};
+use crate::messages::history::History;
+use crate::messages::timers::Lapse;
+use crate::{Effect, Partition, Queue};
+
+/// The group in a FIFO queue of all messages that came without one. No sender can name it, because it has a space.
+pub const STAND_IN_GROUP: &str = "no group";
+
+impl Partition {
+    /// Adds a message to its queue, with the lists and timers that its header asks for. `visible_at` counts if it is
+    /// delayed.
+    pub(crate) fn insert(&mut self, header: Header, visible_at: Timestamp) -> Slot {
+        let slot = self.slab.insert(header);
+        self.enter(slot);
+        if header.delivery != Delivery::Available {
+            self.hidden += 1;
+            self.slab.history_mut(slot).visible_at = visible_at;
+            self.time_new(slot, visible_at);
+        }
+        slot
+    }
+
+    /// Sets the timer of a hidden message that has just entered its queue. Of the delays of a FIFO queue only the first has one:
+    /// a longer delay would otherwise have to move them all.
+    pub(crate) fn time_new(&mut self, slot: Slot, at: Timestamp) {
+        let header = self.slab.header(slot);
+        let follows = header.delivery == Delivery::Delayed && self.queues[&header.queue].is_fifo();
+        match follows && self.level >= BOUNDED_LEVEL {
+            true => self.time_first_delay(header.queue),
+            false => self.set_timer(slot, at),
+        }
+    }
+
+    /// Enters the message of a slot into the lists of its queue, but for a timer. The slot is in no list.
+    fn enter(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        let queue = self
+            .queues
+            .get_mut(&header.queue)
+            .expect("the caller found the queue");
+        self.accounts
+            .add(queue, &header, self.groups.is_named(header.group));
+        queue.push_age(&self.slab, header.age_from, header.sequence, slot);
+        if header.group != NO_GROUP {
+            self.groups.get_mut(header.group).messages += 1;
+        }
+        self.enter_order(slot, &header);
+        self.offer(&header, header.delivery);
+        self.schedule_expiry(header.queue);
+    }
+
+    /// Says when a message's delay or lease ends, and sets a timer for it.
+    pub(crate) fn schedule(&mut self, slot: Slot, visible_at: Timestamp) {
+        self.slab.history_mut(slot).visible_at = visible_at;
+        self.set_timer(slot, visible_at);
+    }
+
+    /// Looks at a message at this time, or earlier if a timer stands for it.
+    pub(crate) fn set_timer(&mut self, slot: Slot, at: Timestamp) {
+        let header = self.slab.header(slot);
+        let lapse = Lapse {
+            queue: header.queue,
+            sequence: header.sequence,
+            slot,
+        };
+        let history = self.slab.history_mut(slot);
+        if at < history.timer_at {
+            history.timer_at = at;
+            let lane = self.lane(self.queues[&lapse.queue].key().tenant);
+            self.timers.lapses.push(lane, at, lapse);
+        }
+    }
+
+    /// Returns when the delay or lease of a hidden message ends.
+    pub(crate) fn hidden_until(&self, slot: Slot) -> Timestamp {
+        let (header, history) = (self.slab.header(slot), self.slab.history(slot));
+        let queue = self.queues.get(&header.queue);
+        queue.map_or(history.visible_at, |queue| {
+            queue.record.hidden_until(self.level, header, history)
+        })
+    }
+
+    /// Makes a hidden message available.
+    pub(crate) fn show(&mut self, slot: Slot) {
+        debug_assert_ne!(
+            self.slab.header(slot).delivery,
+            Delivery::Available,
+            "only a hidden message is shown"
+        );
+        self.change_delivery(slot, Delivery::Available);
+    }
+
+    /// Hides a message until `visible_at`: it is in flight.
+    pub(crate) fn hide(&mut self, slot: Slot, visible_at: Timestamp) {
+        self.hide_as(slot, Delivery::InFlight, visible_at);
+    }
+
+    pub(crate) fn hide_as(&mut self, slot: Slot, to: Delivery, visible_at: Timestamp) {
+        if self.slab.header(slot).delivery != to {
+            self.change_delivery(slot, to);
+        }
+        self.schedule(slot, visible_at);
+    }
+
+    fn change_delivery(&mut self, slot: Slot, to: Delivery) {
+        let header = *self.slab.header(slot);
+        self.note_hold_by(&header);
+        self.slab.header_mut(slot).delivery = to;
+        let queue = self
+            .queues
+            .get_mut(&header.queue)
+            .expect("a live message has a queue");
+        let was_at_limit = queue.is_at_limit();
+        self.accounts.change(queue, header.delivery, to);
+        self.hidden += usize::from(to != Delivery::Available);
+        self.hidden -= usize::from(header.delivery != Delivery::Available);
+        if was_at_limit && !queue.is_at_limit() {
+            self.effects.push(Effect::Available(header.queue));
+        }
+        if queue.minds_end_of_flight(&header) {
+            self.end_flight(slot);
+        }
+        self.change_order(slot, &header, to);
+        if header.is_job {
+            self.update_aging(slot);
+        }
+        if header.delivery == Delivery::Delayed {
+            self.time_first_delay(header.queue);
+        }
+    }
+
+    /// Removes a live message: it was deleted, or it expired.
+    pub(crate) fn remove(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        self.leave(slot);
+        self.free(slot);
+        if header.delivery == Delivery::Delayed {
+            self.time_first_delay(header.queue);
+        }
+    }
+
+    /// Takes a live message out of the counters and lists of its queue.
+    fn leave(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        self.note_hold_by(&header);
+        self.shrink_lists(&header);
+        let queue = self
+            .queues
+            .get_mut(&header.queue)
+            .expect("a live message has a queue");
+        let was_at_limit = queue.is_at_limit();
+        self.accounts
+            .remove(queue, &header, self.groups.is_named(header.group));
+        if was_at_limit && !queue.is_at_limit() {
+            self.effects.push(Effect::Available(header.queue));
+        }
+        if let Some(moving) = &mut queue.record.moving {
+            moving.left(header.sequence);
+            queue.selected.remove(&header.sequence);
+        }
+        // A standard queue keeps no list that a message without a group would have to leave.
+        let is_listed = queue.is_fifo() || header.group != NO_GROUP;
+        if queue.minds_end_of_flight(&header) {
+            self.end_flight(slot);
+        }
+        self.hidden -= usize::from(header.delivery != Delivery::Available);
+        if is_listed {
+            self.leave_order(slot, &header);
+        }
+    }
+
+    /// Frees the slot of a message that is in no list any more.
+    pub(crate) fn free(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        if header.is_job {
+            self.discard_job(slot, "purged");
+        }
+        if header.group != NO_GROUP {
+            self.groups.release(header.group);
+        }
+        self.catalog.release_origin(self.slab.history(slot).origin);
+        self.slab.release(slot);
+        self.effects.push(Effect::Freed {
+            slot,
+            content_bytes: header.content_bytes,
+        });
+    }
+
+    /// Moves a message to the end of a dead-letter queue. Its content, age (but for FIFO), times and shown count stay.
+    pub(crate) fn dead_letter(&mut self, slot: Slot, target: QueueId) {
+        let old = *self.slab.header(slot);
+        let old_origin = self.slab.history(slot).origin;
+        let source = self
+            .queues
+            .get_mut(&old.queue)
+            .expect("a live message has a queue");
+        source.totals.dead_lettered += 1;
+        self.catalog.retain_origin(old.queue, source.key());
+        let mut is_fifo = source.is_fifo();
+        let clock = self.clock;
+        self.effects.push(Effect::DeadLettered { from: old.queue });
+        if let Some(target) = self.queues.get_mut(&target) {
+            target.totals.count_dead_letter(clock);
+            is_fifo |= target.is_fifo();
+        }
+        self.transfer(slot, target, |header, history| {
+            history.origin = old.queue;
+            // Below the level at which quarantined jobs stay, they get the whole retention there.
+            if is_fifo || header.is_job {
+                header.age_from = clock;
+            }
+        });
+        self.catalog.release_origin(old_origin);
+    }
+
+    /// Whether the types of two queues let a message move between them.
+    pub(crate) fn may_transfer(&self, source: &Queue, target: &Queue) -> bool {
+        source.is_fifo() == target.is_fifo() || self.level >= MIXED_TYPES_LEVEL
+    }
+
+    /// Moves a message to the end of another queue, where it is available at once; `change` changes
+    /// what else the move changes.
+    pub(crate) fn transfer(
+        &mut self,
+        slot: Slot,
+        target: QueueId,
+        change: impl FnOnce(&mut Header, &mut History),
+    ) {
+        if self.slab.header(slot).is_job {
+            self.move_job(slot, target);
+        }
+        let old = *self.slab.header(slot);
+        self.leave(slot);
+        let queue = self.queues.get_mut(&target).expect("the caller found the queue");
+        let sequence = queue.take_sequence();
+        let name = (old.group != NO_GROUP).then(|| self.groups.get(old.group).name.clone());
+        let name = match (name.as_deref(), queue.is_fifo()) {
+            (None | Some(""), true) => Some(STAND_IN_GROUP),
+            (Some(STAND_IN_GROUP), false) => None,
+            (name, _) => name,
+        };
+        let group = self.group_for(target, name);
+        self.slab.unlist(slot);
+        let mut history = *self.slab.history(slot);
+        history.receives_here = 0;
+        history.token = LeaseToken(0);
+        let header = self.slab.header_mut(slot);
+        header.queue = target;
+        header.sequence = sequence;
+        header.group = group;
+        header.delivery = Delivery::Available;
+        header.aging = Aging::Steady;
+        change(header, &mut history);
+        *self.slab.history_mut(slot) = history;
+        self.enter(slot);
+        if old.is_job {
+            self.update_aging(slot);
+        }
+        // Counted down last: a queue may be its own dead-letter queue, and then both groups are one.
+        if old.group != NO_GROUP {
+            self.groups.release(old.group);
+        }
+        if old.delivery == Delivery::Delayed {
+            self.time_first_delay(old.queue);
+        }
+        if old.is_job {
+            self.keep_quarantined(slot);
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Background work that frees memory: the slots of purged messages, and deduplication ids that are over.
+
+use types::Timestamp;
+
+use crate::base::level::ATTEMPTS_LEVEL;
+use crate::partition::state::Partition;
+
+impl Partition {
+    /// Returns from when on a tick frees deduplication ids.
+    pub fn next_ids_over(&self) -> Option<Timestamp> {
+        let of_topics = self.topics.next_ids_over().map(|(at, _)| *at);
+        self.accounts.next_ids_over().into_iter().chain(of_topics).min()
+    }
+
+    pub(crate) fn forget_ids(&mut self, mut most: u32) {
+        // In the order of the queues: which ids go first is part of the state.
+        for id in self.accounts.queues_with_ids_over(self.clock) {
+            let Some(queue) = self.queues.get_mut(&id).filter(|_| most > 0) else {
+                return;
+            };
+            most -= queue.deduplication.forget(self.clock, most);
+            if self.level >= ATTEMPTS_LEVEL {
+                most -= queue.attempts.forget(self.clock, most);
+            }
+            self.accounts.recount_ids(queue);
+        }
+    }
+
+    /// Whether there are slots of purged messages left to reclaim, or jobs of queues that are gone.
+    pub fn has_garbage(&self) -> bool {
+        !self.garbage.is_empty() || self.jobs.stale() > 0
+    }
+
+    /// Looks at the next slots for purged messages and frees them. Returns how many it looked at.
+    pub(crate) fn reclaim(&mut self, slots: u32) -> u32 {
+        if !self.has_garbage() {
+            return 0;
+        }
+        let swept = self.sweep_jobs(slots);
+        for looked in swept..slots {
+            if self.garbage.is_empty() {
+                return looked;
+            }
+            let slot = self.garbage.next_slot(self.slab.len());
+            let header = self.slab.header(slot);
+            if !header.is_free() && !header.is_output() && !header.is_staged() && !self.is_live(slot) {
+                self.garbage.remove_one();
+                self.free(slot);
+            }
+        }
+        slots
+    }
+}

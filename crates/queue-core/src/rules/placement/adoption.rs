@@ -1,0 +1,331 @@
+//! Builds accounts from their image and their staged contents, in one command.
+//!
+//! Queue ids, sequence numbers, lease tokens and content ids stay, so clients notice nothing. Slots, group indexes, job rows and the
+//! numbers of tasks are new. Times shift by the difference of the two state clocks, so no time passes while an account is under way.
+//! Lists and timers are rebuilt by the code that rebuilds them on load.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use job_core::{RowId, Word};
+use types::{LogIndex, QueueId, Sequence, Slot, TenantId, Timestamp};
+
+use crate::messages::header::{Header, NO_GROUP};
+use crate::messages::history::NO_HISTORY;
+use crate::messages::serials::Serials;
+use crate::placement::hosting::QUEUE_NUMBER_BITS;
+use crate::queues::attempts::{Attempt, Attempts};
+use crate::queues::deduplication::{Accepted, Memory};
+use crate::stored::account_image::AccountImage;
+use crate::{Effect, Held, Partition, PlacementError, Selection, SelectiveTask, TaskStatus};
+
+/// Turns times of the source's state clock into those of the target's.
+#[derive(Debug, Clone, Copy)]
+struct Shift {
+    source: Timestamp,
+    target: Timestamp,
+}
+
+impl Shift {
+    /// A time before the target's first instant becomes that instant, so nothing ends earlier than it would have.
+    fn apply(self, at: Timestamp) -> Timestamp {
+        self.target
+            .plus(at.since(self.source))
+            .minus(self.source.since(at))
+    }
+
+    fn ids(self, ids: &Memory) -> Memory {
+        Memory::restore(ids.ring.iter().map(|accepted| Accepted {
+            at: self.apply(accepted.at),
+            ..*accepted
+        }))
+    }
+}
+
+impl Partition {
+    /// Adopts an account from the first `bytes` of its staged state, or changes nothing. `index` names this entry in content ids.
+    pub(crate) fn adopt_staged(
+        &mut self,
+        account: TenantId,
+        bytes: u64,
+        index: LogIndex,
+    ) -> Result<(), PlacementError> {
+        // An empty account, for a home whose log has lost it for good. It could never be served again otherwise.
+        if bytes == 0 {
+            self.discard_staged(account);
+            return Ok(());
+        }
+        let image = self.staged_image(account, bytes)?;
+        let slots = self
+            .find_contents(&image, account)
+            .ok_or(PlacementError::Damaged)?;
+        let mark = self.hosting.root.marks.get(&account);
+        if mark.is_some_and(|mark| mark.has_stayed) {
+            self.reclaim_queues(|id| image.queues.contains_key(&id));
+        }
+        self.hosting.root.departed.retain(|_, owner| *owner != account);
+        // The sequence numbers of a topic are content ids, and have to go on growing.
+        let behind = image.root.last_index.0.saturating_add(1).saturating_sub(index.0);
+        self.hosting.root.base = self.hosting.root.base.saturating_add(behind);
+        self.adopt(image, slots, account);
+        Ok(())
+    }
+
+    /// Reads the first `bytes` of an account's staged state.
+    pub(crate) fn staged_image(&self, account: TenantId, bytes: u64) -> Result<AccountImage, PlacementError> {
+        let state = self.hosting.staged_state(account, bytes);
+        let image = state.and_then(|state| AccountImage::read(&state, self.in_flight_max()).ok());
+        let image = image.filter(|image| image.accounts().all(|owner| owner == account));
+        image.ok_or(PlacementError::Damaged)
+    }
+
+    /// Returns the slot of each header's content among those staged for an account. `None` if one is missing, or if the id of a queue is
+    /// in use here.
+    pub(crate) fn find_contents(&self, image: &AccountImage, staged_for: TenantId) -> Option<Vec<Slot>> {
+        if image.queues.keys().any(|id| self.queues.contains_key(id)) {
+            return None;
+        }
+        let staged = self.hosting.staged.get(&staged_for.as_u64());
+        let find = |(_, header): &(Slot, Header)| {
+            let slot = *staged?.get(&header.payload())?;
+            (self.slab.header(slot).content_bytes == header.content_bytes).then_some(slot)
+        };
+        image.headers.iter().map(find).collect()
+    }
+
+    /// Frees at once what earlier copies of these queues have left. It would come back to life with them.
+    fn reclaim_queues(&mut self, is_back: impl Fn(QueueId) -> bool) {
+        for slot in self.jobs.sweep_queues(&is_back) {
+            self.part_from_job(slot);
+        }
+        self.free_forgotten_outputs();
+        for slot in (0..).map(Slot).take(self.slab.len()) {
+            if self.garbage.is_empty() {
+                return;
+            }
+            if is_back(self.slab.header(slot).queue) {
+                self.garbage.remove_one();
+                self.free(slot);
+            }
+        }
+    }
+
+    /// Adds the accounts of an image. `slots` is what [`Partition::find_contents`] returned.
+    pub(crate) fn adopt(&mut self, mut image: AccountImage, mut slots: Vec<Slot>, staged_for: TenantId) {
+        let shift = Shift {
+            source: image.root.clock,
+            target: self.clock,
+        };
+        let theirs = Serials::restore(
+            image.root.last_token,
+            image.root.last_ticket,
+            image.root.first_ticket,
+        );
+        self.serials.skip(&theirs);
+        let ids = self.adopt_queues(&mut image, shift);
+        let groups = self.adopt_headers(&image, &mut slots, shift);
+        let orphans = self.adopt_jobs(&mut image, &slots, shift);
+        let mut live: Vec<(Sequence, Slot)> = Vec::with_capacity(slots.len());
+        for ((_, old), slot) in image.headers.iter().zip(slots) {
+            let header = self.slab.header_mut(slot);
+            // Its job is forgotten, and the source had not yet restarted the age that stood still for it.
+            if old.is_job && !header.is_job {
+                header.age_from = shift.target;
+            }
+            live.extend((!old.is_output()).then_some((old.sequence, slot)));
+        }
+        live.sort_unstable();
+        ids.iter().for_each(|id| self.recount_jobs(*id));
+        self.relist_messages(&live);
+        groups.values().for_each(|index| self.relist_group(*index));
+        for (_, slot) in &live {
+            if self.slab.header(*slot).is_job && self.is_waiting_in_flight(*slot) {
+                self.wait_in_flight(*slot);
+            }
+        }
+        for id in ids {
+            self.complete_queue(id, &groups, shift);
+        }
+        for row in orphans {
+            let ended = self.update_job(row, |job, now| job.discard(Word::known("purged"), now));
+            debug_assert!(ended.is_ok(), "a job that has ended has no message");
+        }
+        self.adopt_tasks(&mut image, &live, shift);
+        self.adopt_tables(image, shift);
+        self.discard_staged(staged_for);
+    }
+
+    /// Adds the queues without their messages, and returns their ids.
+    fn adopt_queues(&mut self, image: &mut AccountImage, shift: Shift) -> Vec<QueueId> {
+        let ids = Vec::from_iter(image.queues.keys().copied());
+        for (id, mut queue) in std::mem::take(&mut image.queues) {
+            // A partition that was restored, or that lost the end of its log, may not know that it gave out this id.
+            if id.0 >> QUEUE_NUMBER_BITS == u64::from(self.hosting.root.id_space) {
+                self.catalog.skip_ids_to(id);
+            }
+            queue.adopted.until = queue.record.next_sequence;
+            queue.record.purged_at = queue.record.purged_at.map(|at| shift.apply(at));
+            queue.record.held_until = queue.record.held_until.map(|at| shift.apply(at));
+            queue.deduplication = shift.ids(&queue.deduplication);
+            self.accounts.add_queue(&mut queue);
+            self.catalog.insert(queue.key().clone(), id);
+            self.queues.insert(id, queue);
+        }
+        ids
+    }
+
+    /// Puts each header into the slot of its content, or into a new one if that is taken. Returns the new index of each group.
+    fn adopt_headers(
+        &mut self,
+        image: &AccountImage,
+        slots: &mut [Slot],
+        shift: Shift,
+    ) -> BTreeMap<u32, u32> {
+        let mut groups = BTreeMap::new();
+        for ((_, old), slot) in image.headers.iter().zip(slots) {
+            let mut header = Header {
+                is_job: false,
+                ..*old
+            };
+            if !old.is_output() {
+                header.age_from = shift.apply(old.age_from);
+            }
+            if old.group != NO_GROUP {
+                let group = &image.groups[&old.group];
+                let insert = || {
+                    self.groups
+                        .find_or_insert(group.queue, group.generation, &group.name)
+                };
+                header.group = *groups.entry(old.group).or_insert_with(insert);
+                let new = self.groups.get_mut(header.group);
+                (new.ticket, new.messages) = (group.ticket, new.messages + 1);
+            }
+            if old.history != NO_HISTORY {
+                let mut history = *image.histories.get(old.history);
+                history.visible_at = shift.apply(history.visible_at);
+                history.leased_at = shift.apply(history.leased_at);
+                if let Some(key) = image.root.origins.get(&history.origin) {
+                    self.catalog.retain_origin(history.origin, key);
+                }
+                header.history = self.slab.histories.insert(history);
+            }
+            if self.slab.header(*slot).is_staged() {
+                *self.slab.header_mut(*slot) = header;
+            } else {
+                let from = std::mem::replace(slot, self.slab.insert(header));
+                self.effects.push(Effect::Shared { slot: *slot, from });
+            }
+        }
+        groups
+    }
+
+    /// Adds the jobs. Returns those whose message was purged from its dead-letter queue, and not yet reclaimed by the source.
+    fn adopt_jobs(&mut self, image: &mut AccountImage, slots: &[Slot], shift: Shift) -> Vec<RowId> {
+        let counters = std::mem::take(&mut image.root.jobs);
+        self.jobs.adopt_counters(counters, |at| shift.apply(at));
+        let mut orphans = Vec::new();
+        for (ended, mut row) in std::mem::take(&mut image.jobs) {
+            let new_slot = |old: Slot| image.position(old).map(|at| slots[at]);
+            row.slot = row.slot.and_then(new_slot);
+            let since = &mut row.job.extras_mut().unsupported_since;
+            *since = since.map(|at| shift.apply(at));
+            if let Some(output) = &mut row.job.extras_mut().output {
+                output.slot = new_slot(output.slot).expect("an image has the outputs of its jobs");
+            }
+            let (message, output, has_ended) = (row.slot, row.job.extras().output, row.job.has_ended());
+            let id = self.jobs.adopt(row, shift.apply(ended));
+            if let Some(output) = output {
+                self.slab.header_mut(output.slot).sequence = Sequence(id.number().into());
+            }
+            match message {
+                Some(slot) => self.slab.header_mut(slot).is_job = true,
+                None => orphans.extend((!has_ended).then_some(id)),
+            }
+        }
+        orphans
+    }
+
+    /// Does what is left for a queue once its messages are listed.
+    fn complete_queue(&mut self, id: QueueId, groups: &BTreeMap<u32, u32>, shift: Shift) {
+        self.schedule_expiry(id);
+        self.list_source(id);
+        let queue = self.queues.get_mut(&id).expect("it was adopted");
+        if let Some(limiter) = &mut queue.record.limiter {
+            let limiter = Arc::make_mut(limiter);
+            limiter.window.shift(|at| shift.apply(at));
+            let held = limiter
+                .held_groups
+                .iter()
+                .filter_map(|old| groups.get(old).copied());
+            limiter.held_groups = held.filter(|index| self.groups.get(*index).queue == id).collect();
+        }
+        let attempts = queue.attempts.ring.iter().map(|attempt| {
+            let mut attempt = Attempt {
+                at: shift.apply(attempt.at),
+                visible_at: shift.apply(attempt.visible_at),
+                ..attempt.clone()
+            };
+            for handle in &mut attempt.handles {
+                handle.slot = queue.adopted.find(handle.sequence).unwrap_or(handle.slot);
+            }
+            attempt
+        });
+        let attempts = Attempts::restore(attempts);
+        queue.attempts = attempts;
+        self.accounts.recount_ids(queue);
+    }
+
+    /// Adds the move tasks under new numbers. `live` has the adopted messages.
+    fn adopt_tasks(&mut self, image: &mut AccountImage, live: &[(Sequence, Slot)], shift: Shift) {
+        let mut collecting: BTreeMap<QueueId, Selection> = BTreeMap::new();
+        for (mut task, selective) in std::mem::take(&mut image.root.tasks) {
+            task.next_at = shift.apply(task.next_at);
+            // A scan that had not ended begins again: its position was a slot of the source.
+            task.selective = selective.map(|selective| {
+                let scanned = selective.scanned.map(|_| 0);
+                Box::new(SelectiveTask { scanned, ..selective })
+            });
+            let (source, is_running) = (task.source, task.status == TaskStatus::Running);
+            let has_scanned = task
+                .selective
+                .as_ref()
+                .filter(|selective| is_running && selective.scanned.is_none());
+            collecting.extend(has_scanned.map(|selective| (source, selective.selection.clone())));
+            let number = self.tasks.add(task);
+            let queue = self.queues.get_mut(&source).filter(|_| is_running);
+            if let Some(moving) = queue.and_then(|queue| queue.record.moving.as_mut()) {
+                moving.task = number;
+            }
+        }
+        for &(sequence, slot) in live {
+            let id = self.slab.header(slot).queue;
+            if collecting
+                .get(&id)
+                .is_some_and(|selection| self.is_selected(id, selection, slot))
+                && let Some(queue) = self.queues.get_mut(&id)
+            {
+                queue.selected.insert(sequence, slot);
+            }
+        }
+    }
+
+    /// Adds the deleted names, the topics and the schedules.
+    fn adopt_tables(&mut self, image: AccountImage, shift: Shift) {
+        let names = image.root.deleted_names.into_iter();
+        let names = Vec::from_iter(names.map(|(at, key)| (shift.apply(at), key)));
+        self.catalog.adopt_deleted(names);
+        let (root, theirs) = (&mut self.topics.root, image.topics.root);
+        root.last_revision = root.last_revision.max(theirs.last_revision);
+        root.last_subscription = root.last_subscription.max(theirs.last_subscription);
+        for (key, (topic, ids)) in image.topics.by_key {
+            self.accounts
+                .recount_topic(key.tenant, None, Some(Held::of_topic(&topic)));
+            self.topics.by_key.insert(key.clone(), (topic, Memory::default()));
+            self.change_topic_ids(&key, |empty| *empty = shift.ids(&ids));
+        }
+        self.schedules.adopt(image.schedules.stored());
+        for schedule in image.schedules.stored().iter() {
+            self.recount_schedule(schedule.queue, None, Some(schedule.definition.held_bytes()));
+        }
+    }
+}

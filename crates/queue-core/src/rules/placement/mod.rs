@@ -1,0 +1,8 @@
+//! Which accounts a partition serves, and how they arrive from another partition or a backup.
+
+mod adoption;
+pub(crate) mod exported_account;
+mod gate;
+pub(crate) mod regroup;
+pub(crate) mod staging;
+mod used_ids;

@@ -1,0 +1,215 @@
+//! Spreads the accounts of a backup over another number of partitions. It runs offline, and moves accounts as a live move does.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use types::{LogIndex, PartitionId, TenantId, WallTime};
+
+use crate::stored::account_image::{AccountImage, Cut};
+use crate::{
+    MarkState, Operations, PARTITIONS_LEVEL, Partition, PartitionSnapshot, Placement, PlacementError, Sites,
+};
+
+/// Why the states of a backup cannot be regrouped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RegroupError {
+    /// The placement table names a partition whose state is not there.
+    #[error("the state of partition {0} is missing")]
+    MissingPartition(PartitionId),
+    /// The home of an account has dropped it, or has not adopted it.
+    #[error("partition {partition} does not hold account {account}, which was moving")]
+    MissingAccount {
+        /// The account.
+        account: TenantId,
+        /// Its home.
+        partition: PartitionId,
+    },
+    /// The state of a partition contradicts itself, or has a queue id that another one has too.
+    #[error("the state of partition {0} does not fit the others")]
+    Damaged(PartitionId),
+    /// The layout has too many partitions, or a tag that is 0 or repeated.
+    #[error("the new partitions cannot be added: {0}")]
+    Layout(#[from] PlacementError),
+}
+
+/// Returns the states of `1 + layout.len()` partitions that together hold the accounts of `parts`, and the entry after
+/// which all their logs have to go on.
+///
+/// `parts` has the state of each ready partition with its last entry, and `layout` the tag and the log id of each new partition after
+/// the first. Each account is taken from its home. Other copies, marks and moves are dropped. Contents keep their ids.
+/// `sites` describes the new partitions; without it, all have room.
+pub fn regroup(
+    mut parts: BTreeMap<PartitionId, (LogIndex, Partition)>,
+    layout: &[(u32, u128)],
+    sites: Option<Sites>,
+    now: WallTime,
+) -> Result<(LogIndex, Vec<Partition>), RegroupError> {
+    let missing = RegroupError::MissingPartition(PartitionId::FIRST);
+    let (_, first) = parts.get(&PartitionId::FIRST).ok_or(missing)?;
+    if layout.is_empty() && !first.hosting.is_used {
+        let (last, first) = parts.remove(&PartitionId::FIRST).ok_or(missing)?;
+        return Ok((last, vec![first]));
+    }
+    let old = first.operations.placement.clone();
+    let accounts = accounts_of(&parts, &old)?;
+    let mut table = new_table(&parts, &old, layout, now)?;
+    let homes = spread(&accounts, &table, sites);
+    if !layout.is_empty() {
+        table.accounts = homes.clone();
+    }
+    let indexes = parts.values().map(|(last, part)| last.0 + part.hosting.root.base);
+    let last = LogIndex(indexes.max().unwrap_or_default());
+    let mut targets = empty_partitions(&parts, table, last, now)?;
+    for (source, (entry, mut part)) in parts {
+        part.raise_level(PARTITIONS_LEVEL, entry);
+        let state = part.snapshot();
+        drop(part);
+        let own = homes.iter().filter(|(account, _)| old.home(**account) == source);
+        for target in BTreeSet::from_iter(own.map(|(_, target)| *target)) {
+            let is_wanted = |account| old.home(account) == source && homes.get(&account) == Some(&target);
+            copy(&state, &is_wanted, &mut targets[target.0 as usize]).ok_or(RegroupError::Damaged(source))?;
+        }
+    }
+    Ok((last, targets))
+}
+
+/// Returns the accounts that are in the table or have something in their home, each with its bytes.
+fn accounts_of(
+    parts: &BTreeMap<PartitionId, (LogIndex, Partition)>,
+    table: &Placement,
+) -> Result<BTreeMap<TenantId, u64>, RegroupError> {
+    let mut accounts = BTreeMap::from_iter(table.accounts.keys().map(|account| (*account, 0)));
+    for partition in table.ids().filter(|id| table.is_ready(*id)) {
+        let (_, part) = parts
+            .get(&partition)
+            .ok_or(RegroupError::MissingPartition(partition))?;
+        for (&account, mark) in part.marks() {
+            if table.home(account) == partition && matches!(mark.state, MarkState::Arriving | MarkState::Gone)
+            {
+                return Err(RegroupError::MissingAccount { account, partition });
+            }
+        }
+        let is_own = |account: &TenantId| table.home(*account) == partition && part.has_account(*account);
+        let own = part.holders().filter(is_own);
+        accounts.extend(own.map(|account| (account, part.held(account).bytes)));
+    }
+    Ok(accounts)
+}
+
+/// Returns a table of the new partitions, without accounts. Their id spaces are new: the old ones live on in the ids of queues.
+fn new_table(
+    parts: &BTreeMap<PartitionId, (LogIndex, Partition)>,
+    old: &Placement,
+    layout: &[(u32, u128)],
+    now: WallTime,
+) -> Result<Placement, PlacementError> {
+    let spaces = parts.values().map(|(_, part)| part.hosting.root.id_space);
+    let mut table = Placement {
+        epoch: old.epoch,
+        id_spaces: spaces.fold(old.id_spaces, u32::max),
+        ..Placement::default()
+    };
+    table.add_partitions(&Vec::from_iter(layout.iter().map(|(tag, _)| *tag)), now)?;
+    for (entry, (_, log)) in table.partitions.values_mut().zip(layout) {
+        entry.log = Some(*log);
+    }
+    Ok(table)
+}
+
+/// Gives each account, the largest first, to the partition that suits it best.
+fn spread(
+    accounts: &BTreeMap<TenantId, u64>,
+    table: &Placement,
+    sites: Option<Sites>,
+) -> BTreeMap<TenantId, PartitionId> {
+    let mut sites = sites.unwrap_or_else(|| {
+        let mut sites = Sites::default();
+        sites.add_shard(None, table.ids());
+        sites
+    });
+    let mut homes = BTreeMap::new();
+    let by_size = BTreeSet::from_iter(
+        accounts
+            .iter()
+            .map(|(account, bytes)| (Reverse(*bytes), *account)),
+    );
+    for (Reverse(bytes), account) in by_size {
+        let id = sites.choose(bytes).map_or(PartitionId::FIRST, |(id, _)| id);
+        sites.arrive(id, bytes);
+        homes.insert(account, id);
+    }
+    homes
+}
+
+/// Returns the partitions of a table without queues and topics. The first has what the old first partition kept for all accounts.
+fn empty_partitions(
+    parts: &BTreeMap<PartitionId, (LogIndex, Partition)>,
+    table: Placement,
+    last: LogIndex,
+    now: WallTime,
+) -> Result<Vec<Partition>, PlacementError> {
+    let (_, old) = &parts[&PartitionId::FIRST];
+    let clock = parts
+        .values()
+        .map(|(_, part)| part.clock)
+        .max()
+        .unwrap_or_default();
+    let empty = |_| {
+        let mut partition = Partition {
+            clock,
+            wall: now,
+            in_flight_max: old.in_flight_max,
+            ..Partition::default()
+        };
+        partition.raise_level(old.level.max(PARTITIONS_LEVEL), last);
+        partition
+    };
+    let mut partitions = Vec::from_iter(table.ids().map(empty));
+    for (partition, entry) in partitions[1..].iter_mut().zip(table.partitions.values()) {
+        partition.found(entry.id_space, clock)?;
+    }
+    for (account, tenant) in old.operations.tenants.iter() {
+        partitions[0].accounts.set_quotas(*account, tenant.quotas);
+        let home = table.home(*account);
+        if home != PartitionId::FIRST {
+            partitions[home.0 as usize].copy_quotas(*account, tenant.quotas);
+        }
+    }
+    let first = &mut partitions[0];
+    first.hosting.is_used = true;
+    first.catalog.set_last_id(old.catalog.last_id());
+    first.seal_keys.clone_from(&old.seal_keys);
+    first.topics.root = old.topics.root.clone();
+    first.operations = Operations {
+        placement: Arc::new(table),
+        ..old.operations.clone()
+    };
+    // The states are of different moments, so the first may lack a data key that another one has.
+    for partition in &mut partitions {
+        let keys = parts
+            .values()
+            .flat_map(|(_, part)| part.operations.sealing.data_keys.values());
+        Arc::make_mut(&mut partition.operations.sealing).merge(keys);
+    }
+    Ok(partitions)
+}
+
+/// Lets a partition adopt some accounts of a state. `None` if they do not fit.
+fn copy(
+    state: &PartitionSnapshot,
+    is_wanted: &dyn Fn(TenantId) -> bool,
+    target: &mut Partition,
+) -> Option<()> {
+    // Nothing else is arriving, so the contents of all these accounts can be staged under any one number.
+    let staged_for = TenantId::DEV;
+    let cut = Cut::new(state, is_wanted);
+    let image = AccountImage::read(&cut.to_bytes(), target.in_flight_max()).ok()?;
+    for (_, id, bytes) in cut.contents() {
+        target.stage(staged_for, id, bytes);
+    }
+    let slots = target.find_contents(&image, staged_for)?;
+    target.adopt(image, slots, staged_for);
+    target.effects = Vec::new();
+    Some(())
+}

@@ -1,0 +1,143 @@
+//! The contents of an account that is arriving. Like an output, each has a slot that belongs to no queue, so the owner stores, cleans
+//! and transfers it like any content. The header names the account in place of a sequence number.
+
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use types::{QueueId, Sequence, Slot, TenantId};
+
+use crate::base::codec::DecodeError;
+use crate::messages::header::Header;
+use crate::placement::hosting::{Hosting, MarkState, StagedSlots, StoredHosting};
+use crate::{Context, Effect, Partition, PayloadId};
+
+/// The queue in the header of a staged content. No queue ever has this id.
+const STAGED: QueueId = QueueId(u64::MAX - 1);
+
+impl Header {
+    pub(crate) fn is_staged(&self) -> bool {
+        self.queue == STAGED
+    }
+}
+
+impl Partition {
+    /// Returns the account for which a slot holds a staged content.
+    pub fn staged_account(&self, slot: Slot) -> Option<TenantId> {
+        let header = self.slab.headers.get(slot.0 as usize)?;
+        let number = header.is_staged().then_some(header.sequence.0)?;
+        let mut accounts = self.hosting.root.marks.keys().copied();
+        accounts.find(|account| account.as_u64() == number)
+    }
+
+    /// Gives a content of an account a slot, unless it has one.
+    pub(crate) fn stage(&mut self, account: TenantId, id: PayloadId, bytes: u32) -> Option<Slot> {
+        let slots = self.hosting.staged.entry(account.as_u64()).or_default();
+        let Entry::Vacant(vacant) = slots.entry(id) else {
+            return None;
+        };
+        let slot = self.slab.insert(Header {
+            queue: STAGED,
+            sequence: Sequence(account.as_u64()),
+            index: id.index,
+            ordinal: id.ordinal,
+            content_bytes: bytes,
+            ..Header::FREE
+        });
+        Some(*vacant.insert(slot))
+    }
+
+    /// Frees those of these slots that no message has taken over.
+    pub(crate) fn free_staged(&mut self, slots: StagedSlots) {
+        for slot in slots.into_values() {
+            if self.slab.header(slot).is_staged() {
+                self.free(slot);
+            }
+        }
+    }
+
+    /// Frees all that is staged for an account.
+    pub(crate) fn discard_staged(&mut self, account: TenantId) {
+        let staged = self.hosting.take_staged(account);
+        self.free_staged(staged);
+    }
+
+    /// Returns what a snapshot keeps of the partition as a host; `None` if it never was one.
+    pub(crate) fn stored_hosting(&self) -> Option<StoredHosting> {
+        let queues = self.queues.values();
+        let adopted = queues.filter(|queue| queue.adopted.until > Sequence(0));
+        self.hosting.is_used.then(|| StoredHosting {
+            root: self.hosting.root.clone(),
+            pieces: self.hosting.pieces.clone(),
+            adopted: adopted.map(|queue| (queue.id(), queue.adopted.until)).collect(),
+        })
+    }
+
+    /// Takes that back, before the messages are entered into their lists.
+    pub(crate) fn restore_hosting(&mut self, stored: StoredHosting) -> Result<(), DecodeError> {
+        for (id, until) in stored.adopted {
+            let queue = self.queues.get_mut(&id);
+            queue.ok_or(DecodeError::Invalid("adopted queue"))?.adopted.until = until;
+        }
+        for (account, quotas) in self.operations.copied_quotas.iter() {
+            self.accounts.set_quotas(*account, *quotas);
+        }
+        self.hosting = Hosting {
+            is_used: true,
+            root: stored.root,
+            pieces: stored.pieces,
+            ..Hosting::default()
+        };
+        for (slot, header) in (0..).map(Slot).zip(self.slab.headers.iter()) {
+            if header.is_staged() {
+                let slots = self.hosting.staged.entry(header.sequence.0).or_default();
+                slots.insert(header.payload(), slot);
+            }
+        }
+        self.hosting.recount();
+        Ok(())
+    }
+
+    /// Panics unless exactly the arriving accounts have something staged, and those that are not whole here have nothing else.
+    pub(crate) fn check_hosting(&self) {
+        self.operations.placement.check_invariants();
+        let (hosting, mut staged_slots, mut piece_bytes) = (&self.hosting, 0, 0);
+        for (account, mark) in &hosting.root.marks {
+            if matches!(mark.state, MarkState::Arriving | MarkState::Gone) {
+                assert!(!self.has_account(*account), "queues or topics of {account}");
+            }
+            if !matches!(mark.state, MarkState::Arriving | MarkState::Restoring { .. }) {
+                continue;
+            }
+            for (id, slot) in hosting.staged.get(&account.as_u64()).into_iter().flatten() {
+                let header = self.slab.header(*slot);
+                let found = (header.queue, header.sequence.0, header.payload());
+                assert_eq!(found, (STAGED, account.as_u64(), *id), "slot {slot}");
+                staged_slots += 1;
+            }
+            let pieces = hosting.pieces.range((*account, 0)..=(*account, u64::MAX));
+            piece_bytes += pieces.map(|(_, piece)| piece.len() as u64).sum::<u64>();
+        }
+        let headers = self.slab.headers.iter().filter(|header| header.is_staged());
+        assert_eq!(headers.count() as u64, staged_slots, "staged contents");
+        assert_eq!(hosting.staged_slots, staged_slots, "counted contents");
+        assert_eq!(hosting.piece_bytes, piece_bytes, "staged state");
+        let mut departed = hosting.root.departed.keys();
+        assert!(departed.all(|id| self.queue(*id).is_none()), "departed queues");
+    }
+}
+
+/// Stages contents under the ids that `new_id` makes of theirs.
+pub(crate) fn stage(
+    partition: &mut Partition,
+    context: Context,
+    account: TenantId,
+    contents: &[(PayloadId, Arc<[u8]>)],
+    new_id: impl Fn(PayloadId) -> PayloadId,
+) {
+    for ((id, content), ordinal) in contents.iter().zip(PayloadId::place(context.ordinal)..) {
+        let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        if let Some(slot) = partition.stage(account, new_id(*id), bytes) {
+            partition.effects.push(Effect::Stored { slot, ordinal });
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The ids in a partition's state that the first partition has given out, for a first partition that has forgotten them.
+
+use std::collections::BTreeSet;
+
+use types::TenantId;
+
+use crate::placement::hosting::QUEUE_NUMBER_BITS;
+use crate::{PartitionSnapshot, PayloadId, UsedIds};
+
+impl PartitionSnapshot {
+    /// Returns the id space of the partition; 0 if it is the first, or was not founded.
+    pub fn id_space(&self) -> u32 {
+        self.hosting.as_ref().map_or(0, |hosting| hosting.root.id_space)
+    }
+
+    /// Returns the ids in use. It goes through all slots.
+    pub fn used_ids(&self) -> UsedIds {
+        let epochs = self.marks().values().map(|mark| mark.epoch);
+        let mut used = UsedIds {
+            id_space: self.id_space(),
+            epoch: epochs.max().unwrap_or_default(),
+            ..UsedIds::default()
+        };
+        let queues = self.queues.iter().map(|(record, ..)| record.id);
+        for id in queues.chain(self.root.origins.iter().map(|(id, ..)| *id)) {
+            match u32::try_from(id.0 >> QUEUE_NUMBER_BITS).unwrap_or(u32::MAX) {
+                0 => used.queue = used.queue.max(id),
+                space => used.id_space = used.id_space.max(space),
+            }
+        }
+        for header in self.headers.iter().filter(|header| !header.is_free()) {
+            match header.ordinal >> PayloadId::PLACE_BITS {
+                0 => used.index = used.index.max(header.index),
+                space => used.id_space = used.id_space.max(space),
+            }
+        }
+        used
+    }
+
+    /// Whether another state has one of the very queues that an account has here, and not just one of the same name.
+    pub fn shares_queue(&self, other: &Self, account: TenantId) -> bool {
+        let identities = |state: &Self| {
+            let records = state.queues.iter().map(|(record, ..)| record);
+            let own = records.filter(|record| record.settings.key.tenant == account);
+            BTreeSet::from_iter(own.map(|record| (record.id, record.settings.created)))
+        };
+        !identities(self).is_disjoint(&identities(other))
+    }
+}

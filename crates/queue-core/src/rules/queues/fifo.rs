@@ -1,0 +1,79 @@
+//! FIFO queues: message groups are served one after another, each in the order in which its messages were sent.
+//!
+//! A group can be served while its first message is available. It has a ticket then, and the lowest ticket is served first.
+
+use types::QueueId;
+
+use crate::base::level::BOUNDED_LEVEL;
+use crate::messages::group::Groups;
+use crate::messages::header::Delivery;
+use crate::{Effect, Partition};
+
+impl Partition {
+    /// Sets the timer of the first message of a FIFO queue whose delay runs. The others follow it, one after another.
+    pub(crate) fn time_first_delay(&mut self, id: QueueId) {
+        let fifo = self.queues.get_mut(&id).and_then(|queue| queue.order.fifo());
+        let first = fifo.and_then(|fifo| fifo.first_delayed(&self.slab, id));
+        if let Some(slot) = first.filter(|_| self.level >= BOUNDED_LEVEL) {
+            self.set_timer(slot, self.hidden_until(slot));
+        }
+    }
+
+    /// Gives a group a place in the order of service if it can be served and has none, or takes it away.
+    pub(crate) fn refresh_group(&mut self, index: u32) {
+        let is_servable = self.is_servable(index);
+        let has_ticket = self.groups.get(index).ticket != 0;
+        match (is_servable, has_ticket) {
+            (true, false) => {
+                let ticket = self.serials.take_last_ticket();
+                self.set_ticket(index, ticket);
+                self.effects.push(Effect::Available(self.groups.get(index).queue));
+            }
+            (false, true) => self.set_ticket(index, 0),
+            (true, true) | (false, false) => {}
+        }
+    }
+
+    fn is_servable(&self, index: u32) -> bool {
+        let head = self.groups.head(index);
+        head.is_some_and(|slot| self.slab.header(slot).delivery == Delivery::Available)
+    }
+
+    /// Returns the group that is next in turn, with its ticket.
+    pub(crate) fn next_group(&mut self, id: QueueId) -> Option<(i64, u32)> {
+        let fifo = self.queues.get_mut(&id)?.order.fifo()?;
+        fifo.ready
+            .first_key_value()
+            .map(|(ticket, group)| (*ticket, *group))
+    }
+
+    /// Moves a servable group to the head of the order of service.
+    pub(crate) fn put_group_first(&mut self, index: u32) {
+        if self.groups.get(index).ticket != 0 {
+            let ticket = self.serials.take_first_ticket();
+            self.set_ticket(index, ticket);
+        }
+    }
+
+    /// Changes a group's place in the order of service; 0 takes it out.
+    pub(crate) fn set_ticket(&mut self, index: u32, ticket: i64) {
+        let Self { groups, queues, .. } = self;
+        let group = Groups::get_mut(groups, index);
+        let queue = queues.get_mut(&group.queue).expect("a live group has a queue");
+        let Some(fifo) = queue.order.fifo() else {
+            return;
+        };
+        if group.ticket != 0 {
+            fifo.ready.remove(&group.ticket);
+        }
+        group.ticket = ticket;
+        if ticket != 0 {
+            fifo.ready.insert(ticket, index);
+            queue
+                .record
+                .moving
+                .iter_mut()
+                .for_each(|moving| moving.enters(ticket));
+        }
+    }
+}

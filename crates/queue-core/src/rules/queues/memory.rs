@@ -1,0 +1,118 @@
+//! What messages cost in memory.
+
+use crate::messages::header::{Header, NO_GROUP};
+use crate::messages::slab::Whose;
+use crate::{Partition, Queue};
+
+/// Lists are compacted beyond so many bytes for each message. Afterwards they take two thirds of it at most.
+const LIST_BYTES_EACH: u64 = 96;
+/// What the lists of a queue and of a group may take besides. Quotas count more for each.
+const QUEUE_SLACK_BYTES: u64 = 2_048;
+const GROUP_SLACK_BYTES: u64 = 128;
+/// Longer lists take time to measure, so that happens only when half of their messages have left.
+const SHORT_LIST: u64 = 1_024;
+
+impl Partition {
+    /// Returns the bytes of memory that messages and deduplication ids take: every column and list that grows with
+    /// them, as large as it is allocated. Contents and the records of queues and groups are not counted.
+    pub fn memory_bytes(&self) -> usize {
+        let of = |queue: &Queue| {
+            queue.list_bytes() + queue.deduplication.memory_bytes() + queue.attempts.memory_bytes()
+        };
+        let queues: usize = self.queues.values().map(of).sum();
+        self.slab.memory_bytes() + self.timers.memory_bytes() + self.groups.line_bytes() + queues
+    }
+
+    /// Shrinks the lists that a message is about to leave. Otherwise every queue and group would keep the memory of its
+    /// longest backlog, which no quota counts.
+    pub(crate) fn shrink_lists(&mut self, header: &Header) {
+        let queue = self
+            .queues
+            .get_mut(&header.queue)
+            .expect("a live message has a queue");
+        // This drops the first entries as they go stale, so a queue that drains in order has little to compact.
+        queue.oldest(&self.slab);
+        if is_oversized(queue.counters.total(), QUEUE_SLACK_BYTES, || queue.list_bytes()) {
+            queue.compact(&mut self.slab);
+        }
+        if header.group != NO_GROUP && !queue.is_fifo() {
+            let messages = self.groups.get(header.group).messages.into();
+            let line = &mut self.groups.share(header.group).line;
+            if is_oversized(messages, GROUP_SLACK_BYTES, || line.memory_bytes()) {
+                line.compact(Whose::Group, &mut self.slab, header.queue);
+            }
+        }
+    }
+}
+
+fn is_oversized(messages: u64, slack_bytes: u64, bytes: impl FnOnce() -> usize) -> bool {
+    (messages < SHORT_LIST || messages.is_power_of_two())
+        && bytes() as u64 > messages * LIST_BYTES_EACH + slack_bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use types::{LogIndex, QueueKey, TenantId, Timestamp, WallTime};
+
+    use crate::{Command, Context, EnqueueEntry, Outcome, Partition};
+
+    /// Most bytes that a message takes which waits in a standard queue.
+    const WAITING_BYTES_MAX: usize = 105;
+
+    fn apply(partition: &mut Partition, command: &Command) -> Outcome {
+        let context = Context {
+            at: Timestamp::from_millis(1_000),
+            wall: WallTime::from_millis(1),
+            index: LogIndex(1),
+            ordinal: 0,
+        };
+        partition.apply(context, command).outcome.unwrap()
+    }
+
+    fn queue(partition: &mut Partition, name: &str) -> types::QueueId {
+        let key = QueueKey {
+            tenant: TenantId::DEV,
+            name: name.parse().unwrap(),
+        };
+        let created = apply(
+            partition,
+            &Command::CreateQueue {
+                key,
+                attributes: Vec::new(),
+                tags: Vec::new(),
+                deleted_name_wait_seconds: 0,
+            },
+        );
+        let Outcome::Queue(queue) = created else {
+            panic!("a queue, not {created:?}");
+        };
+        queue
+    }
+
+    #[test]
+    fn a_waiting_message_takes_at_most_105_bytes() {
+        let mut partition = Partition::default();
+        let queue = queue(&mut partition, "q");
+        let empty = partition.memory_bytes();
+        let entry = EnqueueEntry {
+            message_id: types::MessageId::from_random([0; 16]),
+            content: [].into(),
+            size_bytes: 1,
+            delay_seconds: None,
+            group: None,
+            deduplication: None,
+            job: None,
+        };
+        let entries = vec![entry; 1_000];
+        for thousands in 1..=200 {
+            let entries = entries.clone();
+            apply(&mut partition, &Command::Enqueue { queue, entries });
+            let each = (partition.memory_bytes() - empty) / (thousands * 1_000);
+            // Whatever the number, not only where a list has just grown into its room.
+            assert!(
+                thousands < 10 || each <= WAITING_BYTES_MAX,
+                "{thousands},000 messages take {each} bytes each"
+            );
+        }
+    }
+}

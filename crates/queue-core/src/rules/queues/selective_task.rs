@@ -1,0 +1,160 @@
+//! Move tasks that take a [`Selection`] instead of all that a queue holds, and that may delete instead of moving.
+//!
+//! No list of a queue finds messages by their origin. So such a task first scans the slab, a few slots a step, and collects its
+//! messages in `Queue::selected`; then it takes them in the order of their sequence numbers. Only the position of the scan is stored:
+//! what it has collected is found again on load.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use types::{QueueId, Sequence, Slot};
+
+use crate::messages::header::Delivery;
+use crate::{LossCause, Partition, PartitionSnapshot, Selection, SelectiveTask, TaskStatus};
+
+/// Slots that one step scans, and collected messages that it looks at.
+const SEEN_MAX: u32 = 64;
+
+impl Partition {
+    /// Scans some slots, or takes one message. Returns whether the task can go on at once.
+    pub(crate) fn step_selective(&mut self, key: (QueueId, u64)) -> bool {
+        let Some(task) = self.selective(key) else {
+            return false;
+        };
+        let (deletes, passed) = (task.deletes, task.passed);
+        if let Some(from) = task.scanned {
+            self.scan_for(key, from);
+            return true;
+        }
+        let queue = &self.queues[&key.0];
+        if queue.selected.is_empty() {
+            self.end_task(key.0, TaskStatus::Completed);
+            return false;
+        }
+        // In a FIFO queue nothing passes a message in flight, so that each group arrives in its order.
+        let (from, most) = match queue.is_fifo() {
+            true => (Bound::Unbounded, 1),
+            false => (Bound::Excluded(passed), SEEN_MAX as usize),
+        };
+        let mut ahead = queue.selected.range((from, Bound::Unbounded)).take(most);
+        let last = ahead.clone().last().filter(|_| !queue.is_fifo());
+        let free = ahead.find(|(_, slot)| self.slab.header(**slot).delivery != Delivery::InFlight);
+        match (free, last) {
+            (Some((&sequence, &slot)), _) => {
+                self.set_passed(key, sequence);
+                self.take_selected(key, slot, deletes)
+            }
+            (None, Some((&sequence, _))) => {
+                self.set_passed(key, sequence);
+                true
+            }
+            (None, None) => {
+                self.set_passed(key, Sequence(0));
+                self.wait_for_leases(key);
+                false
+            }
+        }
+    }
+
+    fn scan_for(&mut self, key: (QueueId, u64), from: u32) {
+        let end = u32::try_from(self.slab.len()).unwrap_or(u32::MAX);
+        let to = from.saturating_add(SEEN_MAX).min(end);
+        let Some(task) = self.selective(key) else {
+            return;
+        };
+        let slots = (from..to).map(Slot);
+        let found = slots.filter(|slot| self.is_selected(key.0, &task.selection, *slot));
+        let found: Vec<_> = found
+            .map(|slot| (self.slab.header(slot).sequence, slot))
+            .collect();
+        let (Some(queue), Some(task)) = (self.queues.get_mut(&key.0), self.tasks.get_mut(&key)) else {
+            return;
+        };
+        queue.selected.extend(found);
+        if let Some(selective) = &mut task.selective {
+            selective.scanned = (to < end).then_some(to);
+        }
+        if to == end {
+            task.to_move = queue.selected.len() as u64;
+        }
+    }
+
+    /// Moves or deletes one message. Returns whether the task can go on at once.
+    fn take_selected(&mut self, key: (QueueId, u64), slot: Slot, deletes: bool) -> bool {
+        if deletes {
+            self.lose(slot, LossCause::Deleted);
+            if let Some(task) = self.tasks.get_mut(&key) {
+                task.moved += 1;
+            }
+        } else if let Err(failure) = self.move_by_task(key, slot) {
+            self.end_task(key.0, TaskStatus::Failed(failure));
+            return false;
+        }
+        if self.queues[&key.0].selected.is_empty() {
+            self.end_task(key.0, TaskStatus::Completed);
+            return false;
+        }
+        self.pace_task(key)
+    }
+
+    fn set_passed(&mut self, key: (QueueId, u64), sequence: Sequence) {
+        if let Some(task) = self.tasks.get_mut(&key).and_then(|task| task.selective.as_mut()) {
+            task.passed = sequence;
+        }
+    }
+
+    pub(crate) fn selective(&self, key: (QueueId, u64)) -> Option<&SelectiveTask> {
+        self.tasks.get(&key)?.selective.as_deref()
+    }
+
+    pub(crate) fn is_selected(&self, queue: QueueId, selection: &Selection, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        if header.queue != queue || header.sequence > selection.until || !self.is_live(slot) {
+            return false;
+        }
+        let origin = self.catalog.origin(self.slab.history(slot).origin);
+        selection.origins.admit(origin)
+    }
+
+    /// Returns what the running tasks have collected so far, by queue, from one walk over all slots.
+    pub(crate) fn find_selected(&self) -> BTreeMap<QueueId, BTreeMap<Sequence, Slot>> {
+        let task_of = |(_, source): &(_, QueueId)| {
+            let moving = self.queue(*source)?.record.moving?;
+            Some((*source, self.selective((*source, moving.task))?))
+        };
+        let tasks: BTreeMap<_, _> = self.tasks.running().iter().filter_map(task_of).collect();
+        let mut selected: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        if tasks.is_empty() {
+            return selected;
+        }
+        for (slot, header) in (0..).map(Slot).zip(self.slab.headers.iter()) {
+            if let Some(task) = tasks.get(&header.queue)
+                && task.scanned.is_none_or(|scanned| slot.0 < scanned)
+                && self.is_selected(header.queue, &task.selection, slot)
+            {
+                let of_queue = selected.entry(header.queue).or_default();
+                of_queue.insert(header.sequence, slot);
+            }
+        }
+        selected
+    }
+
+    /// Gives tasks their stored selections back, by the numbers of the tasks, and collects again what they had collected.
+    pub(crate) fn restore_selections(&mut self, stored: BTreeMap<u64, SelectiveTask>) {
+        self.tasks.restore_selections(stored);
+        for (id, selected) in self.find_selected() {
+            if let Some(queue) = self.queues.get_mut(&id) {
+                queue.selected = selected;
+            }
+        }
+    }
+}
+
+impl PartitionSnapshot {
+    /// Returns what has to be stored of tasks with a selection, by the numbers of the tasks.
+    pub(crate) fn selections(&self) -> BTreeMap<u64, &SelectiveTask> {
+        let tasks = self.root.tasks.iter();
+        let selective = tasks.filter_map(|(number, task)| Some((*number, task.selective.as_deref()?)));
+        selective.collect()
+    }
+}

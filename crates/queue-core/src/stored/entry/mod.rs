@@ -1,0 +1,675 @@
+//! The stored form of commands: a journal entry is one batch of them with its two times.
+//!
+//! ```text
+//! entry    version u8 = 1 | at u64 | wall u64 | count u32 | command...
+//! command  kind u8 | version u8 | fields by kind
+//! ```
+//!
+//! Between nodes a command travels without its kind and version, and names its queue by the key.
+//!
+//! Numbers are little-endian. A kind or version that is not known halts: it was written by a newer program. What
+//! clients send most has a layout of its own; the rest is postcard of the fields. Golden files: `tests/fixtures`.
+
+mod fields;
+mod host;
+mod success;
+
+use job_core::NewJob;
+use types::{LeaseToken, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
+
+use self::fields::{Contents, Named, enqueue_entry, put_enqueue_entry, put_queue, put_queue_with};
+pub use crate::base::codec::DecodeError;
+use crate::base::codec::{
+    Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
+};
+use crate::base::level::check_level;
+use crate::{
+    COMMAND_BYTES_MAX, CONSOLE_LEVEL, Command, DELIVERY_LEVEL, Denied, EnqueueEntry, Handle, JOBS_2_LEVEL,
+    JOBS_LEVEL, PARTITIONS_LEVEL, Publish, RECOVERY_LEVEL, TOPICS_LEVEL,
+};
+
+const ENTRY_VERSION: u8 = 1;
+const COUNT_AT: usize = 1 + 8 + 8;
+
+/// The kinds of stored commands.
+pub mod kind {
+    #![allow(missing_docs)]
+
+    pub const CREATE_QUEUE: u8 = 1;
+    pub const DELETE_QUEUE: u8 = 2;
+    pub const SET_QUEUE_ATTRIBUTES: u8 = 3;
+    pub const PURGE_QUEUE: u8 = 4;
+    pub const ENQUEUE: u8 = 5;
+    pub const RECEIVE: u8 = 6;
+    pub const DELETE: u8 = 7;
+    pub const CHANGE_VISIBILITY: u8 = 8;
+    pub const GIVE_BACK: u8 = 9;
+    pub const TICK: u8 = 10;
+    pub const ADD_SEAL_KEY: u8 = 11;
+    pub const TAG_QUEUE: u8 = 12;
+    pub const UNTAG_QUEUE: u8 = 13;
+    pub const START_MOVE_TASK: u8 = 14;
+    pub const CANCEL_MOVE_TASK: u8 = 15;
+    pub const SET_LIMITS: u8 = 16;
+    pub const WITHHOLD: u8 = 17;
+    pub const DISCARD: u8 = 18;
+    pub const RAISE_LEVEL: u8 = 19;
+    pub const COMPARE: u8 = 20;
+    pub const OPERATE: u8 = 21;
+    /// From [`NAMED_LEVEL`](crate::NAMED_LEVEL) on.
+    pub const RECEIVE_NAMED: u8 = 22;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const ENQUEUE_JOBS: u8 = 23;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const JOB: u8 = 24;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const CLAIM: u8 = 25;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const FORGET_JOBS: u8 = 26;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const REPLAY_JOBS: u8 = 27;
+    /// These two from [`TOPICS_LEVEL`](crate::TOPICS_LEVEL) on.
+    pub const TOPIC: u8 = 28;
+    pub const PUBLISH: u8 = 29;
+    /// From [`DELIVERY_LEVEL`](crate::DELIVERY_LEVEL) on.
+    pub const PUBLISH_DENIED: u8 = 30;
+    /// From [`CONSOLE_LEVEL`](crate::CONSOLE_LEVEL) on.
+    pub const DISPOSE: u8 = 31;
+    /// These from [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
+    pub const SUCCEED: u8 = 32;
+    pub const LIMIT_JOBS: u8 = 33;
+    /// From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
+    pub const SCHEDULE: u8 = 34;
+    /// These two from [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL) on.
+    pub const PLACE: u8 = 35;
+    pub const HOST: u8 = 36;
+}
+
+/// One batch of commands, read back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The state clock of the batch.
+    pub at: Timestamp,
+    /// The wall clock of the batch.
+    pub wall: WallTime,
+    /// The commands in order.
+    pub commands: Vec<Command>,
+}
+
+/// Writes one batch of commands into a buffer that the caller reuses.
+#[derive(Debug)]
+pub struct EntryEncoder<'a> {
+    out: &'a mut Vec<u8>,
+    start: usize,
+    count: u32,
+    extra_work: usize,
+    contents: Contents,
+}
+
+impl<'a> EntryEncoder<'a> {
+    /// Begins an entry at the end of `out`.
+    pub fn begin(out: &'a mut Vec<u8>, at: Timestamp, wall: WallTime) -> Self {
+        let start = out.len();
+        out.push(ENTRY_VERSION);
+        put_u64(out, at.as_millis());
+        put_u64(out, wall.as_millis());
+        put_u32(out, 0);
+        let offsets = Vec::new();
+        Self {
+            out,
+            start,
+            count: 0,
+            extra_work: 0,
+            contents: Contents { start, offsets },
+        }
+    }
+
+    /// Adds a command.
+    pub fn push(&mut self, command: &Command) {
+        encode(self.out, command, &mut self.contents);
+        self.count += 1;
+    }
+
+    /// Adds a command unless it is longer than [`COMMAND_BYTES_MAX`]. Returns whether it was added.
+    #[must_use = "a command that is too long is not in the entry"]
+    pub fn push_bounded(&mut self, command: &Command) -> bool {
+        let (bytes, contents) = (self.out.len(), self.contents.offsets.len());
+        encode(self.out, command, &mut self.contents);
+        let fits = self.out.len() - bytes <= COMMAND_BYTES_MAX;
+        if fits {
+            self.extra_work += command.extra_work();
+            self.count += 1;
+        } else {
+            self.out.truncate(bytes);
+            self.contents.offsets.truncate(contents);
+        }
+        fits
+    }
+
+    /// Returns the number of bytes so far.
+    pub fn len(&self) -> usize {
+        self.out.len() - self.start
+    }
+
+    /// Returns the [extra work](Command::extra_work) of the commands of clients.
+    pub fn extra_work(&self) -> usize {
+        self.extra_work
+    }
+
+    /// Counts work that depends on the state, so that a command does not show it.
+    pub fn add_work(&mut self, work: usize) {
+        self.extra_work += work;
+    }
+
+    /// Whether no command was added.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Ends the entry. Returns where in it the content of each enqueued message begins, in the order of their ordinals.
+    pub fn finish(self) -> Vec<u32> {
+        let at = self.start + COUNT_AT;
+        self.out[at..at + 4].copy_from_slice(&self.count.to_le_bytes());
+        self.contents.offsets
+    }
+}
+
+impl Entry {
+    /// Reads an entry back.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_with_places(bytes).map(|(entry, _)| entry)
+    }
+
+    /// Reads an entry back, and where in it the content of each enqueued message begins, in the order of their ordinals.
+    pub fn decode_with_places(bytes: &[u8]) -> Result<(Self, Vec<u32>), DecodeError> {
+        let mut decoder = Decoder::new(bytes);
+        let mut contents = Contents {
+            start: 0,
+            offsets: Vec::new(),
+        };
+        let version = decoder.u8()?;
+        if version != ENTRY_VERSION {
+            return Err(DecodeError::UnknownKind { kind: 0, version });
+        }
+        let at = Timestamp::from_millis(decoder.u64()?);
+        let wall = WallTime::from_millis(decoder.u64()?);
+        let count = decoder.count()?;
+        // A damaged count must not ask for more memory than its bytes justify.
+        let mut commands = Vec::with_capacity(count.min(256));
+        for _ in 0..count {
+            commands.push(decode(&mut decoder, bytes.len(), &mut contents)?);
+        }
+        decoder.finish()?;
+        Ok((Self { at, wall, commands }, contents.offsets))
+    }
+}
+
+fn encode(out: &mut Vec<u8>, command: &Command, contents: &mut Contents) {
+    out.extend_from_slice(&[kind_of(command), 1]);
+    put_fields(out, command, None, contents);
+}
+
+/// Writes the fields of a command for the node that will propose it. With a key it names its queue by that, and leaves to that node
+/// what the proposer decides.
+pub fn put_command(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>) {
+    let mut contents = Contents {
+        start: out.len(),
+        offsets: Vec::new(),
+    };
+    put_fields(out, command, key, &mut contents);
+}
+
+/// Reads the fields of a command of a kind as [`put_command`] wrote them.
+pub fn command(
+    kind: u8,
+    decoder: &mut Decoder<'_>,
+    has_key: bool,
+) -> Result<(Option<QueueKey>, Command), DecodeError> {
+    let mut contents = Contents {
+        start: 0,
+        offsets: Vec::new(),
+    };
+    let mut named = Named { has_key, key: None };
+    let entry_bytes = decoder.rest().len();
+    let command = fields(kind, decoder, &mut named, entry_bytes, &mut contents)?;
+    Ok((named.key, command))
+}
+
+fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, contents: &mut Contents) {
+    match command {
+        Command::CreateQueue {
+            key: name,
+            attributes,
+            tags,
+            deleted_name_wait_seconds,
+        } => match key {
+            Some(_) => put_postcard(out, &(name, attributes, tags)),
+            None => put_postcard(out, &(name, attributes, tags, deleted_name_wait_seconds)),
+        },
+        Command::DeleteQueue { queue } => put_queue(out, *queue, key),
+        Command::SetQueueAttributes { queue, attributes } => put_queue_with(out, *queue, key, attributes),
+        Command::PurgeQueue {
+            queue,
+            purge_wait_seconds,
+        } => {
+            put_queue(out, *queue, key);
+            if key.is_none() {
+                put_u32(out, *purge_wait_seconds);
+            }
+        }
+        Command::Enqueue { queue, entries } => {
+            put_queue(out, *queue, key);
+            put_jobs(out, entries);
+            put_messages(out, entries, contents);
+        }
+        Command::Receive { .. } => put_receive(out, command),
+        Command::Delete { queue, handles }
+        | Command::GiveBack { queue, handles }
+        | Command::Withhold { queue, handles }
+        | Command::Discard { queue, handles } => {
+            put_queue(out, *queue, key);
+            put_handles(out, handles);
+        }
+        Command::ChangeVisibility { queue, entries } => {
+            put_queue(out, *queue, key);
+            put_timeouts(out, entries);
+        }
+        Command::TagQueue { queue, tags } => put_queue_with(out, *queue, key, tags),
+        Command::UntagQueue { queue, keys } => put_queue_with(out, *queue, key, keys),
+        Command::StartMoveTask {
+            source,
+            task,
+            destination,
+            rate,
+        } => put_queue_with(out, *source, key, &(task, destination, rate)),
+        Command::CancelMoveTask { source, task } => put_queue_with(out, *source, key, task),
+        Command::Tick | Command::Compare => {}
+        Command::RaiseLevel { level } => put_u32(out, *level),
+        Command::Operate(change) => put_postcard(out, change),
+        Command::Topic(change) => put_postcard(out, change),
+        Command::Place(change) => put_postcard(out, change),
+        Command::Host(change) => host::put(out, change, contents),
+        Command::Publish(publish) => put_publish(out, publish, contents),
+        Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
+        Command::Succeed { queue, success } => success::put(out, (*queue, key), success, contents),
+        Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
+        Command::Schedule { queue, change } => put_queue_with(out, *queue, key, change),
+        Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
+        Command::LimitJobs { queue, limits } => put_queue_with(out, *queue, key, limits),
+        Command::ForgetJobs { before } => put_u64(out, before.as_millis()),
+        Command::AddSealKey { key } => out.extend_from_slice(key),
+        Command::SetLimits { in_flight_max } => put_u64(out, *in_flight_max),
+    }
+}
+
+fn put_receive(out: &mut Vec<u8>, command: &Command) {
+    let Command::Receive {
+        queue,
+        max,
+        visibility_timeout_seconds,
+        is_long_poll,
+        attempt,
+        name,
+        worker,
+    } = command
+    else {
+        return;
+    };
+    put_u64(out, queue.0);
+    put_u32(out, *max);
+    put_optional_u32(out, *visibility_timeout_seconds);
+    out.push(u8::from(*is_long_poll));
+    put_attempt(out, attempt.as_ref());
+    match worker {
+        Some(worker) => put_postcard(out, &(name, worker)),
+        None => put_name(out, *name),
+    }
+}
+
+fn put_handles(out: &mut Vec<u8>, handles: &[Handle]) {
+    put_length(out, handles.len());
+    handles.iter().for_each(|handle| put_handle(out, handle));
+}
+
+fn put_jobs(out: &mut Vec<u8>, entries: &[EnqueueEntry]) {
+    if enqueue_kind(entries) == kind::ENQUEUE_JOBS {
+        let jobs: Vec<_> = entries.iter().map(|entry| &entry.job).collect();
+        put_postcard(out, &jobs);
+    }
+}
+
+fn put_messages(out: &mut Vec<u8>, entries: &[EnqueueEntry], contents: &mut Contents) {
+    put_length(out, entries.len());
+    for entry in entries {
+        put_enqueue_entry(out, entry);
+        contents.note(out.len() - entry.content.len());
+    }
+}
+
+fn put_publish(out: &mut Vec<u8>, publish: &Publish, contents: &mut Contents) {
+    if !publish.denied.is_empty() {
+        put_postcard(out, &publish.denied);
+    }
+    put_postcard(out, publish);
+    for content in publish.contents() {
+        put_block(out, &content.bytes);
+        contents.note(out.len() - content.bytes.len());
+    }
+}
+
+fn put_timeouts(out: &mut Vec<u8>, entries: &[(Handle, u32)]) {
+    put_length(out, entries.len());
+    for (handle, seconds) in entries {
+        put_handle(out, handle);
+        put_u32(out, *seconds);
+    }
+}
+
+fn put_attempt(out: &mut Vec<u8>, attempt: Option<&[u8; 16]>) {
+    out.push(u8::from(attempt.is_some()));
+    out.extend(attempt.into_iter().flatten());
+}
+
+fn put_name(out: &mut Vec<u8>, name: u64) {
+    if name != 0 {
+        put_u64(out, name);
+    }
+}
+
+impl Command {
+    /// Returns the feature level from which on every node understands the command.
+    pub fn level(&self) -> u32 {
+        if let Self::Operate(change) = self {
+            return change.level();
+        }
+        let of_kind = match kind_of(self) {
+            kind::PLACE | kind::HOST if self.is_recovery() => RECOVERY_LEVEL,
+            kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
+            kind::TOPIC | kind::PUBLISH => TOPICS_LEVEL,
+            kind::PUBLISH_DENIED => DELIVERY_LEVEL,
+            kind::DISPOSE => CONSOLE_LEVEL,
+            kind::PLACE | kind::HOST => PARTITIONS_LEVEL,
+            kind::SUCCEED | kind::LIMIT_JOBS | kind::SCHEDULE => JOBS_2_LEVEL,
+            _ => return 0,
+        };
+        of_kind.max(self.job_level())
+    }
+}
+
+/// An entry without jobs has the bytes that it always had.
+fn enqueue_kind(entries: &[EnqueueEntry]) -> u8 {
+    match entries.iter().any(|entry| entry.job.is_some()) {
+        true => kind::ENQUEUE_JOBS,
+        false => kind::ENQUEUE,
+    }
+}
+
+/// Returns the kind of a command.
+pub fn kind_of(command: &Command) -> u8 {
+    match command {
+        Command::CreateQueue { .. } => kind::CREATE_QUEUE,
+        Command::DeleteQueue { .. } => kind::DELETE_QUEUE,
+        Command::SetQueueAttributes { .. } => kind::SET_QUEUE_ATTRIBUTES,
+        Command::PurgeQueue { .. } => kind::PURGE_QUEUE,
+        Command::Enqueue { entries, .. } => enqueue_kind(entries),
+        Command::Receive { worker: Some(_), .. } => kind::CLAIM,
+        Command::Receive { name: 0, .. } => kind::RECEIVE,
+        Command::Receive { .. } => kind::RECEIVE_NAMED,
+        Command::Delete { .. } => kind::DELETE,
+        Command::ChangeVisibility { .. } => kind::CHANGE_VISIBILITY,
+        Command::GiveBack { .. } => kind::GIVE_BACK,
+        Command::Withhold { .. } => kind::WITHHOLD,
+        Command::Discard { .. } => kind::DISCARD,
+        Command::TagQueue { .. } => kind::TAG_QUEUE,
+        Command::UntagQueue { .. } => kind::UNTAG_QUEUE,
+        Command::StartMoveTask { .. } => kind::START_MOVE_TASK,
+        Command::CancelMoveTask { .. } => kind::CANCEL_MOVE_TASK,
+        Command::Tick => kind::TICK,
+        Command::AddSealKey { .. } => kind::ADD_SEAL_KEY,
+        Command::SetLimits { .. } => kind::SET_LIMITS,
+        Command::RaiseLevel { .. } => kind::RAISE_LEVEL,
+        Command::Compare => kind::COMPARE,
+        Command::Operate(_) => kind::OPERATE,
+        Command::Job { .. } => kind::JOB,
+        Command::Succeed { .. } => kind::SUCCEED,
+        Command::ForgetJobs { .. } => kind::FORGET_JOBS,
+        Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
+        Command::Schedule { .. } => kind::SCHEDULE,
+        Command::Dispose { .. } => kind::DISPOSE,
+        Command::LimitJobs { .. } => kind::LIMIT_JOBS,
+        Command::Place(_) => kind::PLACE,
+        Command::Host(_) => kind::HOST,
+        Command::Topic(_) => kind::TOPIC,
+        Command::Publish(publish) if publish.denied.is_empty() => kind::PUBLISH,
+        Command::Publish(_) => kind::PUBLISH_DENIED,
+    }
+}
+
+fn decode(
+    decoder: &mut Decoder<'_>,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    let [kind, version] = decoder.array()?;
+    if version != 1 {
+        return Err(DecodeError::UnknownKind { kind, version });
+    }
+    fields(kind, decoder, &mut Named::default(), entry_bytes, contents)
+}
+
+fn fields(
+    kind: u8,
+    decoder: &mut Decoder<'_>,
+    named: &mut Named,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    Ok(match kind {
+        kind::CREATE_QUEUE => create_queue(decoder, named)?,
+        kind::DELETE_QUEUE => Command::DeleteQueue {
+            queue: named.queue(decoder)?,
+        },
+        kind::SET_QUEUE_ATTRIBUTES => {
+            let (queue, attributes) = named.queue_with(decoder)?;
+            Command::SetQueueAttributes { queue, attributes }
+        }
+        kind::PURGE_QUEUE => Command::PurgeQueue {
+            queue: named.queue(decoder)?,
+            purge_wait_seconds: if named.has_key { 0 } else { decoder.u32()? },
+        },
+        kind::ENQUEUE | kind::ENQUEUE_JOBS => enqueue(kind, decoder, named, entry_bytes, contents)?,
+        kind::RECEIVE | kind::RECEIVE_NAMED | kind::CLAIM => receive(kind, decoder)?,
+        kind::DELETE | kind::GIVE_BACK | kind::WITHHOLD | kind::DISCARD => by_handles(kind, decoder, named)?,
+        kind::CHANGE_VISIBILITY => {
+            let queue = named.queue(decoder)?;
+            let entries = repeat(decoder, |decoder| Ok((handle(decoder)?, decoder.u32()?)))?;
+            Command::ChangeVisibility { queue, entries }
+        }
+        kind::TAG_QUEUE => {
+            let (queue, tags) = named.queue_with(decoder)?;
+            Command::TagQueue { queue, tags }
+        }
+        kind::UNTAG_QUEUE => {
+            let (queue, keys) = named.queue_with(decoder)?;
+            Command::UntagQueue { queue, keys }
+        }
+        kind::SCHEDULE => schedule(decoder, named)?,
+        kind::START_MOVE_TASK => start_move_task(decoder, named)?,
+        kind::CANCEL_MOVE_TASK => cancel_move_task(decoder, named)?,
+        kind::DISPOSE => dispose(decoder, named)?,
+        kind::SUCCEED => success::read(decoder, named, entry_bytes, contents)?,
+        kind::LIMIT_JOBS => limit_jobs(decoder, named)?,
+        kind::TICK => Command::Tick,
+        kind::COMPARE => Command::Compare,
+        kind::OPERATE => Command::Operate(postcard(decoder)?),
+        kind::TOPIC => Command::Topic(postcard(decoder)?),
+        kind::PLACE => Command::Place(postcard(decoder)?),
+        kind::HOST => host::read(decoder, entry_bytes, contents)?,
+        kind::PUBLISH | kind::PUBLISH_DENIED => publish(kind, decoder, entry_bytes, contents)?,
+        kind::JOB => {
+            let (queue, call) = named.queue_with(decoder)?;
+            Command::Job { queue, call }
+        }
+        kind::REPLAY_JOBS => {
+            let (queue, plan) = named.queue_with(decoder)?;
+            Command::ReplayJobs { queue, plan }
+        }
+        kind::FORGET_JOBS => Command::ForgetJobs {
+            before: Timestamp::from_millis(decoder.u64()?),
+        },
+        kind::RAISE_LEVEL => check_level(decoder.u32()?).map(|level| Command::RaiseLevel { level })?,
+        kind::SET_LIMITS => Command::SetLimits {
+            in_flight_max: decoder.u64()?,
+        },
+        kind::ADD_SEAL_KEY => Command::AddSealKey {
+            key: decoder.array()?,
+        },
+        _ => return Err(DecodeError::UnknownKind { kind, version: 1 }),
+    })
+}
+
+fn enqueue(
+    kind: u8,
+    decoder: &mut Decoder<'_>,
+    named: &mut Named,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    let queue = named.queue(decoder)?;
+    let jobs: Vec<Option<Box<NewJob>>> = match kind {
+        kind::ENQUEUE_JOBS => postcard(decoder)?,
+        _ => Vec::new(),
+    };
+    let mut jobs = jobs.into_iter();
+    let entries = repeat(decoder, |decoder| {
+        let job = jobs.next().flatten();
+        let entry = enqueue_entry(decoder, job)?;
+        contents.note(entry_bytes - decoder.rest().len() - entry.content.len());
+        Ok(entry)
+    })?;
+    Ok(Command::Enqueue { queue, entries })
+}
+
+fn publish(
+    kind: u8,
+    decoder: &mut Decoder<'_>,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    let denied = match kind {
+        kind::PUBLISH_DENIED => postcard(decoder)?,
+        _ => Denied::default(),
+    };
+    let mut publish: Box<Publish> = postcard(decoder)?;
+    publish.denied = denied;
+    for content in publish
+        .messages
+        .iter_mut()
+        .flat_map(|message| &mut message.contents)
+    {
+        content.bytes = decoder.block()?.into();
+        contents.note(entry_bytes - decoder.rest().len() - content.bytes.len());
+    }
+    Ok(Command::Publish(publish))
+}
+
+/// Reads a command that names messages by their handles.
+fn by_handles(kind: u8, decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let queue = named.queue(decoder)?;
+    let handles = repeat(decoder, handle)?;
+    Ok(match kind {
+        kind::DELETE => Command::Delete { queue, handles },
+        kind::GIVE_BACK => Command::GiveBack { queue, handles },
+        kind::WITHHOLD => Command::Withhold { queue, handles },
+        _ => Command::Discard { queue, handles },
+    })
+}
+
+fn start_move_task(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (source, (task, destination, rate)) = named.queue_with(decoder)?;
+    Ok(Command::StartMoveTask {
+        source,
+        task,
+        destination,
+        rate,
+    })
+}
+
+fn schedule(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (queue, change) = named.queue_with(decoder)?;
+    Ok(Command::Schedule { queue, change })
+}
+
+fn cancel_move_task(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (source, task) = named.queue_with(decoder)?;
+    Ok(Command::CancelMoveTask { source, task })
+}
+
+fn dispose(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (queue, disposal) = named.queue_with(decoder)?;
+    Ok(Command::Dispose { queue, disposal })
+}
+
+fn limit_jobs(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (queue, limits) = named.queue_with(decoder)?;
+    Ok(Command::LimitJobs { queue, limits })
+}
+
+fn create_queue(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (key, attributes, tags, deleted_name_wait_seconds) = if named.has_key {
+        let (key, attributes, tags): (QueueKey, _, _) = postcard(decoder)?;
+        named.key = Some(key.clone());
+        (key, attributes, tags, 0)
+    } else {
+        postcard(decoder)?
+    };
+    Ok(Command::CreateQueue {
+        key,
+        attributes,
+        tags,
+        deleted_name_wait_seconds,
+    })
+}
+
+fn receive(kind: u8, decoder: &mut Decoder<'_>) -> Result<Command, DecodeError> {
+    let queue = QueueId(decoder.u64()?);
+    let max = decoder.u32()?;
+    let visibility_timeout_seconds = decoder.optional_u32()?;
+    let is_long_poll = decoder.bool()?;
+    let attempt = match decoder.bool()? {
+        true => Some(decoder.array()?),
+        false => None,
+    };
+    let (name, worker) = match kind {
+        kind::RECEIVE_NAMED => (decoder.u64()?, None),
+        kind::CLAIM => postcard(decoder).map(|(name, worker)| (name, Some(worker)))?,
+        _ => (0, None),
+    };
+    Ok(Command::Receive {
+        queue,
+        max,
+        visibility_timeout_seconds,
+        is_long_poll,
+        attempt,
+        name,
+        worker,
+    })
+}
+
+/// Writes what a receipt handle says.
+pub fn put_handle(out: &mut Vec<u8>, handle: &Handle) {
+    put_u64(out, handle.queue.0);
+    put_u32(out, handle.slot.0);
+    put_u64(out, handle.sequence.0);
+    put_u64(out, handle.token.0);
+}
+
+/// Reads what a receipt handle says.
+pub fn handle(decoder: &mut Decoder<'_>) -> Result<Handle, DecodeError> {
+    Ok(Handle {
+        queue: QueueId(decoder.u64()?),
+        slot: Slot(decoder.u32()?),
+        sequence: Sequence(decoder.u64()?),
+        token: LeaseToken(decoder.u64()?),
+    })
+}

@@ -1,0 +1,43 @@
+//! The section of a snapshot with what a partition keeps as one of several.
+
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use types::TenantId;
+
+use crate::Operations;
+use crate::base::codec::{Decoder, postcard, put_postcard, read_block, write_block};
+use crate::base::vectors::RestoreError;
+use crate::placement::hosting::{Pieces, StoredHosting};
+
+impl StoredHosting {
+    /// Writes it, with the placement table and the copied quotas.
+    pub(crate) fn write(&self, out: &mut dyn Write, operations: &Operations) -> io::Result<()> {
+        let places = Vec::from_iter(self.pieces.keys());
+        let (placement, quotas) = (&*operations.placement, &*operations.copied_quotas);
+        let mut block = Vec::new();
+        put_postcard(
+            &mut block,
+            &(&self.root, &self.adopted, placement, quotas, places),
+        );
+        write_block(out, &block)?;
+        self.pieces.values().try_for_each(|piece| write_block(out, piece))
+    }
+
+    /// Reads what [`StoredHosting::write`] wrote.
+    pub(crate) fn read(input: &mut dyn Read, operations: &mut Operations) -> Result<Self, RestoreError> {
+        let (root, adopted, placement, quotas, places): (_, _, _, _, Vec<(TenantId, u64)>) =
+            postcard(&mut Decoder::new(&read_block(input)?))?;
+        operations.placement = Arc::new(placement);
+        operations.copied_quotas = Arc::new(quotas);
+        let mut pieces = Pieces::new();
+        for place in places {
+            pieces.insert(place, read_block(input)?.into());
+        }
+        Ok(Self {
+            root,
+            pieces,
+            adopted,
+        })
+    }
+}

@@ -1,0 +1,30 @@
+//! The stored form of when queues last held their jobs back. The rules are in `rules/jobs/holds.rs`.
+
+use std::collections::BTreeMap;
+
+use types::{QueueId, Timestamp};
+
+use crate::Queue;
+use crate::base::codec::DecodeError;
+use crate::queues::queue::Record;
+
+/// The stored form: the end of the last hold of each queue that has had one.
+pub(crate) type Holds = BTreeMap<QueueId, Timestamp>;
+
+/// Returns the stored form for these queues.
+pub(crate) fn stored<'a>(records: impl Iterator<Item = &'a Record>) -> Holds {
+    records
+        .filter_map(|record| Some((record.id, record.held_until?)))
+        .collect()
+}
+
+/// Gives queues their holds after they were read back.
+pub(crate) fn restore(queues: &mut BTreeMap<QueueId, Queue>, holds: Holds) -> Result<(), DecodeError> {
+    for (id, until) in holds {
+        let queue = queues
+            .get_mut(&id)
+            .ok_or(DecodeError::Invalid("hold of a queue"))?;
+        queue.record.held_until = Some(until);
+    }
+    Ok(())
+}

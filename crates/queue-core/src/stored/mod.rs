@@ -1,0 +1,10 @@
+//! Stored forms: journal entries, snapshots, and the images of accounts. Drawn in `docs/formats`.
+
+pub(crate) mod account_image;
+pub mod entry;
+mod hosting;
+mod job_holds;
+mod renumbering;
+mod sections;
+pub(crate) mod snapshot;
+mod stored_header;

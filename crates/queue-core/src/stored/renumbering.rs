@@ -1,0 +1,70 @@
+//! Gives the queues and contents of an account's image new ids, in the order of their old ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+use std::sync::Arc;
+
+use types::QueueId;
+
+use super::account_image::AccountImage;
+use crate::PayloadId;
+use crate::messages::history::NO_HISTORY;
+use crate::queues::attempts::Attempts;
+
+impl AccountImage {
+    /// Numbers the queues on from `last`, with the deleted ones that messages have come from. Returns the last id that it has used.
+    pub(crate) fn renumber_queues(&mut self, last: QueueId) -> QueueId {
+        let old = BTreeSet::from_iter(self.queues.keys().chain(self.root.origins.keys()).copied());
+        let ids = BTreeMap::from_iter(old.into_iter().zip((last.0 + 1..).map(QueueId)));
+        // No queue has the id 0, so what names a deleted queue still finds none.
+        let new_id = |id: QueueId| ids.get(&id).copied().unwrap_or(QueueId(0));
+        for (id, mut queue) in take(&mut self.queues) {
+            queue.record.id = new_id(id);
+            let attempts = queue.attempts.ring.iter().cloned().map(|mut attempt| {
+                attempt
+                    .handles
+                    .iter_mut()
+                    .for_each(|handle| handle.queue = new_id(id));
+                attempt
+            });
+            queue.attempts = Attempts::restore(attempts);
+            self.queues.insert(new_id(id), queue);
+        }
+        for (_, header) in &mut self.headers {
+            if !header.is_output() {
+                header.queue = new_id(header.queue);
+            }
+            if header.history != NO_HISTORY {
+                let history = self.histories.get_mut(header.history);
+                history.origin = new_id(history.origin);
+            }
+        }
+        let groups = self.groups.values_mut().map(|group| &mut group.queue);
+        let jobs = self.jobs.iter_mut().map(|(_, row)| &mut row.home.queue);
+        let tasks = self.root.tasks.iter_mut().map(|(task, _)| &mut task.source);
+        let topics = self.topics.by_key.values_mut();
+        let backfills = topics
+            .flat_map(|(topic, _)| Arc::make_mut(topic).subscriptions.values_mut())
+            .filter_map(|subscription| Arc::make_mut(subscription).backfill.as_mut())
+            .map(|backfill| &mut backfill.source);
+        for id in groups.chain(jobs).chain(tasks).chain(backfills) {
+            *id = new_id(*id);
+        }
+        let origins = take(&mut self.root.origins).into_iter();
+        self.root.origins = origins.map(|(id, key)| (new_id(id), key)).collect();
+        self.root.jobs.renumber(new_id);
+        self.schedules.renumber(new_id);
+        QueueId(last.0 + ids.len() as u64)
+    }
+
+    /// Gives each content the id that `new_id` makes of its place among all.
+    pub(crate) fn renumber_contents(&mut self, new_id: impl Fn(u64) -> PayloadId) {
+        let mut old = Vec::from_iter(self.headers.iter().map(|(_, header)| header.payload()));
+        old.sort_unstable();
+        old.dedup();
+        for (_, header) in &mut self.headers {
+            let id = new_id(old.partition_point(|id| *id < header.payload()) as u64);
+            (header.index, header.ordinal) = (id.index, id.ordinal);
+        }
+    }
+}

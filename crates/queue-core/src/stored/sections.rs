@@ -1,0 +1,188 @@
+//! The end of a snapshot: sections, each behind its number. What a later version adds is a section more.
+//!
+//! ```text
+//! section  block: number u8 | what it says
+//! end      block: 0
+//! ```
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use job_core::{Ended, Home, Ledger, Tables};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use types::QueueId;
+
+use super::job_holds::Holds;
+use crate::base::codec::{
+    DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
+};
+use crate::base::vectors::{RestoreError, read_vec, write_all, write_vec};
+use crate::jobs::schedule_table::{ScheduleTable, StoredSchedules};
+use crate::placement::hosting::StoredHosting;
+use crate::queues::limiter::{Limiter, Limiters};
+use crate::topics::table::{TopicTable, TopicsSnapshot};
+use crate::{Operations, Sealing, SelectiveTask};
+
+const END: u8 = 0;
+const JOBS: u8 = 1;
+const TOPICS: u8 = 2;
+const OPERATORS: u8 = 3;
+const SELECTIONS: u8 = 4;
+const LIMITS: u8 = 5;
+const SCHEDULES: u8 = 6;
+const HOSTING: u8 = 7;
+const SEALING: u8 = 8;
+const LAST_BACKUP: u8 = 9;
+const HOLDS: u8 = 10;
+const LOSSES: u8 = 11;
+const KEY_DETAILS: u8 = 12;
+const BULKS: u8 = 13;
+
+/// What the sections hold. The selections of move tasks go by the numbers of the tasks.
+pub(crate) type Sections = (
+    Ledger,
+    TopicTable,
+    BTreeMap<u64, SelectiveTask>,
+    Limiters,
+    ScheduleTable,
+    Option<StoredHosting>,
+);
+
+/// Writes all sections.
+pub(crate) fn write(
+    out: &mut dyn Write,
+    jobs: &Tables,
+    topics: &TopicsSnapshot,
+    (operations, hosting): (&Operations, Option<&StoredHosting>),
+    selections: &BTreeMap<u64, &SelectiveTask>,
+    (limiters, holds): (&BTreeMap<QueueId, &Limiter>, &Holds),
+    schedules: &StoredSchedules,
+) -> io::Result<()> {
+    if !jobs.rows.is_empty() || jobs.last_number > 0 || jobs.forgotten_second.is_some() {
+        let mut places = vec![JOBS];
+        put_u64(&mut places, jobs.forgotten());
+        put_u32(&mut places, jobs.swept);
+        put_postcard(
+            &mut places,
+            &(jobs.forgotten_second, jobs.last_number, &jobs.replays),
+        );
+        write_block(out, &places)?;
+        write_vec(out, &jobs.rows, |out, row| {
+            put_block(out, row.as_deref().unwrap_or_default())
+        })?;
+        write_vec(out, &jobs.free, |out, row| put_u32(out, *row))?;
+        write_all(out, jobs.ended.len(), jobs.ended.iter(), |out, ended| {
+            put_u32(out, ended.second);
+            put_u32(out, ended.row);
+        })?;
+    }
+    if topics.root.is_used() {
+        write_block(out, &[TOPICS])?;
+        topics.write(out)?;
+    }
+    if !operations.operators.is_empty() {
+        write_value(out, OPERATORS, &*operations.operators)?;
+    }
+    if !selections.is_empty() {
+        write_value(out, SELECTIONS, selections)?;
+    }
+    if !limiters.is_empty() {
+        write_value(out, LIMITS, limiters)?;
+    }
+    if schedules.is_used() {
+        write_block(out, &[SCHEDULES])?;
+        schedules.write(out)?;
+    }
+    if let Some(hosting) = hosting {
+        write_block(out, &[HOSTING])?;
+        hosting.write(out, operations)?;
+    }
+    if *operations.sealing != Sealing::default() {
+        write_value(out, SEALING, &*operations.sealing)?;
+    }
+    if let Some(report) = &operations.last_backup {
+        write_value(out, LAST_BACKUP, report)?;
+    }
+    if !holds.is_empty() {
+        write_value(out, HOLDS, holds)?;
+    }
+    if !operations.losses.is_empty() {
+        write_value(out, LOSSES, &*operations.losses)?;
+    }
+    if !operations.key_details.is_empty() {
+        write_value(out, KEY_DETAILS, &*operations.key_details)?;
+    }
+    if !operations.bulks.is_empty() {
+        write_value(out, BULKS, &*operations.bulks)?;
+    }
+    write_block(out, &[END])
+}
+
+/// Writes a section that is one value.
+fn write_value(out: &mut dyn Write, section: u8, value: &impl Serialize) -> io::Result<()> {
+    let mut block = vec![section];
+    put_postcard(&mut block, value);
+    write_block(out, &block)
+}
+
+/// Reads all sections, and adds their part to `operations`. `is_there` says which queues were neither purged nor deleted.
+pub(crate) fn read(
+    input: &mut dyn Read,
+    operations: &mut Operations,
+    is_there: impl Fn(Home) -> bool,
+) -> Result<(Sections, Holds), RestoreError> {
+    let (mut jobs, mut topics) = (Tables::default(), TopicTable::default());
+    let mut hosting = None;
+    let mut schedules = ScheduleTable::default();
+    let mut selections = BTreeMap::new();
+    let (mut limiters, mut holds) = (Limiters::new(), Holds::new());
+    loop {
+        let block = read_block(input)?;
+        let mut decoder = Decoder::new(&block);
+        match decoder.u8()? {
+            END => break,
+            TOPICS => topics = TopicTable::read(input)?,
+            SCHEDULES => schedules = ScheduleTable::read(input)?,
+            HOSTING => hosting = Some(StoredHosting::read(input, operations)?),
+            OPERATORS => operations.operators = Arc::new(read_value(decoder)?),
+            SEALING => operations.sealing = Arc::new(read_value(decoder)?),
+            KEY_DETAILS => operations.key_details = Arc::new(read_value(decoder)?),
+            LAST_BACKUP => operations.last_backup = Some(read_value(decoder)?),
+            BULKS => operations.bulks = Arc::new(read_value(decoder)?),
+            SELECTIONS => selections = read_value(decoder)?,
+            LIMITS => limiters = read_value(decoder)?,
+            HOLDS => holds = read_value(decoder)?,
+            LOSSES => operations.losses = Arc::new(read_value(decoder)?),
+            JOBS => {
+                jobs.ended_before = decoder.u64()?;
+                jobs.swept = decoder.u32()?;
+                (jobs.forgotten_second, jobs.last_number, jobs.replays) = postcard(&mut decoder)?;
+                decoder.finish()?;
+                jobs.rows = read_vec(input, |decoder| {
+                    let row = decoder.block()?;
+                    Ok((!row.is_empty()).then(|| Arc::from(row)))
+                })?;
+                jobs.free = read_vec(input, |decoder| decoder.u32())?;
+                let ended = read_vec(input, |decoder| {
+                    let (second, row) = (decoder.u32()?, decoder.u32()?);
+                    Ok(Ended { second, row })
+                })?;
+                for ended in ended.iter() {
+                    jobs.ended.push_back(*ended);
+                }
+            }
+            kind => return Err(DecodeError::UnknownKind { kind, version: 1 }.into()),
+        }
+    }
+    let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
+    Ok(((jobs, topics, selections, limiters, schedules, hosting), holds))
+}
+
+/// Reads a section that is one value.
+fn read_value<T: DeserializeOwned>(mut decoder: Decoder<'_>) -> Result<T, DecodeError> {
+    let value = postcard(&mut decoder)?;
+    decoder.finish()?;
+    Ok(value)
+}

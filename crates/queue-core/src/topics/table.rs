@@ -1,0 +1,170 @@
+//! All topics of a partition with the deduplication ids that they remember, and their section of a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use cow::CowDeque;
+use serde::{Deserialize, Serialize};
+use types::{TenantId, Timestamp, TopicKey};
+
+use super::topic::Topic;
+use crate::base::codec::{Decoder, postcard, put_postcard, read_block, write_block};
+use crate::base::vectors::{RestoreError, read_vec, write_all};
+use crate::queues::deduplication::{Accepted, Memory, accepted, put_accepted};
+use crate::queues::held::Held;
+
+/// The topics.
+#[derive(Debug, Default)]
+pub(crate) struct TopicTable {
+    pub(crate) root: TopicRoot,
+    pub(crate) by_key: BTreeMap<TopicKey, (Arc<Topic>, Memory)>,
+    /// Topics that remember ids, by when the first of each is over.
+    ids_over: BTreeSet<(Timestamp, TopicKey)>,
+}
+
+/// What all topics share.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct TopicRoot {
+    pub(crate) last_revision: u64,
+    pub(crate) last_subscription: u32,
+    pub(crate) signing_keys: Vec<Box<[u8]>>,
+}
+
+/// The topics at one instant.
+#[derive(Debug)]
+pub(crate) struct TopicsSnapshot {
+    pub(crate) root: TopicRoot,
+    topics: Vec<(Arc<Topic>, CowDeque<Accepted>)>,
+}
+
+impl TopicTable {
+    /// Changes the ids of a topic. Returns how many it had, and has.
+    pub(crate) fn change_ids(&mut self, key: &TopicKey, change: impl FnOnce(&mut Memory)) -> (u64, u64) {
+        let Some((_, ids)) = self.by_key.get_mut(key) else {
+            return (0, 0);
+        };
+        let (count, over_at) = (ids.len(), ids.over_at());
+        change(ids);
+        if ids.len() == 0 {
+            // Its index keeps the size that it had.
+            *ids = Memory::default();
+        }
+        if ids.over_at() != over_at {
+            self.ids_over.remove(&(over_at, key.clone()));
+            self.ids_over
+                .extend((ids.len() > 0).then(|| (ids.over_at(), key.clone())));
+        }
+        (count as u64, ids.len() as u64)
+    }
+
+    /// Returns the topic whose oldest id is over first, and when.
+    pub(crate) fn next_ids_over(&self) -> Option<&(Timestamp, TopicKey)> {
+        self.ids_over.first()
+    }
+
+    /// Returns the account of each topic, and what the topic takes with its ids.
+    pub(crate) fn held(&self) -> impl Iterator<Item = (TenantId, Held)> {
+        self.by_key.iter().map(|(key, (topic, ids))| {
+            let mut held = Held::of_topic(topic);
+            held += Held::of_ids(ids.len() as u64);
+            (key.tenant, held)
+        })
+    }
+
+    pub(crate) fn snapshot(&self) -> TopicsSnapshot {
+        let topics = self
+            .by_key
+            .values()
+            .map(|(topic, ids)| (topic.clone(), ids.ring.clone()));
+        TopicsSnapshot {
+            root: self.root.clone(),
+            topics: topics.collect(),
+        }
+    }
+
+    /// Reads what [`TopicsSnapshot::write`] wrote.
+    pub(crate) fn read(input: &mut dyn Read) -> Result<Self, RestoreError> {
+        let (root, count): (_, u64) = postcard(&mut Decoder::new(&read_block(input)?))?;
+        let mut table = Self {
+            root,
+            ..Self::default()
+        };
+        for _ in 0..count {
+            let (mut topic, subscriptions): (Topic, Vec<(u32, _)>) =
+                postcard(&mut Decoder::new(&read_block(input)?))?;
+            topic.subscriptions = subscriptions
+                .into_iter()
+                .map(|(number, one)| (number, Arc::new(one)))
+                .collect();
+            let (key, remembered) = (topic.key.clone(), read_vec(input, accepted)?);
+            table
+                .by_key
+                .insert(key.clone(), (Arc::new(topic), Memory::default()));
+            table.change_ids(&key, |ids| *ids = Memory::restore(remembered.iter().copied()));
+        }
+        Ok(table)
+    }
+}
+
+impl TopicRoot {
+    /// Adds a sealed signing key, unless there are more than `known` by now.
+    pub(crate) fn add_signing_key(&mut self, known: u32, key: &[u8]) {
+        if self.signing_keys.len() == known as usize {
+            self.signing_keys.push(key.into());
+        }
+    }
+
+    /// Whether there ever was a topic.
+    pub(crate) const fn is_used(&self) -> bool {
+        self.last_revision > 0
+    }
+}
+
+impl TopicsSnapshot {
+    /// Returns the account of each topic.
+    pub(crate) fn accounts(&self) -> impl Iterator<Item = TenantId> {
+        self.topics.iter().map(|(topic, _)| topic.key.tenant)
+    }
+
+    /// Returns the topics of some accounts, without the signing keys.
+    pub(crate) fn of_accounts(&self, is_wanted: &dyn Fn(TenantId) -> bool) -> Self {
+        let topics = self
+            .topics
+            .iter()
+            .filter(|(topic, _)| is_wanted(topic.key.tenant));
+        Self {
+            root: TopicRoot {
+                signing_keys: Vec::new(),
+                ..self.root
+            },
+            topics: topics.cloned().collect(),
+        }
+    }
+
+    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut block = Vec::new();
+        put_postcard(&mut block, &(&self.root, self.topics.len() as u64));
+        write_block(out, &block)?;
+        for (topic, ids) in &self.topics {
+            let subscriptions =
+                Vec::from_iter(topic.subscriptions.iter().map(|(number, one)| (number, &**one)));
+            block.clear();
+            put_postcard(&mut block, &(&**topic, subscriptions));
+            write_block(out, &block)?;
+            write_all(out, ids.len(), ids.iter(), put_accepted)?;
+        }
+        Ok(())
+    }
+}
+
+impl Held {
+    /// Returns what a topic takes without its ids.
+    pub(crate) fn of_topic(topic: &Topic) -> Self {
+        let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
+        Self {
+            webhooks: webhooks.count() as u64,
+            ..Self::of_memory(topic.held_bytes())
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! What operators see of queues and messages. Nothing here changes the state.
+
+pub(crate) mod blocked_group;
+pub(crate) mod scan;
+pub(crate) mod sources;
+pub(crate) mod view;

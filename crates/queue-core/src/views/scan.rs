@@ -1,0 +1,94 @@
+//! Questions that go through all messages of a snapshot. They are not for the thread of the owner.
+
+use std::collections::BTreeMap;
+
+use types::{MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp};
+
+use crate::base::level::ends_after;
+use crate::messages::header::{Delivery, Header};
+use crate::messages::history;
+use crate::queues::queue::Record;
+use crate::{PartitionSnapshot, PayloadId, WEBHOOK_QUEUE_PREFIX};
+
+/// How long a message is leased for one request to a webhook. It is longer than any request.
+pub const WEBHOOK_LEASE_SECONDS: u32 = 30;
+
+/// A message and where it lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Located<'a> {
+    /// Its slot.
+    pub slot: Slot,
+    /// Its queue.
+    pub queue: &'a QueueKey,
+    /// Its place in that queue.
+    pub sequence: Sequence,
+    /// Its content.
+    pub payload: PayloadId,
+    /// The id that a move gave it; `None` if it still has the one in its content.
+    pub message_id: Option<MessageId>,
+}
+
+/// The messages of a webhook that are tried again after a failed request.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Retries {
+    /// How many they are.
+    pub messages: u64,
+    /// When the first of them is due; `None` if there is none.
+    pub next: Option<Timestamp>,
+}
+
+impl PartitionSnapshot {
+    /// Returns the messages of the wanted queues in the order of their slots, from this slot on.
+    pub fn locate_messages(
+        &self,
+        first: Slot,
+        is_wanted: &(dyn Fn(&QueueKey) -> bool + Sync),
+    ) -> impl Iterator<Item = Located<'_>> + use<'_> {
+        let headers = self.live_headers(first, is_wanted);
+        headers.map(|(slot, record, header)| Located {
+            slot,
+            queue: &record.settings.key,
+            sequence: header.sequence,
+            payload: header.payload(),
+            message_id: history::read(&self.histories, header.history).message_id,
+        })
+    }
+
+    /// Returns the retries of each webhook queue that has any.
+    pub fn webhook_retries(&self) -> BTreeMap<QueueId, Retries> {
+        let mut all: BTreeMap<QueueId, Retries> = BTreeMap::new();
+        let is_webhook = |key: &QueueKey| key.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX);
+        for (_, _, header) in self.live_headers(Slot(0), &is_webhook) {
+            let history = history::read(&self.histories, header.history);
+            let is_hidden = header.delivery == Delivery::InFlight;
+            // A failed request replaces the lease with the wait for the next one.
+            let is_under_way = is_hidden
+                && history.visible_at == ends_after(self.level, history.leased_at, WEBHOOK_LEASE_SECONDS);
+            if history.receives_here > u32::from(is_under_way) {
+                let due = match is_hidden && !is_under_way {
+                    true => history.visible_at,
+                    false => self.root.clock,
+                };
+                let retries = all.entry(header.queue).or_default();
+                retries.messages += 1;
+                retries.next = Some(retries.next.map_or(due, |next| next.min(due)));
+            }
+        }
+        all
+    }
+
+    fn live_headers(
+        &self,
+        first: Slot,
+        is_wanted: &(dyn Fn(&QueueKey) -> bool + Sync),
+    ) -> impl Iterator<Item = (Slot, &Record, &Header)> + use<'_> {
+        let records = self.queues.iter().map(|(record, ..)| record);
+        let wanted = records.filter(|record| is_wanted(&record.settings.key));
+        let records = BTreeMap::from_iter(wanted.map(|record| (record.id, record)));
+        let headers = (0..).map(Slot).zip(self.headers.iter());
+        headers.skip(first.0 as usize).filter_map(move |(slot, header)| {
+            let record = *records.get(&header.queue)?;
+            (header.sequence >= record.floor).then_some((slot, record, header))
+        })
+    }
+}

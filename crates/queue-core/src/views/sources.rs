@@ -1,0 +1,115 @@
+//! Where the messages of a queue came from, counted in a snapshot. Everything here walks all messages of the partition: it is not for
+//! the thread of the owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use types::{QueueId, QueueKey, Sequence, Slot, WallTime};
+
+use crate::messages::header::Header;
+use crate::messages::history;
+use crate::queues::queue::Record;
+use crate::{MoveTask, PartitionSnapshot, TaskStatus};
+
+/// The messages of a queue by the queue that they were dead-lettered from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sources {
+    /// The last sequence number that was counted, whether or not its message is still there.
+    pub until: Sequence,
+    /// By name; `None` stands for messages that were not dead-lettered. Queues that had the same name count as one.
+    pub counts: BTreeMap<Option<QueueKey>, SourceCount>,
+    /// The task that is running on the queue.
+    pub task: Option<MoveTask>,
+}
+
+/// The messages that came from one queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SourceCount {
+    /// How many there are.
+    pub messages: u64,
+    /// When the oldest was sent.
+    pub first: WallTime,
+    /// When the newest was sent.
+    pub last: WallTime,
+    /// The most receives that one had before it came.
+    pub receives: u32,
+    /// Whether they can move back: the account has a queue of that name.
+    pub can_return: bool,
+}
+
+impl SourceCount {
+    fn add(&mut self, other: Self) {
+        self.messages += other.messages;
+        self.first = self.first.min(other.first);
+        self.last = self.last.max(other.last);
+        self.receives = self.receives.max(other.receives);
+    }
+}
+
+impl PartitionSnapshot {
+    /// Counts the messages of a queue up to a sequence number.
+    pub fn sources(&self, queue: QueueId, until: Sequence) -> Sources {
+        let Some(record) = self.record(queue) else {
+            return Sources::default();
+        };
+        let mut by_id: BTreeMap<QueueId, SourceCount> = BTreeMap::new();
+        for (_, header) in self
+            .headers_of(record)
+            .filter(|(_, header)| header.sequence <= until)
+        {
+            let history = history::read(&self.histories, header.history);
+            let one = SourceCount {
+                messages: 1,
+                first: header.sent,
+                last: header.sent,
+                receives: history.receive_count.saturating_sub(history.receives_here),
+                can_return: false,
+            };
+            let count = by_id.entry(history.origin);
+            count.and_modify(|count| count.add(one)).or_insert(one);
+        }
+        let keys = self.queues.iter().map(|(record, ..)| &record.settings.key);
+        let existing: BTreeSet<_> = keys
+            .filter(|key| key.tenant == record.settings.key.tenant)
+            .collect();
+        let mut counts: BTreeMap<_, SourceCount> = BTreeMap::new();
+        for (id, mut more) in by_id {
+            let key = self.origin(id);
+            more.can_return = key.is_some_and(|key| existing.contains(key));
+            let count = counts.entry(key.cloned());
+            count.and_modify(|count| count.add(more)).or_insert(more);
+        }
+        let mut tasks = self.root.tasks.iter().map(|(_, task)| task);
+        let task = tasks.find(|task| task.source == queue && task.status == TaskStatus::Running);
+        Sources {
+            until: until.min(Sequence(record.next_sequence.0.saturating_sub(1))),
+            counts,
+            task: task.cloned(),
+        }
+    }
+
+    /// Returns the slots of those messages of a queue that are still there.
+    pub fn slots_of(&self, queue: QueueId, sequences: &BTreeSet<Sequence>) -> BTreeMap<Sequence, Slot> {
+        let record = self.record(queue).into_iter();
+        let headers = record.flat_map(|record| self.headers_of(record));
+        let found = headers.filter(|(_, header)| sequences.contains(&header.sequence));
+        found.map(|(slot, header)| (header.sequence, slot)).collect()
+    }
+
+    pub(crate) fn record(&self, queue: QueueId) -> Option<&Record> {
+        let mut records = self.queues.iter().map(|(record, ..)| record);
+        records.find(|record| record.id == queue)
+    }
+
+    /// Returns the messages of a queue in the order of their slots.
+    pub(crate) fn headers_of<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = (Slot, &'a Header)> {
+        let all = (0..).map(Slot).zip(self.headers.iter());
+        all.filter(|(_, header)| header.queue == record.id && header.sequence >= record.floor)
+    }
+
+    /// Returns the name of a queue that messages were dead-lettered from.
+    pub(crate) fn origin(&self, id: QueueId) -> Option<&QueueKey> {
+        let origins = &self.root.origins;
+        let at = origins.binary_search_by_key(&id, |(origin, ..)| *origin).ok()?;
+        Some(&origins[at].1)
+    }
+}
