@@ -2,6 +2,8 @@
 //!
 //! The texts are wire data: clients compare them, so they are those of AWS, grammar included.
 
+mod job_refusal;
+
 use admission::Resource;
 use auth::AuthError;
 use broker::BrokerError;
@@ -9,6 +11,8 @@ use job_core::State;
 use queue_core::{AttributeName, QueueError, Quota, ScheduleError, TopicError};
 use types::{PartitionId, Reason, limits};
 use wire::{InputError, QueryError};
+
+pub use job_refusal::JobRefusal;
 
 /// Why a request was refused. `Display` is what the client reads.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -147,7 +151,8 @@ pub enum ApiError {
     /// Some node of the cluster does not understand the request yet.
     #[error(
         "The feature level of the cluster is too low: jobs need level {jobs}, and topics level {topics}. Schedules, limits, \
-         outputs and the newer options of jobs need level {jobs_2}. It rises when every node is upgraded.",
+         outputs and the newer options of jobs need level {jobs_2}, and workflows level {workflows}. It rises when every node is upgraded.",
+        workflows = queue_core::WORKFLOWS_LEVEL,
         jobs_2 = queue_core::JOBS_2_LEVEL,
         jobs = queue_core::JOBS_LEVEL,
         topics = queue_core::TOPICS_LEVEL
@@ -230,36 +235,22 @@ pub enum ApiError {
     Internal,
 }
 
-/// Why something cannot be done with a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum JobRefusal {
-    /// Its id belongs to another one.
-    #[error("A different job with this id already exists.")]
-    Conflict,
-    /// It cannot be replayed while another job holds its unique key.
-    #[error("Another job holds the unique key of this job.")]
-    KeyTaken,
-    /// It has ended.
-    #[error("The job has ended.")]
-    Ended,
-    /// Another worker has it, or had it since.
-    #[error("This worker no longer holds the lease of the job.")]
-    LeaseLost,
-    /// It is not in quarantine.
-    #[error("The job is not in quarantine.")]
-    NotQuarantined,
-    /// Only a replay takes it out of quarantine.
-    #[error("The job is in quarantine.")]
-    Quarantined,
-    /// Nobody knows it.
-    #[error("The queue has no job with this id.")]
-    Missing,
-    /// A bulk replay is running already.
-    #[error("A replay of this queue's quarantine is already running.")]
-    ReplayRunning,
-    /// No bulk replay was started.
-    #[error("No replay of this queue's quarantine has been started.")]
-    NoReplay,
+const fn code_of_job(refusal: JobRefusal) -> Code {
+    match refusal {
+        JobRefusal::Conflict
+        | JobRefusal::KeyTaken
+        | JobRefusal::IdTaken
+        | JobRefusal::OtherChild
+        | JobRefusal::OtherSignal => Code::JobConflict,
+        JobRefusal::TooLate => Code::TooLate,
+        JobRefusal::TooManyParts { .. } => Code::TooManyParts,
+        JobRefusal::Ended => Code::JobEnded,
+        JobRefusal::LeaseLost => Code::LeaseLost,
+        JobRefusal::NotQuarantined => Code::NotQuarantined,
+        JobRefusal::Quarantined => Code::JobQuarantined,
+        JobRefusal::ReplayRunning => Code::ReplayRunning,
+        JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
+    }
 }
 
 /// What a refusal of the state machine is about, as the client named it. The state machine does not know.
@@ -541,15 +532,7 @@ impl ApiError {
             | Self::NoLeader => Code::ServiceUnavailable,
             Self::TenantBusy | Self::TooManyStreams => Code::RequestThrottled,
             Self::NoSuchPath => Code::NoSuchPath,
-            Self::Job(refusal, _) => match refusal {
-                JobRefusal::Conflict | JobRefusal::KeyTaken => Code::JobConflict,
-                JobRefusal::Ended => Code::JobEnded,
-                JobRefusal::LeaseLost => Code::LeaseLost,
-                JobRefusal::NotQuarantined => Code::NotQuarantined,
-                JobRefusal::Quarantined => Code::JobQuarantined,
-                JobRefusal::ReplayRunning => Code::ReplayRunning,
-                JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
-            },
+            Self::Job(refusal, _) => code_of_job(*refusal),
             Self::Within(_, error) | Self::Explained(_, error) | Self::Because(_, error) => error.code(),
             Self::Internal => Code::InternalFailure,
         }
@@ -672,7 +655,9 @@ pub enum Code {
     Serialization,
     ServiceUnavailable,
     SignatureDoesNotMatch,
+    TooLate,
     TooManyEntriesInBatchRequest,
+    TooManyParts,
     UnknownOperation,
 }
 
@@ -758,6 +743,8 @@ impl Code {
             Self::JobConflict => generic!(409, "JobConflict"),
             Self::JobEnded => generic!(409, "JobEnded"),
             Self::JobQuarantined => generic!(409, "JobQuarantined"),
+            Self::TooLate => generic!(409, "TooLate"),
+            Self::TooManyParts => generic!(400, "TooManyParts"),
             Self::LeaseLost => generic!(409, "LeaseLost"),
             Self::MalformedQueryString => generic!(400, "MalformedQueryString"),
             Self::MethodNotAllowed => generic!(405, "MethodNotAllowed"),

@@ -26,7 +26,8 @@ pub use capacity::{
 pub use encryption::{Encryption, KeyWrap, Keyring, Unopened};
 pub use handle::{
     Actor, Asker, Broker, DamagedContent, FoundMessages, Frozen, FrozenContent, JobContent, Listing,
-    PEEK_BYTES_MAX, Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written, track_writes,
+    PEEK_BYTES_MAX, PartPage, Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written,
+    track_writes,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{
@@ -39,10 +40,10 @@ pub use partition::{
     Tap, Tapped, TopicCounts, TopicTable,
 };
 pub use protocol::{
-    ANSWER_BYTES_MAX, Arrival, BrokerError, Clock, ForwardError, Forwarder, Forwarding, Input, JobWait, Look,
-    ManualClock, Named, OsClock, OsRandom, Partitions, QueueDescription, QueuePage, Random, Read, Receive,
-    ReceivedMessage, Reply, Request, SeededRandom, Shown, Submitted, Taken, WaiterId, Write, decode_reply,
-    decode_request, encode_reply, encode_request,
+    ANSWER_BYTES_MAX, Arrival, BrokerError, Clock, ForwardError, Forwarder, Forwarding, FoundParts, Input,
+    JobWait, Look, ManualClock, Named, OsClock, OsRandom, PartQuery, Partitions, QueueDescription, QueuePage,
+    Random, Read, Receive, ReceivedMessage, Reply, Request, SeededRandom, Shown, Submitted, Taken, WaiterId,
+    Write, decode_reply, decode_request, encode_reply, encode_request,
 };
 pub use queue_core::{LEVEL, Obstacle, level_max};
 pub use store::{

@@ -47,6 +47,12 @@ impl Job {
         xxh3_64_with_seed(self.events.bytes(), xxh3_64(self.spec.id.as_bytes()))
     }
 
+    /// Returns the time of the job's first event.
+    pub fn created(&self) -> WallTime {
+        let first = self.events.iter().next();
+        first.map(|event| event.at).unwrap_or_default()
+    }
+
     /// Returns the time of the job's last event.
     pub fn changed(&self) -> WallTime {
         self.events

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use types::{Slot, Timestamp};
 
-use crate::{Backoff, EarlierError, ErrorDetail, Word};
+use crate::{Backoff, EarlierError, ErrorDetail, Word, Workflow};
 
 /// The optional fields of a job or of its submission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,6 +38,10 @@ pub struct Extras {
     pub blocked_submissions: u32,
     /// The failures before its last one, oldest first, until it ends. From feature level 19 on.
     pub earlier_errors: Vec<EarlierError>,
+    /// What it has as the parent or as a part of a workflow. This and the field below begin at feature level 20.
+    pub workflow: Option<Box<Workflow>>,
+    /// Only in a replay: whether the job drops its parts although the payload is the same.
+    pub is_fresh: bool,
 }
 
 /// How long a job holds its unique key.
@@ -117,6 +121,8 @@ enum Extra {
     UnsupportedSince(Timestamp),
     BlockedSubmissions(u32),
     EarlierErrors(Vec<EarlierError>),
+    Workflow(Box<Workflow>),
+    Fresh,
 }
 
 impl Extras {
@@ -154,6 +160,8 @@ impl Serialize for Extras {
             self.unsupported_since.map(Extra::UnsupportedSince),
             (self.blocked_submissions > 0).then_some(Extra::BlockedSubmissions(self.blocked_submissions)),
             (!self.earlier_errors.is_empty()).then(|| Extra::EarlierErrors(self.earlier_errors.clone())),
+            self.workflow.clone().map(Extra::Workflow),
+            self.is_fresh.then_some(Extra::Fresh),
         ];
         Vec::from_iter(fields.iter().flatten()).serialize(serializer)
     }
@@ -177,6 +185,8 @@ impl<'de> Deserialize<'de> for Extras {
                 Extra::UnsupportedSince(at) => extras.unsupported_since = Some(at),
                 Extra::BlockedSubmissions(count) => extras.blocked_submissions = count,
                 Extra::EarlierErrors(errors) => extras.earlier_errors = errors,
+                Extra::Workflow(workflow) => extras.workflow = Some(workflow),
+                Extra::Fresh => extras.is_fresh = true,
                 Extra::OutputOverhead(overhead_bytes) => {
                     extras.output = extras.output.map(|output| Output {
                         overhead_bytes,

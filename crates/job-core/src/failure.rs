@@ -16,6 +16,17 @@ pub enum FailureClass {
     Unsupported,
 }
 
+impl FailureClass {
+    /// Returns the name that clients see.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Transient => "transient",
+            Self::Permanent => "permanent",
+            Self::Unsupported => "unsupported",
+        }
+    }
+}
+
 /// Why an attempt failed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {

@@ -3,6 +3,8 @@
 //! `attempt` counts deliveries, and `failures` those that count against the job. After a claim the silence of a worker is a crash, since
 //! workers that claim report what fails; after a plain receive it is the only failure that there is.
 
+mod parts;
+
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 use xxhash_rust::xxh3::Xxh3;
@@ -16,6 +18,7 @@ use crate::limits::{
 use crate::tail::{Lease, Tail};
 use crate::timeline::{Event, EventKind, Timeline};
 use crate::{Backoff, Extras, Failure, FailureClass, NewJob, Spec, UniqueKey, UniqueUntil, Word};
+pub use parts::{PartState, Record};
 
 /// The feature level from which on neither waiting nor a deploy ends a job, a unique key can be freed early, and a worker reports its
 /// handler's `max_attempts` and the stack trace of a failure.
@@ -66,6 +69,11 @@ impl State {
     /// Whether a job in this state has ended, and so has no payload.
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Succeeded | Self::Cancelled | Self::Discarded)
+    }
+
+    /// Whether a job in this state will run again without anybody's help.
+    pub const fn is_open(self) -> bool {
+        matches!(self, Self::Queued | Self::Running | Self::Waiting)
     }
 
     /// Returns the name that clients see.
@@ -142,6 +150,7 @@ pub struct Job {
     /// Where it stands.
     pub state: State,
     /// What was submitted.
+    #[serde(deserialize_with = "parts::stored_spec")]
     pub spec: Spec,
     /// Why the last attempt failed, or why it is in the quarantine.
     pub error: Option<Failure>,
@@ -210,6 +219,8 @@ impl Job {
         let digest = new.digest();
         let extras = Extras {
             value_digest: None,
+            workflow: None,
+            is_fresh: false,
             ..new.extras
         };
         Self {
@@ -591,6 +602,7 @@ impl Job {
             (self.spec.payload_version, self.spec.digest) = (payload_version, digest);
             // They describe work on the old payload.
             (self.checkpoint, self.result, self.tail.extras.error_detail) = (None, None, None);
+            self.drop_parts();
         }
         self.tail.extras.progress = None;
         self.epoch += 1;

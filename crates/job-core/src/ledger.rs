@@ -7,6 +7,7 @@
 //! and their rows are swept out bit by bit.
 
 mod adoption;
+mod parts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{Slot, Timestamp, WallTime};
 
+use crate::families::Families;
 use crate::limits::OUTPUT_SLOT_BYTES;
 use crate::places::Places;
 use crate::repack::Repacker;
@@ -23,7 +25,8 @@ use crate::row::{Head, Mark};
 use crate::{
     Counts, Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State, UniqueKey,
 };
-pub use adoption::JobCounters;
+pub use adoption::{JobCounters, Renumbered};
+pub use parts::Tended;
 
 /// A job that ended: when, and its row. It counts only if that row says so too, as a job may have been replayed since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +52,7 @@ pub struct Tables {
     pub swept: u32,
     /// The second of the state clock in which the last forgotten job had ended.
     pub forgotten_second: Option<u32>,
-    /// The last number that a quarantined job or a bulk replay was given.
+    /// The last number that a quarantined job, a bulk replay or a family was given.
     pub last_number: u64,
     /// The latest bulk replay of each queue that has had one.
     pub replays: BTreeMap<Home, Replay>,
@@ -71,12 +74,24 @@ pub struct Damaged;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Tally {
     counts: Counts,
-    /// The length of their rows.
+    /// Rows of parts that are no jobs.
+    records: u64,
+    /// The length of all rows, and what they take in the index of families.
     bytes: u64,
     /// How many have an output, and the length of those.
     outputs: u64,
     output_bytes: u64,
     blocked_submissions: u64,
+}
+
+impl Tally {
+    /// Returns the count that a row belongs to.
+    fn count_of(&mut self, job: &Job) -> &mut u64 {
+        match job.is_record() {
+            true => &mut self.records,
+            false => &mut self.counts[job.state as usize],
+        }
+    }
 }
 
 /// All jobs of a partition. Everything but the tables is rebuilt from them.
@@ -101,6 +116,9 @@ pub struct Ledger {
     outputs: u64,
     /// The outputs of rows that were just freed.
     freed_outputs: Vec<Slot>,
+    families: Families,
+    /// Queues whose rows were just changed for the sake of a family.
+    changed_queues: Vec<Home>,
 }
 
 /// What a row takes beside its bytes: their counts, and what the allocator adds at most.
@@ -189,6 +207,12 @@ impl Ledger {
         self.tallies.get(&home).map_or(0, |tally| tally.bytes)
     }
 
+    /// Returns how many rows a queue has: its jobs, and their parts that are no jobs.
+    pub fn row_count(&self, home: Home) -> u64 {
+        let tally = self.tallies.get(&home);
+        tally.map_or(0, |tally| tally.counts.iter().sum::<u64>() + tally.records)
+    }
+
     /// Returns how many jobs of a queue have an output, and the length of those.
     pub fn outputs_of(&self, home: Home) -> (u64, u64) {
         let tally = self.tallies.get(&home);
@@ -253,6 +277,7 @@ impl Ledger {
         let before = row.job.state;
         let result = change(&mut row.job);
         if row.job.state != before {
+            row.job.follow_state();
             row.mark = self.next_mark(id, &row, at);
         }
         if let Some(slot) = row.slot.take_if(|_| row.job.has_ended()) {
@@ -387,7 +412,7 @@ impl Ledger {
     /// Frees the row of a message that is gone, whose job was forgotten before.
     pub fn free_forgotten(&mut self, slot: Slot) {
         if let Some(row) = self.places.get(slot.0) {
-            self.free(RowId(row));
+            self.free_stale(RowId(row));
         }
     }
 
@@ -396,7 +421,7 @@ impl Ledger {
         self.cancel_replay(home);
         self.tables.replays.remove(&home);
         let tally = self.tallies.remove(&home).unwrap_or_default();
-        self.stale += tally.counts.iter().sum::<u64>();
+        self.stale += tally.counts.iter().sum::<u64>() + tally.records;
     }
 
     /// Returns how many rows are to be swept out.
@@ -418,7 +443,7 @@ impl Ledger {
                 .head(row)
                 .is_some_and(|head| !self.tallies.contains_key(&head.home))
             {
-                parted.extend(self.free(RowId(row)).slot);
+                parted.extend(self.free_stale(RowId(row)));
             }
         }
         most
@@ -434,13 +459,15 @@ impl Ledger {
             };
             let mark = Mark::Ended(self.tables.forgotten() + 1);
             self.tables.ended.pop_front();
-            if self
-                .try_read(RowId(ended.row))
-                .is_some_and(|row| row.mark == mark)
-            {
+            let id = RowId(ended.row);
+            if let Some(row) = self.try_read(id).filter(|row| row.mark == mark) {
                 // Adopted jobs may have ended before those in front of them.
                 self.tables.forgotten_second = self.tables.forgotten_second.max(Some(ended.second));
-                homes.insert(self.free(RowId(ended.row)).home);
+                match self.families.needs(&row) {
+                    true => self.set_mark(id, Mark::Held),
+                    false => self.free(id),
+                };
+                homes.insert(row.home);
             }
         }
         homes
@@ -475,6 +502,7 @@ impl Ledger {
     /// Rebuilds a ledger from what a snapshot kept. `is_there` says which queues were neither purged nor deleted.
     pub fn restore(tables: Tables, is_there: impl Fn(Home) -> bool) -> Result<Self, Damaged> {
         let mut ledger = Self::default();
+        let (mut records, mut parents, mut parts) = (0, 0, 0);
         for (at, bytes) in (0..).zip(tables.rows.iter()) {
             let Some(bytes) = bytes else { continue };
             let row = Row::decode(bytes).ok_or(Damaged)?;
@@ -488,11 +516,23 @@ impl Ledger {
                 ledger.places.set(slot.0, at);
             }
             ledger.enter(RowId(at), &row, bytes.len());
-            let hash = hash(row.home, row.job.spec.id.as_bytes());
-            ledger.index.insert(hash, at, |row| hash_of(&tables.rows, row));
+            if let Some(workflow) = row.job.workflow() {
+                parents += usize::from(workflow.family.is_some());
+                parts += usize::from(workflow.part.is_some());
+            }
+            if row.job.is_record() {
+                records += 1;
+            } else {
+                let hash = hash(row.home, row.job.spec.id.as_bytes());
+                ledger.index.insert(hash, at, |row| hash_of(&tables.rows, row));
+            }
         }
+        ledger.families.settle();
         let is_free = |row: &u32| tables.rows.get(*row as usize).is_some_and(Option::is_none);
-        if ledger.index.len() + tables.free.len() != tables.rows.len() || !tables.free.iter().all(is_free) {
+        if ledger.index.len() + records + tables.free.len() != tables.rows.len()
+            || !tables.free.iter().all(is_free)
+            || !ledger.families.has_each_once(parents, parts)
+        {
             return Err(Damaged);
         }
         let replays = tables.replays.iter();
@@ -530,12 +570,13 @@ impl Ledger {
 
     /// Adds a row of this length to the counts and lists.
     fn enter(&mut self, id: RowId, row: &Row, length: usize) {
+        let length = length + Families::bytes_of(row);
         self.bytes += length + ROW_EXTRA_BYTES;
         let (outputs, output_bytes) = outputs_in(row);
         self.outputs += outputs;
         match self.tallies.get_mut(&row.home) {
             Some(tally) => {
-                tally.counts[row.job.state as usize] += 1;
+                *tally.count_of(&row.job) += 1;
                 tally.bytes += length as u64;
                 tally.outputs += outputs;
                 tally.output_bytes += output_bytes;
@@ -549,6 +590,9 @@ impl Ledger {
             self.quarantined.insert((row.home, number), id);
         }
         self.keys.extend(held_key(row).map(|key| (key, id)));
+        if row.job.workflow().is_some() {
+            self.families.note(id, row, true);
+        }
     }
 
     /// Empties a row, takes it out of the counts and lists, and returns what it held.
@@ -556,13 +600,14 @@ impl Ledger {
         let bytes = self.tables.rows.get_mut(id.0 as usize).and_then(Option::take);
         let bytes = bytes.expect("rows come from this ledger");
         let row = Row::read(&bytes);
-        self.bytes -= bytes.len() + ROW_EXTRA_BYTES;
+        let length = bytes.len() + Families::bytes_of(&row);
+        self.bytes -= length + ROW_EXTRA_BYTES;
         let (outputs, output_bytes) = outputs_in(&row);
         self.outputs -= outputs;
         match self.tallies.get_mut(&row.home) {
             Some(tally) => {
-                tally.counts[row.job.state as usize] -= 1;
-                tally.bytes -= bytes.len() as u64;
+                *tally.count_of(&row.job) -= 1;
+                tally.bytes -= length as u64;
                 tally.outputs -= outputs;
                 tally.output_bytes -= output_bytes;
                 tally.blocked_submissions -= u64::from(row.job.extras().blocked_submissions);
@@ -577,6 +622,9 @@ impl Ledger {
         if let Some(key) = held_key(&row) {
             self.keys.remove(&key);
         }
+        if row.job.workflow().is_some() {
+            self.families.note(id, &row, false);
+        }
         self.repacker.freed(bytes.len(), &mut self.tables.rows);
         row
     }
@@ -584,8 +632,10 @@ impl Ledger {
     /// Frees a row, and returns what it held.
     fn free(&mut self, id: RowId) -> Row {
         let row = self.take(id);
-        self.index
-            .remove(hash(row.home, row.job.spec.id.as_bytes()), id.0);
+        if !row.job.is_record() {
+            self.index
+                .remove(hash(row.home, row.job.spec.id.as_bytes()), id.0);
+        }
         if let Some(slot) = row.slot {
             self.places.clear(slot.0);
         }
@@ -610,6 +660,7 @@ impl Ledger {
         assert_eq!(self.quarantined, rebuilt.quarantined, "jobs in quarantine");
         assert_eq!(self.keys, rebuilt.keys, "unique keys");
         assert_eq!(self.due, rebuilt.due, "bulk replays");
+        assert_eq!(self.families, rebuilt.families, "families");
         for (at, bytes) in (0..).zip(self.tables.rows.iter()) {
             let Some(bytes) = bytes else { continue };
             let Row {
@@ -618,14 +669,26 @@ impl Ledger {
                 slot,
                 mark,
             } = Row::read(bytes);
-            assert_eq!(self.find(home, &job.spec.id), Some(RowId(at)), "the index");
+            let found = (!job.is_record()).then_some(RowId(at));
+            assert_eq!(self.find(home, &job.spec.id), found, "the index");
+            if let Some((wait, _)) = job.awaited().filter(|_| self.tallies.contains_key(&home)) {
+                assert_eq!(job.state, State::Waiting, "the wait of {job:?}");
+                assert!(
+                    !self.is_wait_over(&job, wait),
+                    "{job:?} waits for what has happened"
+                );
+            }
             if let Some(key) = job.held_key() {
                 assert_eq!(self.key_holder(home, key), Some(RowId(at)), "the key of {job:?}");
             }
             let carried = slot.and_then(|slot| self.places.get(slot.0));
             assert_eq!(carried, slot.map(|_| at), "the message of {job:?}");
             assert_eq!(slot.is_none(), job.has_ended(), "the end of {job:?}");
-            assert_eq!(matches!(mark, Mark::Ended(_)), job.has_ended(), "{job:?}");
+            assert_eq!(
+                matches!(mark, Mark::Ended(_) | Mark::Held),
+                job.has_ended(),
+                "{job:?}"
+            );
             let is_quarantined = job.state == State::Quarantined;
             assert_eq!(matches!(mark, Mark::Quarantined(_)), is_quarantined, "{job:?}");
         }

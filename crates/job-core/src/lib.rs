@@ -13,6 +13,7 @@ mod coverage;
 mod error_history;
 mod extras;
 mod failure;
+mod families;
 mod flags;
 mod job;
 mod ledger;
@@ -28,6 +29,7 @@ mod submission;
 mod tail;
 mod timeline;
 mod timing;
+mod workflow;
 
 pub use action::{Action, Pick};
 pub use backoff::Backoff;
@@ -35,8 +37,11 @@ pub use coverage::{Advance, Coverage, Span};
 pub use error_history::{ERROR_HISTORY_LEVEL, EarlierError, OUT_OF_ATTEMPTS};
 pub use extras::{Extras, Output, Progress, UniqueKey, UniqueUntil};
 pub use failure::{ErrorDetail, Failure, FailureClass};
-pub use job::{Checkpoint, Job, Moment, Refused, ResultRef, State, Verdict, WORKERS_LEVEL};
-pub use ledger::{Damaged, Ended, JobCounters, Ledger, Tables};
+pub use families::PartSearch;
+pub use job::{
+    Checkpoint, Job, Moment, PartState, Record, Refused, ResultRef, State, Verdict, WORKERS_LEVEL,
+};
+pub use ledger::{Damaged, Ended, JobCounters, Ledger, Renumbered, Tables, Tended};
 pub use name::{JobId, Name, NotAName, Word};
 pub use outline::{Outline, Position, Selection};
 pub use picture::{Counts, Group, Picture, Quarantine, Search, contains};
@@ -46,3 +51,6 @@ pub use submission::{JOB_ID_ATTRIBUTE, NewJob, Spec, Via};
 pub use tail::Lease;
 pub use timeline::{Event, EventKind, Timeline};
 pub use timing::{Missed, Overlap, Rule, Timing};
+pub use workflow::{
+    Family, Parent, PartKey, PartName, PartTotals, PartType, WORKFLOWS_LEVEL, Wait, WaitFor, Workflow,
+};

@@ -90,3 +90,17 @@ pub const RATE_SECONDS: RangeInclusive<u32> = 1..=24 * 3_600;
 pub const REPLAY_STEPS_MAX: u32 = 256;
 /// Groups that a summary of a quarantine shows.
 pub const GROUPS_MAX: usize = 1_000;
+/// Steps and children that one call adds.
+pub const PARTS_PER_CALL_MAX: usize = 100;
+/// Children of one job.
+pub const CHILDREN_MAX: u32 = 10_000;
+/// Steps, signals and timers of one job.
+pub const OTHER_PARTS_MAX: u32 = 1_000;
+/// Signals among those.
+pub const SIGNALS_MAX: u32 = 100;
+/// Ancestors of a child.
+pub const DEPTH_MAX: u8 = 8;
+/// Parts that one page lists.
+pub const PARTS_PER_PAGE_MAX: usize = 1_000;
+/// Children that one command cancels, and parts that it frees, when their parent has gone.
+pub const CHORES_MAX: u32 = 256;

@@ -31,6 +31,11 @@ impl<const BYTES_MAX: usize> Name<BYTES_MAX> {
     pub fn known(text: &'static str) -> Self {
         text.parse().expect("the rules give names")
     }
+
+    /// Returns the empty text, which no client can name.
+    pub(crate) fn none() -> Self {
+        Self(Box::default())
+    }
 }
 
 impl<const BYTES_MAX: usize> TryFrom<Box<str>> for Name<BYTES_MAX> {

@@ -86,6 +86,7 @@ impl Outline {
                 let Some(bytes) = bytes else { continue };
                 let (head, rest) = Head::read(bytes);
                 let is_wanted = state.is_none_or(|state| state == head.state)
+                    && head.is_job()
                     && !(*is_unfinished && head.state.has_ended())
                     && contains(head.id, text.as_bytes())
                     && homes.contains(&head.home);

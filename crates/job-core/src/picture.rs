@@ -194,6 +194,7 @@ impl Picture {
         for bytes in self.rows.iter().flatten() {
             let (head, rest) = Head::read(bytes);
             let is_wanted = head.home == home
+                && head.is_job()
                 && search.state.is_none_or(|state| state == head.state)
                 && (first.len() < max || first.peek().is_some_and(|(last, _)| head.id < *last))
                 && (search.after.is_empty() || head.id > search.after.as_bytes())
@@ -242,8 +243,8 @@ impl Picture {
         found: &mut dyn FnMut(Home, &'a str, State),
     ) {
         for bytes in rows.filter_map(|row| self.rows.get(row)?.as_ref()) {
-            let (Head { home, state, id }, _) = Head::read(bytes);
-            if contains(id, text.as_bytes()) && homes.contains(&home) {
+            let (head @ Head { home, state, id }, _) = Head::read(bytes);
+            if head.is_job() && contains(id, text.as_bytes()) && homes.contains(&home) {
                 found(home, std::str::from_utf8(id).expect("ids are ASCII"), state);
             }
         }

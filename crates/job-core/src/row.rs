@@ -56,10 +56,12 @@ pub(crate) enum Mark {
     Replayed(u64),
     /// Its place among the jobs that ended, counted from 1.
     Ended(u64),
+    /// It has ended, and stays only for its parent or its open children.
+    Held,
 }
 
 /// The first fields of a row, which are read without allocating.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Copy, Deserialize)]
 pub(crate) struct Head<'a> {
     pub(crate) home: Home,
     pub(crate) state: State,
@@ -71,12 +73,23 @@ impl<'a> Head<'a> {
     pub(crate) fn read(bytes: &'a [u8]) -> (Self, &'a [u8]) {
         postcard::take_from_bytes(bytes).expect("a ledger reads what it wrote")
     }
+
+    /// Whether the row is a job, and not a step, a signal or another record of a workflow.
+    pub(crate) const fn is_job(&self) -> bool {
+        !self.id.is_empty()
+    }
 }
 
 impl Row {
     /// Reads a row that comes from elsewhere; `None` if the bytes are none.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok()
+        let row: Self = postcard::from_bytes(bytes).ok()?;
+        let is_part = row
+            .job
+            .workflow()
+            .is_some_and(|workflow| workflow.key().is_some());
+        let is_record = is_part && row.job.has_ended() && row.mark == Mark::Held;
+        (is_record || !row.job.is_record()).then_some(row)
     }
 
     pub(crate) fn read(bytes: &[u8]) -> Self {

@@ -95,6 +95,10 @@ kinds! {
     LateCallRejected = 19 "late_call_rejected",
     /// Somebody ended its delay or its wait.
     RunRequested = 20 "run_requested",
+    /// Its worker left it to wait. Its number is the longest wait in seconds, its word what it waits for.
+    WaitStarted = 21 "wait_started",
+    /// That wait is over. Its word says why.
+    WaitEnded = 22 "wait_ended",
 }
 
 /// The events of a job: the first ones, the last ones, and how many there were between them.

@@ -1,8 +1,8 @@
 //! The refusals of the state machine. Each variant exists because the wire answers it differently.
 
 use job_core::Refused;
-use serde::{Deserialize, Serialize};
 
+use crate::FollowUpError;
 use crate::jobs::schedule::ScheduleError;
 use crate::{AttributeName, PlacementError, Skipped, TopicError};
 
@@ -129,23 +129,6 @@ pub enum QueueError {
     /// Not every node of the cluster understands this yet. Said before anything is proposed.
     #[error("not every node of the cluster is of this version yet")]
     LevelTooLow,
-}
-
-/// Why a follow-up cannot be submitted. Sent between nodes: variants come at the end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum FollowUpError {
-    /// Its queue does not exist.
-    #[error("its queue does not exist")]
-    NoSuchQueue,
-    /// Its queue, or an earlier follow-up, has a different job with its id.
-    #[error("a different job has its id")]
-    Conflict,
-    /// It is longer than its queue allows.
-    #[error("it is longer than its queue allows")]
-    TooLong,
-    /// It is no new job, or does not fit the type of its queue. The API refuses that before.
-    #[error("it is no job that its queue can take")]
-    Malformed,
 }
 
 /// A quota that the state enforces.

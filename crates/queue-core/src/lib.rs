@@ -50,18 +50,22 @@ pub use accounts::tenant::{AccessKey, Quotas, Tenant};
 pub use accounts::usage::Usage;
 pub use base::level::{
     CONSOLE_LEVEL, DELIVERY_LEVEL, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL,
-    PARTITIONS_LEVEL, RECOVERY_LEVEL, TOPICS_LEVEL, WORKERS_LEVEL, act_as_version_of, level_max,
+    PARTITIONS_LEVEL, RECOVERY_LEVEL, TOPICS_LEVEL, WORKERS_LEVEL, WORKFLOWS_LEVEL, act_as_version_of,
+    level_max,
 };
 pub use base::vectors::RestoreError;
-pub use error::{FollowUpError, QueueError, Quota};
+pub use error::{QueueError, Quota};
 pub use jobs::call::{JobAnswer, JobCall, JobStep, JobSummary};
 pub use jobs::schedule::{
     JobTemplate, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError, ScheduleKey,
     SchedulePage, ScheduleStep,
 };
 pub use jobs::schedule_table::first_schedule_key;
-pub use jobs::success::{FollowUp, Success};
+pub use jobs::success::{FollowUp, FollowUpError, Success};
 pub use jobs::work_step::WorkStep;
+pub use jobs::workflow::{
+    NewPart, Part, PartValue, WorkflowAnswer, WorkflowCall, WorkflowError, WorkflowStep,
+};
 pub use messages::content::{Content, Publication};
 pub use messages::delivery::{Claim, Delivery};
 pub use messages::encrypted::EncryptedHead;

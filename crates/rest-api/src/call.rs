@@ -13,7 +13,7 @@ use crate::shape::Shape;
 /// One thing that can be asked about jobs or topics.
 pub(crate) trait Call {
     const METHOD: &'static str;
-    /// Its path, with `{queue}` or `{topic}`, and `{id}` or `{name}` where they stand.
+    /// Its path, with `{queue}` or `{topic}`, `{id}` or `{name}`, and `{signal}` where they stand.
     const PATH: &'static str;
     /// What it does, subject and verb first.
     const SUMMARY: &'static str;
@@ -47,6 +47,8 @@ pub(crate) struct Place<'a> {
     pub(crate) queue: &'a str,
     /// Empty if the path names no job, schedule or message.
     pub(crate) id: &'a str,
+    /// Empty if it names no signal.
+    pub(crate) signal: &'a str,
     /// The headers of the request; none if an operator asks.
     pub(crate) headers: Headers<'a>,
     pub(crate) resources: &'a Resources,
@@ -121,6 +123,7 @@ impl Route {
         let mut place = Place {
             queue: "",
             id: "",
+            signal: "",
             headers: Headers::default(),
             resources,
             query,
@@ -141,6 +144,7 @@ impl Route {
                 (None, None) => return Some(place),
                 (Some("{queue}"), Some(queue)) => place.queue = queue,
                 (Some("{id}" | "{name}"), Some(id)) => place.id = id,
+                (Some("{signal}"), Some(signal)) => place.signal = signal,
                 (Some(own), Some(given)) if own == given => {}
                 _ => return None,
             }

@@ -12,6 +12,7 @@ mod field;
 mod job_fields;
 mod lossy_text;
 mod openapi;
+mod part_view;
 mod pictures;
 mod portable;
 #[cfg(test)]
@@ -21,6 +22,7 @@ mod resources;
 mod routes;
 mod schedules;
 mod shape;
+mod time;
 mod topics;
 mod view;
 
@@ -29,6 +31,7 @@ pub use calls::job_limits::QueueLimits;
 pub use calls::schedule_fields::schedule_body;
 pub use job_fields::BackoffJson;
 pub use openapi::{JobCalls, JobOperation};
+pub use part_view::WorkflowJson;
 pub use routes::{CALLS, job_calls};
 pub use schedules::check_schedule;
 pub use view::{EarlierErrorJson, metadata_of};

@@ -93,6 +93,22 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
     (
+        &[Code::TooLate],
+        Words(
+            "too_late",
+            "the job has gone on without this signal",
+            "see what it did instead: GET /jobs/{queue}/{id}/parts",
+        ),
+    ),
+    (
+        &[Code::TooManyParts],
+        Words(
+            "too_many_parts",
+            "the parts of a job stay in memory, so their number is limited",
+            "continue a long loop in a follow-up, or give each child more of the work",
+        ),
+    ),
+    (
         &[Code::LeaseLost],
         Words(
             "lease_lost",
@@ -160,15 +176,35 @@ static WORDS: &[(&[Code], Words)] = &[
 
 fn job_words(error: &ApiError) -> Words {
     let general = words(error.code());
-    match matches!(error.innermost(), ApiError::Job(JobRefusal::KeyTaken, _)) {
-        true => Words(
-            general.0,
-            "the job had freed its key, and a later submission took it",
-            "replay it when the other job has ended, or leave the work to that job",
-        ),
-        false => general,
-    }
+    let own = CONFLICTS
+        .iter()
+        .find(|(refusal, ..)| matches!(error.innermost(), ApiError::Job(own, _) if own == refusal));
+    own.map_or(general, |(_, cause, hint)| Words(general.0, cause, hint))
 }
+
+/// The conflicts that have a cause and a hint of their own.
+static CONFLICTS: [(JobRefusal, &str, &str); 4] = [
+    (
+        JobRefusal::KeyTaken,
+        "the job had freed its key, and a later submission took it",
+        "replay it when the other job has ended, or leave the work to that job",
+    ),
+    (
+        JobRefusal::IdTaken,
+        "a child must be a new job, and an id is remembered for up to 14 days after its job has ended",
+        "give the child a random id: its name keeps it from being added twice",
+    ),
+    (
+        JobRefusal::OtherChild,
+        "its kind, version or payload differs from that of an earlier delivery",
+        "compute the children's payloads in a step, so that each delivery makes the same ones",
+    ),
+    (
+        JobRefusal::OtherSignal,
+        "a job keeps the first value of each signal; JSON is compared by value",
+        "send the same value as before; for another signal, use another name",
+    ),
+];
 
 /// Returns the words for a call about topics: those for jobs, where they fit.
 fn topic_words(error: &ApiError) -> Words {

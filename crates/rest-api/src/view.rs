@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use job_core::{Event, EventKind, Failure, FailureClass, Job, ResultRef, State};
+use job_core::{Event, EventKind, Failure, Job, ResultRef, State};
 use queue_core::Content;
 use queue_core::content::AttributeValue;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -11,10 +11,11 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use timetable::tick_of;
-use types::WallTime;
 
 use super::portable::is_portable;
 use crate::job_fields::{BackoffJson, ProgressJson, RESERVED_PREFIX, shown_unique_until};
+use crate::part_view::WorkflowJson;
+use crate::time::Time;
 
 /// A job with what its state says.
 #[derive(Serialize, JsonSchema)]
@@ -66,6 +67,8 @@ pub(super) struct JobView<'a> {
     /// The time of the tick that submitted it
     #[serde(skip_serializing_if = "Option::is_none")]
     scheduled_at: Option<Time>,
+    #[serde(flatten)]
+    workflow: Option<WorkflowJson>,
 }
 
 /// Returns the schema of a job's state.
@@ -160,10 +163,19 @@ pub(super) struct ClaimView<'a> {
     pub(super) cancel: bool,
     pub(super) metadata: BTreeMap<&'a str, &'a str>,
     pub(super) group: Option<&'a str>,
-    /// From 18 on, reports can have `error_type`, `stack` and `max_attempts`
+    /// From 18 on, reports can have `error_type`, `stack` and `max_attempts`; from 20 on, a job can have parts
     pub(super) feature_level: u32,
     /// Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply
     pub(super) own_max_attempts: bool,
+    /// A hash of kind, version and payload, for the idempotency keys of steps
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "in_hexadecimal")]
+    #[schemars(with = "Option<String>")]
+    pub(super) digest: Option<[u8; 8]>,
+}
+
+fn in_hexadecimal<S: Serializer>(digest: &Option<[u8; 8]>, serializer: S) -> Result<S::Ok, S::Error> {
+    let number = u64::from_be_bytes(digest.unwrap_or_default());
+    serializer.collect_str(&format_args!("{number:016x}"))
 }
 
 /// Returns the attributes of a message that are text, without those that make it a job.
@@ -235,32 +247,6 @@ impl<'a> From<&'a str> for Payload<'a> {
     }
 }
 
-/// A moment in the form of RFC 3339.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Time(pub(super) WallTime);
-
-impl Serialize for Time {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let millis = i64::try_from(self.0.as_millis()).unwrap_or(i64::MAX);
-        let time = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
-        serializer.collect_str(&format_args!("{time:.3}"))
-    }
-}
-
-impl JsonSchema for Time {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "Time".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({ "type": "string", "format": "date-time" })
-    }
-}
-
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(inline)]
 struct ResultView<'a> {
@@ -309,11 +295,7 @@ struct ErrorView<'a> {
 impl<'a> From<&'a Failure> for ErrorView<'a> {
     fn from(failure: &'a Failure) -> Self {
         Self {
-            class: match failure.class {
-                FailureClass::Transient => "transient",
-                FailureClass::Permanent => "permanent",
-                FailureClass::Unsupported => "unsupported",
-            },
+            class: failure.class.name(),
             code: &failure.code,
             message: failure.message(),
             error_type: None,
@@ -338,7 +320,7 @@ impl Serialize for EventView<'_> {
             EventKind::Created => ("number", "source"),
             EventKind::Delivered => ("attempt", "worker"),
             EventKind::Failed | EventKind::LeaseExpired | EventKind::LeaseRegained => ("attempt", "code"),
-            EventKind::RetryScheduled | EventKind::Snoozed => ("seconds", "code"),
+            EventKind::RetryScheduled | EventKind::Snoozed | EventKind::WaitStarted => ("seconds", "code"),
             EventKind::Replayed => ("epoch", "code"),
             EventKind::OutboxPublished
             | EventKind::Enqueued
@@ -347,6 +329,7 @@ impl Serialize for EventView<'_> {
             | EventKind::Succeeded
             | EventKind::AckSent
             | EventKind::RunRequested
+            | EventKind::WaitEnded
             | EventKind::DuplicateSuppressed
             | EventKind::LateCallRejected
             | EventKind::CancelRequested
@@ -424,6 +407,7 @@ impl<'a> JobView<'a> {
             blocked_submissions: Some(extras.blocked_submissions).filter(|count| *count > 0),
             progress: extras.progress.clone().map(Into::into),
             output_bytes: extras.output.map(|output| output.text_bytes()),
+            workflow: WorkflowJson::of(job),
         }
     }
 }

@@ -58,7 +58,7 @@ struct JobEvent {
     name: Option<String>,
     attempt: Option<u64>,
     reason: Option<String>,
-    /// The wait of `retry_scheduled` and `snoozed`
+    /// The wait of `retry_scheduled`, `snoozed` and `wait_started`
     seconds: Option<u64>,
     /// The number of the replay, or how often the job was submitted again
     count: Option<u64>,
@@ -78,6 +78,8 @@ enum JobEventType {
     RetryScheduled,
     Snoozed,
     RunRequested,
+    WaitStarted,
+    WaitEnded,
     LeaseExpired,
     LeaseRegained,
     CancelRequested,
@@ -131,6 +133,7 @@ enum AttemptOutcome {
     Succeeded,
     Failed,
     Snoozed,
+    Suspended,
     Lost,
     Ended,
     Unknown,
@@ -198,7 +201,10 @@ impl JobTimeline {
         let (lane, from_lane, then) = route(kind, worker, before);
         let is_from_sender = lane == SENDER || from_lane == Some(SENDER);
         let number_of = |kinds: &[Type]| kinds.contains(&kind).then_some(event.number);
-        let has_reason = matches!(kind, Type::Failed | Type::Quarantined | Type::Discarded);
+        let has_reason = matches!(
+            kind,
+            Type::Failed | Type::Quarantined | Type::Discarded | Type::WaitStarted | Type::WaitEnded
+        );
         let reason = event.word.filter(|_| has_reason).map(str::to_owned);
         if kind == Type::LeaseExpired {
             self.mark_silence();
@@ -228,7 +234,7 @@ impl JobTimeline {
                 Type::LeaseRegained,
             ]),
             reason,
-            seconds: number_of(&[Type::RetryScheduled, Type::Snoozed]),
+            seconds: number_of(&[Type::RetryScheduled, Type::Snoozed, Type::WaitStarted]),
             count: number_of(&[Type::Replayed, Type::DuplicateSuppressed]),
         });
     }
@@ -305,10 +311,12 @@ fn route(
         Type::Delivered | Type::LeaseRegained => (worker.unwrap_or(QUEUE), worker.map(|_| QUEUE), holds),
         Type::ResultReserved | Type::ResultSaved => (worker.unwrap_or(QUEUE), None, holds),
         Type::Succeeded | Type::Failed | Type::Cancelled | Type::Discarded => (QUEUE, worker, None),
-        Type::RetryScheduled | Type::Snoozed => (QUEUE, worker, in_queue(JobStretchState::Delayed)),
+        Type::RetryScheduled | Type::Snoozed | Type::WaitStarted => {
+            (QUEUE, worker, in_queue(JobStretchState::Delayed))
+        }
         Type::LeaseExpired | Type::Replayed => (QUEUE, worker, in_queue(JobStretchState::Waits)),
         Type::Quarantined => (QUEUE, worker, in_queue(JobStretchState::Quarantined)),
-        Type::RunRequested => (QUEUE, None, in_queue(JobStretchState::Waits)),
+        Type::RunRequested | Type::WaitEnded => (QUEUE, None, in_queue(JobStretchState::Waits)),
         Type::CancelRequested => (QUEUE, None, holds),
         Type::DuplicateSuppressed => (QUEUE, Some(SENDER), before),
     }
@@ -321,6 +329,7 @@ const fn outcome_of(kind: JobEventType) -> Option<AttemptOutcome> {
         Type::Succeeded => Some(AttemptOutcome::Succeeded),
         Type::Failed => Some(AttemptOutcome::Failed),
         Type::Snoozed => Some(AttemptOutcome::Snoozed),
+        Type::WaitStarted => Some(AttemptOutcome::Suspended),
         Type::LeaseExpired => Some(AttemptOutcome::Lost),
         Type::Cancelled | Type::Quarantined | Type::Discarded => Some(AttemptOutcome::Ended),
         Type::JobCreated
@@ -331,6 +340,7 @@ const fn outcome_of(kind: JobEventType) -> Option<AttemptOutcome> {
         | Type::ResultSaved
         | Type::RetryScheduled
         | Type::RunRequested
+        | Type::WaitEnded
         | Type::LeaseRegained
         | Type::CancelRequested
         | Type::Replayed
@@ -361,6 +371,8 @@ const fn type_of(kind: EventKind) -> Option<JobEventType> {
         EventKind::Discarded => Type::Discarded,
         EventKind::DuplicateSuppressed => Type::DuplicateSuppressed,
         EventKind::RunRequested => Type::RunRequested,
+        EventKind::WaitStarted => Type::WaitStarted,
+        EventKind::WaitEnded => Type::WaitEnded,
         EventKind::AckSent | EventKind::LateCallRejected => return None,
     })
 }

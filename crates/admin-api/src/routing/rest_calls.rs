@@ -95,7 +95,9 @@ async fn call(
     let (method, query) = (head.method.as_str(), head.uri.query());
     let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
     let reveals = parameters.any(|(name, value)| matches!(&*name, "payload" | "output") && value != "false");
-    if root == "claims" || reveals {
+    // A known step is answered with its first result.
+    let adds_parts = (method, root) == ("POST", "jobs") && rest.ends_with("/parts");
+    if root == "claims" || reveals || adds_parts {
         api.caller.require_bodies()?;
     }
     let tenant = api.own_account(tenant)?;
@@ -174,6 +176,13 @@ fn hide_results(document: &mut Value) {
             if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
                 metadata.clear();
             }
+            // That of a child, in a list of parts.
+            let is_part = fields.contains_key("started");
+            if let Some(message) = fields.get_mut("error").and_then(|error| error.get_mut("message"))
+                && is_part
+            {
+                *message = Value::Null;
+            }
             fields.remove("unique_key");
             fields.values_mut().for_each(hide_results);
         }
@@ -187,6 +196,7 @@ fn noted<'a>(method: &str, [root, rest]: [&'a str; 2], reveals: bool) -> Option<
     match (method, root) {
         ("POST", "claims") => Some(("job.claim", rest)),
         ("GET", "jobs") if reveals => Some(("job.reveal", rest)),
+        ("PUT", "jobs") if rest.split('/').nth(2) == Some("signals") => Some(("job.signal", rest)),
         ("GET", "schedules") if reveals => Some(("schedule.reveal", rest)),
         _ => {
             let mut of_root = NOTED.iter().filter(|noted| noted[..2] == [method, root]);

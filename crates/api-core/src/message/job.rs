@@ -44,6 +44,11 @@ pub fn named(attributes: &[Checked<'_>], body: &str) -> Result<Option<Box<NewJob
     })))
 }
 
+/// Returns a digest that JSON texts with the same value share.
+pub fn value_digest(json: &str) -> [u8; 8] {
+    Spec::digest_of(None, 0, canonical(json).as_deref().unwrap_or(json.as_bytes()))
+}
+
 fn value<T: FromStr<Err: ToString>>(attributes: &[Checked<'_>], name: &str) -> Result<Option<T>, ApiError> {
     let Some(attribute) = attributes
         .iter()

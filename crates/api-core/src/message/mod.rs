@@ -15,4 +15,4 @@ pub use characters::{are_allowed, first_refused};
 pub use digest::{HexDigest, UuidText};
 pub use draft::{Draft, Outgoing, Sent, is_trace_header, sequence_text};
 pub use group_id::check_id;
-pub use job::{JOB_ID, JOB_KIND, PAYLOAD_VERSION, named as named_job};
+pub use job::{JOB_ID, JOB_KIND, PAYLOAD_VERSION, named as named_job, value_digest};

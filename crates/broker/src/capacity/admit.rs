@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admission::{Meters, Resource, Shortage};
-use queue_core::{Command, Held, JobGrowth, Partition, QueueError, Quota, Success, TopicStep};
+use queue_core::{Command, Held, JobGrowth, Partition, QueueError, Quota, TopicStep};
 use types::{QueueId, TenantId};
 
 use crate::capacity::footprint::{DiskSample, DiskUsage};
@@ -195,7 +195,10 @@ impl Capacity {
         }
         self.check_job_change(state, command)?;
         if let Command::Succeed { queue, success } = command {
-            self.check_success(state, command, *queue, success)?;
+            let output = success.output.as_ref().map_or(0, |output| output.len() as u64);
+            self.check_results(state, command, *queue, output)?;
+        } else if let Command::Workflow { queue, call } = command {
+            self.check_results(state, command, *queue, partition.step_bytes(*queue, call))?;
         }
         if command.free_bytes() >= LONG_CHANGE_BYTES
             && let Some(tenant) = configurer(partition, command)
@@ -346,14 +349,14 @@ impl Capacity {
         self.check_job_growth(state, queue)
     }
 
-    /// Refuses a success only far beyond the limits at which new jobs are refused: only workers can empty the queue. What its
-    /// follow-ups add is checked like a submission besides.
-    fn check_success(
+    /// Refuses a success or a step only far beyond the limits at which new jobs are refused: only workers can empty the queue.
+    /// What follow-ups and children add is checked like a submission besides.
+    fn check_results(
         &mut self,
         state: State<'_>,
         command: &Command,
         queue: QueueId,
-        success: &Success,
+        output: u64,
     ) -> Result<(), Refusal> {
         let partition = state.partition;
         let Some(tenant) = partition.queue(queue).map(|queue| queue.key().tenant) else {
@@ -364,7 +367,6 @@ impl Capacity {
         {
             return Err(NO_DISK);
         }
-        let output = success.output.as_ref().map_or(0, |output| output.len() as u64);
         let wanted = partition.held(tenant).bytes + output;
         if output > 0 && partition.bytes_max(tenant).is_some_and(|max| wanted / 2 > max) {
             return Err(Refusal::Quota(QueueError::QuotaExceeded(Quota::Bytes)));
@@ -426,7 +428,7 @@ fn adds_jobs(command: &Command) -> Option<bool> {
         Some(entries.iter().any(|entry| entry.job.is_some()))
     } else if let Command::Publish(publish) = command {
         Some(publish.messages.iter().any(|message| message.job.is_some()))
-    } else if matches!(command, Command::Succeed { .. }) {
+    } else if matches!(command, Command::Succeed { .. } | Command::Workflow { .. }) {
         Some(true)
     } else {
         matches!(command, Command::Topic(change) if matches!(change.step, TopicStep::Backfill { .. }))

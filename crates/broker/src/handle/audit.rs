@@ -213,6 +213,9 @@ fn event_of(command: &Command) -> Option<&'static str> {
         Command::StartMoveTask { .. } => "message move started",
         Command::Schedule { change, .. } if matches!(change.step, ScheduleStep::Delete) => "schedule deleted",
         Command::Job { call, .. } if matches!(call.step, JobStep::Discard { .. }) => "job discard requested",
+        Command::Job { call, .. } if call.step == JobStep::ReplayAfresh => {
+            "job replay without its parts requested"
+        }
         Command::Job { call, .. } if matches!(call.step, JobStep::Cancel { .. }) => {
             "job cancellation requested"
         }

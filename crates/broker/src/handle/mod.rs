@@ -29,7 +29,7 @@ pub use find_message::FoundMessages;
 pub use forwarded::Asker;
 pub(crate) use frozen::read_stored;
 pub use frozen::{DamagedContent, Frozen, FrozenContent};
-pub use jobs::JobContent;
+pub use jobs::{JobContent, PartPage};
 pub use listing::Listing;
 pub use operators::{PEEK_BYTES_MAX, Peeked};
 pub use partitions::{has_written, track_writes};

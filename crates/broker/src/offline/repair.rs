@@ -12,7 +12,7 @@ use journal::{
     Disk, Event, Journal, JournalError, LocalJournal, LocalOptions, Lock, LogRepair, ProposeError,
     damage_of_kept, keep_aside, repair_log, segment_name,
 };
-use queue_core::{Command, Entry, Handle, LossCause};
+use queue_core::{Command, Entry, Handle, LossCause, NewPart};
 use types::{LogIndex, QueueId, QueueKey};
 
 use crate::offline::inspect::{messages, read_contents, read_stored, slots};
@@ -70,6 +70,12 @@ impl Dropped {
                 self.sent += publish.copies() as u64;
             } else if let Command::Succeed { success, .. } = command {
                 self.sent += success.follow_ups.len() as u64;
+            } else if let Command::Workflow { call, .. } = command {
+                let children = call
+                    .new_parts()
+                    .iter()
+                    .filter(|part| matches!(part, NewPart::Child(..)));
+                self.sent += children.count() as u64;
             } else if let Command::Delete { handles, .. } = command {
                 self.deleted += handles.len() as u64;
             }

@@ -11,6 +11,7 @@ use types::{LogIndex, QueueId, QueueKey, Timestamp, WallTime};
 use crate::deliveries::Waiter;
 use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batch, Origin, Pending};
+use crate::owner::observer::JobCount;
 use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::{Reply, Submitted, Taken, WaiterId};
 use crate::store::Written;
@@ -283,9 +284,14 @@ impl<R> Owner<R> {
                 .filter(|(message, result)| !result.is_repeated && message.copies() > 0);
             turn.published
                 .extend(new.map(|(message, _)| (publish.key.clone(), message.contents[0].bytes.clone())));
-        } else if matches!(command, Command::Succeed { .. }) {
+        } else if matches!(command, Command::Succeed { .. } | Command::Workflow { .. }) {
             let is_new = |effect: &&Effect| matches!(effect, Effect::Job { event, .. } if *event == EventKind::Enqueued);
             turn.commit.sent += applied.effects.iter().filter(is_new).count() as u64;
+            if let Ok(Outcome::Workflow(answer)) = &applied.outcome {
+                let new = answer.parts.iter().flatten().filter(|part| part.is_new);
+                turn.jobs
+                    .extend(new.map(|part| JobCount::Part(part.key.kind.name())));
+            }
         }
         self.follow_policy(command, turn);
     }
@@ -340,6 +346,7 @@ impl<R> Owner<R> {
             Ok(Outcome::Schedule(answer)) => Reply::Schedule(answer),
             Ok(Outcome::Published(results)) => Reply::Published(results),
             Ok(Outcome::Job(answer)) => Reply::Job(answer),
+            Ok(Outcome::Workflow(answer)) => Reply::Workflow(answer),
             Ok(Outcome::Received(deliveries)) => {
                 let with_content = |delivery: queue_core::Delivery| {
                     let content = self.contents.get(delivery.handle.slot, delivery.content_bytes);

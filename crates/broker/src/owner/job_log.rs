@@ -50,8 +50,7 @@ impl JobLog {
         );
         let code = job.error.as_ref().filter(|_| has_code).map(|error| &*error.code);
         counts.extend(milliseconds.map(JobCount::Ran));
-        counts.extend(count_of(event, code));
-        counts.extend((event == EventKind::Failed && has_timed_out(&job)).then_some(JobCount::TimedOut));
+        counts.extend(count_of(&job, event, code));
         let key = partition.queue(home.queue).map(Queue::key);
         let account = key.map(|key| key.tenant);
         if let Some(reason) = drop_reason(command, &job, event) {
@@ -137,7 +136,7 @@ fn has_timed_out(job: &Job) -> bool {
     failures.last().is_some_and(|event| event.word == Some("timeout"))
 }
 
-fn count_of(event: EventKind, code: Option<&str>) -> Option<JobCount> {
+fn count_of(job: &Job, event: EventKind, code: Option<&str>) -> Option<JobCount> {
     match event {
         EventKind::Succeeded | EventKind::Cancelled | EventKind::Discarded => {
             Some(JobCount::Ended(event.name()))
@@ -146,6 +145,8 @@ fn count_of(event: EventKind, code: Option<&str>) -> Option<JobCount> {
             let own = SERVER_CODES.into_iter().find(|own| Some(*own) == code);
             Some(JobCount::Quarantined(own.unwrap_or("worker")))
         }
+        EventKind::Failed => has_timed_out(job).then_some(JobCount::TimedOut),
+        EventKind::WaitStarted => job.awaited().map(|(wait, _)| JobCount::Wait(wait.target.name())),
         EventKind::DuplicateSuppressed => Some(JobCount::Repeated),
         EventKind::LateCallRejected => Some(JobCount::LateCall),
         EventKind::Created
@@ -154,7 +155,6 @@ fn count_of(event: EventKind, code: Option<&str>) -> Option<JobCount> {
         | EventKind::Delivered
         | EventKind::ResultReserved
         | EventKind::ResultSaved
-        | EventKind::Failed
         | EventKind::RetryScheduled
         | EventKind::Snoozed
         | EventKind::LeaseExpired
@@ -162,6 +162,7 @@ fn count_of(event: EventKind, code: Option<&str>) -> Option<JobCount> {
         | EventKind::CancelRequested
         | EventKind::Replayed
         | EventKind::RunRequested
+        | EventKind::WaitEnded
         | EventKind::AckSent => None,
     }
 }

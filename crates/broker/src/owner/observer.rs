@@ -65,7 +65,13 @@ impl Commit {
                     || matches!(command, Command::Succeed { .. });
                 self.deleted += u64::from(is_done && answer.refused.is_none());
             }
-            Ok(Outcome::Entries(_) | Outcome::Queue(_) | Outcome::Moved(_) | Outcome::Schedule(_))
+            Ok(
+                Outcome::Entries(_)
+                | Outcome::Queue(_)
+                | Outcome::Moved(_)
+                | Outcome::Schedule(_)
+                | Outcome::Workflow(_),
+            )
             | Err(_) => {}
         }
     }
@@ -82,6 +88,10 @@ pub enum JobCount {
     Dropped(&'static str),
     /// An attempt failed with the code `timeout`, whether the server or its worker said so.
     TimedOut,
+    /// It got a part of the type with this name.
+    Part(&'static str),
+    /// It began to wait for what has this name.
+    Wait(&'static str),
     /// It was submitted again.
     Repeated,
     /// A worker called with a lease that had ended.

@@ -8,7 +8,7 @@ use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError, QueueView, Topi
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::state::{Owner, Turn, elsewhere, missing};
-use crate::protocol::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
+use crate::protocol::{FoundParts, Look, PartQuery, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
 
 /// How long a look at all accounts waits for their timers. One account may have millions that are due.
 const SETTLE_MAX: Duration = Duration::from_millis(100);
@@ -148,6 +148,35 @@ impl<R> Owner<R> {
         }))
     }
 
+    fn parts(&self, query: &PartQuery) -> Reply {
+        /// A page ends with the part whose output passes this.
+        const OUTPUT_BYTES: u32 = 1 << 20;
+        let Some(queue) = self.partition.queue_id(&query.key) else {
+            return missing();
+        };
+        let Some(mut parts) = self
+            .partition
+            .job_parts(queue, &query.id, &query.search, query.max + 1)
+        else {
+            return Reply::Refused(QueueError::NoSuchJob);
+        };
+        let (mut outputs, mut bytes, mut shown) = (Vec::new(), 0, 0);
+        while shown < parts.len().min(query.max) && bytes < OUTPUT_BYTES {
+            if let Some((slot, length)) = parts[shown].output.filter(|_| query.with_outputs) {
+                outputs.extend(self.show(slot));
+                bytes += length;
+            }
+            shown += 1;
+        }
+        let has_more = shown < parts.len();
+        parts.truncate(shown);
+        Reply::Parts(Box::new(FoundParts {
+            parts,
+            has_more,
+            outputs,
+        }))
+    }
+
     fn describe(&self, key: &QueueKey) -> Reply {
         let id = self.partition.queue_id(key);
         let Some(queue) = id.and_then(|id| self.partition.queue(id)) else {
@@ -219,6 +248,7 @@ impl<R> Owner<R> {
             Look::Jobs => Reply::Picture(self.shown.jobs.at(self.index, || {
                 self.partition.ledger().picture().at_level(self.partition.level())
             })),
+            Look::Parts(query) => self.parts(&query),
             Look::JobOutput(key, id) => {
                 let queue = self.partition.queue_id(&key);
                 let slot = queue.and_then(|queue| self.partition.job_output(queue, &id));

@@ -224,6 +224,8 @@ impl<R> Owner<R> {
             // A repeated success adds nothing, so no limit may refuse it, and its contents need not be written.
             let (queue, call) = (*queue, Box::new(success.to_call()));
             command = Command::Job { queue, call };
+        } else if let Command::Workflow { queue, call } = &mut command {
+            self.partition.drop_known_contents(*queue, call);
         }
         if let Command::Publish(publish) = &command
             && self.changes_nothing(publish)

@@ -76,6 +76,8 @@ impl From<Reply> for BrokerError {
             | Reply::Entries(_)
             | Reply::Moved(_)
             | Reply::Job(_)
+            | Reply::Workflow(_)
+            | Reply::Parts(_)
             | Reply::Submitted(_)
             | Reply::Jobs(_)
             | Reply::Limits(_)

@@ -19,6 +19,6 @@ pub use forwarder::{Arrival, ForwardError, Forwarder, Forwarding, Partitions};
 pub use random::{OsRandom, Random, SeededRandom};
 pub(crate) use request::{Answer, ReplyTo};
 pub use request::{
-    Input, JobWait, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request,
-    Shown, Submitted, Taken, WaiterId, Write,
+    FoundParts, Input, JobWait, Look, Named, PartQuery, QueueDescription, QueuePage, Read, Receive,
+    ReceivedMessage, Reply, Request, Shown, Submitted, Taken, WaiterId, Write,
 };

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admission::{Resource, Shortage};
-use job_core::{Job, JobId, Picture, Word};
+use job_core::{Job, JobId, PartSearch, Picture, Word};
 use journal::File;
 use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, HostChange, JobAnswer, JobSummary, LimitsStatus,
-    Losses, Mark, MessageView, MoveTask, OperatorChange, PartitionSnapshot, PeekOptions, Published,
+    Losses, Mark, MessageView, MoveTask, OperatorChange, Part, PartitionSnapshot, PeekOptions, Published,
     QueueAttributes, QueueError, QueueView, ScheduleAnswer, SchedulePage, TopicStep, TopicTotals,
-    TransferStep,
+    TransferStep, WorkflowAnswer,
 };
 use tokio::sync::oneshot;
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, TopicKey, WallTime, limits};
@@ -241,6 +241,7 @@ impl Request {
             Self::Receive(receive) => Some(receive.key.tenant),
             Self::Read(read) => read.tenant(),
             Self::Look(Look::JobContent(key, _) | Look::JobOutput(key, _)) => Some(key.tenant),
+            Self::Look(Look::Parts(query)) => Some(query.key.tenant),
             Self::Release(_)
             | Self::Cancel { .. }
             | Self::Undelivered { .. }
@@ -410,6 +411,8 @@ pub enum Look {
     JobContent(QueueKey, JobId),
     /// The output of a job, in the same form.
     JobOutput(QueueKey, JobId),
+    /// Parts of a job.
+    Parts(Box<PartQuery>),
 }
 
 impl Look {
@@ -417,6 +420,7 @@ impl Look {
     pub(crate) fn account(&self) -> Option<TenantId> {
         match self {
             Self::JobContent(key, _) | Self::JobOutput(key, _) => Some(key.tenant),
+            Self::Parts(query) => Some(query.key.tenant),
             Self::Messages(queue, _) => Some(queue.tenant()),
             Self::StateFor(tenant) | Self::QueueName(tenant, _) => Some(*tenant),
             Self::Queues
@@ -496,6 +500,30 @@ pub struct Receive {
     pub worker: Option<Word>,
 }
 
+/// Which parts of a job are asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartQuery {
+    /// The queue of the job.
+    pub key: QueueKey,
+    /// The job.
+    pub id: JobId,
+    /// Which parts.
+    pub search: PartSearch,
+    /// How many at most.
+    pub max: usize,
+    /// Whether their outputs are to be read.
+    pub with_outputs: bool,
+}
+
+/// The parts that a [`PartQuery`] finds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FoundParts {
+    pub(crate) parts: Vec<Part>,
+    pub(crate) has_more: bool,
+    /// Their outputs, in the same form as [`Look::Contents`].
+    pub(crate) outputs: Vec<Taken>,
+}
+
 /// What an owner answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs)]
@@ -513,6 +541,8 @@ pub enum Reply {
     Moved(u64),
     Published(Vec<Published>),
     Job(Box<JobAnswer>),
+    Workflow(Box<WorkflowAnswer>),
+    Parts(Box<FoundParts>),
     Submitted(Vec<Submitted>),
     /// With the last entry that was applied.
     Jobs(Box<(LogIndex, JobSummary)>),
@@ -577,6 +607,8 @@ answers! {
     Moved: u64,
     Published: Vec<Published>,
     Job: Box<JobAnswer>,
+    Workflow: Box<WorkflowAnswer>,
+    Parts: Box<FoundParts>,
     Submitted: Vec<Submitted>,
     Jobs: Box<(LogIndex, JobSummary)>,
     Limits: LimitsStatus,

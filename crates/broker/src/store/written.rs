@@ -93,6 +93,8 @@ fn content_of(command: &Command, position: usize) -> Option<&Arc<[u8]>> {
         publish.contents().nth(position).map(|content| &content.bytes)
     } else if let Command::Succeed { success, .. } = command {
         success.contents().nth(position)
+    } else if let Command::Workflow { call, .. } = command {
+        call.contents().nth(position)
     } else if let Command::Host(change) = command {
         change.contents().get(position).map(|(_, content)| content)
     } else {
@@ -106,6 +108,8 @@ fn count_contents(command: &Command) -> usize {
         publish.contents().count()
     } else if let Command::Succeed { success, .. } = command {
         success.contents().count()
+    } else if let Command::Workflow { call, .. } = command {
+        call.contents().count()
     } else if let Command::Host(change) = command {
         change.contents().len()
     } else {

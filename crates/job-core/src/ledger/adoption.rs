@@ -9,9 +9,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use types::{QueueId, Slot, Timestamp};
 
+use super::parts::{family_of, lost_child};
 use super::{Ended, Ledger, Tables, end_of, hash, hash_of};
 use crate::row::{Head, Mark};
-use crate::{Home, Replay, Row, RowId};
+use crate::{Family, Home, Replay, Row, RowId};
 
 /// What the jobs of some queues need of their ledger beside their rows.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -31,6 +32,10 @@ impl JobCounters {
         }
     }
 }
+
+/// The numbers that the families of one adoption get. Those of another ledger may be in use in this one.
+#[derive(Debug, Default)]
+pub struct Renumbered(BTreeMap<Family, Family>);
 
 impl Tables {
     /// Returns the queue of a row, unless the row is free.
@@ -55,7 +60,27 @@ impl Tables {
         }
         found.sort_unstable_by_key(|(row, position, ..)| (*position, *row));
         let rows = found.into_iter();
-        rows.map(|(_, _, ended, bytes)| (ended, Arc::clone(bytes)))
+        let mut rows = Vec::from_iter(rows.map(|(_, _, ended, bytes)| (ended, Arc::clone(bytes))));
+        rows.extend(self.lost_children(&rows, is_wanted));
+        rows
+    }
+
+    /// Returns records for the children of these rows that are in other queues. Those were purged or deleted, and not yet swept.
+    fn lost_children(
+        &self,
+        rows: &[(Timestamp, Arc<[u8]>)],
+        is_wanted: impl Fn(Home) -> bool,
+    ) -> Vec<(Timestamp, Arc<[u8]>)> {
+        let rows = rows.iter().map(|(_, bytes)| Row::read(bytes));
+        let parents = BTreeMap::from_iter(rows.filter_map(|row| Some((family_of(&row.job)?, row.home))));
+        if parents.is_empty() {
+            return Vec::new();
+        }
+        let others = self.rows.iter().flatten();
+        others
+            .filter(|bytes| !is_wanted(Head::read(bytes).0.home))
+            .filter_map(|bytes| lost_child(&Row::read(bytes), |family| parents.get(&family).copied()))
+            .map(|record| (Timestamp::ZERO, record.to_bytes()))
             .collect()
     }
 
@@ -85,7 +110,16 @@ impl Ledger {
     }
 
     /// Adds a row of another ledger, whose slots are those of this partition by now. `ended` counts if its job has ended.
-    pub fn adopt(&mut self, mut row: Row, ended: Timestamp) -> RowId {
+    pub fn adopt(&mut self, mut row: Row, ended: Timestamp, families: &mut Renumbered) -> RowId {
+        if row.job.workflow().is_some() {
+            row.job.change_workflow(|workflow| {
+                let of_parent = workflow.part.as_mut().map(|(family, _)| family);
+                for family in workflow.family.iter_mut().chain(of_parent) {
+                    let new = families.0.entry(*family);
+                    *family = *new.or_insert_with(|| Family(self.next_number()));
+                }
+            });
+        }
         let id = self.take_free_row();
         if matches!(row.mark, Mark::Ended(_)) {
             let second = second_of(ended);
@@ -97,9 +131,11 @@ impl Ledger {
             self.places.set(slot.0, id);
         }
         self.put(RowId(id), &row);
-        let rows = &self.tables.rows;
-        let hash = hash(row.home, row.job.spec.id.as_bytes());
-        self.index.insert(hash, id, |row| hash_of(rows, row));
+        if !row.job.is_record() {
+            let rows = &self.tables.rows;
+            let hash = hash(row.home, row.job.spec.id.as_bytes());
+            self.index.insert(hash, id, |row| hash_of(rows, row));
+        }
         RowId(id)
     }
 
@@ -112,7 +148,7 @@ impl Ledger {
             }
             let home = self.head(row).map(|head| head.home);
             if home.is_some_and(|home| is_wanted(home.queue) && !self.tallies.contains_key(&home)) {
-                parted.extend(self.free(RowId(row)).slot);
+                parted.extend(self.free_stale(RowId(row)));
             }
         }
         parted

@@ -3,7 +3,7 @@
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use super::accounts::operate;
-use super::jobs::{job, limit_jobs, replay_jobs, schedule, succeed};
+use super::jobs::{job, limit_jobs, replay_jobs, schedule, succeed, workflow};
 use super::messages::{change_visibility, delete, discard, give_back, receive};
 use super::placement::{host, place};
 use super::queues::{
@@ -69,6 +69,7 @@ pub(super) fn apply(
         Command::Operate(change) => operate::apply(partition, context, change),
         Command::Job { queue, call } => job::apply(partition, context, *queue, call),
         Command::Succeed { queue, success } => succeed::apply(partition, context, *queue, success),
+        Command::Workflow { queue, call } => workflow::apply(partition, context, *queue, call),
         Command::ReplayJobs { queue, plan } => replay_jobs::apply(partition, *queue, plan.as_deref()),
         Command::Schedule { queue, change } => schedule::apply(partition, context, *queue, change),
         Command::ForgetJobs { before } => Ok(job::forget(partition, *before)),

@@ -70,6 +70,8 @@ pub enum JobStep {
         /// What happens to the job.
         action: Action,
     },
+    /// Like `Replay`, but it drops its parts first. From [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL) on.
+    ReplayAfresh,
 }
 
 impl From<Action> for JobStep {

@@ -6,3 +6,4 @@ pub(crate) mod schedule_table;
 pub(crate) mod success;
 mod template;
 pub(crate) mod work_step;
+pub(crate) mod workflow;

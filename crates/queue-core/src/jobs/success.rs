@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use job_core::{JobId, ResultRef};
+use serde::{Deserialize, Serialize};
 use types::QueueName;
 
 use crate::{EnqueueEntry, Handle, JobCall, JobStep, WorkStep};
@@ -29,6 +30,23 @@ pub struct FollowUp {
     pub queue: QueueName,
     /// Its message.
     pub entry: EnqueueEntry,
+}
+
+/// Why a follow-up cannot be submitted. Sent between nodes: variants come at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum FollowUpError {
+    /// Its queue does not exist.
+    #[error("its queue does not exist")]
+    NoSuchQueue,
+    /// Its queue, or an earlier follow-up, has a different job with its id.
+    #[error("a different job has its id")]
+    Conflict,
+    /// It is longer than its queue allows.
+    #[error("it is longer than its queue allows")]
+    TooLong,
+    /// It is no new job, or does not fit the type of its queue. The API refuses that before.
+    #[error("it is no job that its queue can take")]
+    Malformed,
 }
 
 impl Success {

@@ -7,7 +7,7 @@ use crate::jobs::schedule::ScheduleChange;
 use crate::queues::task::TaskId;
 use crate::{
     AttributeChange, Chosen, Disposal, EnqueueEntry, Handle, HostChange, JobCall, JobLimits, OperatorChange,
-    PlacementChange, Publish, Success, TopicChange, TopicStep,
+    PlacementChange, Publish, Success, TopicChange, TopicStep, WorkflowCall,
 };
 
 /// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header, encryption.
@@ -224,6 +224,13 @@ pub enum Command {
     Place(Box<PlacementChange>),
     /// Founds a partition, or lets an account arrive or leave. From [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL) on.
     Host(Box<HostChange>),
+    /// Adds parts to a job, lets it wait, or gives it a signal. From [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL) on.
+    Workflow {
+        /// The queue that the job was submitted to.
+        queue: QueueId,
+        /// The call.
+        call: Box<WorkflowCall>,
+    },
 }
 
 impl Command {
@@ -279,6 +286,7 @@ impl Command {
             | Self::UntagQueue { queue, .. }
             | Self::Job { queue, .. }
             | Self::Succeed { queue, .. }
+            | Self::Workflow { queue, .. }
             | Self::ReplayJobs { queue, .. }
             | Self::LimitJobs { queue, .. }
             | Self::Schedule { queue, .. }
@@ -320,6 +328,7 @@ impl Command {
                 .map(|content| content.bytes.len() + 4 * content.subscriptions.len())
                 .sum(),
             Self::Succeed { success, .. } => success.contents().map(|content| content.len()).sum(),
+            Self::Workflow { call, .. } => call.contents().map(|content| content.len()).sum(),
             Self::TagQueue { tags, .. } => pairs(tags),
             Self::Schedule { change, .. } => change.text_bytes(),
             Self::Host(change) => change.content_bytes() + change.state_bytes(),

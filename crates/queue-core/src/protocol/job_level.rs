@@ -3,7 +3,8 @@
 use job_core::{NewJob, UniqueUntil};
 
 use crate::{
-    Command, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL, WorkStep,
+    Command, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL,
+    WORKFLOWS_LEVEL, WorkStep,
 };
 
 impl Command {
@@ -49,6 +50,7 @@ impl Command {
         } else if let Self::Job { call, .. } = self {
             match &call.step {
                 JobStep::Work(_, step) => step.level(),
+                JobStep::ReplayAfresh => WORKFLOWS_LEVEL,
                 JobStep::Run => JOBS_2_LEVEL,
                 JobStep::IfUnchanged { .. } => DIAGNOSIS_LEVEL,
                 JobStep::Cancel { .. } | JobStep::Replay | JobStep::Discard { .. } => JOBS_LEVEL,
@@ -91,6 +93,7 @@ impl WorkStep {
 
 fn level_of<'a>(jobs: impl IntoIterator<Item = &'a NewJob>) -> u32 {
     let level = |job: &NewJob| match job.extras.unique_until {
+        _ if job.extras.is_fresh => WORKFLOWS_LEVEL,
         UniqueUntil::Ended if job.extras.is_empty() => JOBS_LEVEL,
         UniqueUntil::Ended => JOBS_2_LEVEL,
         UniqueUntil::Started | UniqueUntil::Failed => WORKERS_LEVEL,

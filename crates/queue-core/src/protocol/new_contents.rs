@@ -21,6 +21,8 @@ impl Command {
         } else if let Self::Succeed { success, .. } = self {
             let follow_ups = success.follow_ups.iter_mut().map(|one| &mut one.entry.content);
             follow_ups.chain(&mut success.output).collect()
+        } else if let Self::Workflow { call, .. } = self {
+            call.contents_mut()
         } else {
             Vec::new()
         }

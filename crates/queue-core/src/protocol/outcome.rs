@@ -5,7 +5,7 @@ use types::{MessageId, QueueId, Sequence, Slot};
 
 use crate::jobs::schedule::ScheduleAnswer;
 use crate::messages::delivery::Delivery;
-use crate::{JobAnswer, Published, QueueError};
+use crate::{JobAnswer, Published, QueueError, WorkflowAnswer};
 
 /// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +37,8 @@ pub enum Outcome {
     Published(Vec<Published>),
     /// A change of a schedule.
     Schedule(Box<ScheduleAnswer>),
+    /// What a call about the parts of a job came to.
+    Workflow(Box<WorkflowAnswer>),
 }
 
 /// A message that was added, or the one that a repeated send repeats.

@@ -3,7 +3,7 @@
 
 use types::LogIndex;
 
-use crate::{Applied, Delivery, Effect, Enqueued, Outcome, QueueError};
+use crate::{Applied, Delivery, Effect, Enqueued, Outcome, QueueError, WorkflowAnswer};
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.
@@ -73,6 +73,15 @@ impl RunningHash {
         self.add(delivery.payload.index.0);
     }
 
+    fn add_workflow(&mut self, answer: &WorkflowAnswer) {
+        self.add(answer.state as u64);
+        self.add(answer.parts.as_ref().map_or(u64::MAX, |parts| parts.len() as u64));
+        for part in answer.parts.iter().flatten() {
+            let slot = part.output.map_or(u32::MAX, |(slot, _)| slot.0);
+            self.add(u64::from(slot) << 1 | u64::from(part.is_new));
+        }
+    }
+
     fn add_enqueued(&mut self, enqueued: &Enqueued) {
         self.add(enqueued.sequence.0);
         self.add(enqueued.slot.map_or(u64::MAX, |slot| u64::from(slot.0)));
@@ -86,6 +95,7 @@ impl RunningHash {
             Ok(Outcome::Queue(queue)) => self.add(queue.0),
             Ok(Outcome::Moved(moved)) => self.add(*moved),
             Ok(Outcome::Schedule(answer)) => self.add(answer.schedule.revision),
+            Ok(Outcome::Workflow(answer)) => self.add_workflow(answer),
             Ok(Outcome::Enqueued(results)) => {
                 for result in results {
                     match result {

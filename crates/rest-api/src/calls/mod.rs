@@ -1,5 +1,6 @@
 //! The calls about jobs, one file each, and what several of them do.
 
+pub(super) mod add_parts;
 pub(super) mod cancel_job;
 pub(super) mod claim_from_queues;
 pub(super) mod claim_jobs;
@@ -9,6 +10,7 @@ pub(super) mod fail_job;
 pub(super) mod heartbeat_job;
 pub(super) mod job_limits;
 pub(super) mod list_jobs;
+pub(super) mod list_parts;
 pub(super) mod list_schedules;
 pub(super) mod pause_schedule;
 pub(super) mod put_schedule;
@@ -23,12 +25,15 @@ pub(super) mod show_job;
 pub(super) mod show_quarantine;
 pub(super) mod show_replay;
 pub(super) mod show_schedule;
+pub(super) mod signal_job;
 pub(super) mod snooze_job;
 pub(super) mod start_replay;
 pub(super) mod stop_replay;
 pub(super) mod submit_job;
 pub(super) mod submit_jobs;
 pub(super) mod succeed_job;
+pub(super) mod suspend_job;
+mod workflows;
 
 use std::str::FromStr;
 
@@ -40,10 +45,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
 
-use super::view::{JobView, MessageView, Time, WorkedView};
+use super::view::{JobView, MessageView, WorkedView};
 use crate::call::{Call, Place};
 use crate::field::bad_field;
 use crate::shape::Shape;
+use crate::time::Time;
 
 /// A call without a body.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -192,7 +198,11 @@ async fn decide(
     let wanted = match step {
         JobStep::Cancel { .. } => Some(State::Cancelled),
         JobStep::Discard { .. } => Some(State::Discarded),
-        JobStep::Work(..) | JobStep::Replay | JobStep::Run | JobStep::IfUnchanged { .. } => None,
+        JobStep::Work(..)
+        | JobStep::Replay
+        | JobStep::ReplayAfresh
+        | JobStep::Run
+        | JobStep::IfUnchanged { .. } => None,
     };
     let is_run = matches!(step, JobStep::Run);
     let told = context.broker.tell_job(key.clone(), JobCall { id, step }).await;

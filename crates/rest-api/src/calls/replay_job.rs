@@ -1,6 +1,6 @@
 //! Runs a job again.
 
-use job_core::Via;
+use job_core::{Via, WORKFLOWS_LEVEL};
 use queue_core::{Content, JobStep};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -30,6 +30,8 @@ pub(crate) struct Body<'a> {
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     group: Option<Text<'a>>,
+    /// Drops its steps, signals and children, and cancels the open children
+    fresh: Option<bool>,
 }
 
 impl Call for ReplayJob {
@@ -37,8 +39,9 @@ impl Call for ReplayJob {
     const PATH: &'static str = "/jobs/{queue}/{id}/replay";
     const SUMMARY: &'static str = "Returns a quarantined job to its queue, with all its attempts. With a new payload, a cancelled or \
          discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
-         goes to the end of its message group. The metadata stays, unless the job had ended.";
-    const TAKES: &'static str = "nothing, or `payload` or `body` with `payload_version` and `group`";
+         goes to the end of its message group. The metadata stays, unless the job had ended. The job keeps its parts, unless the payload \
+         differs or `fresh` is true.";
+    const TAKES: &'static str = "nothing, or `payload` or `body` with `payload_version` and `group`; `fresh`";
     const ACCESS: Access = Access::Owner;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::of::<Body<'_>, JobView<'_>>(&[200]);
@@ -46,11 +49,20 @@ impl Call for ReplayJob {
 
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
+        let is_fresh = body.fresh == Some(true);
+        if is_fresh {
+            context.broker.require_level(WORKFLOWS_LEVEL)?;
+        }
         if body.payload.is_none() && body.body.is_none() {
             if body.payload_version.is_some() || body.group.is_some() {
                 return Err(invalid("payload_version and group need a payload or a body."));
             }
-            let (answer, key) = decide(context, key, path.id, JobStep::Replay).await?;
+            let step = if is_fresh {
+                JobStep::ReplayAfresh
+            } else {
+                JobStep::Replay
+            };
+            let (answer, key) = decide(context, key, path.id, step).await?;
             return show(context, &key, path.id, &answer);
         }
         let known = context.broker.job(key.clone(), word("id", path.id)?).await;
@@ -72,6 +84,7 @@ impl Call for ReplayJob {
             payload_version: body.payload_version.or(Some(spec.payload_version)),
             group,
             metadata,
+            is_fresh,
             ..Submission::default()
         };
         let submitted = Box::pin(submission.submit(context, key, path.id, Via::Replay));

@@ -76,6 +76,8 @@ pub(crate) struct Submission<'a> {
     pub(super) unique_until: Option<Text<'a>>,
     /// Up to 7 texts for the handler
     pub(super) metadata: Option<Metadata>,
+    #[serde(skip)]
+    pub(super) is_fresh: bool,
 }
 
 impl Call for SubmitJob {
@@ -249,6 +251,7 @@ impl Submission<'_> {
     /// Gives a job what its message does not say.
     fn describe(&self, context: &Context<'_>, job: &mut NewJob) -> Result<(), ApiError> {
         job.max_attempts = self.max_attempts;
+        job.extras.is_fresh = self.is_fresh;
         job.extras.timeout_seconds = self.timeout_seconds;
         job.extras.backoff = self.backoff.map(BackoffJson::check).transpose()?;
         job.extras.unique_key = self.unique_key.as_deref().map(|key| UniqueKey(key.into()));

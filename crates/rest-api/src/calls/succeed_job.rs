@@ -42,7 +42,7 @@ pub(crate) struct Body<'a> {
 }
 
 /// Reads a field for which `null` is a value like any other.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
+pub(super) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
 
@@ -105,7 +105,7 @@ pub(super) async fn succeed(
     }
 }
 
-fn check_output(output: &RawValue) -> Result<Arc<[u8]>, ApiError> {
+pub(super) fn check_output(output: &RawValue) -> Result<Arc<[u8]>, ApiError> {
     let text = output.get();
     if text.len() > OUTPUT_BYTES_MAX {
         return Err(ApiError::TooLarge(format!(
@@ -136,14 +136,18 @@ async fn follow_ups(
         let follow_up = checked.map_err(|error| error.within(&format!("jobs[{position}]")))?;
         bytes += u64::from(follow_up.entry.size_bytes);
         if bytes > limits::BATCH_BYTES_MAX {
-            return Err(too_large());
+            return Err(too_large("jobs"));
         }
         all.push(follow_up);
     }
     Ok(all)
 }
 
-async fn follow_up(context: &Context<'_>, place: Place<'_>, job: &RawValue) -> Result<FollowUp, ApiError> {
+pub(super) async fn follow_up(
+    context: &Context<'_>,
+    place: Place<'_>,
+    job: &RawValue,
+) -> Result<FollowUp, ApiError> {
     let mut job: Submission<'_> = read(job.get().as_bytes())?;
     let name = job.queue.take();
     let key = queue_for(
@@ -162,27 +166,36 @@ async fn follow_up(context: &Context<'_>, place: Place<'_>, job: &RawValue) -> R
     })
 }
 
-fn too_large() -> ApiError {
-    ApiError::TooLarge(
-        "jobs can have 1 MiB in all. Store payloads elsewhere and send their names. Example: \"payload\": {\"file\": \"reports/42.csv\"}"
-            .to_owned(),
-    )
+/// Refuses the list in this field.
+pub(super) fn too_large(field: &str) -> ApiError {
+    ApiError::TooLarge(format!(
+        "{field} can have 1 MiB in all. Store payloads elsewhere and send their names. Example: \"payload\": {{\"file\": \"reports/42.csv\"}}"
+    ))
 }
 
 fn refusal_of_success(error: BrokerError) -> ApiError {
     if let BrokerError::Queue(QueueError::FollowUp { position, reason }) = error {
-        let error = match reason {
-            FollowUpError::NoSuchQueue => ApiError::QueueDoesNotExist,
-            FollowUpError::Conflict => ApiError::Job(JobRefusal::Conflict, None),
-            FollowUpError::TooLong => {
-                ApiError::TooLarge("The job is longer than the MaximumMessageSize of its queue.".to_owned())
-            }
-            FollowUpError::Malformed => QueueError::WrongQueueType.into(),
-        };
-        error.within(&format!("jobs[{position}]"))
-    } else if matches!(error, BrokerError::Queue(QueueError::MessageTooLong { .. })) {
-        too_large()
+        refusal_of_follow_up(reason).within(&format!("jobs[{position}]"))
     } else {
-        refused(error)
+        refusal_of_length("jobs", error)
+    }
+}
+
+pub(super) fn refusal_of_follow_up(reason: FollowUpError) -> ApiError {
+    match reason {
+        FollowUpError::NoSuchQueue => ApiError::QueueDoesNotExist,
+        FollowUpError::Conflict => ApiError::Job(JobRefusal::Conflict, None),
+        FollowUpError::TooLong => {
+            ApiError::TooLarge("The job is longer than the MaximumMessageSize of its queue.".to_owned())
+        }
+        FollowUpError::Malformed => QueueError::WrongQueueType.into(),
+    }
+}
+
+/// Returns the error for what the broker refuses. If the command is too long, that is for the list in this field.
+pub(super) fn refusal_of_length(field: &str, error: BrokerError) -> ApiError {
+    match matches!(error, BrokerError::Queue(QueueError::MessageTooLong { .. })) {
+        true => too_large(field),
+        false => refused(error),
     }
 }

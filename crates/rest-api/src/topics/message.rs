@@ -14,7 +14,7 @@ use types::{MessageId, WallTime};
 use wire::{Pairs, Text};
 
 use crate::calls::invalid;
-use crate::view::Time;
+use crate::time::Time;
 
 const HEADER_PREFIX: &str = "x-mq-";
 /// Marks a body that is the base64 of a payload which SQS cannot carry.

@@ -142,6 +142,8 @@ impl Observer for MetricsObserver {
             JobCount::Quarantined(reason) => self.metrics.jobs_quarantined.increment(reason),
             JobCount::Dropped(reason) => self.metrics.jobs_dropped.increment(reason),
             JobCount::TimedOut => self.metrics.jobs_timed_out.increment(),
+            JobCount::Part(kind) => self.metrics.job_parts.increment(kind),
+            JobCount::Wait(target) => self.metrics.job_waits.increment(target),
             JobCount::Repeated => self.metrics.jobs_repeated.increment(),
             JobCount::LateCall => self.metrics.jobs_late_calls.increment(),
             JobCount::Ran(millis) => self.metrics.job_run.observe(millis),

@@ -1,5 +1,6 @@
 //! What the APIs ask about jobs and their limits. One job is read at the leader; lists and payloads are read on this node, once it has caught up.
 
+mod parts;
 mod results;
 mod schedules;
 
@@ -15,6 +16,7 @@ use types::{LogIndex, QueueKey};
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Form, fetch};
 use crate::protocol::{BrokerError, Look, Read, Request, Shown, Submitted, Taken};
+pub use parts::PartPage;
 
 /// How long a read waits for this node to apply what the leader has applied.
 const CATCH_UP: Duration = Duration::from_secs(2);

@@ -17,25 +17,38 @@ use crate::protocol::{BrokerError, ForwardError, JobWait, Look, Read, Reply, Req
 impl Broker {
     /// Ends a job, stores its output and submits its follow-ups in one command.
     pub async fn succeed_job(&self, key: QueueKey, success: Success) -> Result<JobAnswer, BrokerError> {
-        let overhead_bytes = match self.resources().keyring.encrypts() {
-            true => success.contents().count() * EncryptedHead::OVERHEAD_BYTES,
-            false => 0,
-        };
+        let contents = success.contents().count();
         let command = Command::Succeed {
             queue: QueueId(0),
             success: Box::new(success),
         };
-        // The owner checks this too, but the link to it is not made for longer commands either.
-        if command.free_bytes() > COMMAND_BYTES_MAX / 2 {
-            let mut bytes = Vec::new();
-            put_command(&mut bytes, &command, Some(&key));
-            if bytes.len() + overhead_bytes > COMMAND_BYTES_MAX {
-                let max_bytes = u32::try_from(COMMAND_BYTES_MAX).unwrap_or(u32::MAX);
-                return Err(QueueError::MessageTooLong { max_bytes }.into());
-            }
-        }
+        self.check_length(&key, &command, contents)?;
         let answer: Box<_> = self.write(key, |_| command).await?;
         Ok(*answer)
+    }
+
+    /// Refuses a command with so many contents if it is too long. The owner checks this too, but the link to it is not made for longer
+    /// commands either.
+    pub(super) fn check_length(
+        &self,
+        key: &QueueKey,
+        command: &Command,
+        contents: usize,
+    ) -> Result<(), QueueError> {
+        if command.free_bytes() <= COMMAND_BYTES_MAX / 2 {
+            return Ok(());
+        }
+        let overhead_bytes = match self.resources().keyring.encrypts() {
+            true => contents * EncryptedHead::OVERHEAD_BYTES,
+            false => 0,
+        };
+        let mut bytes = Vec::new();
+        put_command(&mut bytes, command, Some(key));
+        if bytes.len() + overhead_bytes > COMMAND_BYTES_MAX {
+            let max_bytes = u32::try_from(COMMAND_BYTES_MAX).unwrap_or(u32::MAX);
+            return Err(QueueError::MessageTooLong { max_bytes });
+        }
+        Ok(())
     }
 
     /// Returns the output of a job; none if it has none, or if the content is damaged.

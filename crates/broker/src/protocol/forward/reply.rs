@@ -52,6 +52,8 @@ mod kind {
     pub(super) const MARK: u8 = 26;
     /// From [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL) on.
     pub(super) const TOPIC_TOTALS: u8 = 30;
+    /// From [`WORKFLOWS_LEVEL`](job_core::WORKFLOWS_LEVEL) on.
+    pub(super) const WORKFLOW: u8 = 31;
     /// Never decoded: what a node shows of itself.
     pub(super) const NONE: u8 = 0;
 }
@@ -68,6 +70,7 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::ReceivedAfter { taken, .. } if rank_of(taken) > 0 => kind::CLAIMED_RANKED,
         Reply::ReceivedAfter { taken, .. } if are_claimed(taken) => kind::CLAIMED,
         Reply::Job(_) => kind::JOB,
+        Reply::Workflow(_) => kind::WORKFLOW,
         Reply::Submitted(_) => kind::SUBMITTED,
         Reply::Jobs(_) => kind::JOBS,
         Reply::Limits(_) => kind::LIMITS,
@@ -88,6 +91,7 @@ fn kind_of(reply: &Reply) -> u8 {
         | Reply::State(_)
         | Reply::Messages(_)
         | Reply::Clock(_)
+        | Reply::Parts(_)
         | Reply::Picture(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
@@ -138,6 +142,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         Reply::Entries(results) => put_results(out, results, |_, ()| {}),
         Reply::Moved(moved) => put_u64(out, *moved),
         Reply::Job(answer) => put_postcard(out, answer),
+        Reply::Workflow(answer) => put_postcard(out, answer),
         Reply::Jobs(summary) => put_postcard(out, summary),
         Reply::Limits(status) => put_postcard(out, status),
         Reply::Schedule(answer) => put_postcard(out, answer),
@@ -172,6 +177,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::State(_)
         | Reply::Messages(_)
         | Reply::Clock(_)
+        | Reply::Parts(_)
         | Reply::Picture(_) => {}
     }
     bytes
@@ -194,6 +200,7 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
             taken: claimed(kind, &mut decoder)?,
         },
         kind::JOB => Reply::Job(postcard(&mut decoder)?),
+        kind::WORKFLOW => Reply::Workflow(postcard(&mut decoder)?),
         kind::JOBS => Reply::Jobs(postcard(&mut decoder)?),
         kind::LIMITS => Reply::Limits(postcard(&mut decoder)?),
         kind::SCHEDULE => Reply::Schedule(postcard(&mut decoder)?),

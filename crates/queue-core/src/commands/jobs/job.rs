@@ -3,7 +3,7 @@
 //! A worker names its job by the handle of its delivery. A message that is no job can be worked on too: then the same calls change its
 //! visibility, or delete it.
 
-use job_core::{FailureClass, Job, JobId, Lease, Moment, Refused, RowId, State, Verdict};
+use job_core::{Action, FailureClass, Job, JobId, Lease, Moment, Refused, RowId, State, Verdict};
 use types::{QueueId, Slot, Timestamp};
 
 use crate::jobs::call::{JobAnswer, JobCall, JobStep};
@@ -28,6 +28,7 @@ pub(in crate::commands) fn apply(
         JobStep::Work(handle, step) => work(partition, context, queue, &call.id, handle, step)?,
         JobStep::Cancel { .. }
         | JobStep::Replay
+        | JobStep::ReplayAfresh
         | JobStep::Discard { .. }
         | JobStep::Run
         | JobStep::IfUnchanged { .. } => decide(partition, queue, &call.id, &call.step)?,
@@ -49,7 +50,7 @@ fn decide(
     step: &JobStep,
 ) -> Result<JobAnswer, QueueError> {
     let row = partition.known_job(queue, id).ok_or(QueueError::NoSuchJob)?;
-    if *step == JobStep::Replay
+    if matches!(step, JobStep::Replay | JobStep::ReplayAfresh)
         && partition.jobs.state(row) == State::Quarantined
         && partition.has_lost_key(queue, row)
     {
@@ -57,11 +58,17 @@ fn decide(
     }
     let refused = match step {
         JobStep::Replay => partition.replay_job(row, queue),
+        JobStep::ReplayAfresh => partition
+            .replay_job(row, queue)
+            .map(|()| partition.update_job(row, |job, _| job.drop_parts())),
         JobStep::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
         JobStep::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
         JobStep::Run => partition.run_job_now(row),
         JobStep::IfUnchanged { stamp, action } => {
-            return match partition.jobs.read(row).job.stamp() == *stamp {
+            let job = partition.jobs.read(row).job;
+            // Whoever runs all waiting jobs means their retries. A wait would time out for good.
+            let times_out = *action == Action::Run && job.awaited().is_some();
+            return match job.stamp() == *stamp && !times_out {
                 true => decide(partition, queue, id, &JobStep::from(*action)),
                 false => Err(QueueError::JobConflict),
             };
@@ -73,7 +80,7 @@ fn decide(
 
 fn answer(partition: &Partition, row: RowId, result: Result<(), Refused>) -> JobAnswer {
     JobAnswer {
-        job: Some(Box::new(partition.jobs.read(row).job)),
+        job: Some(Box::new(partition.jobs.with_totals(partition.jobs.read(row).job))),
         refused: result.err(),
         lease_until: None,
     }
@@ -291,19 +298,8 @@ impl Partition {
         Some(row)
     }
 
-    /// Changes a job wherever its message lies, and does to the message what the job comes to.
-    fn change_job(
-        &mut self,
-        row: RowId,
-        event: impl FnOnce(&mut Job, Moment) -> Result<Verdict, Refused>,
-    ) -> Result<(), Refused> {
-        let slot = self.jobs.read(row).slot;
-        let verdict = self.update_job(row, event)?;
-        slot.into_iter().for_each(|slot| self.obey(slot, verdict));
-        Ok(())
-    }
-
     fn run_job_now(&mut self, row: RowId) -> Result<(), Refused> {
+        self.time_out_wait(row);
         let slot = self.jobs.read(row).slot;
         let is_hidden = slot.is_some_and(|slot| self.slab.header(slot).delivery != Delivery::Available);
         self.change_job(row, |job, now| job.run_now(is_hidden, now))

@@ -5,3 +5,4 @@ pub(crate) mod limit_jobs;
 pub(crate) mod replay_jobs;
 pub(crate) mod schedule;
 pub(crate) mod succeed;
+pub(crate) mod workflow;

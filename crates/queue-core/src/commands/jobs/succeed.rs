@@ -57,7 +57,7 @@ pub(in crate::commands) fn apply(
     // A message that is no job has no row that could keep an output.
     if let (Some(row), Some(output)) = (row, &success.output) {
         partition.store_output(row, context, output);
-        answer.job = Some(Box::new(partition.jobs.read(row).job));
+        answer.job = Some(Box::new(partition.jobs.with_totals(partition.jobs.read(row).job)));
     }
     Ok(outcome)
 }
@@ -95,7 +95,11 @@ fn check(
     Ok(targets)
 }
 
-fn check_entry(partition: &Partition, target: QueueId, entry: &EnqueueEntry) -> Result<(), FollowUpError> {
+pub(super) fn check_entry(
+    partition: &Partition,
+    target: QueueId,
+    entry: &EnqueueEntry,
+) -> Result<(), FollowUpError> {
     let queue = &partition.queues[&target];
     if enqueue::check(queue, entry).is_err() {
         Err(FollowUpError::Malformed)
@@ -145,7 +149,7 @@ impl Partition {
         new.is_none_or(|new| self.job_row(queue, &new.spec.id).is_none())
     }
 
-    fn follow_up_queue(&self, tenant: TenantId, follow_up: &FollowUp) -> Option<QueueId> {
+    pub(crate) fn follow_up_queue(&self, tenant: TenantId, follow_up: &FollowUp) -> Option<QueueId> {
         let name = follow_up.queue.clone();
         self.queue_id(&QueueKey { tenant, name })
     }

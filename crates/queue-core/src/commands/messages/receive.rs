@@ -417,6 +417,7 @@ impl Take<'_> {
         if history.first_received.as_millis() == 0 {
             history.first_received = self.context.wall;
         }
+        partition.time_out_wait_at(slot);
         if self.timeout > 0 {
             partition.hide(slot, partition.ends_after(self.timeout));
         }
@@ -432,7 +433,9 @@ impl Take<'_> {
         }
         let mut delivery = partition.delivery(self.id, slot);
         delivery.claim = worker.map(|_| {
-            let mut job = partition.job_in_hand(slot);
+            let mut job = partition
+                .job_in_hand(slot)
+                .map(|job| partition.jobs.with_totals(job));
             // A worker has no use for stack traces and earlier errors, and the answers between nodes have no room for them.
             if let Some(job) = &mut job {
                 job.extras_mut().error_detail = None;

@@ -54,6 +54,7 @@ impl Partition {
             Command::Topic(change) => Some((change.key.tenant, self.added_by_change(change)?)),
             Command::Publish(publish) => Some((publish.key.tenant, self.added_by_publish(publish)?)),
             Command::Succeed { queue, success } => self.added_by_follow_ups(*queue, success),
+            Command::Workflow { queue, call } => self.added_by_workflow(*queue, call),
             Command::Host(change) => staged(change),
             Command::DeleteQueue { .. }
             | Command::PurgeQueue { .. }

@@ -90,7 +90,7 @@ impl Partition {
     pub(crate) fn job_bytes(&self, id: QueueId) -> u64 {
         let home = self.home(id);
         let outputs = self.jobs.outputs_of(home).0 * OUTPUT_SLOT_BYTES as u64;
-        self.jobs.counts(home).iter().sum::<u64>() * JOB_BYTES + self.jobs.row_bytes(home) + outputs
+        self.jobs.row_count(home) * JOB_BYTES + self.jobs.row_bytes(home) + outputs
     }
 
     /// Counts the jobs of a queue again: they have changed.

@@ -53,6 +53,7 @@ impl Partition {
         let owner = |queue: &QueueId| Some(self.queue(*queue)?.key().tenant);
         if let Command::Job { queue, .. }
         | Command::Succeed { queue, .. }
+        | Command::Workflow { queue, .. }
         | Command::ChangeVisibility { queue, .. }
         | Command::ReplayJobs { queue, .. }
         | Command::StartMoveTask { source: queue, .. } = command
@@ -83,6 +84,8 @@ impl Partition {
             let grows = !success.follow_ups.is_empty()
                 || self.growth_by(*queue, &success.to_call()) == JobGrowth::Net;
             if grows { JobGrowth::Net } else { JobGrowth::Offset }
+        } else if let Command::Workflow { queue, call } = command {
+            JobGrowth::net_if(self.stores_parts(*queue, call))
         } else if let Command::ChangeVisibility { entries, .. } = command {
             JobGrowth::net_if(
                 entries
@@ -102,7 +105,7 @@ impl Partition {
                 let (id, step) = (call.id.clone(), JobStep::from(*action));
                 return self.growth_by(queue, &JobCall { id, step });
             }
-            JobStep::Replay => return JobGrowth::Net,
+            JobStep::Replay | JobStep::ReplayAfresh => return JobGrowth::Net,
             JobStep::Discard { .. } => return JobGrowth::Offset,
             JobStep::Cancel { .. } | JobStep::Run => return JobGrowth::None,
         };

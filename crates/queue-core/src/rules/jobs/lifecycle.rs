@@ -82,7 +82,7 @@ impl Partition {
             let discarded = job.discard(Word::known("purged"), self.moment());
             debug_assert!(discarded.is_ok(), "it has not ended");
         }
-        Some((job, slot))
+        Some((self.jobs.with_totals(job), slot))
     }
 
     /// Whether a message carries a job that is known already, by its id or its unique key: then nothing is added.
@@ -223,7 +223,12 @@ impl Partition {
         };
         let payload = (new.spec.payload_version, digest);
         self.jobs.carry(row, slot);
-        let replayed = self.update_job(row, |job, now| job.replay(Some(payload), now));
+        let replayed = self.update_job(row, |job, now| {
+            if new.extras.is_fresh {
+                job.drop_parts();
+            }
+            job.replay(Some(payload), now)
+        });
         debug_assert!(replayed.is_ok(), "it was asked before");
         self.slab.header_mut(slot).is_job = true;
         self.update_aging(slot);
@@ -245,6 +250,18 @@ impl Partition {
         let row = self.job_at_home(slot)?;
         let verdict = self.update_job(row, event);
         Some(verdict.map(|verdict| self.obey(slot, verdict)))
+    }
+
+    /// Changes a job wherever its message lies, and does to the message what the job comes to.
+    pub(crate) fn change_job(
+        &mut self,
+        row: RowId,
+        event: impl FnOnce(&mut Job, Moment) -> Result<Verdict, Refused>,
+    ) -> Result<(), Refused> {
+        let slot = self.jobs.read(row).slot;
+        let verdict = self.update_job(row, event)?;
+        slot.into_iter().for_each(|slot| self.obey(slot, verdict));
+        Ok(())
     }
 
     pub(crate) fn obey(&mut self, slot: Slot, verdict: Verdict) {
@@ -286,7 +303,11 @@ impl Partition {
         match ended {
             Some((row, State::Running)) => self.end_lease(slot, row),
             Some((_, State::Quarantined)) => self.quarantine(slot),
-            Some(_) | None => self.show(slot),
+            Some((row, _)) => {
+                self.time_out_wait(row);
+                self.show(slot);
+            }
+            None => self.show(slot),
         }
     }
 

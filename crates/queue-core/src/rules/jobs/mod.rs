@@ -1,4 +1,4 @@
-//! Where jobs meet their messages and queues: attempts, limits, retention, outputs and timers.
+//! Where jobs meet their messages and queues: attempts, limits, retention, outputs, timers and workflows.
 
 pub(crate) mod growth;
 mod holds;
@@ -9,3 +9,4 @@ mod outputs;
 mod retention;
 mod timeouts;
 mod timers;
+mod workflows;

@@ -90,7 +90,7 @@ impl Partition {
         let row = header.and_then(Header::output_row);
         if let Some(row) = row.filter(|row| self.jobs.live_home(*row).is_some_and(|home| home.queue == queue))
         {
-            self.update_job(row, |job, _| job.extras_mut().output = None);
+            self.update_job(row, |job, _| job.lose_output());
             self.free(slot);
         }
     }

@@ -26,9 +26,9 @@ impl Partition {
         }
     }
 
-    /// Whether there are slots of purged messages left to reclaim, or jobs of queues that are gone.
+    /// Whether there are slots of purged messages left to reclaim, jobs of queues that are gone, or parts of jobs that are.
     pub fn has_garbage(&self) -> bool {
-        !self.garbage.is_empty() || self.jobs.stale() > 0
+        !self.garbage.is_empty() || self.jobs.stale() > 0 || self.jobs.has_chores()
     }
 
     /// Looks at the next slots for purged messages and frees them. Returns how many it looked at.
@@ -36,7 +36,8 @@ impl Partition {
         if !self.has_garbage() {
             return 0;
         }
-        let swept = self.sweep_jobs(slots);
+        let tended = self.tend_families(slots);
+        let swept = tended + self.sweep_jobs(slots - tended);
         for looked in swept..slots {
             if self.garbage.is_empty() {
                 return looked;

@@ -223,6 +223,7 @@ impl Partition {
     fn adopt_jobs(&mut self, image: &mut AccountImage, slots: &[Slot], shift: Shift) -> Vec<RowId> {
         let counters = std::mem::take(&mut image.root.jobs);
         self.jobs.adopt_counters(counters, |at| shift.apply(at));
+        let mut families = job_core::Renumbered::default();
         let mut orphans = Vec::new();
         for (ended, mut row) in std::mem::take(&mut image.jobs) {
             let new_slot = |old: Slot| image.position(old).map(|at| slots[at]);
@@ -233,7 +234,7 @@ impl Partition {
                 output.slot = new_slot(output.slot).expect("an image has the outputs of its jobs");
             }
             let (message, output, has_ended) = (row.slot, row.job.extras().output, row.job.has_ended());
-            let id = self.jobs.adopt(row, shift.apply(ended));
+            let id = self.jobs.adopt(row, shift.apply(ended), &mut families);
             if let Some(output) = output {
                 self.slab.header_mut(output.slot).sequence = Sequence(id.number().into());
             }

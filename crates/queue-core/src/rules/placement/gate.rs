@@ -71,6 +71,7 @@ impl Partition {
             | Command::ReplayJobs { queue, .. }
             | Command::Dispose { queue, .. }
             | Command::Succeed { queue, .. }
+            | Command::Workflow { queue, .. }
             | Command::LimitJobs { queue, .. }
             | Command::Schedule { queue, .. } => self.account_of_queue(*queue),
             // Signing keys serve all accounts, and stay in the first partition.

@@ -13,6 +13,7 @@
 mod fields;
 mod host;
 mod success;
+mod workflow;
 
 use job_core::NewJob;
 use types::{LeaseToken, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
@@ -83,6 +84,8 @@ pub mod kind {
     /// These two from [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL) on.
     pub const PLACE: u8 = 35;
     pub const HOST: u8 = 36;
+    /// From [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL) on.
+    pub const WORKFLOW: u8 = 37;
 }
 
 /// One batch of commands, read back.
@@ -292,6 +295,7 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Publish(publish) => put_publish(out, publish, contents),
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
         Command::Succeed { queue, success } => success::put(out, (*queue, key), success, contents),
+        Command::Workflow { queue, call } => workflow::put(out, (*queue, key), call, contents),
         Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
         Command::Schedule { queue, change } => put_queue_with(out, *queue, key, change),
         Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
@@ -390,6 +394,7 @@ impl Command {
             kind::DISPOSE => CONSOLE_LEVEL,
             kind::PLACE | kind::HOST => PARTITIONS_LEVEL,
             kind::SUCCEED | kind::LIMIT_JOBS | kind::SCHEDULE => JOBS_2_LEVEL,
+            kind::WORKFLOW => crate::WORKFLOWS_LEVEL,
             _ => return 0,
         };
         of_kind.max(self.job_level())
@@ -432,6 +437,7 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Operate(_) => kind::OPERATE,
         Command::Job { .. } => kind::JOB,
         Command::Succeed { .. } => kind::SUCCEED,
+        Command::Workflow { .. } => kind::WORKFLOW,
         Command::ForgetJobs { .. } => kind::FORGET_JOBS,
         Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
         Command::Schedule { .. } => kind::SCHEDULE,
@@ -498,6 +504,7 @@ fn fields(
         kind::CANCEL_MOVE_TASK => cancel_move_task(decoder, named)?,
         kind::DISPOSE => dispose(decoder, named)?,
         kind::SUCCEED => success::read(decoder, named, entry_bytes, contents)?,
+        kind::WORKFLOW => workflow::read(decoder, named, entry_bytes, contents)?,
         kind::LIMIT_JOBS => limit_jobs(decoder, named)?,
         kind::TICK => Command::Tick,
         kind::COMPARE => Command::Compare,

@@ -1,0 +1,274 @@
+//! The index of workflows: each family with its parent and its parts. It follows from the rows alone, and is rebuilt on load.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use crate::row::Mark;
+use crate::workflow::{Family, PartKey, PartName, PartTotals, PartType, Wait, WaitFor};
+use crate::{PartState, Row, RowId, State};
+
+/// What a part takes in the index beside two copies of its name, and what a family takes.
+const PART_BYTES: usize = 224;
+const FAMILY_BYTES: usize = 192;
+
+/// A part as the index sorts it. The name is any text, since the bound of a range need not be a valid name.
+type Place = (Family, PartType, Box<str>);
+
+/// All families of a ledger.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Families {
+    entries: BTreeMap<Family, Entry>,
+    parts: BTreeMap<Place, RowId>,
+    /// Children that are queued, running or waiting.
+    open: BTreeSet<(Family, Box<str>)>,
+    /// Those of them that nobody has asked to stop.
+    cancellable: BTreeSet<(Family, RowId)>,
+    /// Families that have a [`Chore`].
+    untidy: BTreeSet<Family>,
+    /// Families whose wait for children may have ended since the last look. Empty between commands.
+    stirred: Vec<Family>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Entry {
+    /// None once the parent is forgotten, or has dropped its parts.
+    parent: Option<Head>,
+    totals: PartTotals,
+}
+
+/// What the index knows of a parent.
+#[derive(Debug, PartialEq, Eq)]
+struct Head {
+    row: RowId,
+    is_cancelling: bool,
+    /// Whether nothing but its open children keeps it from being forgotten.
+    is_held: bool,
+    /// The name of its wait for children.
+    awaited: Option<PartName>,
+}
+
+/// The next piece of background work for a family.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Chore {
+    /// This open child is to be cancelled.
+    Cancel(RowId),
+    /// This parent has no open child left to cancel.
+    EndCancelling(RowId),
+    /// This part has no parent any more.
+    Release(RowId),
+    /// This parent was remembered only for its open children, and has none left.
+    Forget(RowId),
+}
+
+/// Which parts of a job to list.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PartSearch {
+    /// Only parts of this type whose names begin with this text.
+    pub only: Option<(PartType, Box<str>)>,
+    /// Only parts that sort after this one.
+    pub after: Option<PartKey>,
+}
+
+impl Families {
+    /// Returns what a row takes in the index.
+    pub(crate) fn bytes_of(row: &Row) -> usize {
+        row.job.workflow().map_or(0, |workflow| {
+            let part = workflow.key().map_or(0, |key| PART_BYTES + 2 * key.name.len());
+            part + workflow.family.map_or(0, |_| FAMILY_BYTES)
+        })
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Adds a row to the index, or takes it out.
+    pub(crate) fn note(&mut self, id: RowId, row: &Row, is_there: bool) {
+        let Some(workflow) = row.job.workflow() else {
+            return;
+        };
+        if let Some(family) = workflow.family {
+            let wait = workflow.wait.as_ref().map(|(wait, _)| wait);
+            let wait = wait.filter(|wait| wait.target == WaitFor::Children);
+            self.entries.entry(family).or_default().parent = is_there.then(|| Head {
+                row: id,
+                is_cancelling: workflow.is_cancelling,
+                is_held: row.mark == Mark::Held && workflow.part.is_none(),
+                awaited: wait.map(|wait| wait.name.clone()),
+            });
+            self.review(family);
+        }
+        if let Some((family, key)) = &workflow.part {
+            self.note_part(id, row, (*family, key), is_there);
+            self.review(*family);
+        }
+    }
+
+    fn note_part(&mut self, id: RowId, row: &Row, (family, key): (Family, &PartKey), is_there: bool) {
+        let (totals, state) = (&mut self.entries.entry(family).or_default().totals, row.job.state);
+        let count = |count: &mut u32| *count = if is_there { *count + 1 } else { *count - 1 };
+        match key.kind {
+            PartType::Child if row.job.part_state() == PartState::Lost => {
+                count(&mut totals.children[State::Discarded as usize]);
+            }
+            PartType::Child => count(&mut totals.children[state as usize]),
+            PartType::Step | PartType::Signal | PartType::Timer => count(&mut totals.others),
+        }
+        if key.kind == PartType::Signal && state == State::Succeeded {
+            count(&mut totals.signals);
+        }
+        match is_there {
+            true => self.parts.insert(place(family, key), id),
+            false => self.parts.remove(&place(family, key)),
+        };
+        if state.is_open() {
+            set(&mut self.open, (family, Box::from(&*key.name)), is_there);
+            if !row.job.is_cancel_requested {
+                set(&mut self.cancellable, (family, id), is_there);
+            }
+        }
+    }
+
+    /// Finds out what a family needs after a change, and drops it when nothing is left.
+    fn review(&mut self, family: Family) {
+        let Entry { parent, totals } = &self.entries[&family];
+        let is_untidy = match parent {
+            Some(parent) => parent.is_cancelling || (parent.is_held && !has_open(totals)),
+            None => totals.count() > 0,
+        };
+        let awaits = parent.as_ref().is_some_and(|parent| parent.awaited.is_some());
+        if awaits && self.stirred.last() != Some(&family) {
+            self.stirred.push(family);
+        }
+        if parent.is_none() && !is_untidy {
+            self.entries.remove(&family);
+        }
+        set(&mut self.untidy, family, is_untidy);
+    }
+
+    pub(crate) fn parent(&self, family: Family) -> Option<RowId> {
+        Some(self.entries.get(&family)?.parent.as_ref()?.row)
+    }
+
+    pub(crate) fn totals(&self, family: Family) -> PartTotals {
+        let entry = self.entries.get(&family);
+        entry.map(|entry| entry.totals).unwrap_or_default()
+    }
+
+    pub(crate) fn part(&self, family: Family, key: &PartKey) -> Option<RowId> {
+        self.parts.get(&place(family, key)).copied()
+    }
+
+    /// Returns the parts that a search finds, by type and name. It looks at no others.
+    pub(crate) fn list(&self, family: Family, search: &PartSearch) -> impl Iterator<Item = RowId> {
+        let (kind, prefix) = search.only.clone().unwrap_or((PartType::Step, "".into()));
+        let (first, after) = (
+            (family, kind, prefix),
+            search.after.as_ref().map(|key| place(family, key)),
+        );
+        let from = match after {
+            Some(after) if after >= first => Bound::Excluded(after),
+            Some(_) | None => Bound::Included(first),
+        };
+        let is_wanted = move |(of, kind, name): &Place| {
+            let only = search.only.as_ref();
+            *of == family && only.is_none_or(|(wanted, prefix)| kind == wanted && name.starts_with(&**prefix))
+        };
+        let parts = self.parts.range((from, Bound::Unbounded));
+        parts
+            .take_while(move |(place, _)| is_wanted(place))
+            .map(|(_, row)| *row)
+    }
+
+    /// Whether what a wait is for has happened, or it has timed out before.
+    pub(crate) fn is_over(&self, family: Family, wait: &Wait) -> bool {
+        self.part(family, &wait.key()).is_some()
+            || (wait.target == WaitFor::Children && !self.has_open_of(family, &wait.name))
+    }
+
+    /// Whether a wait for children with this name covers an open one. It takes two lookups, however many there are.
+    fn has_open_of(&self, family: Family, name: &str) -> bool {
+        let prefix = Box::<str>::from(format!("{name}."));
+        let first_open = self.open.range((family, prefix.clone())..).next();
+        if first_open.is_some_and(|(of, name)| *of == family && name.starts_with(&*prefix)) {
+            return true;
+        }
+        let search = PartSearch {
+            only: Some((PartType::Child, prefix)),
+            after: None,
+        };
+        has_open(&self.totals(family)) && self.list(family, &search).next().is_none()
+    }
+
+    /// Whether a job that is due to be forgotten has to stay: its parent is remembered, or it has open children.
+    pub(crate) fn needs(&self, row: &Row) -> bool {
+        row.job.workflow().is_some_and(|workflow| {
+            let part = workflow.part.as_ref();
+            part.is_some_and(|(family, _)| self.parent(*family).is_some())
+                || workflow.family.is_some_and(|own| has_open(&self.totals(own)))
+        })
+    }
+
+    pub(crate) fn has_chores(&self) -> bool {
+        !self.untidy.is_empty()
+    }
+
+    pub(crate) fn next_chore(&self) -> Option<Chore> {
+        let family = *self.untidy.first()?;
+        let child = self.cancellable.range((family, RowId(0))..).next();
+        let child = child.filter(|(of, _)| *of == family).map(|(_, row)| *row);
+        match (&self.entries[&family].parent, child) {
+            (Some(parent), _) if !parent.is_cancelling => Some(Chore::Forget(parent.row)),
+            (_, Some(child)) => Some(Chore::Cancel(child)),
+            (Some(parent), None) => Some(Chore::EndCancelling(parent.row)),
+            (None, None) => self
+                .list(family, &PartSearch::default())
+                .next()
+                .map(Chore::Release),
+        }
+    }
+
+    pub(crate) fn is_stirred(&self) -> bool {
+        !self.stirred.is_empty()
+    }
+
+    /// Returns the next parent whose wait for children is over.
+    pub(crate) fn pop_due(&mut self) -> Option<RowId> {
+        while let Some(family) = self.stirred.pop() {
+            let parent = self.entries.get(&family).and_then(|entry| entry.parent.as_ref());
+            if let Some((row, name)) = parent.and_then(|parent| Some((parent.row, parent.awaited.as_ref()?)))
+                && !self.has_open_of(family, name)
+            {
+                return Some(row);
+            }
+        }
+        None
+    }
+
+    /// Ends a rebuild. Every wait that was over had ended before the rows were stored.
+    pub(crate) fn settle(&mut self) {
+        self.stirred = Vec::new();
+    }
+
+    /// Whether no two rows claim to be the same parent or the same part.
+    pub(crate) fn has_each_once(&self, parents: usize, parts: usize) -> bool {
+        let heads = self.entries.values().filter(|entry| entry.parent.is_some());
+        heads.count() == parents && self.parts.len() == parts
+    }
+}
+
+fn place(family: Family, key: &PartKey) -> Place {
+    (family, key.kind, Box::from(&*key.name))
+}
+
+fn has_open(totals: &PartTotals) -> bool {
+    let mut counts = State::ALL.into_iter().zip(totals.children);
+    counts.any(|(state, count)| state.is_open() && count > 0)
+}
+
+fn set<T: Ord>(members: &mut BTreeSet<T>, member: T, is_in: bool) {
+    match is_in {
+        true => members.insert(member),
+        false => members.remove(&member),
+    };
+}

@@ -1,0 +1,185 @@
+//! Where the parts of jobs meet their messages: waking a parent, timing its wait out, and cancelling the children of one that is gone.
+
+use std::sync::Arc;
+
+use job_core::limits::{CHORES_MAX, OUTPUT_SLOT_BYTES};
+use job_core::{PartKey, PartSearch, PartState, PartType, Record, Row, RowId, State, Tended};
+use types::{QueueId, Slot, TenantId, WallTime};
+
+use crate::{Held, NewPart, Part, Partition, WorkflowCall, WorkflowStep};
+
+impl Partition {
+    /// Returns the parts of a job that a search finds, by type and name; none if there is no such job.
+    pub fn job_parts(&self, queue: QueueId, id: &str, search: &PartSearch, max: usize) -> Option<Vec<Part>> {
+        let job = self.jobs.read(self.job_row(queue, id)?).job;
+        let rows = self.jobs.parts(&job, search);
+        Some(rows.filter_map(|row| self.part(row)).take(max).collect())
+    }
+
+    /// Returns the part that a row holds.
+    pub(crate) fn part(&self, row: RowId) -> Option<Part> {
+        let Row { home, job, .. } = self.jobs.read(row);
+        let queue = self.jobs.live_home(row).and_then(|_| self.queue(home.queue));
+        let state = queue.map_or(PartState::Lost, |_| job.part_state());
+        let child = queue.filter(|_| !job.is_record());
+        let output = job.extras().output.filter(|_| queue.is_some());
+        Some(Part {
+            key: job.workflow()?.key()?.clone(),
+            state,
+            started: job.created(),
+            ended: (state == PartState::Lost || !job.state.is_open()).then(|| job.changed()),
+            output: output.map(|output| (output.slot, output.text_bytes())),
+            child: child.map(|queue| (queue.key().name.clone(), job.spec.id.clone())),
+            error: child.and(job.error),
+            is_new: false,
+        })
+    }
+
+    /// Adds a part that is no job, and ends now.
+    pub(crate) fn record_part(
+        &mut self,
+        parent: RowId,
+        key: PartKey,
+        record: Record,
+        started: WallTime,
+    ) -> RowId {
+        let (home, family) = (self.jobs.home(parent), self.jobs.found_family(parent));
+        let row = self
+            .jobs
+            .add_record(home, (family, key), record, [started, self.wall]);
+        self.recount_jobs(home.queue);
+        row
+    }
+
+    /// Lets a job run again, as what it waits for has happened.
+    pub(crate) fn wake(&mut self, row: RowId) {
+        let woken = self.change_job(row, |job, now| Ok(job.end_wait(false, now)));
+        debug_assert!(woken.is_ok(), "waking is never refused");
+    }
+
+    /// Records that the wait of a job has timed out, if it has one. The caller shows its message.
+    pub(crate) fn time_out_wait(&mut self, row: RowId) {
+        if !self.jobs.has_families() || self.jobs.state(row) != State::Waiting {
+            return;
+        }
+        let job = self.jobs.read(row).job;
+        let Some((wait, since)) = job.awaited() else {
+            return;
+        };
+        // Its last child may have ended earlier in this command.
+        let has_timed_out = !self.jobs.is_wait_over(&job, wait);
+        if has_timed_out {
+            self.record_part(row, wait.key(), Record::TimedOut, *since);
+        }
+        self.update_job(row, |job, now| job.end_wait(has_timed_out, now));
+    }
+
+    /// Does the same before a message is delivered that an operator has made available.
+    #[inline]
+    pub(crate) fn time_out_wait_at(&mut self, slot: Slot) {
+        if self.jobs.has_families()
+            && let Some(row) = self.job_at_home(slot)
+        {
+            self.time_out_wait(row);
+        }
+    }
+
+    /// Ends a command: wakes the parents whose last awaited child it has ended, and counts the rows that it has freed.
+    #[cold]
+    pub(crate) fn follow_families(&mut self) {
+        while let Some(row) = self.jobs.pop_woken() {
+            self.wake(row);
+        }
+        for home in self.jobs.take_changed_queues() {
+            self.recount_jobs(home.queue);
+        }
+    }
+
+    /// Cancels the children, and frees the parts, of jobs that were cancelled or are gone: at most so many. Returns how many it was.
+    pub(crate) fn tend_families(&mut self, most: u32) -> u32 {
+        let mut done = 0;
+        while done < most.min(CHORES_MAX)
+            && let Some(tended) = self.jobs.tend()
+        {
+            match tended {
+                Tended::Done => {}
+                Tended::Parted(slot) => self.part_from_job(slot),
+                Tended::Cancel(child) => {
+                    let cancelled = self.change_job(child, |job, now| job.cancel(false, now));
+                    debug_assert!(cancelled.is_ok(), "an open child has not ended");
+                }
+            }
+            done += 1;
+        }
+        self.free_forgotten_outputs();
+        done
+    }
+
+    /// Returns the steps and children of a call that its job does not have yet.
+    pub(crate) fn unknown_parts<'a>(&self, queue: QueueId, call: &'a WorkflowCall) -> Vec<&'a NewPart> {
+        let job = self.job_row(queue, &call.id).map(|row| self.jobs.read(row).job);
+        let is_new = |part: &&NewPart| {
+            job.as_ref()
+                .is_some_and(|job| self.jobs.part(job, &part.key()).is_none())
+        };
+        call.new_parts().iter().filter(is_new).collect()
+    }
+
+    /// Empties the contents of the parts that a job has already. They add nothing, so no limit may refuse them, and they need not be
+    /// written. They are still known when the call is applied: a job drops its parts only in a replay, which no lease outlasts.
+    pub fn drop_known_contents(&self, queue: QueueId, call: &mut WorkflowCall) {
+        let (WorkflowStep::Add(_, parts), Some(row)) = (&mut call.step, self.job_row(queue, &call.id)) else {
+            return;
+        };
+        let job = self.jobs.read(row).job;
+        for part in parts
+            .iter_mut()
+            .filter(|part| self.jobs.part(&job, &part.key()).is_some())
+        {
+            *part.content_mut() = Arc::default();
+        }
+    }
+
+    /// Returns the length of the results of a call's new steps.
+    pub fn step_bytes(&self, queue: QueueId, call: &WorkflowCall) -> u64 {
+        let length = |part: &NewPart| match part {
+            NewPart::Step { value, .. } => value.0.len() as u64,
+            NewPart::Child(..) => 0,
+        };
+        self.unknown_parts(queue, call).into_iter().map(length).sum()
+    }
+
+    /// Whether a call stores another part at once. The part of a later time-out is like the few bytes that each delivery may add.
+    pub(crate) fn stores_parts(&self, queue: QueueId, call: &WorkflowCall) -> bool {
+        match &call.step {
+            WorkflowStep::Add(..) => !self.unknown_parts(queue, call).is_empty(),
+            WorkflowStep::Wait(_, wait) => wait.seconds == 0,
+            WorkflowStep::Signal { .. } => self.added_by_workflow(queue, call).is_some(),
+        }
+    }
+
+    /// Returns what the new children or the new signal of a call would take; `None` if nothing. Steps are admitted like outputs.
+    pub(crate) fn added_by_workflow(&self, queue: QueueId, call: &WorkflowCall) -> Option<(TenantId, Held)> {
+        let (tenant, mut added) = (self.queue(queue)?.key().tenant, Held::default());
+        for part in self.unknown_parts(queue, call) {
+            if let NewPart::Child(_, child) = part
+                && let Some(target) = self.follow_up_queue(tenant, child).and_then(|id| self.queue(id))
+            {
+                added += Held::of_message(
+                    target,
+                    child.entry.group.is_some(),
+                    child.entry.content.len() as u64,
+                );
+            }
+        }
+        if let WorkflowStep::Signal { name, value, .. } = &call.step {
+            let job = self.jobs.read(self.job_row(queue, &call.id)?).job;
+            let (kind, name) = (PartType::Signal, name.clone());
+            if self.jobs.part(&job, &PartKey { kind, name }).is_none() {
+                added += Held::of_contents(value.0.len() as u64);
+                added += Held::of_memory(OUTPUT_SLOT_BYTES as u64);
+            }
+        }
+        (added != Held::default()).then_some((tenant, added))
+    }
+}

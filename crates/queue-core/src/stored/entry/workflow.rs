@@ -1,0 +1,106 @@
+//! The stored form of a [`WorkflowCall`].
+//!
+//! ```text
+//! call  block: queue, id, the step without contents | each content in order: the message of a child, or a value as a block
+//! ```
+
+use job_core::{NewJob, PartName, Wait};
+use serde::{Deserialize, Serialize};
+use types::{QueueId, QueueKey, QueueName};
+
+use super::fields::{Contents, Named, enqueue_entry, put_enqueue_entry, put_queue_with};
+use crate::base::codec::{DecodeError, Decoder, put_block};
+use crate::{Command, FollowUp, Handle, NewPart, PartValue, WorkflowCall, WorkflowStep};
+
+/// New variants come at the end.
+#[derive(Serialize, Deserialize)]
+enum StoredStep {
+    Add(Handle, Vec<StoredPart>),
+    Wait(Handle, Wait),
+    Signal(PartName, [u8; 8]),
+}
+
+#[derive(Serialize, Deserialize)]
+enum StoredPart {
+    Step(PartName, u32),
+    Child(PartName, QueueName, Option<Box<NewJob>>),
+}
+
+pub(super) fn put(
+    out: &mut Vec<u8>,
+    (queue, key): (QueueId, Option<&QueueKey>),
+    call: &WorkflowCall,
+    contents: &mut Contents,
+) {
+    let stored_part = |part: &NewPart| match part {
+        NewPart::Step { name, millis, .. } => StoredPart::Step(name.clone(), *millis),
+        NewPart::Child(name, child) => {
+            StoredPart::Child(name.clone(), child.queue.clone(), child.entry.job.clone())
+        }
+    };
+    let step = match &call.step {
+        WorkflowStep::Add(handle, parts) => StoredStep::Add(*handle, parts.iter().map(stored_part).collect()),
+        WorkflowStep::Wait(handle, wait) => StoredStep::Wait(*handle, wait.clone()),
+        WorkflowStep::Signal { name, digest, .. } => StoredStep::Signal(name.clone(), *digest),
+    };
+    put_queue_with(out, queue, key, &(&call.id, step));
+    for (position, content) in call.contents().enumerate() {
+        match call.new_parts().get(position) {
+            Some(NewPart::Child(_, child)) => put_enqueue_entry(out, &child.entry),
+            Some(NewPart::Step { .. }) | None => put_block(out, content),
+        }
+        contents.note(out.len() - content.len());
+    }
+}
+
+pub(super) fn read(
+    decoder: &mut Decoder<'_>,
+    named: &mut Named,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    let (queue, (id, step)) = named.queue_with(decoder)?;
+    let step = match step {
+        StoredStep::Add(handle, stored) => {
+            let read = |part| read_part(decoder, part, entry_bytes, contents);
+            WorkflowStep::Add(handle, stored.into_iter().map(read).collect::<Result<_, _>>()?)
+        }
+        StoredStep::Wait(handle, wait) => WorkflowStep::Wait(handle, wait),
+        StoredStep::Signal(name, digest) => WorkflowStep::Signal {
+            name,
+            value: read_value(decoder, entry_bytes, contents)?,
+            digest,
+        },
+    };
+    let call = Box::new(WorkflowCall { id, step });
+    Ok(Command::Workflow { queue, call })
+}
+
+fn read_part(
+    decoder: &mut Decoder<'_>,
+    stored: StoredPart,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<NewPart, DecodeError> {
+    match stored {
+        StoredPart::Step(name, millis) => {
+            let value = read_value(decoder, entry_bytes, contents)?;
+            Ok(NewPart::Step { name, value, millis })
+        }
+        StoredPart::Child(name, queue, job) => {
+            let entry = enqueue_entry(decoder, job)?;
+            contents.note(entry_bytes - decoder.rest().len() - entry.content.len());
+            Ok(NewPart::Child(name, FollowUp { queue, entry }))
+        }
+    }
+}
+
+fn read_value(
+    decoder: &mut Decoder<'_>,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<PartValue, DecodeError> {
+    let value = decoder.block()?;
+    contents.note(entry_bytes - decoder.rest().len() - value.len());
+    Ok(PartValue(value.into()))
+}

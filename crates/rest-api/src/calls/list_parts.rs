@@ -1,0 +1,162 @@
+//! Lists the steps, children, signals and timers of a job.
+
+use std::collections::BTreeSet;
+
+use broker::{PartPage, PartQuery};
+use job_core::limits::PARTS_PER_PAGE_MAX;
+use job_core::{PartKey, PartSearch, PartType, WORKFLOWS_LEVEL};
+use queue_core::Part;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Access, ApiError, Call, Context, Nothing, Place, READER, Reply, Shape, invalid, queue, queue_for,
+    refused, word,
+};
+use crate::part_view::PartView;
+
+pub(crate) struct ListParts;
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Query {
+    /// The `next` of the page before
+    after: Option<String>,
+    /// From 1 to 1000; 100 if it is not given
+    max: Option<usize>,
+    /// Adds the outputs
+    output: bool,
+    #[serde(rename = "type")]
+    #[schemars(extend("enum" = ["step", "child", "signal", "timer", null]))]
+    kind: Option<String>,
+    /// Only names that begin with this; needs `type`
+    prefix: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Parts")]
+struct Listed<'a> {
+    parts: Vec<PartView<'a>>,
+    /// The `after` of the next page; null on the last
+    next: Option<String>,
+}
+
+impl Call for ListParts {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/jobs/{queue}/{id}/parts";
+    const SUMMARY: &'static str = "Lists the steps, children, signals and timers of the job, by type and name. A page ends early after 1 MiB \
+         of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
+    const TAKES: &'static str = "`?after`, `max` (up to 1000), `output=true`, `type`, `prefix`";
+    const ACCESS: Access = READER;
+    const SHAPE: Option<Shape> = Shape::of::<Query, Listed<'_>>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let (key, query): (_, Query) = (queue(context, path)?, path.options()?);
+        let max = query.max.unwrap_or(100);
+        if !(1..=PARTS_PER_PAGE_MAX).contains(&max) {
+            return Err(invalid("max must be from 1 to 1000. Example: ?max=500"));
+        }
+        context.broker.require_level(WORKFLOWS_LEVEL)?;
+        let receiver = Access::Policy("ReceiveMessage");
+        if query.output {
+            queue_for(context, path.queue, receiver)?;
+        }
+        let asked = PartQuery {
+            key: key.clone(),
+            id: word("id", path.id)?,
+            search: query.search()?,
+            max,
+            with_outputs: query.output,
+        };
+        let page = context.broker.job_parts(asked).await.map_err(refused)?;
+        // This node has caught up with the leader: it knows of every key that was revoked until then.
+        context.authorise_again(&key)?;
+        let shown = page
+            .parts
+            .iter()
+            .filter(|part| query.output && part.output.is_some());
+        let queues = shown.map(|part| {
+            part.child
+                .as_ref()
+                .map_or(path.queue, |(queue, _)| queue.as_str())
+        });
+        for queue in BTreeSet::from_iter(queues) {
+            queue_for(context, queue, receiver)?;
+        }
+        let bytes = page
+            .parts
+            .iter()
+            .map(|part| PART_WORK_BYTES + page.output(part).map_or(0, <[u8]>::len));
+        let show = || show(context, &page, query.output);
+        context
+            .long_work
+            .run(|| Some(key.tenant), bytes.sum(), show)
+            .await
+    }
+}
+
+/// The work of showing a part, as bytes of an answer.
+const PART_WORK_BYTES: usize = 256;
+
+impl Query {
+    fn search(&self) -> Result<PartSearch, ApiError> {
+        let type_named = |name: &str| PartType::ALL.into_iter().find(|kind| kind.name() == name);
+        let only = match (self.kind.as_deref(), self.prefix.as_deref()) {
+            (None, None) => None,
+            (None, Some(_)) => {
+                return Err(invalid(
+                    "prefix needs a type. Example: ?type=child&prefix=resize.",
+                ));
+            }
+            (Some(name), prefix) => {
+                let kind =
+                    type_named(name).ok_or_else(|| invalid("type must be step, child, signal or timer."))?;
+                Some((kind, prefix.unwrap_or_default().into()))
+            }
+        };
+        let key_of = |cursor: &str| {
+            let (kind, name) = cursor.split_once('.')?;
+            let (kind, name) = (type_named(kind)?, name.parse().ok()?);
+            Some(PartKey { kind, name })
+        };
+        let after = self.after.as_deref();
+        let after = after.map(|cursor| {
+            key_of(cursor).ok_or_else(|| invalid("after must be the next of an earlier page."))
+        });
+        Ok(PartSearch {
+            only,
+            after: after.transpose()?,
+        })
+    }
+}
+
+fn show(context: &Context<'_>, page: &PartPage, with_outputs: bool) -> Result<Reply, ApiError> {
+    let mut parts = Vec::with_capacity(page.parts.len());
+    for part in &page.parts {
+        let mut view = match with_outputs {
+            true => with_output(page, part)?,
+            false => PartView::new(part),
+        };
+        let failed = part.child.as_ref().filter(|_| part.error.is_some());
+        if failed.is_some_and(|(queue, _)| queue_for(context, queue.as_str(), READER).is_ok()) {
+            view.reveal_error(part);
+        }
+        parts.push(view);
+    }
+    let last = page.parts.last().filter(|_| page.has_more);
+    let next = last.map(|last| format!("{}.{}", last.key.kind.name(), last.key.name));
+    Ok(context.reply(&Listed { parts, next }))
+}
+
+/// Shows a part of a page with its output. One that is damaged fails the call, or it would pass for `null`; the log says where it is.
+pub(super) fn with_output<'a>(page: &'a PartPage, part: &'a Part) -> Result<PartView<'a>, ApiError> {
+    let mut view = PartView::new(part);
+    if part.output.is_some() {
+        let output = page
+            .output(part)
+            .and_then(|text| serde_json::from_slice(text).ok());
+        view.output = Some(output.ok_or(ApiError::Internal)?);
+    }
+    Ok(view)
+}

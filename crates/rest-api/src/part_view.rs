@@ -1,0 +1,174 @@
+//! The parts of a job, and its place in a workflow, as clients see them.
+
+use job_core::{Job, PartState, PartTotals, PartType, State, WaitFor};
+use queue_core::Part;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use crate::time::Time;
+
+/// A step, a child, a signal or a timer of a job.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Part")]
+pub(crate) struct PartView<'a> {
+    #[serde(rename = "type")]
+    #[schemars(extend("enum" = PartType::ALL.map(PartType::name)))]
+    kind: &'static str,
+    name: &'a str,
+    /// The state of a child; `succeeded` for a step and for a signal that was received
+    #[schemars(schema_with = "part_states")]
+    state: &'static str,
+    /// When a step's code or a wait began, a child was added, or a signal arrived
+    started: Time,
+    /// Null for a child that is queued, running or waiting
+    ended: Option<Time>,
+    /// The length of its output, if it has one
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output_bytes: Option<u32>,
+    /// The result of a step or a child, or the value of a signal, if it was asked for
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<serde_json::Value>")]
+    pub(crate) output: Option<&'a RawValue>,
+    /// The queue of a child, unless that was purged or deleted
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queue: Option<&'a str>,
+    /// The id of such a child
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<&'a str>,
+    /// Its last error
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<PartErrorView<'a>>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct PartErrorView<'a> {
+    #[schemars(extend("enum" = ["transient", "permanent", "unsupported"]))]
+    class: &'static str,
+    code: &'a str,
+    /// Null for a caller who may not look at the child
+    message: Option<&'a str>,
+}
+
+fn part_states(_: &mut SchemaGenerator) -> Schema {
+    let states = State::ALL.map(PartState::Job).into_iter();
+    let names = states
+        .chain([PartState::TimedOut, PartState::Lost])
+        .map(PartState::name);
+    json_schema!({ "type": "string", "enum": Vec::from_iter(names) })
+}
+
+impl<'a> PartView<'a> {
+    /// Shows a part without its output, and without the text of its error.
+    pub(crate) fn new(part: &'a Part) -> Self {
+        Self {
+            kind: part.key.kind.name(),
+            name: &part.key.name,
+            state: part.state.name(),
+            started: Time(part.started),
+            ended: part.ended.map(Time),
+            output_bytes: part.output.map(|(_, bytes)| bytes),
+            output: None,
+            queue: part.child.as_ref().map(|(queue, _)| queue.as_str()),
+            id: part.child.as_ref().map(|(_, id)| &**id),
+            error: part.error.as_ref().map(|error| PartErrorView {
+                class: error.class.name(),
+                code: &error.code,
+                message: None,
+            }),
+        }
+    }
+
+    /// Adds the text of a child's error, which can quote its payload.
+    pub(crate) fn reveal_error(&mut self, part: &'a Part) {
+        if let (Some(shown), Some(error)) = (&mut self.error, &part.error) {
+            shown.message = Some(error.message());
+        }
+    }
+}
+
+/// The fields of a job that only a parent or a child has.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct WorkflowJson {
+    /// How many steps, children, signals and timers it has; not in lists
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parts: Option<u32>,
+    /// Its children by state; not in lists
+    #[serde(skip_serializing_if = "Option::is_none")]
+    children: Option<ChildCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_for: Option<WaitView>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent: Option<ParentView>,
+}
+
+/// A child whose queue was purged or deleted counts as discarded
+#[derive(Debug, Serialize, JsonSchema)]
+struct ChildCounts {
+    queued: u32,
+    running: u32,
+    waiting: u32,
+    quarantined: u32,
+    succeeded: u32,
+    cancelled: u32,
+    discarded: u32,
+}
+
+impl From<PartTotals> for ChildCounts {
+    fn from(totals: PartTotals) -> Self {
+        let count = |state: State| totals.children[state as usize];
+        Self {
+            queued: count(State::Queued),
+            running: count(State::Running),
+            waiting: count(State::Waiting),
+            quarantined: count(State::Quarantined),
+            succeeded: count(State::Succeeded),
+            cancelled: count(State::Cancelled),
+            discarded: count(State::Discarded),
+        }
+    }
+}
+
+/// What a job waits for without a worker
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "WaitingFor")]
+struct WaitView {
+    #[serde(rename = "for")]
+    #[schemars(extend("enum" = WaitFor::ALL.map(WaitFor::name)))]
+    target: &'static str,
+    name: String,
+    since: Time,
+    /// When the wait times out; later by as long as the server is down
+    until: Time,
+}
+
+/// The job that added a child
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ParentJob")]
+struct ParentView {
+    queue: String,
+    id: String,
+}
+
+impl WorkflowJson {
+    /// Returns none for a job that is neither.
+    pub fn of(job: &Job) -> Option<Self> {
+        let workflow = job.workflow()?;
+        let totals = workflow.totals.filter(|totals| totals.count() > 0);
+        Some(Self {
+            parts: totals.map(|totals| totals.count()),
+            children: totals.filter(|totals| totals.child_count() > 0).map(Into::into),
+            waiting_for: workflow.wait.as_ref().map(|(wait, since)| WaitView {
+                target: wait.target.name(),
+                name: wait.name.to_string(),
+                since: Time(*since),
+                until: Time(since.plus_seconds(wait.seconds)),
+            }),
+            parent: workflow.parent.as_ref().map(|parent| ParentView {
+                queue: parent.queue.to_string(),
+                id: parent.id.to_string(),
+            }),
+        })
+    }
+}
