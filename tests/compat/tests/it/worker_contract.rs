@@ -11,6 +11,10 @@ const SUBJECTS: [&str; 6] = ["threads", "asyncio", "processes", "node", "rust", 
 
 /// Runs pytest once for each subject. They run side by side, because the scenarios mostly wait.
 fn check(selection: &str) -> Result<()> {
+    check_subjects(&SUBJECTS, selection)
+}
+
+fn check_subjects(subjects: &[&str], selection: &str) -> Result<()> {
     let run = |subject: &str| -> Result<String> {
         let home = Scratch::new("contract")?;
         let script = format!(
@@ -27,8 +31,9 @@ fn check(selection: &str) -> Result<()> {
         run_script(&repository().join("tests/contract"), &script, &variables)
     };
     let results = thread::scope(|scope| {
-        let runs = SUBJECTS.map(|subject| scope.spawn(move || run(subject)));
-        runs.map(|run| run.join().expect("a run returns its errors"))
+        let runs = Vec::from_iter(subjects.iter().map(|subject| scope.spawn(move || run(subject))));
+        let ends = runs.into_iter().map(|run| run.join());
+        Vec::from_iter(ends.map(|end| end.expect("a run returns its errors")))
     });
     let errors = results.into_iter().filter_map(Result::err);
     let failures = Vec::from_iter(errors.map(|error| format!("{error:#}")));
@@ -56,8 +61,15 @@ fn w14_to_w17_what_a_task_declares_holds() -> Result<()> {
     check("test_declarations.py")
 }
 
+#[test]
+fn workflows_record_steps_and_wait_without_a_worker() -> Result<()> {
+    // No scenario of this file applies to a command, and pytest fails a run without tests.
+    let libraries = Vec::from_iter(SUBJECTS.into_iter().filter(|subject| *subject != "command"));
+    check_subjects(&libraries, "test_workflows.py")
+}
+
 /// Selects by exclusion, so that a new file of scenarios runs without being named here.
 #[test]
 fn all_other_scenarios_hold() -> Result<()> {
-    check("--ignore=test_{sick_workers,blocking_handlers,deploys,declarations}.py")
+    check("--ignore=test_{sick_workers,blocking_handlers,deploys,declarations,workflows}.py")
 }
