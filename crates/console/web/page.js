@@ -44,16 +44,16 @@ export const may = (role) => [role, "admin"].includes(`${page.session?.role}`);
 const proof = stored("proof") ?? stored("proof", crypto.getRandomValues(new Uint32Array(4)).join("-"));
 
 /** Calls the API, and throws a `Failure`. @type {Call} */
-export const call = async (method, to, body) => {
+export const call = async (method, to, body, read = JSON.parse) => {
   let response, answer;
   try {
     response = await fetch(`${root}../${to.startsWith("/") ? `api/v1${to}` : to}`, {
       method,
-      body: body && JSON.stringify(body),
+      body: typeof body == "object" ? JSON.stringify(body) : body,
       headers: { "content-type": "application/json", "x-holdfast-proof": `${stored("proof") ?? proof}` },
       signal: AbortSignal.timeout(30_000),
     });
-    answer = JSON.parse((await response.text()) || "{}");
+    answer = (response.ok ? read : JSON.parse)((await response.text()) || "{}");
   } catch {
     throw { status: 0, code: response?.status == 413 ? "oversized" : "no_answer" };
   }

@@ -17,8 +17,8 @@ declare global {
 
   /** A refusal of the server; status 0 if it did not answer. */
   type Failure = Partial<Api.AdminError> & { status: number; code: string };
-  /** A path that starts with a slash is below /api/v1. */
-  type Call = <T>(method: string, to: string, body?: object) => Promise<T>;
+  /** A path that starts with a slash is below /api/v1. A body that is text is sent as it is, and `read` gets the text of a successful answer. */
+  type Call = <T>(method: string, to: string, body?: object | string, read?: (answer: string) => T) => Promise<T>;
   type Get = <T>(to: string, query?: Query) => Promise<T>;
   type Tag = (parts: TemplateStringsArray, ...values: string[]) => string;
 
@@ -58,6 +58,35 @@ declare global {
     operation?: Api.Operation;
   }
 
+  type Relative = { queue?: string | null; id?: string | null };
+
+  /** A part of a job, a group of its children, or its current wait. */
+  interface PartRow extends Relative {
+    type: string;
+    name: string;
+    state: string;
+    output_bytes?: number | null;
+    /** Milliseconds since 1970. `to` is infinite until it ends. */
+    from: number;
+    to: number;
+    /** How many parts the row stands for, and how many of them have succeeded and failed. */
+    total: number;
+    done: number;
+    failed?: number;
+  }
+
+  /** The last reading of a job's parts. It has no `rows` until the first one ends. */
+  interface JobParts {
+    subject?: string;
+    version?: string;
+    rows?: PartRow[];
+    failed: Api.Part[];
+    failure?: Failure;
+    isReading?: boolean;
+    /** The earliest time of the next reading. */
+    nextAt: number;
+  }
+
   type Format = (n?: number | null) => string;
   type Action = (label: string, run: () => void, kind?: string, role?: Api.Role) => View;
   type Choice = [value: string, label: string, count?: number];
@@ -70,6 +99,8 @@ declare global {
     columns: Column<Row>[],
     options?: { key?: (row: Row) => unknown; detail?: (row: Row) => View; sort?: string; order?: string },
   ) => View;
+
+  type FirstRows = <Row>(key: string, name: string, rows: Row[], columns: Column<Row>[]) => View;
 
   interface SelectionOptions<Row> {
     key: (row: Row) => string;
@@ -104,7 +135,8 @@ declare global {
     danger?: boolean;
     /** Whether the dialog shows what `run` returns, instead of closing. */
     staysOpen?: boolean;
-    run: (typed: Values) => Promise<View>;
+    /** `report` shows a line about the progress, and returns whether the dialog is still open. */
+    run: (typed: Values, report: (line: string) => boolean) => Promise<View>;
   }
   /** With `max`, the field takes a number. */
   type FieldOptions = { value?: string | number; required?: boolean; min?: number; max?: number };

@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 #[test]
-fn the_console_stays_within_250_kb_and_80_kb_compressed() {
+fn the_console_stays_within_270_kb_and_85_kb_compressed() {
     let all = String::from_iter(FILES.iter().map(|file| file.text));
     let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
     gzip.write_all(all.as_bytes()).unwrap();
@@ -27,7 +27,7 @@ fn the_console_stays_within_250_kb_and_80_kb_compressed() {
     println!(
         "{bytes} bytes; with gzip {as_one} as one stream, {one_by_one} file by file, {one_visit} with one language"
     );
-    assert!(bytes <= 250_000 && as_one <= 80_000 && one_visit <= 80_000);
+    assert!(bytes <= 270_000 && as_one <= 85_000 && one_visit <= 85_000);
 }
 
 #[test]

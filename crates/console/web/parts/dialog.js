@@ -24,19 +24,24 @@ export const tell = (title, body) => {
 /** Asks before an action. `run` may return a line that says what it did; if it fails, the reason stays in the dialog. @type {(ask: Ask) => void} */
 export const ask = ({ title, body, submit, dismiss, confirm, danger = !!confirm, staysOpen, run }) => {
   const [dialog, draw] = open(title);
-  let failure = "", isBusy = false;
+  let failure = "", progress = "", isBusy = false;
   /** @type {View} */
   let result;
   /** @returns {Values} */
   const values = () => Object.fromEntries(/** @type {HTMLInputElement[]} */ ([...dialog.querySelectorAll("[name]")])
     .map((input) => [input.name, input.type == "checkbox" && !input.checked ? "" : input.value]));
+  const report = (/** @type {string} */ line) => {
+    progress = line;
+    if (dialog.open) show();
+    return dialog.open;
+  };
   const send = async (/** @type {Event} */ event) => {
     event.preventDefault();
     if (isBusy) return;
-    [isBusy, failure, result] = [true, "", ""];
+    [isBusy, failure, progress, result] = [true, "", "", ""];
     show();
     try {
-      result = await run(values());
+      result = await run(values(), report);
       if (!staysOpen) dialog.close();
       if (typeof result == "string") notify(result);
       page.refresh(true);
@@ -50,6 +55,7 @@ export const ask = ({ title, body, submit, dismiss, confirm, danger = !!confirm,
   };
   const show = () => draw(html`<form class="form" autocomplete="off" @submit=${send} @input=${show}>
     <h2>${title}</h2>${body?.(values())}${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
+    ${progress && html`<p role="status">${progress}</p>`}
     ${failure ? html`<p role="alert" class="critical">${failure}</p>` : ""}${staysOpen ? html`<div aria-live="polite">${result}</div>` : ""}
     <p class="row end">${button(dismiss ?? (staysOpen ? w.close : w.cancel), () => dialog.close())}
       <button class="button main ${danger ? "danger" : ""}" aria-busy=${isBusy} ?disabled=${confirm && values().confirm != confirm}>${submit}</button></p>

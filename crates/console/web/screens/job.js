@@ -1,18 +1,25 @@
 import { html, svg } from "../lit/lit-html.js";
-import { link, page, path, post } from "../page.js";
+import { link, page, path } from "../page.js";
 import { action, button, copy, facts, flagged, heading, section } from "../parts/controls.js";
-import { ask } from "../parts/dialog.js";
-import { isDestructive } from "../parts/jobs/bulk.js";
 import { copyable, loadWithContents, onRequest } from "../parts/jobs/contents.js";
 import { failureOf, hasFailed } from "../parts/jobs/failure.js";
-import { editAndReplay, reporting, submitCopy } from "../parts/jobs/forms.js";
+import { confirmAction, editAndReplay, reporting, submitCopy } from "../parts/jobs/forms.js";
+import { loadParts } from "../parts/jobs/parts.js";
+import { relative, workflowOf } from "../parts/jobs/workflow.js";
+import { sendSignal } from "../parts/jobs/workflow-actions.js";
 import { unseen } from "../parts/table.js";
-import { bytes, count, millis, period, say, sentence, text, time, w } from "../parts/words.js";
+import { bytes, count, millis, period, say, sentence, text, time, w, word } from "../parts/words.js";
 import { jobState, kindOf, SIGNS } from "./jobs.js";
 
 const STRETCHES = { waits: "visible", holds: "flight", silent: "flight dashed", delayed: "delayed", quarantined: "delayed dashed" };
 /** @type {Record<string, string | undefined>} */
 const MARKS = { succeeded: "good full", failed: "warning", lease_expired: "warning", quarantined: "critical full", duplicate_suppressed: "faint dashed" };
+
+/** The reason of a wait is a word of the server, and that of a failure is the user's. @param {Api.JobEvent} event */
+function describe(event) {
+  const reason = event.reason && event.event.startsWith("wait_") ? word({ ...w.partTypes, ...w.partStates }, event.reason) : event.reason;
+  return sentence(w.events[event.event], { ...event, reason });
+}
 
 /** The events of a job, with a lane for each who had it. Time runs downwards, by its logarithm. @type {(job: Api.JobDetail) => View} */
 const timeline = ({ lanes, events }) => {
@@ -31,7 +38,7 @@ const timeline = ({ lanes, events }) => {
           ${from == null ? "" : svg`<line x1=${x(from)} x2=${x(lane)} y1="16" y2="16"/>
             <svg x=${x(lane)} y="16"><path class="full" d=${lane > from ? "M-6 0l-5-3v6z" : "M6 0l5-3v6z"}/></svg>`}
           <circle class=${MARKS[event.event] ?? (from == null ? "full" : "")} cx=${x(lane)} cy="16" r="4.5"/></svg></td>
-        <td class="wrap what">${sentence(w.events[event.event], event)}<span class="narrow faint">${at}</span></td></tr>`;
+        <td class="wrap what">${describe(event)}<span class="narrow faint">${at}</span></td></tr>`;
   });
   return html`<table class="timeline" aria-label=${w.timeline} .style=${`--lanes:${lanes.length}`}>
     <thead><tr><th scope="col" class="w3">${time(events[0]?.at, { dateStyle: "medium" })}</th><th scope="col">${unseen(w.after)}</th>
@@ -72,6 +79,8 @@ function secondsUntilDue({ state, attempt, events, run_at, created, age_seconds 
 
 /** @param {Api.JobDetail} job */
 function storyOf(job) {
+  const wait = job.waiting_for;
+  if (wait) return sentence(word(w.waitStories, wait.for), { ...wait, until: time(wait.until, { dateStyle: "medium", timeStyle: "medium" }) });
   const seconds = Math.round(secondsUntilDue(job));
   const values = { ...job, seconds: seconds > 600 ? Math.round(seconds / 60) * 60 : seconds, worker: job.attempts.at(-1)?.worker };
   return sentence(seconds ? w.nextAttempt : w.jobStories[job.state], values);
@@ -79,40 +88,34 @@ function storyOf(job) {
 
 /** @param {Api.JobDetail} job */
 function actionsOf(job) {
-  /** @param {Api.JobAction} verb */
-  function confirm(verb) {
-    ask({
-      title: say(w.jobActions[verb], job),
-      body: () => html`<p class="soft">${w.jobEffects[verb]}</p>`,
-      submit: w.jobButtons[verb],
-      dismiss: isDestructive(verb) ? w.keepJob : undefined,
-      danger: isDestructive(verb),
-      run: () => post(path`/tenants/${job.account}/jobs/${job.queue}/${job.id}/${verb}`),
-    });
-  }
-
   const takesNewInput = ["quarantined", "cancelled", "discarded"].includes(job.state) && page.session?.reads_bodies;
+  const takesSignals = (job.parts || job.waiting_for) && !["succeeded", "cancelled", "discarded"].includes(job.state);
   return [
-    job.actions.map((verb) => action(`${w[verb]}…`, () => confirm(verb))),
+    takesSignals ? action(`${w.sendSignal}…`, () => sendSignal(job)) : "",
+    job.actions.map((verb) => action(`${w[verb]}…`, () => confirmAction(job, verb))),
     takesNewInput ? action(w.editAndReplay, reporting(() => editAndReplay(job))) : "",
     action(w.submitCopy, reporting(() => submitCopy(job))),
   ];
 }
 
-/** @type {ScreenOf<{ job: Api.JobDetail }>} */
+/** @type {ScreenOf<{ job: Api.JobDetail, parts: JobParts }>} */
 export const job = {
   path: "/jobs/*/*/*",
   tab: "jobs",
-  load: (get) => ({ job: loadWithContents(get, address(), versionOf, hasFailed) }),
-  view: ({ job }) => {
+  load(get, _, maxAge) {
+    const loading = loadWithContents(get, address(), versionOf, hasFailed);
+    return { job: loading, parts: loading.then((job) => loadParts(job, !maxAge)) };
+  },
+  view: ({ job, parts }) => {
     const { id, queue, attempts, progress } = job, owner = job.tenant ?? job.account;
     const saver = attempts.find((attempt) => attempt.saved_result);
     return html`${heading([[w.tabs.jobs, link("jobs", [])], [queue, link("jobs", [], { tenant: owner, queue })]], html`<h1 class="mono">${id}</h1><b>${jobState(job.state)}</b>`,
         html`${button(w.copyLink, () => copy(location.href))}${actionsOf(job)}`)}
       <p class="story">${storyOf(job)}
         ${job.state == "succeeded" && saver && attempts.at(-1)?.found_result ? sentence(w.ranOnce, { first: saver.attempt, last: job.attempt }) : ""}
-        ${job.is_cancel_requested && job.state == "running" ? w.cancelRequested : ""}</p>
-      <div class="cols"><div>${failureOf(job)}${section(w.timeline, timeline(job))}</div><aside>
+        ${job.is_cancel_requested && job.state == "running" ? w.cancelRequested : ""}
+        ${job.parent && html`${w.parent}: ${relative(job, job.parent, job.parent.id)}`}</p>
+      <div class="cols"><div>${failureOf(job)}${workflowOf(job, parts)}${section(w.timeline, timeline(job))}</div><aside>
         ${attempts.length ? section(w.attempts, html`<ul>${attempts.map(({ attempt, worker, outcome, reason, millis: took }) => html`<li>
           <p class="row"><span>${flagged(SIGNS[outcome], "")}${attempt} · ${worker ?? "–"}</span><span class="end">${millis(took)}</span></p>
           <p class="soft">${flagged(null, [w.outcomes[outcome], reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}

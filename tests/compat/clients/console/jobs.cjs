@@ -1,4 +1,4 @@
-// The background jobs of the demo scene, in the queue `exports`.
+// The background jobs of the demo scene, in the queues `exports` and `subtitles`.
 
 const STACK = `Traceback (most recent call last):
   File "/app/exports/tasks.py", line 41, in export
@@ -16,6 +16,15 @@ function calls(account, queue) {
   }
   return { submit, claim };
 }
+
+exports.calls = calls;
+
+/** Returns the parts that add the children `NAME.0`, `NAME.1`, ... to a queue. Their ids are `NAME-0`, `NAME-1`, ... */
+function children(name, queue, count) {
+  return Array.from({ length: count }, (_, i) => ({ name: `${name}.${i}`, job: { id: `${name}-${i}`, queue, kind: name, payload: i } }));
+}
+
+exports.children = children;
 
 /** A failure, a lost worker, and success. `pass` lets seconds go by. */
 async function eventful({ submit, claim }, pass) {
@@ -64,4 +73,18 @@ exports.presentJobs = async (account) => {
   await account.rest("PUT", "/limits/exports", { concurrency: 8, rate: { jobs: 100, per_seconds: 60 } });
   await account.rest("PUT", "/schedules/exports/monthly-sales", { cron: "0 6 1 * *", timezone: "Europe/Madrid", kind: "export" });
   await account.rest("PUT", "/schedules/exports/stock", { every_seconds: 900, kind: "export", paused: true });
+};
+
+/** A workflow that has run steps, has gathered children of which one was cancelled, and waits for a signal. */
+exports.workflow = async (account) => {
+  const { submit, claim } = calls(account, "subtitles");
+  await submit("film-12", { kind: "subtitle" });
+  const first = await claim("worker-4");
+  await first("parts", { parts: [{ name: "transcribe", output: { lines: 1412 }, duration_ms: 40 }, ...children("translate", "subtitles", 4)] });
+  await first("wait", { name: "translate", for: "children" });
+  await account.rest("POST", "/jobs/subtitles/translate-3/cancel", {});
+  for (let left = 3; left > 0; left--) await (await claim("worker-4"))("succeed");
+  const second = await claim("worker-4");
+  await second("parts", { parts: [{ name: "merge", output: "film-12.vtt", duration_ms: 5 }] });
+  await second("wait", { name: "approved", for: "signal", seconds: 86400 });
 };

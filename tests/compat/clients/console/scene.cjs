@@ -5,7 +5,7 @@
 // With `--dev` there is no token, and the server's clock is advanced through an hour of traffic. Then the traffic goes on until Ctrl-C.
 const { setTimeout: sleep } = require("node:timers/promises");
 const { connect } = require("./api.cjs");
-const { pastJobs, presentJobs } = require("./jobs.cjs");
+const { pastJobs, presentJobs, workflow } = require("./jobs.cjs");
 const { Traffic } = require("./traffic.cjs");
 
 const ACCOUNTS = { shop: "200000000001", media: "200000000002" };
@@ -122,6 +122,7 @@ async function fill(api, { minutes = 60, share = 1 } = {}) {
     await api.call("GET", "/queues?max=1");
   }
   await presentJobs(shop);
+  await workflow(media);
   await publishUploads(media);
   await api.call("PATCH", "/tenants/shop", { quotas: { queues: 200, messages: 1e6, bytes: 2 ** 30, requests_per_second: 500 } });
   await api.call("PATCH", "/tenants/media", { quotas: { queues: 50, bytes: 2 ** 28 } });

@@ -7,6 +7,7 @@ exports.SCREENS = {
   jobs: { path: "/jobs", text: "export-55" },
   job: { path: "/jobs/shop/exports/export-42", text: "worker-7" },
   "failed-job": { path: "/jobs/shop/exports/export-51", text: "no report named margins" },
+  workflow: { path: "/jobs/media/subtitles/film-12", text: "translate.3" },
   schedules: { path: "/schedules", text: "monthly-sales" },
   schedule: { path: "/schedules/shop/exports/monthly-sales", text: "Europe/Madrid" },
   topics: { path: "/topics", text: "order-events" },

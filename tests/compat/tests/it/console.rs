@@ -71,6 +71,11 @@ fn failed_jobs_are_explained_and_handled_in_bulk() -> Result<()> {
 }
 
 #[test]
+fn a_workflow_is_shown_signalled_and_replayed() -> Result<()> {
+    run("workflows.cjs", &mut Server::start(with_token())?, Some(TOKEN))
+}
+
+#[test]
 fn schedules_are_listed_found_and_edited() -> Result<()> {
     run("schedules.cjs", &mut Server::dev()?, None)
 }

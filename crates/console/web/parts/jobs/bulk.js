@@ -4,7 +4,7 @@ import { call, page, path, post, withQuery } from "../../page.js";
 import { action, notify } from "../controls.js";
 import { ask, check, field } from "../dialog.js";
 import { say, w } from "../words.js";
-import { reporting } from "./forms.js";
+import { isDestructive, reporting } from "./forms.js";
 
 /** The states to which each action applies. @type {[Api.JobAction, string[]][]} */
 const ACTIONS = [
@@ -28,9 +28,9 @@ export function watchedOperations(operations) {
   return operations.filter(({ id }) => watched.has(id));
 }
 
-/** @param {Api.JobAction} verb */
-export function isDestructive(verb) {
-  return verb == "cancel" || verb == "discard";
+/** @param {FieldOptions} [options] */
+export function rateField(options) {
+  return field(w.atMost, "rate", { min: 1, max: RATE_MAX, ...options });
 }
 
 /** @type {(rows: Api.JobRow[]) => Plan} */
@@ -79,7 +79,7 @@ function confirm(verb, plan, clear) {
   const danger = isDestructive(verb);
   ask({
     title,
-    body: () => html`<p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay}</p>${danger ? "" : field(w.atMost, "rate", { min: 1, max: RATE_MAX })}`,
+    body: () => html`<p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay}</p>${danger ? "" : rateField()}`,
     submit: title,
     dismiss: danger ? w.keepJobs : undefined,
     danger,
@@ -111,7 +111,7 @@ export async function replayGroup(group) {
   ask({
     title: say(w.manyJobs.replay, group),
     body: () => html`<p class="soft">${w.jobEffects.replay} ${w.laterJobsStay}</p>${others && check(others, "all")}
-      ${field(w.atMost, "rate", { value: 50, min: 1, max: RATE_MAX, required: true })}`,
+      ${rateField({ value: 50, required: true })}`,
     submit: others ? w.replay : say(w.manyJobs.replay, group),
     run(typed) {
       if (all && typed.all) return start("replay", all, typed.rate);

@@ -1,9 +1,10 @@
-// Dialogs that take a job's input. The input always travels as text, because parsing JSON would round long numbers.
+// Dialogs about one job. Its input always travels as text, because parsing JSON would round long numbers.
 import { html } from "../../lit/lit-html.js";
 import { call, go, link, page, path, post } from "../../page.js";
 import { notify } from "../controls.js";
 import { accountField, area, ask, check, edited, field } from "../dialog.js";
 import { reason, say, w } from "../words.js";
+import { addressOf } from "./parts.js";
 
 /** Returns a click handler that reports it if the call before a dialog fails. @param {() => Promise<void>} prepare */
 export function reporting(prepare) {
@@ -11,7 +12,7 @@ export function reporting(prepare) {
 }
 
 /** @param {string} source */
-function isJson(source) {
+export function isJson(source) {
   try {
     JSON.parse(source);
     return true;
@@ -90,6 +91,34 @@ export async function submitCopy(job) {
   });
 }
 
+/** @param {Api.JobAction} verb */
+export function isDestructive(verb) {
+  return verb == "cancel" || verb == "discard";
+}
+
+/** @param {Api.JobDetail} job */
+function freshField(job) {
+  return job.parts ? html`<p class="soft">${w.partsStay}</p>${check(w.startAfresh, "fresh")}` : "";
+}
+
+/** A server without workflows refuses `fresh`, so it is sent only if chosen. @param {Values} typed */
+function freshOf({ fresh }) {
+  return fresh ? { fresh: true } : {};
+}
+
+/** @type {(job: Api.JobDetail, verb: Api.JobAction, effect?: string) => void} */
+export function confirmAction(job, verb, effect = w.jobEffects[verb]) {
+  const danger = isDestructive(verb);
+  ask({
+    title: say(w.jobActions[verb], job),
+    body: () => html`<p class="soft">${effect} ${danger && job.children ? w.childrenCancelled : ""}</p>${verb == "replay" ? freshField(job) : ""}`,
+    submit: w.jobButtons[verb],
+    dismiss: danger ? w.keepJob : undefined,
+    danger,
+    run: (typed) => post(`${addressOf(job)}/${verb}`, freshOf(typed)),
+  });
+}
+
 /** @param {Api.JobDetail} job */
 export async function editAndReplay(job) {
   const contents = await readContents(job);
@@ -97,9 +126,10 @@ export async function editAndReplay(job) {
   ask({
     title: say(w.jobActions.replay, job),
     body: (typed) => html`<p class="soft">${job.has_input ? w.editedReplay : w.inputDeleted}</p>${inputField(typed, original)}
-      ${field(w.payloadVersion, "version", { value: job.payload_version, max: 2 ** 32 - 1, required: true })}${groupField(job.queue, contents?.group)}`,
+      ${field(w.payloadVersion, "version", { value: job.payload_version, max: 2 ** 32 - 1, required: true })}${groupField(job.queue, contents?.group)}${freshField(job)}`,
     submit: w.jobButtons.replay,
-    run: (typed) => post(path`/tenants/${job.account}/jobs/${job.queue}/${job.id}/replay`, {
+    run: (typed) => post(`${addressOf(job)}/replay`, {
+      ...freshOf(typed),
       body: inputOf(typed, original),
       payload_version: Number(typed.version),
       group: typed.group,

@@ -1,0 +1,144 @@
+// A workflow, driven over HTTP: its page, its signal, and the replay of its children.
+const assert = require("node:assert/strict");
+const { test } = require("node:test");
+const { api, eventually, visit } = require("../harness.cjs");
+const { calls, children } = require("../jobs.cjs");
+const { assertAccessible, assertGoodDialog } = require("../looks.cjs");
+
+const shop = api.account("200000000001");
+const [albums, photos] = ["albums", "photos"].map((queue) => calls(shop, queue));
+const ALBUM = "/jobs/shop/albums/album-7";
+const MARKUP = '<img src=x id=made>"output":},\u202e';
+const failing = /401/;
+const stateOf = async (job) => (await shop.rest("GET", `/jobs/${job}`)).state;
+
+/** Signs in, and returns the addresses of the page's requests for parts. */
+async function enter(page, path, token = api.token) {
+  const asked = [];
+  page.on("request", (request) => request.url().includes("/parts") && asked.push(request.url()));
+  await page.open(path);
+  await page.signIn(token);
+  await page.role("table", "Timeline").waitFor();
+  return asked;
+}
+
+/** Returns when the page has begun a refresh, and then ended one. */
+async function refreshed(page) {
+  for (let left = 2; left > 0; left--) await Promise.all([page.waitForResponse(/\/api\/v1\/jobs\//), page.refresh()]);
+}
+
+test("a job runs a step, sleeps, gathers children of which two fail, and waits for a signal", async () => {
+  await api.call("POST", "/tenants", { name: "shop", account: shop.id });
+  for (const QueueName of ["albums", "photos"]) await shop.sqs("CreateQueue", { QueueName });
+  await albums.submit("album-7");
+  const first = await albums.claim("worker-1");
+  await first("parts", { parts: [{ name: "__proto__", output: { note: MARKUP }, duration_ms: 30 }, { name: "__proto__2", output: 2 }] });
+  await first("wait", { name: "constructor", for: "time", seconds: 0 });
+  await first("parts", { parts: children("resize", "photos", 3) });
+  await first("wait", { name: "resize", for: "children" });
+  await (await photos.claim("worker-2"))("succeed", { output: 640 });
+  for (const code of ["too_dark", "toString"]) await (await photos.claim("worker-2"))("fail", { class: "permanent", code, message: MARKUP });
+  await (await albums.claim("worker-1"))("wait", { name: "approved", for: "signal", seconds: 3600 });
+});
+
+visit("a viewer sees the parts, but no action, output or error text", async (page) => {
+  const answers = [];
+  page.on("requestfinished", (request) => answers.push(request.response().then((answer) => answer.text()).catch(() => "")));
+  const { token } = await api.call("POST", "/operators", { name: "support", role: "viewer", tenants: ["shop"], reads_bodies: false });
+  await enter(page, ALBUM, token);
+  await page.sees(/Waiting for the signal “approved” until \w+ \d+, \d{4}/);
+  const rows = page.rows("Workflow");
+  await eventually(() => rows.count(), 5);
+  assert.match((await rows.allInnerTexts()).join("|"), /__proto__ step.*succeeded.*constructor timer.*fired.*resize children.*1 of 3, 2 failed.*approved signal.*waiting/s);
+  assert.match(await page.role("table", "Timeline").innerText(), /Wait started: children.*Wait ended: children.*Wait started: signal, up to 1 h/s);
+  await page.sees(/Succeeded 1\s*Quarantined 2/, page.role("region", "Children"));
+  assert.deepEqual(await page.main.getByRole("button").allInnerTexts(), ["Copy link"]);
+  assert.doesNotMatch((await Promise.all(answers)).join(), /id=made/);
+}, { failing });
+
+visit("outputs come on request and as text, and links lead to a failed child and back", async (page) => {
+  const asked = await enter(page, ALBUM);
+  await page.sees("toString", page.role("table", "Failed children"));
+  await assertAccessible(page);
+  assert.doesNotMatch(asked.join(), /output/);
+  await page.role("button", "Output of __proto__").press("Enter");
+  assert.equal(await page.dialog.locator("pre").innerText(), '{\n  "note": "<img src=x id=made>\\"output\\":},‹U+202E›"\n}');
+  assert.equal(await page.locator("#made, img").count(), 0);
+  await page.submit("Close");
+
+  asked.length = 0;
+  await page.role("link", "resize.1").click();
+  await page.role("heading", "resize-1").waitFor();
+  await refreshed(page);
+  assert.deepEqual(asked, []);
+  await page.role("link", "album-7").click();
+  await page.role("table", "Workflow").waitFor();
+}, { failing });
+
+visit("a signal is checked, sent with its long number, and not changed afterwards", async (page) => {
+  const send = async (name, value) => {
+    await page.field("Name").fill(name);
+    await page.field("Value (JSON)").fill(value);
+    await page.push("Send signal", page.dialog);
+  };
+  await enter(page, ALBUM);
+  await page.push("Run now…");
+  await page.sees("ends as timed out", page.dialog);
+  await page.submit("Cancel");
+  await page.push("Send signal…");
+  assert.equal(await page.field("Name").inputValue(), "approved");
+  await send("..", "1");
+  await page.sees("not only dots", page.dialog.getByRole("alert"));
+  await send("approved", '1,"other":2');
+  await page.sees("not valid JSON", page.dialog.getByRole("alert"));
+  await assertGoodDialog(page);
+  await page.field("Value (JSON)").fill("12345678901234567890123");
+  await page.role("button", "Send signal", page.dialog).press("Enter");
+  await page.sees("Wait ended: signal");
+  await page.role("button", "Output of approved").press("Enter");
+  assert.equal(await page.dialog.locator("pre").innerText(), "12345678901234567890123");
+  await page.keyboard.press("Escape");
+  await page.role("button", "Send signal…").press("Enter");
+  await page.field("Name").fill("approved");
+  await page.keyboard.press("Enter");
+  await page.sees(/another value/, page.dialog.getByRole("alert"));
+}, { failing: /40[19]/ });
+
+visit("failed children are replayed and then their parent, which keeps its parts unless it starts afresh", async (page) => {
+  const fail = async () => (await albums.claim("worker-1"))("fail", { class: "permanent", code: "child_failed" });
+  await fail();
+  await enter(page, ALBUM);
+  await page.push("Replay failed children…");
+  await page.field("Rate limit (per second)").fill("1");
+  await page.push("Replay 2 jobs");
+  await page.sees(/Replayed [01] of 2/, page.dialog.getByRole("status"));
+  await page.sees("Replayed 2 of 2. Their parent is still quarantined.", page.role("dialog", "Replay album-7"));
+  await page.submit("Replay job");
+  assert.deepEqual(await Promise.all(["photos/resize-1", "photos/resize-2", "albums/album-7"].map(stateOf)), ["queued", "queued", "queued"]);
+  await page.sees(/^1 of 3$/, page.role("table", "Workflow"));
+  assert.equal(await page.role("table", "Failed children").count(), 0);
+
+  await fail();
+  await page.refresh();
+  await page.push("Replay…");
+  await page.dialog.getByLabel("Start afresh").check();
+  await page.submit("Replay job");
+  await page.role("region", "Workflow").waitFor({ state: "hidden" });
+  await eventually(() => stateOf("photos/resize-1"), "cancelled");
+}, { failing });
+
+visit("children that fill more than a page are one row, and are not read again while nothing changes", async (page) => {
+  const call = await albums.claim("worker-1");
+  const parts = children("tile", "photos", 1100);
+  while (parts.length) await call("parts", { parts: parts.splice(0, 100) });
+  await call("wait", { name: "tile", for: "children" });
+  const asked = await enter(page, ALBUM);
+  await page.sees("Waiting for its children “tile”");
+  await page.sees(/0 of 1\s100/, page.role("table", "Workflow"));
+  assert.equal(await page.rows("Workflow").count(), 1);
+  await page.go("/jobs/shop/photos/tile-0");
+  await page.role("link", "album-7").click();
+  await page.role("table", "Workflow").waitFor();
+  await refreshed(page);
+  assert.equal(asked.length, 2);
+}, { failing });
