@@ -4,8 +4,9 @@ from .async_client import AsyncClient
 from .client import Client
 from .errors import BatchError, HoldfastError, JobFailed
 from .handle import AsyncJobHandle, JobHandle
-from .job import Job, Permanent, RetryAfter, Saved, Snooze, Stopped, Unsupported, current_job, run_twice
+from .job import Job, Permanent, RetryAfter, Saved, Snooze, Stopped, Suspended, Unsupported, WaitTimedOut, current_job, run_twice
 from .outbox import enqueue, enqueue_async
+from .steps import Steps
 from .submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from .task import Task
 from .worker import Worker
@@ -28,10 +29,13 @@ __all__ = [
     "Saved",
     "ScheduleOptions",
     "Snooze",
+    "Steps",
     "Stopped",
     "Submission",
+    "Suspended",
     "Task",
     "Unsupported",
+    "WaitTimedOut",
     "Worker",
     "current_job",
     "enqueue",

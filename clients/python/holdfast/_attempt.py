@@ -19,6 +19,7 @@ from ._child import Child
 from ._handler import Handler
 from ._lease import Lease
 from ._outcome import Outcome, failure
+from ._part_calls import VERBS, PartCalls
 from ._refused_field import refused_field
 from ._slots import Slots
 from ._timeout import Timeout
@@ -49,6 +50,7 @@ class Attempt:
         # The handler's thread takes this to begin, or the engine to give the job back. It is never released.
         self._decision = threading.Lock()
         self._patience: asyncio.TimerHandle | None = None
+        self._unwinding: asyncio.TimerHandle | None = None
         self._child: Child | BaseException | None = None
         self._slots: list[tuple[Slots, int]] = []
         self._interruptible: asyncio.Task[Any] | None = None
@@ -74,11 +76,15 @@ class Attempt:
                 self._engine.reporting -= 1
         finally:
             self._lease.release()
+            if self._unwinding:
+                self._unwinding.cancel()
             self._engine.forget(self)
 
     def halt(self, reason: str) -> None:
         """Stops the handler. Only a cancellation waits for it, since the job may still succeed."""
         if self._is_dispatched and not self._is_handler_running:
+            return
+        if self.job._is_suspended and reason in ("lease_lost", "cancelled"):  # The wait has ended the lease, and the handler is unwinding.
             return
         # The server counts a job's own timeout from the delivery, so it ends the lease a little before the timer here fires.
         if reason == "lease_lost" and self.timeout and self.timeout.is_near:
@@ -127,6 +133,10 @@ class Attempt:
                 if self._interruptible:  # Not a halt: the loop is closing.
                     raise
                 outcome = self._halted()
+            if job._is_suspended:
+                if breaker.is_open:  # The next success of this kind may be days away.
+                    self._engine.record(job.kind, has_failed=False)
+                return None
             if outcome and self._is_dispatched and job._reason in (None, "timeout"):
                 if outcome.step == "succeed" or outcome.is_transient_failure:
                     self._engine.record(job.kind, outcome.is_transient_failure)
@@ -246,6 +256,8 @@ class Attempt:
 
     def _halted(self) -> Outcome | None:
         reason = self.job._reason
+        if self.job._is_suspended:
+            return None
         if reason == "timeout":
             return failure("transient", "timeout", f"the attempt took more than {self.job.timeout_seconds} seconds")
         if reason == "cancelled":
@@ -295,12 +307,7 @@ class Attempt:
         except HoldfastError as error:
             if error.code != "not_found" or "jobs" not in fields or not self._engine.settings.create_queues:
                 raise
-            for queue in {follow_up["queue"] for follow_up in fields["jobs"]} - {self.job.queue}:
-                try:
-                    await self._engine.client.create_queue(queue)
-                except HoldfastError as refusal:
-                    if refusal.retryable:  # Otherwise the queue may exist, and the report says if it does not.
-                        raise
+            await self._engine.create_queues({follow_up["queue"] for follow_up in fields["jobs"]} - {self.job.queue})
             await send(step, fields)
 
     def _tell(self, verb: str, **fields: Any) -> dict[str, Any]:
@@ -315,7 +322,14 @@ class Attempt:
     def _ask(self, verb: str, fields: dict[str, Any]) -> concurrent.futures.Future[dict[str, Any]]:
         if self._loop.is_closed():
             raise Stopped("shutdown")
-        return asyncio.run_coroutine_threadsafe(self._lease.step(verb, fields), self._loop)
+        return asyncio.run_coroutine_threadsafe((self._call_about_parts if verb in VERBS else self._lease.step)(verb, fields), self._loop)
+
+    async def _call_about_parts(self, verb: str, fields: dict[str, Any]) -> dict[str, Any]:
+        answer = await PartCalls(self._engine, self.job, self._lease, self.halt).call(verb, fields)
+        if verb == "wait" and self.job._is_suspended and self._is_handler_running:
+            # Code that swallows `Suspended` must not keep its slot for ever.
+            self._unwinding = self._loop.call_later(self._engine.settings.lease_seconds, self.halt, "its wait began")
+        return answer
 
 
 def _instead(outcome: Outcome, error: HoldfastError) -> Outcome | None:

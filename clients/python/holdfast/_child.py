@@ -20,8 +20,10 @@ from typing import TYPE_CHECKING, Any
 from . import _django, _tracing
 from ._outcome import checked_output
 from ._stack import ChildTraceback, details_of, frames_of, message_of
+from ._transport import run_now
 from .errors import HoldfastError
-from .job import Job, Permanent, RetryAfter, Snooze, Unsupported, _current, invoke
+from .job import Job, Permanent, RetryAfter, Snooze, Stopped, Unsupported, _current, invoke
+from .submission import NewJob
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
@@ -72,7 +74,8 @@ class Child:
         work = pickle.dumps((function, claim, job._lease_seconds, has_output, trace))
 
         def check() -> None:
-            job.check()
+            if job._reason:  # A suspended handler unwinds in its child, which then takes the next job.
+                job.check()
             if job.stopping and not self._knows_of_stop:
                 self._knows_of_stop = True
                 self._stopping.send(True)
@@ -81,13 +84,10 @@ class Child:
         with self._killed_on_error():
             self._pipe.send_bytes(work)
             while (message := self._receive(check))[0] in ("tell", "progress"):
-                if message[0] == "progress":
+                if message[0] == "tell":
+                    self._pipe.send(_answer(job, message[1], message[2]))
+                elif not job._is_suspended:
                     job.progress(**message[1])
-                    continue
-                try:
-                    self._pipe.send(job._tell(message[1], **message[2]))
-                except HoldfastError as error:
-                    self._pipe.send(error)
         value, job._result, follow_ups = _values_of(message)
         job._follow_ups += follow_ups
         return value
@@ -125,6 +125,18 @@ class Child:
             if not self._process.is_alive() and not self._pipe.poll():
                 raise EOFError
         return list(self._pipe.recv())
+
+
+def _answer(job: Job, verb: str, fields: dict[str, Any]) -> dict[str, Any] | HoldfastError:
+    if verb == "prepare":  # The submit middleware is the parent's.
+        return {"jobs": run_now(job._prepare(fields["jobs"]))}
+    try:
+        answer = job._tell(verb, **fields)
+    except HoldfastError as error:
+        return error
+    if verb == "parts":  # For the parent's middleware, since the handler has a `Job` of its own.
+        job.attempt = 1
+    return answer
 
 
 def _values_of(ending: list[Any]) -> list[Any]:
@@ -173,10 +185,12 @@ def _load(load_application: Callable[[], None], handler: bytes) -> list[Any]:
 
 
 def _run(pipe: Connection, stopping: Connection, work: bytes) -> list[Any]:
-    lock = threading.Lock()
+    lock, ended = threading.Lock(), threading.Event()
 
     def tell(verb: str, **fields: Any) -> dict[str, Any]:
         with lock:
+            if ended.is_set():  # A thread has outlived its handler, and the pipe belongs to the next job.
+                raise Stopped("ended")
             pipe.send(["tell", verb, fields])
             answer: dict[str, Any] | HoldfastError = pipe.recv()
         if isinstance(answer, HoldfastError):
@@ -185,19 +199,29 @@ def _run(pipe: Connection, stopping: Connection, work: bytes) -> list[Any]:
 
     def show(progress: dict[str, Any]) -> None:
         with lock:
-            pipe.send(["progress", progress])
+            if not ended.is_set():
+                pipe.send(["progress", progress])
+
+    async def prepare(jobs: list[tuple[str, NewJob]]) -> list[dict[str, Any]]:
+        return list(tell("prepare", jobs=jobs)["jobs"])
 
     try:
         function, claim, lease_seconds, has_output, trace = pickle.loads(work)
         job = Job(claim, tell, lease_seconds)
-        job._on_progress, job._is_stopping = show, stopping.poll
+        job._on_progress, job._is_stopping, job._prepare = show, stopping.poll, prepare
         _current.set(job)
         tracing = _tracing.installed() if trace else None
         with _django.attempt(), tracing.resume(trace) if tracing else nullcontext():
-            value = invoke(function, job)
+            try:
+                value = invoke(function, job)
+            finally:
+                job._has_ended = True
         return ["returned", checked_output(value) if has_output else None, job._result, job._follow_ups]
     except BaseException as error:
         return _raised(error)
+    finally:
+        with lock:
+            ended.set()
 
 
 def _raised(error: BaseException) -> list[Any]:

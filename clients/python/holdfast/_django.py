@@ -32,6 +32,18 @@ def is_loaded() -> bool:
     return bool(registry and registry.ready)
 
 
+def atomic_database() -> str | None:
+    """Returns the alias of a database on which this thread is inside `atomic()`. The block around a test case does not count."""
+    if not is_loaded():
+        return None
+    from django.db import connections
+
+    for connection in connections.all():
+        if any(not getattr(block, "_from_testcase", False) for block in getattr(connection, "atomic_blocks", ())):
+            return str(connection.alias)
+    return None
+
+
 def set_up(settings_module: str) -> None:
     if not is_loaded():
         os.environ[SETTINGS_VARIABLE] = settings_module

@@ -43,6 +43,8 @@ RETURN_SECONDS = 3
 CROWDED_SECONDS = 1
 # A claim that takes this long has waited for a job, so the queue was empty.
 DRAINED_SECONDS = 0.25
+# How often a worker that stops once its queues are empty looks for jobs that its running handlers have submitted.
+IDLE_POLL_SECONDS = 0.1
 
 
 @dataclass
@@ -62,6 +64,7 @@ class Settings:
     health: str | None
     middleware: list[Callable[[Job], Any]]
     handlers: list[Handler]
+    until_empty: bool = False
 
 
 class Engine:
@@ -127,6 +130,8 @@ class Engine:
 
     def record(self, kind: str | None, has_failed: bool) -> None:
         """Tells a kind's breaker of a success or a transient failure."""
+        if self.settings.until_empty:  # An open breaker snoozes jobs, so the queue would look empty too early.
+            return
         breaker = self.breaker_of(kind)
         breaker.record(has_failed)
         if breaker.is_open != (kind in self._open_kinds):
@@ -158,6 +163,15 @@ class Engine:
             timeout = min(max(self.settings.lease_seconds / 3, 1), 10) if is_urgent else 10
             self._reports[queue, is_urgent] = Reports(self._transport, queue, timeout, self.spawn)
         return self._reports[queue, is_urgent]
+
+    async def create_queues(self, queues: set[str]) -> None:
+        """Creates the queues of follow-ups or children."""
+        for queue in queues:
+            try:
+                await self.client.create_queue(queue)
+            except HoldfastError as refusal:
+                if refusal.retryable:  # Otherwise the queue may exist, and the repeated call says if it does not.
+                    raise
 
     def forget(self, attempt: Attempt) -> None:
         self._attempts.discard(attempt)
@@ -202,7 +216,7 @@ class Engine:
                 await self._wait(lambda: self.is_stopping() or not self._is_crowded, CROWDED_SECONDS)
                 self._is_crowded = False
                 continue
-            count, asked_at = min(self._free(), self._claim_max), self.loop.time()
+            count, asked_at, held = min(self._free(), self._claim_max), self.loop.time(), len(self._attempts)
             try:
                 claims = await self._claim(max(count, 1), served)
             except HoldfastError as error:
@@ -223,9 +237,17 @@ class Engine:
                 on_ready()
             failures, served = 0, True
             await asyncio.sleep(0)  # Lets them take their slots.
+            if self.settings.until_empty and not claims:
+                await self._stop_if_idle(held)
             if self._open_kinds:
                 # A short answer does not show the end of the queue: the queue's limits may have cut it.
                 await self._pace(not claims or self.loop.time() - asked_at > DRAINED_SECONDS)
+
+    async def _stop_if_idle(self, held: int) -> None:
+        """Follows an empty claim, before which the worker held this many jobs. Any of them may have made other jobs ready since."""
+        if not held:
+            self.stop()
+        await self._wait(lambda: self.is_stopping() or len(self._attempts) < held, IDLE_POLL_SECONDS)
 
     async def _pace(self, is_drained: bool) -> None:
         pacing = self.pacing
@@ -281,7 +303,7 @@ class Engine:
     def _claim_request(self, count: int, served: bool) -> Request:
         settings, queues = self.settings, self.settings.queues
         # The first claim does not wait, so that the worker knows at once that the endpoint is right.
-        wait_seconds = CLAIM_WAIT_SECONDS if served and self._has_healthy_kinds() else 0
+        wait_seconds = CLAIM_WAIT_SECONDS if served and self._has_healthy_kinds() and not settings.until_empty else 0
         body = {"worker": settings.name, "max": count, "wait_seconds": wait_seconds, "lease_seconds": settings.lease_seconds}
         if len(queues) == 1:
             return Request("POST", path_of("claims", queues[0]), encode(body), "jobs", wait_seconds, served=served)

@@ -17,8 +17,8 @@ from ._endpoint import encode
 from ._outcome import Outcome
 from ._stack import frames_of
 from .async_client import AsyncClient
-from .job import Job, Permanent, RetryAfter, Snooze, Unsupported, _current, invoke
-from .submission import Backoff, Submission
+from .job import Job, Permanent, RetryAfter, Snooze, Suspended, Unsupported, _current, invoke
+from .submission import Backoff, NewJob, Submission
 
 log = logging.getLogger("holdfast")
 
@@ -75,6 +75,7 @@ class Invoker:
     async def run(self, handler: Handler, job: Job, child: Child | BaseException | None) -> Outcome | None:
         """Returns the outcome, or None if the handler was stopped. It suspends only for an async handler."""
         _current.set(job)
+        job._prepare = self._children
         if not _django.is_loaded():
             return await self._traced(handler, job, child)
         if handler.is_async:
@@ -108,7 +109,7 @@ class Invoker:
         except ProcessDied as error:
             return _outcome.failure("transient", "process_died", error)
         except BaseException as error:
-            if job._reason:
+            if job._reason or job._is_suspended:
                 return None
             log.warning("job %s raised at:\n%s", job.key, frames_of(error).rstrip())
             return _outcome.of_error(error)
@@ -126,10 +127,15 @@ class Invoker:
             raise Permanent("invalid_payload", str(error)) from error
         if isinstance(child, BaseException):  # The child could not start.
             raise child
-        if child:
-            value = child.run(handler.function, job, handler.output, self._trace())
-        else:
-            value = await handler.function(job) if handler.is_async else invoke(handler.function, job)
+        try:
+            if child:
+                value = child.run(handler.function, job, handler.output, self._trace())
+            else:
+                value = await handler.function(job) if handler.is_async else invoke(handler.function, job)
+        finally:
+            job._has_ended = True
+            if job._is_suspended:  # Whatever the handler has made of it, middleware sees neither a success nor a failure.
+                raise Suspended
         fields: dict[str, Any] = {"result": job._result} if job._result else {}
         if handler.output and value is not None:
             fields["output"] = _outcome.checked_output(value)
@@ -138,15 +144,7 @@ class Invoker:
         return fields
 
     async def _follow_ups(self, job: Job) -> list[dict[str, Any]]:
-        entries, trace = [], self._trace()
-        for queue, follow_up in job._follow_ups:
-            submission = Submission(queue, follow_up)
-            async with AsyncExitStack() as stack:
-                await _middleware.enter(stack, self.client._middleware, submission)
-                try:
-                    entries.append({"id": submission.id, "queue": submission.queue, **submission._fields(trace)})
-                except (TypeError, ValueError) as error:
-                    raise Permanent("invalid_follow_up", f"jobs[{len(entries)}]: {error}") from error
+        entries = await self._entries(job._follow_ups, "invalid_follow_up")
         try:
             size = len(encode(entries))
         except (TypeError, ValueError) as error:
@@ -154,6 +152,21 @@ class Invoker:
         # The server may close the connection on so large a body, which would look like an outage.
         if size > FOLLOW_UP_BYTES_MAX:
             raise Permanent("invalid_follow_up", f"the follow-ups have {size} bytes, and the limit is 1 MiB")
+        return entries
+
+    async def _children(self, jobs: list[tuple[str, NewJob]]) -> list[dict[str, Any]]:
+        return await self._entries(jobs, "invalid")
+
+    async def _entries(self, jobs: list[tuple[str, NewJob]], error_code: str) -> list[dict[str, Any]]:
+        entries, trace = [], self._trace()
+        for queue, job in jobs:
+            submission = Submission(queue, job)
+            async with AsyncExitStack() as stack:
+                await _middleware.enter(stack, self.client._middleware, submission)
+                try:
+                    entries.append({"id": submission.id, "queue": submission.queue, **submission._fields(trace)})
+                except (TypeError, ValueError) as error:
+                    raise Permanent(error_code, f"jobs[{len(entries)}]: {error}") from error
         return entries
 
     def _trace(self) -> dict[str, str]:

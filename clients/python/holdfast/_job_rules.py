@@ -34,6 +34,10 @@ def check(queue: str, id: str, fields: Mapping[str, Any]) -> None:
         raise ValueError("payload must be less than 1 MiB of JSON (try: pass the key of the data instead)")
 
 
+def is_id(name: object) -> bool:
+    return _RULES["id"][0](name)
+
+
 def _matches(pattern: str) -> Callable[[Any], bool]:
     return lambda value: isinstance(value, str) and bool(re.fullmatch(pattern, value, re.ASCII))
 

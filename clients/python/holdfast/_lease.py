@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from .errors import HoldfastError
@@ -32,7 +32,7 @@ class Lease:
         self._progress: dict[str, Any] | None = None
         self._progress_sent: dict[str, Any] | None = None
         self._progress_at = 0.0
-        self._is_progress_due = False
+        self._is_progress_due = self._is_ending = self._is_lost = False
 
     async def send(self, step: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Makes a call, and repeats it while the server is unavailable."""
@@ -50,7 +50,7 @@ class Lease:
             answer = await self.send(step, {**self.heartbeat, **fields} if step == "heartbeat" else fields)
         except HoldfastError as error:
             if is_lease_lost(error):
-                self._halt("lease_lost")
+                self._lose()
             raise
         if answer.get("cancel"):
             self._halt("cancelled")
@@ -83,6 +83,22 @@ class Lease:
         self._is_released = True
         self._timer.cancel()
 
+    @contextmanager
+    def ending(self) -> Iterator[None]:
+        """Surrounds a wait. A heartbeat may find the lease gone before the wait's own answer says why."""
+        self._is_ending = True
+        try:
+            yield
+        finally:
+            self._is_ending = False
+            if self._is_lost:
+                self._lose()
+
+    def _lose(self) -> None:
+        self._is_lost = True
+        if not self._is_ending:
+            self._halt("lease_lost")
+
     def _renew_for_progress(self) -> None:
         at = self._progress_at + PROGRESS_INTERVAL_SECONDS
         if not self._renewal and at < self._timer.when():
@@ -114,7 +130,7 @@ class Lease:
                 log.warning("job %s/%s: cannot report progress: %s", self._queue, self._id, error.code)
             elif not error.retryable or self._loop.time() >= self._expires:
                 self.release()
-                self._halt("lease_lost")
+                self._lose()
         self._renewal = None
         self._renew_at(self._loop.time() + (0 if self._is_changed else pause))
         if self._progress is not self._progress_sent:

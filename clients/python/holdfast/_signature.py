@@ -10,7 +10,7 @@ import inspect
 from collections import deque
 from collections.abc import Callable, Mapping
 from datetime import datetime, time
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from ._annotations import UNCONVERTED, Mismatch, resolve, restore
@@ -63,10 +63,7 @@ class Signature:
             raise Unsupported(str(error)) from error
 
     def decode_output(self, output: Any) -> Any:
-        try:
-            return restore(output, self._signature.return_annotation, self._module, "the output")
-        except Mismatch:  # The job has succeeded, so a wrong annotation must not keep its output from the caller.
-            return output
+        return _restore_output(output, self._signature.return_annotation, self._module)
 
     def _hint(self, name: str) -> Any:
         return self._hints.get(name if name in self._hints else self._rest, Any)
@@ -79,6 +76,24 @@ class Signature:
     @cached_property
     def _converts(self) -> bool:
         return any(hint not in UNCONVERTED for hint in self._hints.values())
+
+
+def restore_result(function: Callable[..., Any], result: Any) -> Any:
+    """Restores a step's result by the return annotation of its function."""
+    while isinstance(function, partial):
+        function = function.func
+    try:
+        hint = inspect.signature(function).return_annotation
+    except (TypeError, ValueError):  # Some built-in functions have no signature.
+        return result
+    return _restore_output(result, hint, getattr(inspect.unwrap(function), "__module__", ""))
+
+
+def _restore_output(output: Any, hint: Any, module: str) -> Any:
+    try:
+        return restore(output, hint, module, "the output")
+    except Mismatch:  # The work is done, so a wrong annotation must not keep its output from the caller.
+        return output
 
 
 def _require_same(sent: Any, arrived: Any, path: str) -> None:

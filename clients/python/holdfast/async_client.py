@@ -12,13 +12,14 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from . import _middleware, _tracing
 from ._endpoint import Endpoint, Request, encode, path_of, refusal
 from ._options import Duration, Name, normalize, seconds, text, whole_seconds
 from ._refused_field import unknown_field
 from ._transport import AsyncTransport, Transport
+from ._values import plain
 from .errors import BatchError, HoldfastError
 from .handle import AsyncJobHandle
 from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
@@ -91,7 +92,10 @@ class AsyncClient:
         return await self._change(path_of("jobs", queue, text(id, "id"), "cancel"), {"force": force})
 
     async def replay(self, queue: str, id: Name, **fields: Any) -> AsyncJobHandle:
-        """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`."""
+        """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`.
+
+        A workflow keeps its steps, children and signals, unless the payload is another or `fresh=True` is given.
+        """
         return await self._change(path_of("jobs", queue, text(id, "id"), "replay"), normalize(fields))
 
     async def run(self, queue: str, id: Name) -> AsyncJobHandle:
@@ -101,6 +105,23 @@ class AsyncClient:
     async def discard(self, queue: str, id: Name, *, code: str | None = None) -> AsyncJobHandle:
         """Discards a job. `code` records why."""
         return await self._change(path_of("jobs", queue, text(id, "id"), "discard"), {"code": code} if code else {})
+
+    async def signal(self, queue: str, id: Name, name: str, value: Any = None) -> dict[str, Any]:
+        """Sends a job the signal that `steps.signal(name)` returns, now or later. A name takes one value, which may be sent again."""
+        path = path_of("jobs", queue, text(id, "id"), "signals", text(name, "name"))
+        return await self._ask("PUT", path, {"output": plain(value, "value")}, "name")
+
+    async def parts(self, queue: str, id: Name, *, output: bool = False, type: str | None = None,
+                    prefix: str | None = None) -> list[dict[str, Any]]:
+        """Returns a job's parts, or those of one `type`: step, child, signal or timer. `prefix` filters their names, and needs a type."""
+        path, found = path_of("jobs", queue, text(id, "id"), "parts"), []
+        query = {name: value for name, value in {"max": 1000, "output": output and "true", "type": type, "prefix": prefix}.items() if value}
+        while True:
+            page = await self._ask("GET", f"{path}?{urlencode(query, quote_via=quote)}", None, "parts")
+            found += page["parts"]
+            if not page.get("next"):
+                return found
+            query["after"] = page["next"]
 
     async def create_queue(self, queue: str) -> None:
         """Creates a queue with default settings, unless it exists."""

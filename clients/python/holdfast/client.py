@@ -67,7 +67,10 @@ class Client:
         return self._handle(self._calls.cancel(queue, id, force=force))
 
     def replay(self, queue: str, id: Name, **fields: Any) -> JobHandle:
-        """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`."""
+        """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`.
+
+        A workflow keeps its steps, children and signals, unless the payload is another or `fresh=True` is given.
+        """
         return self._handle(self._calls.replay(queue, id, **fields))
 
     def run(self, queue: str, id: Name) -> JobHandle:
@@ -77,6 +80,15 @@ class Client:
     def discard(self, queue: str, id: Name, *, code: str | None = None) -> JobHandle:
         """Discards a job. `code` records why."""
         return self._handle(self._calls.discard(queue, id, code=code))
+
+    def signal(self, queue: str, id: Name, name: str, value: Any = None) -> dict[str, Any]:
+        """Sends a job the signal that `steps.signal(name)` returns, now or later. A name takes one value, which may be sent again."""
+        return run_now(self._calls.signal(queue, id, name, value))
+
+    def parts(self, queue: str, id: Name, *, output: bool = False, type: str | None = None,
+              prefix: str | None = None) -> list[dict[str, Any]]:
+        """Returns a job's parts, or those of one `type`: step, child, signal or timer. `prefix` filters their names, and needs a type."""
+        return run_now(self._calls.parts(queue, id, output=output, type=type, prefix=prefix))
 
     def create_queue(self, queue: str) -> None:
         """Creates a queue with default settings, unless it exists."""

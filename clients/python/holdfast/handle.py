@@ -44,7 +44,7 @@ class _Handle(dict[str, Any]):
 
 
 class JobHandle(_Handle):
-    """A job as a dict. Each method updates it."""
+    """A job as a dict. Each method that reads or cancels the job updates it."""
 
     def result(self, timeout: Duration | None = None) -> Any:
         """Waits for the job and returns its output, or None if it has none. Raises `JobFailed` or `TimeoutError`."""
@@ -65,9 +65,18 @@ class JobHandle(_Handle):
         self._show(run_now(self._client.cancel(self.queue, self.id, force=force)))
         return self
 
+    def signal(self, name: str, value: Any = None) -> JobHandle:
+        """Sends the job the signal that `steps.signal(name)` returns, now or later."""
+        run_now(self._client.signal(self.queue, self.id, name, value))
+        return self
+
+    def parts(self, *, output: bool = False) -> list[dict[str, Any]]:
+        """Returns the job's steps, children, signals and timers."""
+        return run_now(self._client.parts(self.queue, self.id, output=output))
+
 
 class AsyncJobHandle(_Handle):
-    """A job as a dict. Each method updates it."""
+    """A job as a dict. Each method that reads or cancels the job updates it."""
 
     async def result(self, timeout: Duration | None = None) -> Any:
         """Waits for the job and returns its output, or None if it has none. Raises `JobFailed` or `TimeoutError`."""
@@ -87,3 +96,12 @@ class AsyncJobHandle(_Handle):
         """Cancels the job. A running job ends when its handler stops; with `force`, at once."""
         self._show(await self._client.cancel(self.queue, self.id, force=force))
         return self
+
+    async def signal(self, name: str, value: Any = None) -> AsyncJobHandle:
+        """Sends the job the signal that `steps.signal(name)` returns, now or later."""
+        await self._client.signal(self.queue, self.id, name, value)
+        return self
+
+    async def parts(self, *, output: bool = False) -> list[dict[str, Any]]:
+        """Returns the job's steps, children, signals and timers."""
+        return await self._client.parts(self.queue, self.id, output=output)

@@ -2,28 +2,29 @@
 
 from __future__ import annotations
 
-import asyncio
-import copy
 import inspect
 import secrets
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._options import Duration, Name
 from ._transport import run_now
-from ._values import plain
 from .errors import HoldfastError
 from .submission import JobOptions, NewJob
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from .steps import Steps
+
 _Tell = Callable[..., Awaitable[dict[str, Any]]]
 
 _current: ContextVar[Job] = ContextVar("holdfast_job")
+# The job and the name of the step whose code is running.
+_stepping: ContextVar[tuple[Job, str] | None] = ContextVar("holdfast_step", default=None)
 
 
 class Permanent(Exception):
@@ -32,6 +33,13 @@ class Permanent(Exception):
     def __init__(self, code: str, message: str = ""):
         super().__init__(message)
         self.code = code
+
+
+class WaitTimedOut(Permanent):
+    """A gather, or a signal without a default, has run out of time. Every later delivery gets the same error."""
+
+    def __init__(self, message: str = ""):
+        super().__init__("wait_timed_out", message)
 
 
 class RetryAfter(Exception):
@@ -57,6 +65,10 @@ class Stopped(BaseException):
     """The job timed out, was cancelled or lost its lease, or the worker shut down. `except Exception` does not catch it."""
 
 
+class Suspended(BaseException):
+    """The job waits, and then runs again from its first line. `except Exception` does not catch it, and catching it changes nothing."""
+
+
 class Saved(NamedTuple):
     """The hexadecimal SHA-256 and the size of a result."""
 
@@ -66,6 +78,10 @@ class Saved(NamedTuple):
 
 class Job:
     """One attempt at a job."""
+
+    # Turns jobs and their queues into the entries of a request, through the submit middleware.
+    _prepare: Callable[[list[tuple[str, NewJob]]], Coroutine[Any, Any, list[dict[str, Any]]]]
+    _is_suspended = _has_ended = False
 
     def __init__(self, claim: dict[str, Any], tell: Callable[..., dict[str, Any]], lease_seconds: int = 30):
         self.id: str = claim["id"]
@@ -99,6 +115,20 @@ class Job:
         """The time of the schedule's tick that submitted the job, in UTC, however late it runs. None for other jobs."""
         tick = self._claim.get("scheduled_at")
         return datetime.fromisoformat(tick.replace("Z", "+00:00")) if tick else None
+
+    @property
+    def parent(self) -> dict[str, str] | None:
+        """The `queue` and `id` of the job that has gathered this one, or None."""
+        return self._claim.get("parent")
+
+    @property
+    def steps(self) -> Steps:
+        """The job's durable steps: `run`, `gather`, `sleep` and `signal`."""
+        from .steps import Steps
+
+        # Two threads may ask at once, and must get the same.
+        steps: Steps = vars(self).get("_steps") or vars(self).setdefault("_steps", Steps(self))
+        return steps
 
     def effect(self, key: str, *, probe: Callable[[str], Any], run: Callable[[str], Any],
                publish: Callable[[str, str], Any] | None = None) -> str:
@@ -141,20 +171,19 @@ class Job:
         """
         if isinstance(kind, NewJob) and (payload is not None or id is not None or options):
             raise TypeError("a NewJob has its own payload, id and options")
+        self._refuse_in_step("a follow-up")
         given = kind if isinstance(kind, NewJob) else NewJob(kind, payload, id=id, **options)
         try:
-            # The payload is copied, since the handler may go on changing it.
-            payload = given._encode(given.payload) if given._encode else plain(given.payload, "payload")
+            job = given._encoded()
         except (TypeError, ValueError) as error:
             raise Permanent("invalid_follow_up", f"the payload of jobs[{len(self._follow_ups)}] is not JSON: {error}") from error
-        job = NewJob(given.kind, payload, id=given.id, **given.options)
         self._follow_ups.append((queue or given._queue or self.queue, job))
         return job.id
 
     def check(self) -> None:
         """Raises `Stopped` if the handler should stop. Call it regularly during long work."""
         if self._stopped.is_set():
-            raise Stopped(self._reason)
+            raise Suspended if self._is_suspended else Stopped(self._reason)
 
     def sleep(self, seconds: Duration) -> None:
         """Sleeps, but raises `Stopped` as soon as the handler should stop. An async handler uses `asyncio.sleep`."""
@@ -203,6 +232,20 @@ class Job:
     async def _tell_now(self, verb: str, **fields: Any) -> dict[str, Any]:
         return self._tell(verb, **fields)
 
+    def _check_running(self) -> None:
+        """Also stops a thread or task that has outlived its handler, since the job's end is reported by now."""
+        self.check()
+        if self._has_ended:
+            raise Stopped("ended")
+
+    def _refuse_in_step(self, what: str) -> None:
+        if (step := _stepping.get()) and step[0] is self:
+            raise Permanent("nested_step", f"{what} is inside the step {step[1]}, which later runs skip (try: move it out of the step)")
+
+    def _suspend(self) -> None:
+        self._is_suspended = True
+        self._stopped.set()
+
     def _stop(self, reason: str) -> None:
         self._reason = self._reason or reason
         self._stopped.set()
@@ -216,24 +259,17 @@ def current_job() -> Job:
         raise LookupError("no job is running in this thread or task") from None
 
 
-def run_twice(handler: Callable[[Job], Any], payload: Any = None, *, id: str = "test-1", payload_version: int = 1) -> None:
-    """For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success."""
-    claim: dict[str, Any] = {"id": id, "queue": "test", "kind": "test", "payload": payload, "payload_version": payload_version}
+def run_twice(handler: Callable[[Job], Any], payload: Any = None, *, id: str = "test-1", payload_version: int = 1,
+              signals: Mapping[str, Any] | None = None, children: Mapping[str, Callable[[Job], Any]] | None = None) -> Any:
+    """For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success.
 
-    def tell(verb: str, **fields: Any) -> dict[str, Any]:
-        if verb == "result":
-            claim["result"] = {"key": fields["key"], "state": "reserved"}
-        if "checkpoint" in fields:
-            claim["checkpoint"] = fields["checkpoint"]
-        return {}
+    The worker also dies once after each step's code, before its record. Sleeps end at once, and a signal that is not in `signals` times
+    out. A child runs the same way, in the handler that `children` has for its kind, or else in its task. Returns the handler's last value.
+    """
+    from ._rehearsal import Rehearsal
 
-    for attempt in (1, 2):
-        job = Job({**copy.deepcopy(claim), "attempt": attempt, "max_attempts": 10}, tell)
-        token = _current.set(job)
-        try:
-            asyncio.run(handler(job)) if is_async(handler) else invoke(handler, job)
-        finally:
-            _current.reset(token)
+    claim = {"id": id, "queue": "test", "kind": "test", "payload": payload, "payload_version": payload_version}
+    return Rehearsal(claim, signals or {}, children or {}).run(handler, is_async(handler))
 
 
 def is_async(function: object) -> bool:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import copy
 import secrets
 from collections.abc import Callable, Mapping
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from ._options import Duration, Name, normalize, text
+from ._values import plain
 from .errors import HoldfastError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+    from .task import Task
 
 
 class Backoff(TypedDict, total=False):
@@ -68,6 +72,8 @@ class NewJob:
 
     # The queue of the task that made the job.
     _queue: str | None = None
+    _task: Task[..., Any] | None = None
+    _has_own_id = True
     # Set if the payload still has arguments that the task refuses, unless submit middleware converts them.
     _encode: Callable[[Mapping[str, Any]], Any] | None = None
 
@@ -76,6 +82,27 @@ class NewJob:
             raise TypeError('a job needs a kind, such as kind="export"')
         self.id = secrets.token_hex(16) if id is None else text(id, "id")
         self.kind, self.payload, self.options = kind, payload, options
+        self._has_own_id = id is not None
+
+    def __getstate__(self) -> dict[str, Any]:
+        # A task has a client, with sockets and a secret.
+        return {name: value for name, value in vars(self).items() if name != "_task"}
+
+    def in_queue(self, queue: str) -> NewJob:
+        """Returns the job with the queue that it goes to as a child or a follow-up."""
+        job = copy.copy(self)
+        job._queue, job._task = queue, self._task
+        return job
+
+    def _encoded(self) -> NewJob:
+        """Returns a copy whose payload is JSON data of its own, since the handler may go on changing the original."""
+        payload = self._encode(self.payload) if self._encode else plain(self.payload, "payload")
+        job = NewJob(self.kind, payload, id=self.id, **self.options)
+        job._task = self._task
+        return job
+
+    def _restore(self, output: Any) -> Any:
+        return self._task._signature.decode_output(output) if self._task else output
 
 
 class Submission:

@@ -21,6 +21,8 @@ from .submission import JobOptions, NewJob
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec, Unpack
 
+    from ._handler import Handler
+
     P = ParamSpec("P")
 else:
     P = TypeVar("P")  # Python 3.9 has no ParamSpec.
@@ -29,6 +31,8 @@ R = TypeVar("R")
 
 class Task(Generic[P, R]):
     """What `Worker.task` makes of a function. Calling it runs the function here and now."""
+
+    _handler: Handler
 
     def __init__(self, function: Callable[P, R], client: Client | AsyncClient, queue: str, kind: str, create_queue: bool):
         functools.update_wrapper(self, function, updated=())
@@ -74,7 +78,7 @@ class Task(Generic[P, R]):
         return current_job().follow_up(self._unencoded_job(args, kwargs))
 
     def new_job(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
-        """Returns the job for `submit_many`. Raises `TypeError` or `ValueError` for an argument that would not arrive as it is."""
+        """Returns the job for `submit_many` or `gather`. Raises `TypeError` or `ValueError` for an argument that would arrive changed."""
         job = self._unencoded_job(args, kwargs)
         try:
             job.payload, job._encode = self._signature.encode(job.payload), None
@@ -96,7 +100,7 @@ class Task(Generic[P, R]):
 
     def _unencoded_job(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NewJob:
         job = NewJob(self.kind, self._signature.bind(args, kwargs), id=self._id, **self._options)
-        job._queue, job._encode = self.queue, self._signature.encode
+        job._queue, job._task, job._encode = self.queue, self, self._signature.encode
         return job
 
     async def _submit(self, client: AsyncClient, job: NewJob) -> AsyncJobHandle:

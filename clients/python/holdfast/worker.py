@@ -119,7 +119,8 @@ class Worker:
                 task._options["max_attempts"] = max_attempts
             limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
             call, check = TaskHandler(function), task._signature.check
-            self._routes.add(Handler(task.kind, call, is_async(function), (1,), check, output, process, **limits))
+            task._handler = Handler(task.kind, call, is_async(function), (1,), check, output, process, **limits)
+            self._routes.add(task._handler)
             return task
 
         return register(function) if function else register
@@ -161,6 +162,16 @@ class Worker:
             await ended.wait()
         run.join()
 
+    def drain(self) -> None:
+        """Works until no job is ready and none is running, as a test needs. Jobs that wait for a time, a retry or a signal stay."""
+        self._is_stopped = False
+        run = self._start(None, until_empty=True)
+        try:
+            wait_for(run.ended)
+        finally:
+            run.stop()
+            run.join()
+
     def __enter__(self) -> Worker:
         """Starts working in the background. Raises if the queue does not exist or the key is refused."""
         run = self._start(None)
@@ -177,14 +188,15 @@ class Worker:
         finally:
             self._is_stopped = False  # Another `with` starts it again.
 
-    def _start(self, handler_loop: asyncio.AbstractEventLoop | None, on_end: Callable[[], object] | None = None) -> Run:
+    def _start(self, handler_loop: asyncio.AbstractEventLoop | None, on_end: Callable[[], object] | None = None,
+               until_empty: bool = False) -> Run:
         if self._run and not self._run.ended.is_set():
             raise RuntimeError("the worker is running already")
         client = self.client._calls if isinstance(self.client, Client) else self.client
         # A running worker stays with its server, even if a test's fixture redirects the client.
         endpoint = client._transport.endpoint.pinned()
         settings = Settings(client, endpoint, self._queues, self._module, middleware=self._middleware, handlers=self._handlers,
-                            **self._options)
+                            until_empty=until_empty, **self._options)
         self._run = Run(settings, handler_loop, lambda: self._is_stopped)
         self._run.start(on_end)
         return self._run

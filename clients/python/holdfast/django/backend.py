@@ -22,7 +22,7 @@ from django.utils import timezone
 from .. import _job_rules, _project, outbox
 from .._outcome import checked_output
 from ..errors import HoldfastError
-from ..job import Job, Permanent, Snooze, Unsupported
+from ..job import Job, Permanent, Snooze, Suspended, Unsupported
 from ..submission import NewJob, Submission
 from ._framework import BaseTaskBackend, base, exceptions, signals
 from ._results import result_of, update
@@ -157,11 +157,13 @@ def _run(sender: type, task: Any, job: Job) -> Any:
     context = [base.TaskContext(task_result=result)] if task.takes_context else []
     try:
         value = task.call(*context, *args, **kwargs)
+        if job._is_suspended:  # The task has swallowed its wait.
+            raise Suspended
         checked_output(value)
     except Snooze:
         raise
     except Exception as error:
-        if isinstance(error, Permanent) or job.attempt >= (job.max_attempts or 0):
+        if not job._is_suspended and (isinstance(error, Permanent) or job.attempt >= (job.max_attempts or 0)):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
             result.errors.append(base.TaskError(exception_class_path=path, traceback=traceback.format_exc()))
             update(result, status=base.TaskResultStatus.FAILED, finished_at=timezone.now())

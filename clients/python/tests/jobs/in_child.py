@@ -6,7 +6,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from holdfast import Job, Permanent, RetryAfter, Snooze
+from holdfast import Job, NewJob, Permanent, RetryAfter, Snooze
 from opentelemetry import trace
 
 
@@ -42,3 +42,13 @@ def act(job: Job) -> object:
     if action in errors:
         raise errors[action]
     return os.getpid()
+
+
+def workflow(job: Job) -> object:
+    first = job.steps.run("pid", lambda key: os.getpid())
+    try:
+        job.progress(1, 2)
+        return [first, os.getpid(), job.steps.gather("all", [NewJob("metadata")])]
+    finally:
+        with open(job.payload, "a") as file:
+            file.write("unwound\n")

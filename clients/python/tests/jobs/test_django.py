@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection, connections, transaction
 from django.utils import timezone
-from holdfast import Client, HoldfastError, JobFailed, Worker, enqueue
+from holdfast import Client, HoldfastError, JobFailed, Permanent, Worker, enqueue, run_twice
 from waiting import LIMIT, until
 
 SITE = Path(__file__).with_name("django_site")
@@ -238,3 +238,19 @@ def test_the_backend_sends_signals(standard, framework, start):
         for result in results:
             finished(result)
     assert sorted(seen) == ["FAILED", "READY", "READY", "RUNNING", "RUNNING", "RUNNING", "SUCCESSFUL"]
+
+
+def test_a_transaction_may_be_inside_a_step_but_not_around_one():
+    @transaction.atomic
+    def count(key):
+        with connection.cursor() as cursor:
+            cursor.execute("select 1")
+            return cursor.fetchone()[0]
+
+    def handler(job):
+        return job.steps.run("count", count)
+
+    assert run_twice(handler) == 1
+    with pytest.raises(Permanent) as raised:
+        run_twice(transaction.atomic(handler))
+    assert raised.value.code == "step_in_transaction"

@@ -49,6 +49,11 @@ fn the_command_loads_projects_and_clients_follow_the_fixture() -> Result<()> {
 }
 
 #[test]
+fn workflows_run_on_a_server_and_under_run_twice() -> Result<()> {
+    pytest("test_{workflows,rehearsal}.py", &[])
+}
+
+#[test]
 fn enqueue_joins_the_callers_transaction() -> Result<()> {
     let postgres = Postgres::start()?;
     pytest("test_outbox.py", &[("HOLDFAST_TEST_DATABASE", postgres.url())])
