@@ -256,6 +256,8 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Moved(_)
         | Reply::Published(_)
         | Reply::Job(_)
+        | Reply::Workflow(_)
+        | Reply::Parts(_)
         | Reply::Submitted(_)
         | Reply::Jobs(_)
         | Reply::Limits(_)

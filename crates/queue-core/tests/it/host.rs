@@ -181,6 +181,8 @@ fn contents_of(command: &Command) -> Vec<Arc<[u8]>> {
         publish.contents().map(|content| content.bytes.clone()).collect()
     } else if let Command::Succeed { success, .. } = command {
         success.contents().cloned().collect()
+    } else if let Command::Workflow { call, .. } = command {
+        call.contents().cloned().collect()
     } else if let Command::Host(change) = command {
         change.contents().iter().map(|(_, bytes)| bytes.clone()).collect()
     } else {

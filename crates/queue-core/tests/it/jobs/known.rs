@@ -286,8 +286,8 @@ impl Known {
             }
             JobStep::Cancel { .. } => self.leave(State::Cancelled, None),
             JobStep::Discard { .. } => self.leave(State::Discarded, Some("obsolete")),
-            JobStep::Replay if self.state == State::Quarantined => self.replay(queue),
-            JobStep::Replay => return Err(Refused::NotQuarantined),
+            JobStep::Replay | JobStep::ReplayAfresh if self.state == State::Quarantined => self.replay(queue),
+            JobStep::Replay | JobStep::ReplayAfresh => return Err(Refused::NotQuarantined),
             JobStep::Run if self.state == State::Quarantined => return Err(Refused::NotQueued),
             JobStep::Run if self.state != State::Running && self.is_hidden() => {
                 self.leave(State::Queued, None)

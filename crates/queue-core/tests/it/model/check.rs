@@ -170,6 +170,7 @@ impl Model {
             Command::Operate(_)
             | Command::Job { .. }
             | Command::Succeed { .. }
+            | Command::Workflow { .. }
             | Command::ReplayJobs { .. }
             | Command::LimitJobs { .. }
             | Command::Schedule { .. }
