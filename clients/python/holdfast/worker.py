@@ -75,6 +75,7 @@ class Worker:
         self._middleware = [as_context_manager(layer) for layer in middleware]
         self._handlers: list[Handler] = []
         self._routes = Routes(self._handlers)
+        self._task_queues: list[str] = []
         self._is_stopped = False
         self._run: Run | None = None
 
@@ -121,6 +122,7 @@ class Worker:
             call, check = TaskHandler(function), task._signature.check
             task._handler = Handler(task.kind, call, is_async(function), (1,), check, output, process, **limits)
             self._routes.add(task._handler)
+            self._task_queues.append(task.queue)
             return task
 
         return register(function) if function else register
@@ -163,7 +165,7 @@ class Worker:
         run.join()
 
     def drain(self) -> None:
-        """Works until no job is ready and none is running, as a test needs. Jobs that wait for a time, a retry or a signal stay."""
+        """For tests: works on its queues and those of its tasks until no job is ready or running. Jobs that wait for something stay."""
         self._is_stopped = False
         run = self._start(None, until_empty=True)
         try:
@@ -197,6 +199,8 @@ class Worker:
         endpoint = client._transport.endpoint.pinned()
         settings = Settings(client, endpoint, self._queues, self._module, middleware=self._middleware, handlers=self._handlers,
                             until_empty=until_empty, **self._options)
+        if until_empty:
+            settings.queues, settings.weights = list(dict.fromkeys([*self._queues, *self._task_queues])), None
         self._run = Run(settings, handler_loop, lambda: self._is_stopped)
         self._run.start(on_end)
         return self._run

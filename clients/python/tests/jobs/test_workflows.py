@@ -17,7 +17,7 @@ def posted(front, verb):
 
 
 def test_draining_and_the_clock_take_a_workflow_to_its_end(client, account):
-    worker = Worker(client, ["q", "days"], create_queues=True)
+    worker = Worker(client, "q", create_queues=True)
 
     @worker.task(queue="days", output=True)
     def day(number: int) -> date:

@@ -242,6 +242,8 @@ fn the_node_pages_work_as_written() -> Result<()> {
         &recipe,
         &["received order 42", "received Ada signed up"],
     )?;
+    let published = ["published 1500 bytes"];
+    project.follow("docs/guides/workflows.md", &["In TypeScript"], &published)?;
     project.follow("docs/testing.md", &["node:test, Vitest and Jest"], &["pass 1"])?;
     assert_eq!(npm.requests()?, [""; 0]);
     Ok(())

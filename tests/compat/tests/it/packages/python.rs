@@ -201,3 +201,22 @@ fn the_task_programs_of_the_readme_work_as_written() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn the_guide_to_workflows_works_as_written() -> Result<()> {
+    const GUIDE: &str = "docs/guides/workflows.md";
+    let project = project()?;
+    project.run(INSTALL)?;
+    let expected = [
+        "published 1500 bytes",
+        "resize.1",
+        "leaving on day 17",
+        "['sent', 'no_address']",
+        "2 passed",
+    ];
+    let sections = ["A first workflow", "Steps", "Fan-in", "Testing"];
+    project.follow(GUIDE, &sections, &expected)?;
+    let first = fs::read_to_string(project.path("albums.py"))?;
+    ensure!(first.lines().count() <= 20, "the first program should be short");
+    Ok(())
+}
