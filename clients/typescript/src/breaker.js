@@ -58,7 +58,8 @@ export class Breaker {
   }
 
   /**
-   * Counts a run. One that was snoozed, unsupported or cancelled says nothing about the handler's health.
+   * Counts a run. One that was snoozed, unsupported or cancelled says nothing about the handler's health. One that reached a wait is
+   * healthy: workflows may succeed only days later, and until then their few failures would be all that is counted.
    * @param {import("./outcome.js").Outcome | undefined} outcome
    */
   record(outcome) {
@@ -74,7 +75,7 @@ export class Breaker {
     } else if (hasFailed) {
       this.#failedAt = performance.now();
       this.#restMillis = Math.min(Math.max(2 * this.#restMillis, REST_MILLIS.min), REST_MILLIS.max);
-    } else if (outcome.step === "succeed") {
+    } else if (outcome.step === "succeed" || outcome.step === "wait") {
       [this.#openedAt, this.#recent, this.#restMillis] = [undefined, [], 0];
       this.#log(`circuit breaker closed for kind ${this.#kind}`);
     }

@@ -2,7 +2,10 @@
 
 import { newId, toFields, toText } from "./fields.js";
 import { JobHandle } from "./handle.js";
-import { HoldfastError, pathOf, retry, send } from "./http.js";
+import { HoldfastError, pathOf, queryOf, retry, send } from "./http.js";
+import { checkPayload } from "./json.js";
+import { PAGE_PARTS_MAX } from "./parts.js";
+import { checkName } from "./rules.js";
 import { settingsFrom } from "./settings.js";
 import { BatchError, Submitter } from "./submitter.js";
 
@@ -104,6 +107,34 @@ export class Client {
   /** @type {JobCall} */
   discard(queue, id, options) {
     return this.#change(pathOf("jobs", queue, id, "discard"), options);
+  }
+
+  /**
+   * @param {string} queue
+   * @param {string} id
+   * @param {string} name
+   * @param {unknown} [value]
+   */
+  async signal(queue, id, name, value = null) {
+    checkName(name);
+    return this.call("PUT", pathOf("jobs", queue, id, "signals", name), { output: checkPayload(value, "value") }, { expect: "state" });
+  }
+
+  /**
+   * @param {string} queue
+   * @param {string} id
+   * @param {import("./index.js").PartsOptions} options
+   */
+  async parts(queue, id, { type, prefix, output } = {}) {
+    const all = [];
+    let after;
+    do {
+      const query = queryOf({ type, prefix, output, max: PAGE_PARTS_MAX, after });
+      const page = await this.call("GET", pathOf("jobs", queue, id, "parts") + query, undefined, { expect: "parts" });
+      all.push(...page.parts);
+      after = page.next;
+    } while (after);
+    return all;
   }
 
   /** @param {string} queue */
@@ -217,9 +248,3 @@ export class Client {
 
 /** @typedef {(queue: string, id: string, options?: object) => Promise<JobHandle>} JobCall */
 /** @typedef {(queue: string, name: string) => Promise<unknown>} ScheduleCall */
-
-/** @param {Record<string, string | number | boolean | undefined>} parameters */
-function queryOf(parameters) {
-  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [`${name}=${encodeURIComponent(value)}`] : []));
-  return given.length > 0 ? `?${given.join("&")}` : "";
-}

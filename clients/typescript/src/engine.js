@@ -7,7 +7,7 @@ import { settingsOf } from "./client.js";
 import { Execution } from "./execution.js";
 import { HoldfastError, backoff } from "./http.js";
 import { Attempt } from "./job.js";
-import { failure, replacement, snooze } from "./outcome.js";
+import { SUSPENDED, failure, replacement, snooze } from "./outcome.js";
 import { SIGNALS } from "./process.js";
 import { Slots } from "./slots.js";
 import { LeaseThread } from "./thread.js";
@@ -27,6 +27,8 @@ const LAST_REPORTS_MILLIS = 3000;
 const ROUND_MILLIS = 10;
 /** The pause of a worker with an open breaker: after an empty claim, after one whose jobs all went back, and until a probe is due. */
 const BREAKER_PAUSE_MILLIS = { idle: 250, refused: 10, resting: 50 };
+/** The pause of a draining worker after an empty claim, while its running jobs may still add others. */
+const DRAIN_PAUSE_MILLIS = 20;
 
 export class Engine {
   #client;
@@ -46,6 +48,9 @@ export class Engine {
   /** The pause before the next claim while a breaker is open. A job that starts cancels it. */
   #breakerPauseMillis = 0;
   #mayCreateQueues;
+  #drains;
+  /** The last claim left when no job was under way, so nothing that this worker did can have overtaken it. */
+  #hasClaimedIdle = false;
   /** @type {NodeJS.Timeout | undefined} Runs while claims pause. */
   #pause;
   #abandoned = 0;
@@ -60,8 +65,10 @@ export class Engine {
    * @param {import("./client.js").Client} client
    * @param {import("./queues.js").Queues} queues
    * @param {Options} options
+   * @param {boolean} drains Whether to stop when no job is ready.
    */
-  constructor(client, queues, options) {
+  constructor(client, queues, options, drains) {
+    this.#drains = drains;
     this.#client = client;
     this.#queues = queues;
     this.#options = options;
@@ -95,8 +102,9 @@ export class Engine {
   /** @returns {LeaseThread} */
   #newThread() {
     const { name, leaseSeconds, stopSeconds, health, middleware, log } = this.#options;
-    const thread = new LeaseThread({ settings: settingsOf(this.#client), queues: this.#queues, name, leaseSeconds, stopSeconds, health }, {
+    const thread = new LeaseThread({ settings: settingsOf(this.#client), queues: this.#queues, name, leaseSeconds, stopSeconds, health, drains: this.#drains }, {
       log,
+      createQueues: (queues, ofTasks) => this.#createQueues(this.#options.createQueues ? queues : ofTasks),
       pending: () => this.#turnSoon(),
       claimed: (claimed) => this.#accept(claimed, host),
       stop: (lease, reason) => {
@@ -159,6 +167,7 @@ export class Engine {
     // Jobs that are about to start may end at once, and the claim can then ask for their slots too.
     const max = startable > 0 || this.#isClaiming || this.#pause || board.isStopping ? 0 : this.#claimSize(hasOpenBreaker);
     this.#isClaiming ||= max > 0;
+    if (max > 0) this.#hasClaimedIdle = this.#executions.size === 0;
     this.#thread.flush(max);
     if (startable === 0 || board.isStopping) return;
     // Each job starts in a callback of its own. Promises settle between callbacks, so a job that has finished writes its report before
@@ -211,6 +220,7 @@ export class Engine {
     this.#mayCreateQueues = false;
     this.#claimMax *= 2;
     if (jobs.length === 0) this.#slots.noteEmptyClaim();
+    if (jobs.length === 0 && this.#drains) return this.#hasClaimedIdle ? this.stop() : this.#pauseClaims(DRAIN_PAUSE_MILLIS);
     this.#breakerPauseMillis = jobs.length > 0 ? BREAKER_PAUSE_MILLIS.refused : BREAKER_PAUSE_MILLIS.idle;
     if (this.#options.routes.some((route) => route.timeoutSeconds) || jobs.some((job) => job.timeout_seconds)) followPromises(this.#thread.board);
     const offset = performance.now() - sharedClock();
@@ -280,7 +290,7 @@ export class Engine {
    */
   async #finish(execution, outcome) {
     const { attempt } = execution;
-    if (!(outcome && (await this.#report(execution, outcome)))) this.#thread.release(attempt.claim);
+    if (!(outcome && outcome !== SUSPENDED && (await this.#report(execution, outcome)))) this.#thread.release(attempt.claim);
     this.#executions.delete(attempt.claim.lease);
     this.#turnSoon();
   }
@@ -320,11 +330,16 @@ export class Engine {
   async #createFollowUpQueues({ followUps, creatableQueues }) {
     const queues = this.#options.createQueues ? new Set(followUps.flatMap(({ queue }) => queue ?? [])) : creatableQueues;
     try {
-      for (const queue of queues ?? []) await this.#client.createQueue(queue);
+      await this.#createQueues(queues ?? []);
       return undefined;
     } catch (error) {
       return error instanceof HoldfastError && error.retryable ? failure("transient", error.code, error) : failure("permanent", "invalid_follow_up", error);
     }
+  }
+
+  /** @param {Iterable<string>} queues */
+  async #createQueues(queues) {
+    for (const queue of queues) await this.#client.createQueue(queue);
   }
 
   /**

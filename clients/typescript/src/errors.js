@@ -30,6 +30,17 @@ export class Snooze extends Error {
   }
 }
 
+/** A `Snooze`, so that middleware that knows only that class does not take a wait for a failure. */
+export class Suspended extends Snooze {
+  name = "Suspended";
+
+  /** @param {{ name: string, seconds: number }} wait */
+  constructor({ name, seconds }) {
+    super(seconds);
+    this.message = `the job waits for ${name}`;
+  }
+}
+
 export class Stopped extends Error {}
 
 export class Unsupported extends Error {}

@@ -8,7 +8,7 @@ import { Stopped } from "./errors.js";
 import { WORKERS_LEVEL } from "./job.js";
 import { findBigint, findLoss, withBigints } from "./json.js";
 import { through } from "./middleware.js";
-import { failure, requested, snooze, success, undecodable } from "./outcome.js";
+import { SUSPENDED, failure, requested, snooze, success, undecodable } from "./outcome.js";
 import { describeError, framesOf } from "./stack.js";
 import { TIMEOUT_SECONDS_MAX, startMillisMax } from "./timeout.js";
 import { traceAttempt } from "./tracing.js";
@@ -41,6 +41,8 @@ import { traceAttempt } from "./tracing.js";
 const TIMER_MILLIS_MAX = 2 ** 31 - 1;
 /** The server counts a timeout from a moment before the claim arrived, so it may end the lease before the timer here fires. */
 const TIMEOUT_SLACK_MILLIS = 250;
+/** How long a suspended handler keeps its slot to unwind. One that swallows `Suspended` and goes on must not keep its children from running. */
+const UNWIND_MILLIS = 1000;
 
 export class Execution {
   #host;
@@ -53,7 +55,7 @@ export class Execution {
   #deadline = Infinity;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
-  /** @type {((reason: Stopped) => void) | undefined} Makes `next()` reject in the innermost middleware. */
+  /** @type {((reason: Error) => void) | undefined} Makes `next()` reject in the innermost middleware. */
   #interrupt;
   /** @type {Promise<unknown> | undefined} */
   #handling;
@@ -73,6 +75,7 @@ export class Execution {
     this.#arrived = arrived;
     const { row, feature_level = 0, own_max_attempts, max_attempts } = attempt.claim;
     this.#owner = { row };
+    attempt.takesBigints = route?.bigints ?? false;
     if (route?.maxAttempts && feature_level >= WORKERS_LEVEL && !own_max_attempts && route.maxAttempts !== max_attempts) {
       this.#maxAttempts = attempt.job.maxAttempts = route.maxAttempts;
     }
@@ -112,15 +115,17 @@ export class Execution {
         clearTimeout(this.#timer);
         if (attempt.onStop) this.#owner.row = UNKNOWN;
         attempt.onStop = undefined;
+        attempt.isOver = true;
         resolve(outcome);
       };
       attempt.onStop = (reason) => {
         // A cancelled handler still holds its lease, and may finish.
         if (reason === "cancelled") return;
+        if (reason === "suspended") return this.#unwind();
         if (reason === "lease_lost" && this.#leftMillis < TIMEOUT_SLACK_MILLIS) return attempt.stop("timeout");
-        end(this.stopped(reason));
+        end(attempt.suspended ? SUSPENDED : this.stopped(reason));
         if (reason === "timeout") this.#blame();
-        this.#interrupt?.(new Stopped(reason));
+        this.#interrupt?.(attempt.suspended ?? new Stopped(reason));
         if (this.#handling) this.#host.abandon(this, this.#lateOutcome(this.#handling, reason));
       };
       runAs(this.#host.link.board, this.#owner, () => this.#outcome(route)).then(end, reject);
@@ -137,6 +142,13 @@ export class Execution {
     if (reason === "timeout") return failure("transient", reason, `the attempt took more than ${job.timeoutSeconds} s`, { backoff: this.route?.backoff });
     this.#host.log(`job ${job.key} stopped: ${reason}`);
     return reason === "shutdown" ? snooze(0) : undefined;
+  }
+
+  /** The timeout ends with the lease. */
+  #unwind() {
+    clearTimeout(this.#timer);
+    this.#deadline = Infinity;
+    this.#timer = setTimeout(() => this.attempt.stop("lease_lost"), UNWIND_MILLIS);
   }
 
   /** Marks a handler that has timed out for as long as it goes on, so that the watchdog acts if it blocks the event loop later. */
@@ -172,6 +184,7 @@ export class Execution {
       if (!job.timeoutSeconds && route.timeoutSeconds) this.#startHandlerTimeout(route.timeoutSeconds);
       const { middleware, link } = this.#host;
       const output = await through(link.tracing ? [traceAttempt, ...middleware] : middleware, job, () => this.#handle(route));
+      if (attempt.suspended) return SUSPENDED;
       // A handler that blocked the event loop kept the timer from firing.
       if (this.#leftMillis < 0) return this.stopped("timeout");
       const outcome = success(attempt, route.output ? output : undefined);
@@ -180,6 +193,7 @@ export class Execution {
       if (loss) this.#host.log(`job ${job.key}: output${loss}, which JSON does not keep as it is`);
       return outcome;
     } catch (error) {
+      if (attempt.suspended) return SUSPENDED;
       return { ...(requested(error) ?? this.#thrown(error)), thrown: error };
     }
   }

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { checkPayload } from "./json.js";
+import { withTrace } from "./tracing.js";
 
 const BATCH_ENTRIES_MAX = 100;
 /** The server takes 1 MiB. The rest is for what it adds to each entry. */
@@ -13,7 +14,9 @@ const TEXT_OPTIONS = ["id", "group", "uniqueKey"];
 /** The key under which `task.newJob` notes its task. A symbol survives a spread, and is never sent as an option. */
 export const TASK = Symbol.for("holdfast.task");
 
-/** @type {(job: object) => { queue: string, createsQueue: boolean } | undefined} */
+/** @typedef {{ createsQueue: boolean, rehearse: import("./index.js").Handler<any> }} TaskNote `runTwice` runs a child in `rehearse`. */
+
+/** @type {(job: object) => TaskNote & { queue: string } | undefined} */
 export const taskOf = (job) => Reflect.get(job, TASK);
 
 export const newId = () => randomUUID().replaceAll("-", "");
@@ -29,6 +32,18 @@ export function toFields(options) {
     toValue(name, value),
   ]);
   return Object.fromEntries(fields);
+}
+
+/**
+ * Returns the fields of a job that a running job adds: a follow-up or a child. The payload is not checked.
+ * @param {import("./index.js").FollowUp} job
+ * @param {boolean} [tracing]
+ * @returns {Record<string, any>}
+ */
+export function followUpFields({ id, payload = null, ...options }, tracing) {
+  const queue = options.queue ?? taskOf(options)?.queue;
+  const { metadata, ...rest } = toFields(options);
+  return { ...rest, id: toText("id", id) ?? newId(), queue, payload, metadata: tracing ? withTrace(metadata) : metadata };
 }
 
 /**

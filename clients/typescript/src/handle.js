@@ -63,6 +63,15 @@ export class JobHandle {
     return this.#show((await this.#client.cancel(this.queue, this.id, options)).toJSON());
   }
 
+  /**
+   * @param {string} name
+   * @param {unknown} [value]
+   */
+  async signal(name, value) {
+    await this.#client.signal(this.queue, this.id, name, value);
+    return this;
+  }
+
   toJSON() {
     return this.#record;
   }

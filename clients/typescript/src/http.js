@@ -157,6 +157,12 @@ function sign({ accessKeyId, secretAccessKey, region, basic }, method, url, body
 /** @param {string[]} parts */
 export const pathOf = (...parts) => parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 
+/** @param {Record<string, string | number | boolean | undefined>} parameters */
+export function queryOf(parameters) {
+  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [`${name}=${encodeURIComponent(value)}`] : []));
+  return given.length > 0 ? `?${given.join("&")}` : "";
+}
+
 /**
  * @param {number} tries
  * @param {HoldfastError} error

@@ -61,6 +61,12 @@ export interface FollowUp<Payload = unknown> extends NewJob<Payload> {
   queue?: string;
 }
 
+/** A job that a task has described. */
+export interface TaskJob<Payload = unknown, Output = unknown> extends NewJob<Payload> {
+  /** Never set: it tells `steps.gather` the type of the output. */
+  readonly "~types"?: { output: Output };
+}
+
 export interface Progress {
   done?: number;
   total?: number;
@@ -95,7 +101,39 @@ export interface JobRecord {
   /** The name of the schedule that submitted it. */
   schedule?: string | null;
   output_bytes?: number | null;
+  /** How many steps, children, signals and timers it has. `client.parts` lists them. */
+  parts?: number;
+  /** How many of its children are in each state. */
+  children?: Record<JobRecord["state"], number>;
+  waiting_for?: { for: "time" | "signal" | "children"; name: string; since: string; until: string };
+  parent?: { queue: string; id: string };
   [field: string]: unknown;
+}
+
+/** A step, child, signal or timer of a job, as the server describes it. */
+export interface PartRecord {
+  type: "step" | "child" | "signal" | "timer";
+  name: string;
+  /** A recorded step and a received signal have succeeded. A timer has always timed out. */
+  state: JobRecord["state"] | "timed_out" | "lost";
+  started: string;
+  /** Null while a child is open. */
+  ended: string | null;
+  output_bytes?: number;
+  /** Only if it was asked for. */
+  output?: unknown;
+  /** Of a child, unless its queue was purged or deleted. */
+  queue?: string;
+  id?: string;
+  error?: { class: "transient" | "permanent" | "unsupported"; code: string; message: string | null };
+}
+
+export interface PartsOptions {
+  type?: PartRecord["type"];
+  /** The start of the names. It needs `type`. */
+  prefix?: string;
+  /** Needs a key that may receive from the job's queue, and from those of its children. */
+  output?: boolean;
 }
 
 /** A job as it was last seen. Its methods update its fields. */
@@ -118,6 +156,10 @@ export class JobHandle<Output = unknown> {
   readonly progress?: Progress | null;
   readonly schedule?: string | null;
   readonly output_bytes?: number | null;
+  readonly parts?: number;
+  readonly children?: JobRecord["children"];
+  readonly waiting_for?: JobRecord["waiting_for"];
+  readonly parent?: JobRecord["parent"];
   /** Only after `result()`, or `get` with `output`. */
   readonly output?: Output;
   readonly [field: string]: unknown;
@@ -130,6 +172,8 @@ export class JobHandle<Output = unknown> {
   wait(timeoutSeconds?: number): Promise<this>;
   refresh(): Promise<this>;
   cancel(options?: { force?: boolean }): Promise<this>;
+  /** Sends a signal, as `client.signal` does. It leaves the handle's fields as they are. */
+  signal(name: string, value?: unknown): Promise<this>;
   toJSON(): JobRecord;
 }
 
@@ -217,11 +261,21 @@ export class Client {
   get<Output = unknown>(queue: string, id: string, options?: GetOptions): Promise<JobHandle<Output>>;
   /** Cancels a job. A running one ends when its handler stops; with `force`, at once. */
   cancel(queue: string, id: string, options?: { force?: boolean }): Promise<JobHandle>;
-  /** Returns a quarantined job to its queue. With a new payload, a cancelled or discarded job can run again too. */
-  replay(queue: string, id: string, options?: { payload?: unknown; payloadVersion?: number; group?: string }): Promise<JobHandle>;
-  /** Makes a delayed or waiting job due now. */
+  /**
+   * Returns a quarantined job to its queue. With a new payload, a cancelled or discarded job can run again too. A workflow keeps its parts,
+   * unless it gets another payload or `fresh`.
+   */
+  replay(queue: string, id: string, options?: { payload?: unknown; payloadVersion?: number; group?: string; fresh?: boolean }): Promise<JobHandle>;
+  /** Makes a delayed or waiting job due now. A workflow's wait ends as timed out. */
   run(queue: string, id: string): Promise<JobHandle>;
   discard(queue: string, id: string, options?: { code?: string }): Promise<JobHandle>;
+  /**
+   * Sends up to 16 KiB of JSON, by default null, to the job's `steps.signal` of this name. It may come before the job waits, and may be repeated.
+   * Rejects with the code `job_conflict` for another value, `too_late` after the wait's time-out, or `job_ended`.
+   */
+  signal(queue: string, id: string, name: string, value?: unknown): Promise<PartRecord>;
+  /** Returns all parts of a job, ordered by type and then by name as text. */
+  parts(queue: string, id: string, options?: PartsOptions): Promise<PartRecord[]>;
   /** Creates a queue with default settings, unless it exists. */
   createQueue(queue: string): Promise<void>;
   /** Creates or changes a schedule. The same call again changes nothing, so an application can make it at every start. */
@@ -299,6 +353,55 @@ export interface Effect {
   publish?(place: string, key: string): unknown;
 }
 
+export interface WaitOptions {
+  /** The time-out, counted from the start of the wait. Default and limit: 400 days. */
+  seconds?: number;
+}
+
+export interface GatherOptions extends WaitOptions {
+  /** Returns a `ChildError` in the place of each failed child. It stays there even if the child is replayed. Default: false. */
+  allowFailures?: boolean;
+}
+
+/** What a step or a child returns, as it is read back. */
+export type Stored<T> = unknown extends T ? T : T extends void ? null : Received<T>;
+
+type OutputOf<Child> = Child extends { "~types"?: { output: infer Output } } ? ("~types" extends keyof Child ? Stored<Output> : unknown) : unknown;
+
+/**
+ * The calls of a workflow. Each delivery runs the handler from its first line, and a call that an earlier run has completed returns the same
+ * again. Calls match by name, which has the rules of an id and is used once in a run. `gather`, `sleep` and `signal` wait without a worker:
+ * they let running steps finish, and then reject with `Suspended`. Several waits happen one after the other.
+ */
+export interface Steps {
+  /**
+   * Runs `code` unless its result is recorded, and returns the recorded JSON, of up to 16 KiB. The code runs at least once: pass `key` to other
+   * services as an idempotency key. Steps may run in parallel, but not inside each other.
+   */
+  run<Result>(name: string, code: (key: string) => Result): Promise<Stored<Awaited<Result>>>;
+  /**
+   * Adds the jobs as the children `NAME.0`, `NAME.1` and so on, up to 10,000, and returns their outputs in order. Rejects with `Permanent`:
+   * `child_failed` or `wait_timed_out`.
+   */
+  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options?: GatherOptions & { allowFailures?: false }): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> }>;
+  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options: GatherOptions): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> | ChildError }>;
+  /** Waits for up to 400 days. */
+  sleep(name: string, seconds: number): Promise<void>;
+  /** Returns the value of a signal, whose type is not checked. After the time-out it returns `default`, or rejects with `Permanent`: `wait_timed_out`. */
+  signal<Value = unknown>(name: string, options?: WaitOptions & { default?: Value }): Promise<Value>;
+}
+
+/** Stands in the result of a gather for a child that has failed. */
+export class ChildError extends Error {
+  private constructor();
+  /** Null if the child's queue has been purged or deleted since. */
+  queue: string | null;
+  id: string | null;
+  state: "quarantined" | "cancelled" | "discarded";
+  /** The code of the child's error, else its state. A gather keeps 59 different codes, and gives further children their state. */
+  code: string;
+}
+
 /** One attempt at a job. */
 export interface Job<Payload = unknown> {
   readonly id: string;
@@ -322,6 +425,8 @@ export interface Job<Payload = unknown> {
   readonly lastCheckpoint: string | null;
   /** Aborted with `Stopped` when the handler should stop. Stop by throwing: returning means success. */
   readonly signal: AbortSignal;
+  /** Durable steps, children, sleeps and signals. */
+  readonly steps: Steps;
   /** Produces the job's result unless an earlier attempt did, and returns its key. */
   effect(key: string, steps: Effect): Promise<string>;
   /** Saves up to 1 KiB of progress. The next attempt gets it as `lastCheckpoint`. */
@@ -379,13 +484,13 @@ export interface Task<Payload = unknown, Output = unknown> {
   submitMany(payloads: Iterable<Payload>): Promise<JobHandle<Output>[]>;
   /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
   enqueue(connection: Transaction, payload: Payload, options?: JobOptions & EnqueueOptions): Promise<string>;
-  /** Describes a job. `job.followUp` sends it to the task's queue; calls that take a queue send it there. */
-  newJob(payload: Payload, options?: JobOptions): NewJob<Payload>;
+  /** Describes a job. `job.followUp` and `steps.gather` send it to the task's queue; calls that take a queue send it there. */
+  newJob(payload: Payload, options?: JobOptions): TaskJob<Payload, Output>;
 }
 
 /**
  * Runs around each attempt, and returns what `next` returns. The first one added is the outermost. After a timeout or a lost lease,
- * `next` rejects with `Stopped` even if the handler still runs.
+ * `next` rejects with `Stopped` even if the handler still runs. When a workflow waits, it rejects with `Suspended`, which is no failure.
  */
 export type AttemptMiddleware = (job: Job, next: () => Promise<unknown>) => unknown;
 
@@ -429,6 +534,8 @@ export class Worker {
   use(middleware: AttemptMiddleware): this;
   /** Works until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is refused. It can run again afterwards. */
   run(options?: RunOptions): Promise<void>;
+  /** For tests: works on the queues of the worker and its tasks until no job is ready or running. Jobs that wait for a time or a signal stay. */
+  drain(options?: RunOptions): Promise<void>;
   /** Stops claiming. Running jobs get `stopSeconds` to finish, and then go back to the queue. */
   stop(): void;
 }
@@ -451,6 +558,11 @@ export class Snooze extends Error {
   seconds: number;
 }
 
+/** Unwinds a handler whose job now waits on the server. Whatever code does after catching it, nothing is reported and no step runs. */
+export class Suspended extends Snooze {
+  private constructor();
+}
+
 /** Leaves the job to a worker with other code, without using up an attempt. A handler or its `decode` can throw it. */
 export class Unsupported extends Error {}
 
@@ -458,5 +570,16 @@ export class Stopped extends Error {
   message: "lease_lost" | "cancelled" | "shutdown" | "timeout";
 }
 
-/** For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success. */
-export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number }): Promise<void>;
+/** What stands in for the world around a workflow in `runTwice`. */
+export interface WorkflowStandIns {
+  /** The values of the signals that arrive, by name. The others time out. */
+  signals?: Record<string, unknown>;
+  /** Handlers for children, by kind. Other children run in the handlers of their tasks. A child fails by throwing `Permanent`. */
+  children?: Record<string, { handler(job: Job): unknown }["handler"]>;
+}
+
+/**
+ * For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success. A workflow also dies after
+ * the code of each step, before its record, and its sleeps end at once. Its children run in the same way.
+ */
+export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;

@@ -2,10 +2,10 @@
 
 import { randomBytes } from "node:crypto";
 import { Permanent, Stopped } from "./errors.js";
-import { cut, newId, taskOf, toFields, toText } from "./fields.js";
+import { cut, followUpFields, taskOf } from "./fields.js";
 import { HoldfastError } from "./http.js";
 import { checkPayload } from "./json.js";
-import { withTrace } from "./tracing.js";
+import { Workflow } from "./workflow.js";
 
 /**
  * A job as a claim shows it.
@@ -29,15 +29,24 @@ import { withTrace } from "./tracing.js";
  * @property {boolean} [own_max_attempts]
  * @property {string | null} [scheduled_at]
  * @property {number} [feature_level]
+ * @property {string} [digest]
+ * @property {number} [parts]
+ * @property {Record<string, number>} [children]
  * @property {number} row Its row on the board, which the lease thread adds.
  */
+
+/** @typedef {"parts" | "wait" | "read"} PartsCall Adds parts, waits for them, or reads them. */
 
 /**
  * How an attempt reaches the server.
  * @typedef {object} Link
  * @property {(claim: Claim, step: string, fields: object) => Promise<any>} tell Takes a step, and returns the server's answer.
  * @property {(claim: Claim, fields: object) => void} note Adds fields to the next heartbeat, and brings it forward.
+ * @property {(claim: Claim, call: PartsCall, fields: object) => Promise<any>} call Makes a call once, and returns the server's whole answer.
+ * @property {(queues: Set<string>, ofTasks: Set<string>) => Promise<void>} createQueues Creates all if the worker may, else those of tasks.
+ * @property {(line: string) => void} log
  * @property {number} [leaseSeconds]
+ * @property {number} [retrySeconds]
  * @property {boolean} [tracing]
  * @property {{ isStopping: boolean }} [board]
  */
@@ -72,6 +81,18 @@ const STOPPING = {
   },
 };
 
+/** @type {PropertyDescriptor & ThisType<{ [ATTEMPT]: Attempt }>} */
+const LAZY_STEPS = {
+  configurable: true,
+  enumerable: true,
+  get() {
+    return this[ATTEMPT].steps;
+  },
+  set(value) {
+    Object.defineProperty(this, "steps", { value, configurable: true, enumerable: true, writable: true });
+  },
+};
+
 /** The worker's side of one attempt. The handler only sees `job`. */
 export class Attempt {
   /** @type {{ key: string, sha256?: string, size?: number } | undefined} */
@@ -86,6 +107,13 @@ export class Attempt {
   onStop;
   /** @type {Stopped | undefined} The first stop. */
   stopped;
+  /** @type {import("./errors.js").Suspended | undefined} Set once a wait has ended the lease. */
+  suspended;
+  /** Whether the lease has ended, or the report that ends it is decided. */
+  isOver = false;
+  takesBigints = false;
+  /** @type {Workflow | undefined} */
+  #workflow;
   /** @type {AbortController | undefined} Made when the signal is first asked for: it costs more than the rest of an attempt. */
   #controller;
   #link;
@@ -97,7 +125,7 @@ export class Attempt {
   constructor(claim, link) {
     this.claim = claim;
     this.#link = link;
-    /** @type {Omit<import("./index.js").Job, "signal" | "stopping">} */
+    /** @type {Omit<import("./index.js").Job, "signal" | "stopping" | "steps">} */
     const job = {
       id: claim.id,
       queue: claim.queue,
@@ -122,6 +150,7 @@ export class Attempt {
     };
     Object.defineProperty(job, ATTEMPT, { value: this });
     Object.defineProperty(job, "stopping", STOPPING);
+    Object.defineProperty(job, "steps", LAZY_STEPS);
     this.job = /** @type {{ -readonly [Name in keyof import("./index.js").Job]: import("./index.js").Job[Name] }} */ (
       Object.defineProperty(job, "signal", LAZY_SIGNAL)
     );
@@ -129,20 +158,41 @@ export class Attempt {
 
   /** @param {import("./index.js").Handler<any>} handler */
   async run(handler) {
-    const output = await handler(this.job);
-    await this.effect; // A forgotten `await` must not let the job succeed before its effect.
-    return output;
+    try {
+      const output = await handler(this.job);
+      await this.effect; // A forgotten `await` must not let the job succeed before its effect.
+      if (this.#workflow) await this.#workflow.finish();
+      return output;
+    } catch (error) {
+      throw this.#workflow ? await this.#workflow.fail(error) : error;
+    }
   }
 
   /** @param {string} reason */
   stop(reason) {
     this.onStop?.(reason);
     this.stopped ??= new Stopped(reason);
+    this.isOver ||= reason !== "cancelled";
+    this.#workflow?.interrupt();
     this.#controller?.abort(this.stopped);
   }
 
+  /**
+   * The signal is not aborted: as after any other exception, the handler's `finally` blocks may still need it.
+   * @param {import("./errors.js").Suspended} suspended
+   */
+  suspend(suspended) {
+    [this.suspended, this.isOver] = [suspended, true];
+    this.onStop?.("suspended");
+  }
+
   throwIfStopped() {
+    if (this.suspended) throw this.suspended;
     if (this.stopped) throw this.stopped;
+  }
+
+  get steps() {
+    return (this.#workflow ??= new Workflow(this, this.#link)).steps;
   }
 
   get isStopping() {
@@ -172,14 +222,12 @@ export class Attempt {
   }
 
   /** @param {import("./index.js").FollowUp} job */
-  #followUp({ id, payload = null, ...options }) {
-    const task = taskOf(options);
-    const queue = options.queue ?? task?.queue;
-    const { metadata, ...rest } = toFields(options);
-    const fields = { ...rest, id: toText("id", id) ?? newId(), queue, payload, metadata: this.#link.tracing ? withTrace(metadata) : metadata };
-    if (queue && task?.createsQueue) (this.creatableQueues ??= new Set()).add(queue);
+  #followUp(job) {
+    this.#workflow?.refuseInsideStep("a follow-up");
+    const fields = followUpFields(job, this.#link.tracing);
+    if (fields.queue && taskOf(job)?.createsQueue) (this.creatableQueues ??= new Set()).add(fields.queue);
     try {
-      checkPayload(payload);
+      checkPayload(fields.payload);
       // A copy, because the handler may change its objects before it returns.
       this.followUps.push(JSON.parse(JSON.stringify(fields)));
     } catch (error) {
@@ -225,26 +273,7 @@ export class Attempt {
       return await this.#link.tell(this.claim, step, fields);
     } catch (error) {
       if (error instanceof HoldfastError && [404, 409].includes(error.status) && !error.retryable) this.stop("lease_lost");
-      throw this.stopped ?? error;
+      throw this.suspended ?? this.stopped ?? error;
     }
   }
-}
-
-/**
- * @param {import("./index.js").Handler<any>} handler
- * @param {unknown} payload
- */
-export async function runTwice(handler, payload, { id = "test-1", payloadVersion = 1 } = {}) {
-  /** @type {Claim} */
-  const claim = { id, queue: "test", kind: "test", attempt: 0, lease: "", row: 0, max_attempts: 10, payload, payload_version: payloadVersion };
-  /** @type {Link} */
-  const link = {
-    async tell(_, step, /** @type {any} */ { key, checkpoint }) {
-      if (step === "result") claim.result = { key, state: "reserved" };
-      claim.checkpoint = checkpoint ?? claim.checkpoint;
-      return {};
-    },
-    note() {},
-  };
-  for (const attempt of [1, 2]) await new Attempt({ ...structuredClone(claim), attempt }, link).run(handler);
 }

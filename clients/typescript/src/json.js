@@ -15,9 +15,9 @@ const DEPTH_MAX = 127;
  * @template T
  * @param {T} payload
  */
-export function checkPayload(payload) {
+export function checkPayload(payload, label = "payload") {
   const loss = findLoss(payload);
-  if (loss) throw new TypeError(`payload${loss}, which JSON cannot hold (try: plain objects, arrays, strings and finite numbers)`);
+  if (loss) throw new TypeError(`${label}${loss}, which JSON cannot hold (try: plain objects, arrays, strings and finite numbers)`);
   return payload;
 }
 

@@ -40,6 +40,10 @@ export class Lease {
   /** @param {object} fields */
   note(fields) {
     this.#notes = { ...this.#notes, ...fields };
+    this.renewSoon();
+  }
+
+  renewSoon() {
     const soon = Math.max(performance.now() + CONFIRM_MILLIS, this.#lastSent + NOTE_INTERVAL_MILLIS);
     if (soon < this.#due) this.#renewAt(soon);
   }

@@ -4,7 +4,7 @@
 import { setImmediate } from "node:timers";
 import { Board, sharedClock } from "./board.js";
 import { serveHealth } from "./health.js";
-import { HoldfastError, pack, pathOf, retry, send } from "./http.js";
+import { HoldfastError, pack, pathOf, queryOf, retry, send } from "./http.js";
 import { Lease } from "./lease.js";
 import { Mailbox } from "./mailbox.js";
 import { watchSignals } from "./process.js";
@@ -27,6 +27,8 @@ import { Watchdog } from "./watchdog.js";
  * @property {number} waitedMillis For how long other jobs have blocked the event loop since its start.
  * @property {boolean} isFinished The main thread has reported its end.
  * @property {Promise<unknown> | undefined} givenBack
+ * @property {Promise<unknown> | undefined} waiting A wait whose answer, which says whether the lease ends, is still to come.
+ * @property {boolean} isSuspended A wait has ended the lease.
  */
 
 // Short, because a stopping worker waits for its last claim: jobs in an abandoned answer would count as crashed.
@@ -35,8 +37,10 @@ const CLAIM_JOBS_MAX = 100;
 /** What older servers allow, and for how long a worker keeps to it before it tries more again. */
 const OLDER_CLAIM = { jobsMax: 10, millis: 60_000 };
 const LAST_STEPS = ["succeed", "fail", "snooze"];
+/** The calls of a workflow, which a batch of reports cannot carry. */
+const PARTS_CALLS = ["parts", "wait", "read"];
 /** The fields that the main thread reads, beside those that every job has. A message takes time for each field that it copies. */
-const OPTIONAL_FIELDS = /** @type {const} */ (["checkpoint", "result", "crashes", "cancel", "group", "timeout_seconds", "own_max_attempts", "scheduled_at"]);
+const OPTIONAL_FIELDS = /** @type {const} */ (["checkpoint", "result", "crashes", "cancel", "group", "timeout_seconds", "own_max_attempts", "scheduled_at", "parts", "children"]);
 
 export class Leases {
   lastClaim = Promise.resolve();
@@ -115,6 +119,7 @@ export class Leases {
    */
   giveBack(job) {
     if (job.givenBack || job.lease.isReleased) return job.givenBack;
+    if (job.waiting) return job.waiting;
     const snooze = () => this.#stepReporters[job.queue].send(job.id, "snooze", JSON.stringify({ lease: job.token, seconds: 0 }));
     this.#message().stops.push([job.token, "given_back"]);
     job.lease.release();
@@ -156,18 +161,54 @@ export class Leases {
 
   /** @param {import("./mailbox.js").Step} step */
   async #take({ ticket, queue, id, lease, step, body }) {
+    if (PARTS_CALLS.includes(step)) return this.#call({ ticket, queue, id, lease, step, body });
     const report = () => this.#stepReporters[queue].send(id, step, body);
     const ending = LAST_STEPS.includes(step) ? this.#held.get(lease) : undefined;
     try {
       let cancel = false;
       if (ending) ending.isFinished = true;
-      if (ending?.givenBack) await ending.givenBack;
+      // A timeout or a shutdown can overtake the answer to a wait.
+      if (ending?.waiting) await ending.waiting;
+      if (ending?.givenBack || ending?.isSuspended) await ending.givenBack;
       else ({ cancel = false } = await (ending ? ending.lease.end(report) : report()));
       if (ending) this.#forget(lease);
       this.#message().answers.push([ticket, cancel]);
     } catch (error) {
       this.#message().answers.push([ticket, false, pack(error)]);
     }
+  }
+
+  /** @param {import("./mailbox.js").Step} step */
+  async #call({ ticket, queue, id, lease, step, body }) {
+    const { settings } = this.#setup;
+    const path = pathOf("jobs", queue, id, step === "wait" ? "wait" : "parts");
+    const options = { expect: step === "wait" ? "state" : "parts", served: true };
+    const call = () => (step === "read" ? send(settings, "GET", path + queryOf(JSON.parse(body).query), undefined, options) : send(settings, "POST", path, body, options));
+    const job = step === "wait" ? this.#held.get(lease) : undefined;
+    try {
+      const answering = job ? this.#wait(job, call) : call();
+      if (job) job.waiting = answering.catch(() => {}).then(() => (job.waiting = undefined));
+      const answer = await answering;
+      this.#message().answers.push([ticket, false, undefined, answer]);
+    } catch (error) {
+      this.#message().answers.push([ticket, false, pack(error)]);
+    }
+  }
+
+  /**
+   * A wait may end the lease, so heartbeats make way for it as for a report. They go on if it was over already.
+   * @param {Held} job
+   * @param {() => Promise<{ state: string }>} call
+   */
+  async #wait(job, call) {
+    const answer = await job.lease.end(call);
+    if (answer.state === "running") {
+      job.lease.renewSoon();
+    } else {
+      job.isSuspended = job.isFinished = true;
+      job.lease.release();
+    }
+    return answer;
   }
 
   /** @param {string} token */
@@ -208,7 +249,7 @@ export class Leases {
     const [path, several] = order.length > 1 ? ["/claims", order] : [pathOf("claims", order[0])];
     // The first claim does not wait, so that the worker knows at once that the endpoint is right. Nor does that of a worker with an open
     // breaker, so that an idle healthy worker gets each job first.
-    const waits = this.#served && !this.#board.hasOpenBreaker;
+    const waits = this.#served && !this.#board.hasOpenBreaker && !this.#setup.drains;
     const body = JSON.stringify({ ...fields, queues: several, wait_seconds: waits ? CLAIM_WAIT_SECONDS : 0 });
     try {
       return (await send(this.#setup.settings, "POST", path, body, { expect: "jobs", served: this.#served })).jobs;
@@ -237,7 +278,7 @@ export class Leases {
     const row = this.#freeRows.pop() ?? this.#board.memory.firstRow + this.#held.size;
     this.#board.setDeadline(row, 0);
     this.#board.setExtension(row, 0);
-    this.#held.set(token, { queue, id, token, lease, row, arrived, timeoutSeconds, waitedMillis: 0, isFinished: false, givenBack: undefined });
+    this.#held.set(token, { queue, id, token, lease, row, arrived, timeoutSeconds, waitedMillis: 0, isFinished: false, givenBack: undefined, waiting: undefined, isSuspended: false });
     return row;
   }
 
@@ -264,8 +305,8 @@ export class Leases {
  * @returns {Claim}
  */
 function essentials(job, row) {
-  const { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level } = job;
-  const claim = { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, row };
+  const { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest } = job;
+  const claim = { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest, row };
   for (const name of OPTIONAL_FIELDS) if (job[name] || job[name] === "") Reflect.set(claim, name, job[name]);
   return claim;
 }

@@ -5,7 +5,10 @@ import { word } from "./fields.js";
 import { refusedField } from "./refused-field.js";
 import { messageOf } from "./stack.js";
 
-/** @typedef {{ step: "succeed" | "fail" | "snooze", fields: Record<string, any>, thrown?: unknown }} Outcome */
+/** @typedef {{ step: "succeed" | "fail" | "snooze" | "wait", fields: Record<string, any>, thrown?: unknown }} Outcome */
+
+/** @type {Outcome} The server has this one already, so it is not reported. */
+export const SUSPENDED = { step: "wait", fields: {} };
 
 const OUTPUT_BYTES_MAX = 16 * 1024;
 const DELAY_SECONDS_MAX = 7 * 86_400;
@@ -18,20 +21,30 @@ const OLDER_DELAY_SECONDS_MAX = 43_200;
  * @returns {Outcome}
  */
 export function success({ result, followUps }, output) {
-  if (output !== undefined) {
-    try {
-      const text = JSON.stringify(output, refuseLoss);
-      if (text === undefined) return failure("permanent", "invalid_output", `the output is not JSON: it is a ${typeof output}`);
-      const bytes = Buffer.byteLength(text);
-      if (bytes > OUTPUT_BYTES_MAX) {
-        return failure("permanent", "invalid_output", `the output has ${bytes} bytes; the limit is 16 KiB (try: store it elsewhere, and return its name)`);
-      }
-      output = JSON.parse(text);
-    } catch (error) {
-      return failure("permanent", "invalid_output", `the output is not JSON: ${error}`);
-    }
+  try {
+    if (output !== undefined) output = toOutput(output);
+  } catch (error) {
+    return failure("permanent", "invalid_output", error);
   }
   return { step: "succeed", fields: { result, output, jobs: followUps.length > 0 ? followUps : undefined } };
+}
+
+/**
+ * Returns a value as the server will store it, or throws `Permanent`.
+ * @param {unknown} value
+ * @returns {unknown}
+ */
+export function toOutput(value, label = "the output", codeIfLarge = "invalid_output") {
+  let text;
+  try {
+    text = JSON.stringify(value, refuseLoss);
+  } catch (error) {
+    throw new Permanent("invalid_output", `${label} is not JSON: ${error}`);
+  }
+  if (text === undefined) throw new Permanent("invalid_output", `${label} is not JSON: it is a ${typeof value}`);
+  const bytes = Buffer.byteLength(text);
+  if (bytes > OUTPUT_BYTES_MAX) throw new Permanent(codeIfLarge, `${label} has ${bytes} bytes; the limit is 16 KiB (try: store it elsewhere, and return its name)`);
+  return JSON.parse(text);
 }
 
 /**

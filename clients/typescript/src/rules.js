@@ -1,5 +1,7 @@
 // The server's rules for the fields of a job. The outbox checks them itself: the server sees its jobs only after the caller has committed.
 
+import { inspect } from "node:util";
+
 /** @typedef {[holds: (value: any) => boolean, rule: string]} Rule */
 
 const DAY = 86_400;
@@ -39,17 +41,26 @@ const RULES = {
 };
 
 /**
+ * Throws for a name that a part cannot have. The rule is that of ids.
+ * @param {unknown} name
+ * @param {(message: string) => Error} toError
+ */
+export function checkName(name, toError = (message) => new TypeError(message)) {
+  if (!RULES.id[0](name)) throw toError(`a name must be 1 to 128 letters, digits, ".", "_" and "-", which ${inspect(name)} is not`);
+}
+
+/**
  * Throws a TypeError that names the first field that the server would refuse.
  * @param {Record<string, any>} fields As the server takes them, but the payload as JSON text.
  */
-export function checkFields(fields, prefix = "") {
+export function checkFields(fields, prefix = "", taker = "the outbox") {
   for (const [key, value] of Object.entries(fields)) {
     const name = (prefix + key).replace(/_(.)/g, (_, letter) => letter.toUpperCase());
-    if (!Object.hasOwn(RULES, prefix + key)) throw new TypeError(`the outbox has no option ${name}`);
+    if (!Object.hasOwn(RULES, prefix + key)) throw new TypeError(`${taker} has no option ${name}`);
     if (value === undefined || value === null) continue;
     const [holds, rule] = RULES[prefix + key];
     if (!holds(value)) throw new TypeError(`${name} must be ${rule}`);
-    if (key === "backoff") checkFields(value, "backoff.");
+    if (key === "backoff") checkFields(value, "backoff.", taker);
   }
   if ((fields.unique_until ?? "ended") !== "ended" && !fields.unique_key) throw new TypeError("uniqueUntil needs a uniqueKey");
 }

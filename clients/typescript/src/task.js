@@ -13,13 +13,13 @@ export class Task {
    * @param {string} queue
    * @param {string} kind
    * @param {import("./index.js").SubmitOptions} defaults
-   * @param {boolean} createsQueue
+   * @param {import("./fields.js").TaskNote} note
    */
-  constructor(client, queue, kind, defaults, createsQueue) {
+  constructor(client, queue, kind, defaults, note) {
     this.queue = queue;
     this.kind = kind;
     this.#client = client;
-    this.#defaults = { ...defaults, [TASK]: { queue, createsQueue } };
+    this.#defaults = { ...defaults, [TASK]: { queue, ...note } };
   }
 
   /**

@@ -19,6 +19,7 @@ import { Mailbox } from "./mailbox.js";
  * @property {number} leaseSeconds
  * @property {number} stopSeconds
  * @property {import("./health.js").Address} [health]
+ * @property {boolean} drains The worker stops when no job is ready, so claims do not wait for one.
  * @property {boolean} [hearsSignals] False for a worker on a thread of the application, which must leave the signals to it.
  */
 
@@ -26,7 +27,7 @@ import { Mailbox } from "./mailbox.js";
 /** @typedef {{ jobs: Claim[], asked: number, arrived: number, error?: PackedError }} Claimed The times are by `sharedClock`. */
 /**
  * @typedef {object} FromThread
- * @property {[ticket: number, cancel: boolean, error?: PackedError][]} answers
+ * @property {[ticket: number, cancel: boolean, error?: PackedError, whole?: object][]} answers Only the calls of a workflow get the whole answer.
  * @property {[lease: string, reason: string][]} stops
  * @property {string[]} lines
  * @property {Claimed} [claimed]
@@ -39,6 +40,7 @@ import { Mailbox } from "./mailbox.js";
  * @property {(claimed: Claimed) => void} claimed
  * @property {(lease: string, reason: string) => void} stop
  * @property {(line: string) => void} log
+ * @property {import("./job.js").Link["createQueues"]} createQueues
  * @property {(error: Error) => void} crashed
  * @property {(signal: NodeJS.Signals) => void} signalled
  */
@@ -55,7 +57,7 @@ export class LeaseThread {
   #listener;
   #closed = new AbortController();
   #tickets = 0;
-  /** @type {Map<number, { resolve(answer: { cancel: boolean }): void, reject(error: unknown): void }>} */
+  /** @type {Map<number, { resolve(answer: object): void, reject(error: unknown): void }>} */
   #unanswered = new Map();
   #hasSteps = false;
   /** @type {string[]} */
@@ -67,7 +69,10 @@ export class LeaseThread {
    */
   constructor(setup, listener) {
     this.leaseSeconds = setup.leaseSeconds;
+    this.retrySeconds = setup.settings.retrySeconds;
     this.tracing = setup.settings.tracing;
+    this.log = listener.log;
+    this.createQueues = listener.createQueues;
     this.#setup = { ...setup, hearsSignals: isMainThread, board: this.board.memory, mailbox: this.#mailbox.memory };
     this.#listener = listener;
     // Every step that waits to be repeated listens.
@@ -118,19 +123,31 @@ export class LeaseThread {
    * @param {object} fields
    * @returns {Promise<{ cancel: boolean }>}
    */
-  tell({ queue, id, lease }, step, fields) {
-    const body = JSON.stringify({ lease, ...fields });
-    const { signal } = this.#closed;
-    const send = () =>
-      new Promise((resolve, reject) => {
-        signal.throwIfAborted();
-        this.#unanswered.set(++this.#tickets, { resolve, reject });
-        const entry = { ticket: this.#tickets, queue, id, lease, step, body };
-        if (this.#mailbox.put(entry)) this.#hasSteps = true;
-        else this.#port?.postMessage({ step: entry });
-        this.#listener.pending();
-      });
-    return retry(this.#setup.settings.retrySeconds, send, signal);
+  tell(claim, step, fields) {
+    const body = JSON.stringify({ lease: claim.lease, ...fields });
+    return retry(this.retrySeconds, () => this.#send(claim, step, body), this.#closed.signal);
+  }
+
+  /** @type {import("./job.js").Link["call"]} */
+  call(claim, call, fields) {
+    return this.#send(claim, call, JSON.stringify({ lease: claim.lease, ...fields }));
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {string} step
+   * @param {string} body
+   * @returns {Promise<any>}
+   */
+  #send({ queue, id, lease }, step, body) {
+    return new Promise((resolve, reject) => {
+      this.#closed.signal.throwIfAborted();
+      this.#unanswered.set(++this.#tickets, { resolve, reject });
+      const entry = { ticket: this.#tickets, queue, id, lease, step, body };
+      if (this.#mailbox.put(entry)) this.#hasSteps = true;
+      else this.#port?.postMessage({ step: entry });
+      this.#listener.pending();
+    });
   }
 
   /**
@@ -178,11 +195,11 @@ export class LeaseThread {
   /** @param {FromThread} message */
   #receive({ answers, stops, lines, claimed, signal }) {
     if (signal) this.#listener.signalled(signal);
-    for (const [ticket, cancel, error] of answers) {
+    for (const [ticket, cancel, error, whole] of answers) {
       const waiter = this.#unanswered.get(ticket);
       this.#unanswered.delete(ticket);
       if (error) waiter?.reject(new HoldfastError(...error));
-      else waiter?.resolve({ cancel });
+      else waiter?.resolve(whole ?? { cancel });
     }
     if (claimed) this.#listener.claimed(claimed);
     for (const [lease, reason] of stops) this.#listener.stop(lease, reason);

@@ -76,7 +76,13 @@ export class Worker {
     checkHandler(handler);
     this.on(kind, (job) => handler(job.payload, job), { versions: [defaults.payloadVersion ?? 1], decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, output });
     this.#taskQueues.add(queue);
-    return new Task(this.#client, queue, kind, defaults, this.#options.createQueues);
+    /** @type {import("./index.js").Handler<any>} */
+    const rehearse = async (job) => {
+      if (decode) Object.assign(job, { payload: await decode(job.payload) });
+      const result = await handler(job.payload, job);
+      return output ? result : undefined;
+    };
+    return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse });
   }
 
   /** @param {import("./index.js").AttemptMiddleware} middleware */
@@ -91,10 +97,23 @@ export class Worker {
   };
 
   /** @param {import("./index.js").RunOptions} [options] */
-  async run(options) {
+  run(options) {
+    return this.#run(options?.queues, false);
+  }
+
+  /** @param {import("./index.js").RunOptions} [options] */
+  drain(options) {
+    return this.#run(options?.queues || [...new Set([...this.#queues.map(({ name }) => name), ...this.#taskQueues])], true);
+  }
+
+  /**
+   * @param {import("./index.js").RunOptions["queues"]} chosen
+   * @param {boolean} drains
+   */
+  async #run(chosen, drains) {
     if (this.#engine) throw new Error("the worker is already running");
-    const queues = options?.queues ? chooseQueues(options.queues, this.#queues, this.#taskQueues) : this.#queues;
-    this.#engine = new Engine(this.#client, queues, this.#options);
+    const queues = chosen ? chooseQueues(chosen, this.#queues, this.#taskQueues) : this.#queues;
+    this.#engine = new Engine(this.#client, queues, this.#options, drains);
     if (this.#isStopDue) this.#engine.stop();
     this.#isStopDue = this.#isStopped = false;
     try {

@@ -1,6 +1,6 @@
 // Must pass `tsc --strict`.
 
-import { BatchError, Client, type Connection, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue } from "holdfast";
+import { BatchError, ChildError, Client, type Connection, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice } from "holdfast";
 
 const client = new Client().use((submission, next) => {
   submission.metadata.user = "ada";
@@ -57,3 +57,34 @@ interface Tree {
 declare const tree: Tree;
 export const same: Tree = await (await worker.task("tree", (payload: Tree) => payload, { output: true }).submit(tree)).result();
 export const define = <Payload,>(kind: string, handler: (payload: Payload) => void): Task<Payload> => worker.task(kind, handler);
+
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
+/** `typed(value).is<T>(true)` compiles only if the value has exactly that type. */
+declare function typed<Actual>(value: Actual): { is<Expected>(same: Same<Actual, Expected>): void };
+
+const publish = worker.task("publish", async (album: number, { steps }) => {
+  typed(await steps.run("list", async (key) => [key.length + album])).is<number[]>(true);
+  typed(await steps.run("when", () => ({ at: new Date() }))).is<{ at: string }>(true);
+  typed(await steps.run("nothing", () => {})).is<null>(true);
+  typed(await steps.run("found", () => ["a"].find(Boolean))).is<string | null>(true);
+
+  const sums = [1, 2].map((a) => add.newJob({ a, b: 1 }));
+  typed(await steps.gather("sums", sums)).is<number[]>(true);
+  typed(await steps.gather("some", sums, { allowFailures: true, seconds: 60 })).is<(number | ChildError)[]>(true);
+  typed(await steps.gather("either", sums, { allowFailures: album > 0 })).is<(number | ChildError)[]>(true);
+  typed(await steps.gather("mixed", [{ ...sums[0], queue: "bulk" }, ping.newJob(), { kind: "foreign" }])).is<[number, null, unknown]>(true);
+  // @ts-expect-error: a child is described, not submitted.
+  await steps.gather("submitted", [add.submit({ a: 1, b: 2 })]);
+
+  typed(await steps.signal("any")).is<unknown>(true);
+  typed(await steps.signal("approved", { seconds: 60, default: false })).is<boolean>(true);
+  typed(await steps.signal<{ by: string } | null>("reviewed", { default: null })).is<{ by: string } | null>(true);
+  // @ts-expect-error: a sleep needs its length.
+  await steps.sleep("rest");
+});
+const album = await (await publish.submit(7)).signal("approved", true);
+export const waits: [string | undefined, number | undefined, string | undefined] = [album.waiting_for?.name, album.children?.running, album.parent?.id];
+export const children: string[] = (await client.parts(album.queue, album.id, { type: "child", output: true })).map((part) => part.name);
+await client.replay(album.queue, album.id, { fresh: true });
+await runTwice((job) => job.steps.signal("approved"), null, { signals: { approved: true }, children: { add: (job: Job<{ a: number }>) => job.payload.a } });
+await worker.drain();

@@ -1,0 +1,380 @@
+// Workflows: steps, children, sleeps and signals, and how they meet the rest of the worker.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
+import { describe, test } from "node:test";
+import { promisify } from "node:util";
+import { ChildError, Client, Permanent, Snooze, Suspended, Worker, runTwice } from "holdfast";
+import { startServer } from "holdfast/testing";
+import { LIMIT, behindProxy, client, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
+
+const HOUR = 3600;
+const output = { output: true };
+const thrower = (error) => () => Promise.reject(error);
+const names = async ({ queue, id }, type) => (await client.parts(queue, id, { type })).map(({ name }) => name);
+const ending = (calls, end) => calls.filter(({ method, path }) => method === "POST" && path.endsWith(end));
+/** Returns the steps that went to the server for a job's attempts, alone or in batches. */
+const stepsOf = (calls) => calls.flatMap(({ method, path, fields }) => fields.reports?.map(({ step }) => step) ?? (method === "POST" && path.startsWith("/jobs") ? path.split("/").at(-1) : []));
+
+/** Returns a worker whose calls pass a proxy. `submit` does not, and takes the job's handler. */
+async function watched(t, answer, options) {
+  const proxy = await behindProxy(answer);
+  const parts = await setUp(t, { client: proxy.client, ...options });
+  const submit = (handler, handlerOptions) => {
+    parts.worker.on("flow", handler, { ...output, ...handlerOptions });
+    return client.submit(parts.queue, { kind: "flow" });
+  };
+  return { ...parts, calls: proxy.calls, submit };
+}
+
+describe("a step", { concurrency: true }, () => {
+  test("returns its stored JSON in every run, and gets the key that all libraries compute", async (t) => {
+    const claims = [];
+    const { worker, queue, submit } = await watched(t, async (call, forward) => {
+      const answer = await forward();
+      claims.push(...(JSON.parse(answer[1]).jobs ?? []));
+      return answer;
+    });
+    const [keys, seen] = [[], []];
+    const job = await submit(async ({ steps }) => {
+      seen.push([await steps.run("date", (key) => (keys.push(key), { at: new Date(0) })), await steps.run("void", () => {})]);
+      await steps.run("flaky", () => assert.ok(seen.length > 1));
+    }, { backoff: { firstSeconds: 0 } });
+    await worker.drain();
+    await job.result(0);
+    assert.deepEqual(seen, Array(2).fill([{ at: "1970-01-01T00:00:00.000Z" }, null]));
+    assert.deepEqual(keys, [createHash("sha256").update(`${queue}\n${job.id}\n${claims[0].digest}\ndate`).digest("hex").slice(0, 32)]);
+  });
+
+  test("runs beside others, which share their calls, and finish even if one fails", async (t) => {
+    const { worker, calls, submit } = await watched(t);
+    const [all, failed] = [gate(), gate()];
+    let started = 0;
+    const job = await submit(async ({ steps }) => {
+      const large = () => (++started === 150 && all.open(), all.then(() => "x".repeat(16_000)));
+      await Promise.all(Array.from({ length: 150 }, (_, at) => steps.run(`s${at}`, large)));
+      await Promise.all([steps.run("slow", () => failed), steps.run("bad", thrower(new Permanent("bad")))]).finally(failed.open);
+    });
+    await worker.drain();
+    await assert.rejects(job.result(0), { code: "bad" });
+    assert.deepEqual([job.parts, (await names(job, "step")).includes("slow"), ending(calls, "/parts").length], [151, true, 4]);
+  });
+
+  test("that is misused fails the job for good, before anything else runs", async (t) => {
+    const { worker } = await setUp(t, { concurrency: 4 });
+    const unreached = () => assert.fail("the code ran");
+    const child = { kind: "child" };
+    const cases = [
+      ["duplicate_step", /name a is used twice/, ({ steps }) => steps.sleep("a", 0).then(() => steps.run("a", unreached))],
+      ["nested_step", /inner is inside the step a/, ({ steps }) => steps.run("a", () => client.limits(task.queue).then(() => steps.run("inner", unreached)))],
+      ["nested_step", /nap is inside/, ({ steps }) => steps.run("a", () => steps.sleep("nap", 1))],
+      ["nested_step", /follow-up is inside/, (job) => job.steps.run("a", () => job.followUp(child))],
+      ["invalid", /'a b' is not/, ({ steps }) => steps.run("a b", unreached)],
+      ["invalid", /needs a function/, ({ steps }) => steps.run("a", 1)],
+      ["invalid", /400 days/, ({ steps }) => steps.sleep("a", 401 * 86_400)],
+      ["invalid", /not NaN/, ({ steps }) => steps.gather("a", [child], { seconds: NaN })],
+      ["invalid", /128 letters/, ({ steps }) => steps.gather("a".repeat(126), Array(11).fill(child))],
+      ["invalid", /a.150 .*uniqueKey/, ({ steps }) => steps.gather("a", [...Array(150).fill(child), { ...child, uniqueKey: "k" }])],
+      ["invalid", /a.1 .*payload.tags is an instance of Set/, ({ steps }) => steps.gather("a", [child, { ...child, payload: { tags: new Set() } }])],
+      ["too_many_parts", /10001 children/, ({ steps }) => steps.gather("a", Array(10_001).fill(child))],
+      ["too_large", /a.1 .*1 MiB/, ({ steps }) => steps.gather("a", [child, { ...child, payload: "x".repeat(2 ** 20) }])],
+      ["too_large", /step a has 16385 bytes/, ({ steps }) => steps.run("a", () => "x".repeat(16_383))],
+      ["invalid_output", /step a is not JSON.*Map/, ({ steps }) => steps.run("a", () => new Map())],
+      ["not_found", /queue/, ({ steps }) => steps.gather("a", [{ ...child, queue: "missing" }])],
+      ["forgotten", /^$/, ({ steps }) => void steps.run("a", thrower(new Permanent("forgotten")))],
+    ];
+    const task = worker.task("k", (at, job) => cases[at][2](job));
+    const jobs = await task.submitMany(cases.keys());
+    await worker.drain();
+    for (const [at, [code, message]] of cases.entries()) {
+      await assert.rejects(jobs[at].result(0), { state: "quarantined", code });
+      assert.match(jobs[at].error.message, message);
+      assert.deepEqual(await names(jobs[at], "child"), []);
+    }
+  });
+
+  test("does not run in a FIFO queue, or with a server that is too old", async (t) => {
+    const handler = ({ steps }) => steps.run("a", () => assert.fail("the code ran"));
+    const fifo = await setUp(t, { queues: await newQueue(".fifo") });
+    const ordered = await fifo.worker.task("k", (_, job) => handler(job)).submit(null, { group: "g" });
+    const older = await watched(t, (_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":19')]));
+    const job = await older.submit(handler);
+    await Promise.all([fifo.worker.drain(), older.worker.drain()]);
+    await assert.rejects(ordered.result(0), { code: "invalid" });
+    assert.equal((await job.refresh()).error.class, "unsupported");
+    assert.match(job.error.message, /upgrade the server/);
+  });
+
+  test("keeps its lease and its value while the server refuses the record", async (t) => {
+    const refusals = [refusal(429, "quota_exceeded", "full"), refusal(503, "unavailable", "busy")];
+    const { worker, submit } = await watched(t, ({ path }, forward) => (path.endsWith("/parts") && refusals.shift()) || forward());
+    let runs = 0;
+    const job = await submit(({ steps }) => steps.run("a", () => ++runs));
+    await worker.drain();
+    assert.deepEqual([await job.result(0), runs, refusals], [1, 1, []]);
+  });
+
+  test("that outlives its attempt is not recorded, and starts no other", async (t) => {
+    const { worker, calls, submit } = await watched(t);
+    const [late, ended] = [gate(), gate()];
+    const job = await submit(async ({ steps }) => {
+      ended.open([await steps.run("a", () => late).catch(String), await steps.run("b", () => 1).catch(String)]);
+    }, { timeoutSeconds: 0.2, maxAttempts: 1 });
+    await worker.drain();
+    late.open();
+    assert.deepEqual([await ended, (await job.refresh()).error.code, ending(calls, "/parts")], [Array(2).fill("Error: timeout"), "timeout", []]);
+  });
+});
+
+describe("a wait", { concurrency: true }, () => {
+  test("lets running steps finish, and is no failure", async (t) => {
+    const seen = [];
+    const middleware = [(_, next) => next().catch((error) => Promise.reject(seen[seen.push(error) - 1]))];
+    const { worker, lines, calls, submit } = await watched(t, undefined, { middleware });
+    const job = await submit(async ({ steps, signal }) => {
+      const chain = steps.run("a", () => client.limits(job.queue)).then(() => steps.run("b", () => 2));
+      await Promise.all([steps.sleep("nap", HOUR), steps.sleep("rest", HOUR), chain]).finally(() => seen.push(signal.aborted));
+    });
+    await worker.drain();
+    await job.refresh();
+    assert.deepEqual([job.state, job.waiting_for.name, await names(job, "step"), lines, job.late_calls], ["waiting", "nap", ["a", "b"], [], 0]);
+    assert.deepEqual([seen[0], seen[1] instanceof Suspended, seen[1] instanceof Snooze, stepsOf(calls).at(-1)], [false, true, true, "wait"]);
+    for (const next of ["rest", undefined]) {
+      await client.run(job.queue, job.id);
+      await worker.drain();
+      assert.equal((await job.refresh()).waiting_for?.name, next);
+    }
+    assert.equal(job.state, "succeeded");
+  });
+
+  for (const [how, afterwards] of Object.entries({
+    returns: () => "done",
+    throws: thrower(new Permanent("caught")),
+    "goes on": (job) => Promise.allSettled([job.steps.run("b", () => 1), job.checkpoint("c"), job.progress({ done: 1 })]),
+    hangs: never,
+  })) {
+    test(`stands if the handler swallows it and ${how}`, async (t) => {
+      const { worker, calls, submit } = await watched(t, undefined, { middleware: [(_, next) => next().catch(() => "swallowed")] });
+      const job = await submit((job) => job.steps.signal("go").catch(() => afterwards(job)));
+      await worker.drain();
+      assert.deepEqual([(await job.refresh()).state, job.late_calls, stepsOf(calls).filter((step) => step !== "heartbeat")], ["waiting", 0, ["wait"]]);
+    });
+  }
+
+  test("does not hide a step that fails beside it", async (t) => {
+    const { worker, calls, submit } = await watched(t);
+    const job = await submit(({ steps }) => Promise.allSettled([steps.signal("go"), steps.run("ask", thrower(new Permanent("not_asked")))]));
+    await worker.drain();
+    await assert.rejects(job.result(0), { code: "not_asked" });
+    assert.deepEqual(ending(calls, "/wait"), []);
+  });
+
+  test("is repeated if its answer is lost, and a stop that overtakes the answer reports nothing", async (t) => {
+    const [asked, stopped] = [gate(), gate()];
+    let waits = 0;
+    const { worker, calls, submit } = await watched(t, async ({ path }, forward) => {
+      const answer = await forward();
+      if (!path.endsWith("/wait")) return answer;
+      return ++waits === 1 ? [502, ""] : (asked.open(), stopped.then(() => answer));
+    });
+    const job = await submit(({ steps, signal }) => (signal.addEventListener("abort", stopped.open), steps.sleep("nap", HOUR)));
+    await Promise.all([worker.run(), asked.then(worker.stop)]);
+    assert.deepEqual([(await job.refresh()).waiting_for.name, stepsOf(calls).filter((step) => step !== "heartbeat")], ["nap", ["wait", "wait"]]);
+  });
+
+  test("that is over already keeps the lease and its heartbeats", async (t) => {
+    const { worker, calls, submit } = await watched(t, undefined, { leaseSeconds: 600 });
+    let runs = 0;
+    const job = await submit(async ({ steps }) => {
+      runs++;
+      await client.signal(job.queue, job.id, "go", { by: "ada" });
+      const value = await steps.signal("go");
+      await until(() => stepsOf(calls).at(-1) === "heartbeat");
+      return [value, await steps.signal("late", { seconds: 0, default: "none" })];
+    });
+    await worker.drain();
+    assert.deepEqual([await job.result(0), runs], [[{ by: "ada" }, "none"], 1]);
+  });
+
+  test("counts as a healthy run for the breaker", async (t) => {
+    const { worker, lines } = await setUp(t);
+    const task = worker.task("k", (at, { steps }) => (at % 3 === 0 ? assert.fail() : steps.signal("go")), { maxAttempts: 1 });
+    await task.submitMany(Array(36).keys());
+    await worker.drain();
+    assert.deepEqual([lines.filter((line) => line.includes("failed")).length, lines.filter((line) => line.includes("breaker"))], [12, []]);
+  });
+
+  test("ends no process through a promise that nobody awaits, while other rejections still do", async () => {
+    const program = `import { runTwice } from "holdfast";
+      await runTwice(async ({ steps }) => {
+        const later = (async () => void (await steps.sleep("later", 1)))();
+        await steps.sleep("first", 1);
+        await later;
+      });
+      await new Promise((resolve) => setImmediate(resolve));
+      process.stdout.write("survived");
+      Promise.reject(new Error("unrelated"));`;
+    await assert.rejects(promisify(execFile)(process.execPath, ["--input-type=module", "-e", program]), { code: 1, stdout: "survived", stderr: /Error: unrelated/ });
+  });
+});
+
+describe("a signal", { concurrency: true }, () => {
+  test("reaches its wait, early or late, and has one value", async (t) => {
+    const { worker } = await setUp(t);
+    const job = await worker.task("k", async (_, { steps }) => [await steps.signal("early"), await steps.signal("late", { default: 1 })], output).submit();
+    assert.equal(await job.signal("early", false), job);
+    await job.signal("early", false);
+    await assert.rejects(job.signal("early", true), { code: "job_conflict" });
+    await assert.rejects(job.signal("..", true), /a name must be/);
+    await assert.rejects(job.signal("late", [NaN]), /value\[0\] is NaN/);
+    await worker.drain();
+    await job.signal("late");
+    await worker.drain();
+    assert.deepEqual(await job.result(0), [false, null]);
+  });
+
+  test("that times out without a default fails the job, until a fresh replay", async (t) => {
+    const { worker } = await setUp(t);
+    const job = await worker.task("k", (_, { steps }) => steps.signal("go", { seconds: 0 }), output).submit();
+    await worker.drain();
+    await assert.rejects(job.result(0), { code: "wait_timed_out" });
+    await client.replay(job.queue, job.id, { fresh: true });
+    await job.signal("go", 2);
+    await worker.drain();
+    assert.equal(await job.result(0), 2);
+  });
+
+  test("with a long integer follows the rule for payloads", async (t) => {
+    const { worker } = await setUp(t);
+    const handler = async (_, { steps }) => String(await steps.signal("go"));
+    const jobs = [await worker.task("plain", handler).submit(), await worker.task("exact", handler, { ...output, bigints: true }).submit()];
+    const authorization = `Basic ${btoa(`${process.env.HOLDFAST_ACCESS_KEY_ID}:${process.env.HOLDFAST_SECRET_ACCESS_KEY}`)}`;
+    const request = { method: "PUT", headers: { authorization }, body: '{"output":9007199254740993}' };
+    for (const { queue, id } of jobs) assert.equal((await fetch(`${process.env.HOLDFAST_ENDPOINT}/jobs/${queue}/${id}/signals/go`, request)).status, 201);
+    await worker.drain();
+    await assert.rejects(jobs[0].result(0), { code: "invalid_payload" });
+    assert.equal(await jobs[1].result(0), "9007199254740993");
+  });
+});
+
+describe("a gather", { concurrency: true }, () => {
+  test("returns outputs in order, on one slot, and from queues that it creates", async (t) => {
+    const { queue, worker } = await setUp(t, { createQueues: true });
+    const [double, silent] = [worker.task("double", (n) => 2 * n, { ...output, queue: `${queue}-more` }), worker.task("silent", () => 1)];
+    const parent = worker.task("parent", (count, { steps }) => {
+      const doubles = Array.from({ length: count }, (_, n) => double.newJob(n));
+      return Promise.all([steps.gather("a", doubles), steps.gather("a.1", [silent.newJob()]), steps.gather("none", [])]);
+    }, output);
+    const job = await parent.submit(12);
+    await worker.drain({ queues: queue });
+    assert.deepEqual([(await job.refresh()).waiting_for.for, job.children.queued, job.children.succeeded], ["children", 12, 1]);
+    await worker.drain();
+    assert.deepEqual(await job.result(0), [Array.from({ length: 12 }, (_, n) => 2 * n), [null], []]);
+    const [part] = await client.parts(queue, job.id, { type: "child", prefix: "a.11", output: true });
+    assert.deepEqual([part.output, (await client.get(part.queue, part.id)).parent], [22, { queue, id: job.id }]);
+  });
+
+  test("adds children in calls of 100 parts and 1 MiB, and reads them in pages", async (t) => {
+    const { worker, calls, queue, submit } = await watched(t, undefined, { concurrency: 100 });
+    worker.on("size", ({ payload }) => payload.length, output);
+    const sizes = [500_000, 500_000, ...Array(1001).keys()];
+    const job = await submit(({ steps }) => steps.gather("g", sizes.map((size) => ({ kind: "size", payload: "x".repeat(size) }))));
+    await worker.drain();
+    assert.deepEqual(await job.result(0), sizes);
+    assert.deepEqual(ending(calls, "/parts").slice(0, 12).map(({ fields }) => fields.parts.length), [1, ...Array(10).fill(100), 2]);
+    assert.equal((await client.parts(queue, job.id)).length, sizes.length);
+  });
+
+  test("notices a known child with another payload", async (t) => {
+    const { worker } = await setUp(t);
+    let runs = 0;
+    const child = worker.task("child", () => {});
+    const job = await worker.task("parent", (_, { steps }) => steps.gather("g", [child.newJob(++runs)])).submit();
+    await worker.drain();
+    await assert.rejects(job.result(0), { code: "job_conflict" });
+  });
+
+  test("fails with its children, and goes on after their replay unless it has allowed the failure", async (t) => {
+    const { queue, worker } = await setUp(t);
+    let isMended = false;
+    const child = worker.task("child", (n) => (n === 1 && !isMended ? Promise.reject(new Permanent("odd")) : n), output);
+    const parent = worker.task("parent", async (allowFailures, { steps }) => {
+      const results = await steps.gather("g", [0, 1, 2].map((n) => child.newJob(n)), { allowFailures });
+      if (allowFailures) await steps.signal("go");
+      return results.map((result) => (result instanceof ChildError ? [result.state, result.code] : result));
+    }, output);
+    const [strict, lenient] = await parent.submitMany([false, true]);
+    await worker.drain();
+    await assert.rejects(strict.result(0), { code: "child_failed" });
+    assert.match(strict.error.message, /^1 of 3 children failed .* g\.1 \(odd\)/);
+    isMended = true;
+    for (const { id } of [strict, lenient]) await client.replay(queue, (await client.parts(queue, id, { type: "child" }))[1].id);
+    await client.replay(queue, strict.id);
+    await lenient.signal("go");
+    await worker.drain();
+    assert.deepEqual([await strict.result(0), await lenient.result(0)], [[0, 1, 2], [0, ["quarantined", "odd"], 2]]);
+  });
+
+  test("that has timed out stays so, and one whose child is lost says so", async (t) => {
+    const { queue, worker } = await setUp(t);
+    const [kept, deleted] = [await newQueue(), await newQueue()];
+    const parent = worker.task("parent", (queue, { steps }) => steps.gather("g", [{ kind: "child", queue }], { allowFailures: true }));
+    const [late, lost] = await parent.submitMany([kept, deleted]);
+    await worker.drain();
+    await client.run(queue, late.id);
+    await new Worker(client, kept).on("child", () => {}).drain();
+    await client.call("POST", "/", { QueueUrl: deleted }, { action: "DeleteQueue" });
+    await inState(lost, "queued");
+    await worker.drain();
+    await assert.rejects(late.result(0), { code: "wait_timed_out" });
+    await assert.rejects(lost.result(0), { code: "part_lost" });
+  });
+});
+
+describe("the test kit", { concurrency: true }, () => {
+  test("runTwice crashes after the code of each step, in children too", async () => {
+    const [runs, results] = [[], []];
+    const code = (name) => (key) => (runs.push([name, key]), name);
+    const child = new Worker(client, "q").task("child", (n, { steps }) => steps.run("c", code(`c${n}`)), { ...output, decode: Number });
+    await runTwice(async ({ steps }) => {
+      const first = await steps.run("a", code("a"));
+      const children = await steps.gather("g", [child.newJob("01"), { kind: "other" }], { allowFailures: true });
+      await steps.sleep("nap", HOUR);
+      const signals = [await steps.signal("yes"), await steps.signal("no", { default: "none" })];
+      results.push([first, children[0], children[1].code, ...signals, await steps.run("b", code("b"))]);
+    }, null, { signals: { yes: 1 }, children: { other: thrower(new Permanent("no")) } });
+    assert.deepEqual(results, Array(2).fill(["a", "c1", "no", 1, "none", "b"]));
+    assert.deepEqual([runs.map(([name]) => name), new Set(runs.map(([, key]) => key)).size], [["a", "a", "c1", "c1", "b", "b"], 3]);
+  });
+
+  test("runTwice finds children that change between runs, or have no handler", async () => {
+    let runs = 0;
+    await assert.rejects(runTwice(({ steps }) => steps.gather("g", [{ kind: "k", payload: ++runs }]), null, { children: { k() {} } }), { code: "job_conflict" });
+    await assert.rejects(runTwice(({ steps }) => steps.gather("g", [{ kind: "k" }])), /g.0 comes from no task/);
+  });
+
+  test("all places of 10,000 failed children fit into one step", async () => {
+    const jobs = Array.from({ length: 10_000 }, (_, n) => ({ kind: "k", payload: n }));
+    const codeOf = (n) => String(n).padStart(64, "e");
+    let results;
+    const children = { k: ({ payload }) => (payload % 2 ? payload : Promise.reject(new Permanent(codeOf(payload)))) };
+    await runTwice(async ({ steps }) => (results = await steps.gather("g", jobs, { allowFailures: true })), null, { children });
+    assert.deepEqual(results.map((result) => result.code ?? result), jobs.map((_, n) => (n % 2 ? n : n < 2 * 59 ? codeOf(n) : "quarantined")));
+  });
+
+  test("the clock ends sleeps and time-outs", async (t) => {
+    const server = await startServer();
+    t.after(() => server.stop());
+    const { endpoint, id } = server.account();
+    const worker = new Worker(new Client({ endpoint, accessKeyId: id, secretAccessKey: "test" }), "q", { createQueues: true });
+    const job = await worker.task("k", (_, { steps }) => steps.sleep("nap", HOUR).then(() => steps.signal("go", { seconds: HOUR, default: "none" })), output).submit();
+    for (const name of ["nap", "go"]) {
+      await worker.drain();
+      assert.equal((await job.refresh()).waiting_for.name, name);
+      await server.advance("1h");
+    }
+    await worker.drain();
+    assert.equal(await job.result(LIMIT), "none");
+  });
+});
