@@ -12,7 +12,7 @@ use crate::completion::Completion;
 use crate::error::{Error, JobError, Reason};
 use crate::event::{Boundary, Event, Observer, Outcome};
 use crate::job::{Claimed, Job};
-use crate::lease::{Halt, is_loss};
+use crate::lease::{Halt, Tenure, is_loss};
 use crate::ledger::{Begun, Ledger};
 use crate::result::ResultRef;
 use crate::retry::Backoff;
@@ -23,7 +23,7 @@ pub(crate) struct Attempt<L> {
     pub(crate) job: Arc<Claimed>,
     pub(crate) ledger: Arc<L>,
     pub(crate) observer: Observer,
-    /// Set if the worker creates the queues of follow-ups.
+    /// Set if the worker creates the queues of follow-ups and children.
     pub(crate) queue_creator: Option<Transport>,
 }
 
@@ -85,7 +85,12 @@ impl<L: Ledger> Attempt<L> {
             }
             Begun::Run { reserved } => {
                 progress.reserved.set(reserved);
-                handler(steps).await
+                self.job.history().queue_creator.clone_from(&self.queue_creator);
+                let workflow = self.job.steps();
+                Box::pin(workflow.load()).await?;
+                let handled = handler(steps).await;
+                // The handler may have swallowed a suspension, or dropped a wait. Then no ledger may record the job as done.
+                workflow.settle().await.and(handled)
             }
         }
     }
@@ -101,6 +106,11 @@ impl<L: Ledger> Attempt<L> {
     /// Tells the server and the observer how the attempt ended, and returns its error code.
     pub(crate) async fn report(&self, ending: Ending, backoff: Option<Backoff>) -> Option<String> {
         let lease = &self.job.lease;
+        match lease.tenure() {
+            Tenure::Released { is_cancelled: true } => return self.announce(Outcome::Cancelled),
+            Tenure::Released { is_cancelled: false } => return self.announce(Outcome::Snoozed),
+            Tenure::Held | Tenure::Asked(_) => {}
+        }
         if lease.halt_reason().is_none() {
             lease.flush_progress().await;
         }
@@ -141,6 +151,8 @@ impl<L: Ledger> Attempt<L> {
                 self.tell(&call, outcome).await
             }
             Reason::Snoozed(seconds) => self.tell(&Call::Snooze(*seconds), Outcome::Snoozed).await,
+            // This job still has its lease, so the suspension is that of another delivery.
+            Reason::Suspended => self.tell(&Call::Snooze(1), Outcome::Snoozed).await,
         }
     }
 

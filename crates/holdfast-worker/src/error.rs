@@ -73,6 +73,8 @@ pub(crate) enum Reason {
         detail: Option<Box<ErrorDetail>>,
     },
     Snoozed(u32),
+    /// A wait has ended the lease.
+    Suspended,
 }
 
 impl JobError {
@@ -132,12 +134,12 @@ impl JobError {
         self.detail()?.stack()
     }
 
-    /// Returns the code of the failure; none for a snooze.
+    /// Returns the code of the failure; none for a snooze or a suspension.
     pub fn code(&self) -> Option<&str> {
         self.failure().map(|failure| &*failure.code)
     }
 
-    /// Returns the message of the failure, which may quote the payload; none for a snooze.
+    /// Returns the message of the failure, which may quote the payload; none for a snooze or a suspension.
     pub fn message(&self) -> Option<&str> {
         self.failure().map(Failure::message)
     }
@@ -148,17 +150,26 @@ impl JobError {
             .is_some_and(|failure| failure.class == FailureClass::Permanent)
     }
 
+    /// Whether it only unwinds the handler of a [workflow](crate::Workflow) that waits. That is no failure: pass it on.
+    pub const fn is_suspended(&self) -> bool {
+        matches!(self.0, Reason::Suspended)
+    }
+
+    pub(crate) const fn suspended() -> Self {
+        Self(Reason::Suspended)
+    }
+
     const fn failure(&self) -> Option<&Failure> {
         match &self.0 {
             Reason::Failed { failure, .. } => Some(failure),
-            Reason::Snoozed(_) => None,
+            Reason::Snoozed(_) | Reason::Suspended => None,
         }
     }
 
     fn detail(&self) -> Option<&ErrorDetail> {
         match &self.0 {
             Reason::Failed { detail, .. } => detail.as_deref(),
-            Reason::Snoozed(_) => None,
+            Reason::Snoozed(_) | Reason::Suspended => None,
         }
     }
 

@@ -64,7 +64,7 @@ pub enum Outcome<'a> {
     Failed(&'a str),
     /// It failed permanently with this code.
     Quarantined(&'a str),
-    /// The handler postponed it, or the worker returned it while stopping.
+    /// The handler postponed it, its workflow waits, or the worker returned it while stopping.
     Snoozed,
     Cancelled,
     /// The lease ended, or the server did not confirm the outcome.

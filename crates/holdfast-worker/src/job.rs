@@ -6,17 +6,21 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use ::client::Finite;
-use job_core::WORKERS_LEVEL;
+use job_core::{WORKERS_LEVEL, WORKFLOWS_LEVEL};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::completion::Draft;
 use crate::error::JobError;
-use crate::lease::Lease;
+use crate::history::History;
+use crate::job_info::ChildCounts;
+use crate::lease::{Grantor, Lease};
+use crate::memory::{Memory, NOW, result_of};
 use crate::new_job::{NewJob, without_nulls};
 use crate::phase::{CurrentPhase, Phase};
 use crate::result::ResultRef;
+use crate::running_steps::{RunningSteps, refuse_inside_step};
 use crate::trace::{self, Delivery};
 
 const PROGRESS_TEXT_BYTES_MAX: usize = 256;
@@ -32,6 +36,8 @@ pub struct Claimed {
     pub(crate) claim: Claim,
     pub(crate) lease: Lease,
     draft: Mutex<Draft>,
+    history: Mutex<History>,
+    pub(crate) running_steps: RunningSteps,
     phase: CurrentPhase,
 }
 
@@ -58,9 +64,35 @@ pub(crate) struct Claim {
     pub(crate) own_max_attempts: Option<bool>,
     pub(crate) scheduled_at: Option<String>,
     pub(crate) feature_level: Option<u32>,
+    /// Of the kind, the version and the payload.
+    #[serde(default)]
+    pub(crate) digest: String,
+    #[serde(default)]
+    pub(crate) parts: u32,
+    pub(crate) children: Option<ChildCounts>,
 }
 
 impl Claim {
+    /// Delivers a job of the test kit, unless it has ended or is quarantined.
+    pub(crate) fn in_memory(memory: &Memory, payload: &str) -> Option<Self> {
+        let parts = memory.parts().count();
+        let mut job = memory.job();
+        job.deliver(true, None, NOW).ok()?;
+        Some(Self {
+            id: job.spec.id.to_string(),
+            queue: "test".to_owned(),
+            attempt: job.attempt,
+            max_attempts: Some(job.max_attempts),
+            result: result_of(&job),
+            checkpoint: job.checkpoint.as_ref().map(|text| text.0.to_string()),
+            body: Some(payload.to_owned()),
+            feature_level: Some(WORKFLOWS_LEVEL),
+            digest: format!("{:016x}", u64::from_be_bytes(job.spec.digest)),
+            parts,
+            ..Self::default()
+        })
+    }
+
     pub(crate) fn payload_version(&self) -> u32 {
         self.payload_version.unwrap_or(1)
     }
@@ -83,8 +115,15 @@ impl Claimed {
             claim,
             lease,
             draft: Mutex::default(),
+            history: Mutex::default(),
+            running_steps: RunningSteps::default(),
             phase,
         })
+    }
+
+    pub(crate) fn in_memory(claim: Claim, memory: &Memory) -> Arc<Self> {
+        let lease = Lease::new(Grantor::Memory(memory.clone()), u32::MAX, None);
+        Self::new(claim, lease, CurrentPhase::default())
     }
 
     /// Returns the job id, or the message id of a plain message.
@@ -180,6 +219,7 @@ impl Claimed {
 
     /// Adds one of up to 100 jobs that are submitted in the same commit as this attempt's success, and not if it fails.
     pub fn follow_up(&self, queue: &str, mut job: NewJob) -> Result<(), JobError> {
+        refuse_inside_step("a follow-up")?;
         trace::inject_current(&mut job);
         let job = job.encode();
         let mut job = job.map_err(|error| JobError::permanent("invalid_follow_up", error))?;
@@ -197,6 +237,10 @@ impl Claimed {
 
     pub(crate) fn draft(&self) -> MutexGuard<'_, Draft> {
         self.draft.lock().expect("no handler runs under this lock")
+    }
+
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().expect("no handler runs under this lock")
     }
 
     pub(crate) fn delivery(&self) -> Delivery<'_> {

@@ -1,11 +1,15 @@
 //! Calls about one job: looking at it, waiting for its result, and stepping in.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ::client::Finite;
 use ::client::jobs::encode;
-use http::Method;
+use http::{Method, StatusCode};
+use job_core::JobId;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use types::limits::WAIT_SECONDS;
@@ -13,7 +17,8 @@ use types::limits::WAIT_SECONDS;
 use crate::backoff::Backoff;
 use crate::error::{Error, whole_seconds};
 use crate::job_info::JobInfo;
-use crate::transport::Transport;
+use crate::part::{Part, Selection};
+use crate::transport::{RETRY_LIMIT, Transport};
 
 /// However short a wait is, the server gets this long to say how the job stands.
 const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -93,12 +98,52 @@ impl JobHandle {
         self.post("/cancel", json!({ "force": force })).await
     }
 
-    /// Returns a quarantined job to its queue, with all its attempts.
+    /// Returns a quarantined job to its queue, with all its attempts. A workflow keeps its parts.
     pub async fn replay(&self) -> Result<JobInfo, Error> {
         self.post("/replay", json!({})).await
     }
 
-    /// Makes a delayed job, or one that waits for a retry, due now.
+    /// Does the same, but drops the parts of a workflow and cancels its open children, so that every step runs again.
+    pub async fn replay_fresh(&self) -> Result<JobInfo, Error> {
+        self.post("/replay", json!({ "fresh": true })).await
+    }
+
+    /// Sends up to 16 KiB of JSON to the [wait](crate::Workflow::signal) with this name, which may begin later.
+    ///
+    /// Returns false if the job had this signal already, possibly from an earlier try of this call. The server refuses another value
+    /// as `job_conflict`, a signal after the wait's timeout as `too_late`, and one for a job that has ended as `job_ended`.
+    pub async fn signal(&self, name: &str, value: &impl Serialize) -> Result<bool, Error> {
+        if let Err(rule) = name.parse::<JobId>() {
+            return Err(Error::Setup(format!("the name of a signal {rule}")));
+        }
+        let value = to_raw_value(&Finite(value))
+            .map_err(|error| Error::Setup(format!("the value of the signal {name} is not JSON: {error}")))?;
+        let (path, body) = (
+            self.path(&format!("/signals/{name}")),
+            BTreeMap::from([("output", value)]),
+        );
+        let (status, Part { .. }) = self
+            .transport
+            .call(Method::PUT, &path, &body, RETRY_LIMIT)
+            .await?;
+        Ok(status == StatusCode::CREATED)
+    }
+
+    /// Returns all steps, children, signals and timers of the job, ordered by type and then by name as text.
+    pub async fn parts(&self) -> Result<Vec<Part>, Error> {
+        Selection::default()
+            .read(&self.transport, &self.path(""), false)
+            .await
+    }
+
+    /// Does the same with their [outputs](Part::output). The key needs the right to receive from the queues of the job and its children.
+    pub async fn parts_with_outputs(&self) -> Result<Vec<Part>, Error> {
+        Selection::default()
+            .read(&self.transport, &self.path(""), true)
+            .await
+    }
+
+    /// Makes a delayed job, or one that waits for a retry, due now. The wait of a workflow ends as timed out.
     pub async fn run(&self) -> Result<JobInfo, Error> {
         self.post("/run", json!({})).await
     }

@@ -23,6 +23,12 @@ pub struct JobInfo {
     pub progress: Option<JobProgress>,
     /// The schedule that submitted it.
     pub schedule: Option<String>,
+    /// How many steps, children, signals and timers it has.
+    #[serde(default)]
+    pub parts: u32,
+    pub children: Option<ChildCounts>,
+    pub waiting_for: Option<WaitingFor>,
+    pub parent: Option<Parent>,
     pub(crate) output: Option<Box<RawValue>>,
 }
 
@@ -41,6 +47,48 @@ pub struct JobProgress {
     pub done: Option<u64>,
     pub total: Option<u64>,
     pub text: Option<String>,
+}
+
+/// The children of a job by state. Lost ones count as discarded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ChildCounts {
+    pub queued: u32,
+    pub running: u32,
+    pub waiting: u32,
+    pub quarantined: u32,
+    pub succeeded: u32,
+    pub cancelled: u32,
+    pub discarded: u32,
+}
+
+/// The wait that a workflow is in.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct WaitingFor {
+    /// `time`, `signal` or `children`.
+    #[serde(rename = "for")]
+    pub what: String,
+    pub name: String,
+    pub since: Option<String>,
+    pub until: Option<String>,
+}
+
+/// The job whose `gather` added a child.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Parent {
+    pub queue: String,
+    pub id: String,
+}
+
+impl ChildCounts {
+    /// Returns the number of all children.
+    pub const fn total(&self) -> u32 {
+        let open = self.queued + self.running + self.waiting;
+        open + self.quarantined + self.succeeded + self.cancelled + self.discarded
+    }
 }
 
 impl JobInfo {

@@ -1,4 +1,4 @@
-//! The lease on one job: calls that carry it, its renewal, and the signal that stops the handler.
+//! The lease on one job: calls that carry it, its renewal, its release by a wait, and the signal that stops the handler.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -6,8 +6,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -15,6 +15,7 @@ use crate::backoff::Backoff;
 use crate::call::Call;
 use crate::error::Error;
 use crate::memory::Memory;
+use crate::part::{NewPart, Page, Part, Selection, Wait, WaitAnswer};
 use crate::transport::Transport;
 
 /// Heartbeats also bring cancel requests, so a long lease must not make them rare.
@@ -23,6 +24,8 @@ const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// A call is retried at least this long: the server accepts a late one if no other worker has taken the job.
 const RETRY_LIMIT_MIN: Duration = Duration::from_secs(60);
+/// How long a suspended handler and its middleware may take to return.
+const UNWIND_LIMIT: Duration = Duration::from_secs(5);
 
 /// Why a handler must stop. A later variant overrides an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +34,18 @@ pub(crate) enum Halt {
     Cancelled,
     TimedOut,
     Lost,
+}
+
+/// Whether a wait of the workflow has given the lease back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Tenure {
+    Held,
+    /// The answer to this wait has not arrived, so the lease may have ended.
+    Asked(Wait),
+    /// Nothing more may be reported. A job that was asked to stop is cancelled instead of waiting.
+    Released {
+        is_cancelled: bool,
+    },
 }
 
 /// Who granted the lease.
@@ -47,6 +62,7 @@ pub(crate) struct Lease {
     grantor: Grantor,
     seconds: u32,
     halt: watch::Sender<Option<Halt>>,
+    tenure: watch::Sender<Tenure>,
     /// The progress that the server does not have yet.
     progress: watch::Sender<Option<Value>>,
     timeout_seconds: OnceLock<u32>,
@@ -67,12 +83,19 @@ struct Renewal {
     cancel: bool,
 }
 
+#[derive(Serialize)]
+struct NewParts<'a> {
+    lease: &'a str,
+    parts: &'a [NewPart],
+}
+
 impl Lease {
     pub(crate) fn new(grantor: Grantor, seconds: u32, max_attempts: Option<u16>) -> Self {
         Self {
             grantor,
             seconds,
             halt: watch::Sender::new(None),
+            tenure: watch::Sender::new(Tenure::Held),
             progress: watch::Sender::new(None),
             timeout_seconds: OnceLock::new(),
             max_attempts,
@@ -99,6 +122,14 @@ impl Lease {
     pub(crate) async fn lost(&self) {
         let mut halt = self.halt.subscribe();
         drop(halt.wait_for(|halt| *halt == Some(Halt::Lost)).await);
+    }
+
+    pub(crate) fn tenure(&self) -> Tenure {
+        self.tenure.borrow().clone()
+    }
+
+    pub(crate) fn is_released(&self) -> bool {
+        matches!(*self.tenure.borrow(), Tenure::Released { .. })
     }
 
     /// Has the server enforce the handler's timeout, counted from the delivery.
@@ -133,8 +164,26 @@ impl Lease {
         }
     }
 
-    /// Renews the lease until the future is dropped, and halts the handler if that fails.
+    /// Renews the lease until the future is dropped. It halts the handler if that fails, or if the handler outlives a suspension.
     pub(crate) async fn keep(&self) -> Infallible {
+        let mut tenure = self.tenure.subscribe();
+        let released = async {
+            drop(
+                tenure
+                    .wait_for(|now| matches!(now, Tenure::Released { .. }))
+                    .await,
+            )
+        };
+        tokio::select! {
+            biased;
+            () = released => sleep_until(Instant::now() + UNWIND_LIMIT).await,
+            () = self.renew_until_lost() => {}
+        }
+        self.halt(Halt::Lost);
+        pending().await
+    }
+
+    async fn renew_until_lost(&self) {
         let interval = (self.duration() / 3).min(HEARTBEAT_INTERVAL_MAX);
         let mut renewed = Instant::now();
         while self.halt_reason() != Some(Halt::Lost) {
@@ -148,7 +197,6 @@ impl Lease {
                 Ok(None) | Err(_) => self.halt(Halt::Lost),
             }
         }
-        pending().await
     }
 
     /// Returns when the accepted heartbeat was sent: the server started the new lease no earlier.
@@ -159,7 +207,8 @@ impl Lease {
             // The timeout leaves room for another try if the connection hangs.
             match timeout(interval, self.send(&self.heartbeat(None), Duration::ZERO)).await {
                 Ok(Ok(())) => return Some(sent),
-                Ok(Err(error)) if is_loss(&error) => return None,
+                // A wait ends the lease too, and its answer may arrive after this one.
+                Ok(Err(error)) if is_loss(&error) && self.tenure() == Tenure::Held => return None,
                 Ok(Err(error)) => tracing::debug!(%error, "heartbeat failed"),
                 Err(_) => {
                     tracing::debug!("heartbeat timed out");
@@ -174,11 +223,10 @@ impl Lease {
 
     /// Makes a call, retrying while the server is unavailable.
     pub(crate) async fn call(&self, call: &Call<'_>) -> Result<(), Error> {
-        let limit = self.duration().max(RETRY_LIMIT_MIN);
+        let limit = self.retry_limit();
         let mut result = self.send(call, limit).await;
-        // A server that restarts may requeue a job that it had just delivered. A heartbeat takes it back.
-        if matches!(&result, Err(Error::Refused(refusal)) if refusal.state.as_deref() == Some("queued"))
-            && self.send(&self.heartbeat(None), limit).await.is_ok()
+        if let Err(error) = &result
+            && self.regain(error).await
         {
             result = self.send(call, limit).await;
         }
@@ -187,6 +235,122 @@ impl Lease {
             self.halt(Halt::Lost);
         }
         result
+    }
+
+    /// Returns one stored part for each new one.
+    pub(crate) async fn add_parts(&self, parts: &[NewPart]) -> Result<Vec<Part>, Error> {
+        self.persist(|| self.send_parts(parts)).await
+    }
+
+    /// Returns the selected parts with their outputs.
+    pub(crate) async fn read_parts(&self, selection: Selection<'_>) -> Result<Vec<Part>, Error> {
+        match &self.grantor {
+            Grantor::Server { transport, path, .. } => {
+                self.persist(|| selection.read(transport, path, true)).await
+            }
+            Grantor::Memory(memory) => Ok(memory.parts().read(selection)),
+        }
+    }
+
+    /// Returns false if another wait has the turn.
+    pub(crate) fn announce_wait(&self, wait: &Wait) -> bool {
+        self.change_tenure(&Tenure::Held, Tenure::Asked(wait.clone()))
+    }
+
+    /// Asks for the wait that was announced. Several callers may do so at once.
+    pub(crate) async fn wait(&self, wait: &Wait) -> Result<WaitAnswer, Error> {
+        let answer = self.persist(|| self.send_wait(wait)).await;
+        match &answer {
+            Ok(WaitAnswer { state, .. }) if state != "running" => {
+                let is_cancelled = state == "cancelled";
+                self.tenure.send_replace(Tenure::Released { is_cancelled });
+            }
+            Ok(_) | Err(_) => {
+                self.change_tenure(&Tenure::Asked(wait.clone()), Tenure::Held);
+            }
+        }
+        answer
+    }
+
+    fn change_tenure(&self, from: &Tenure, to: Tenure) -> bool {
+        self.tenure.send_if_modified(|tenure| {
+            let fits = tenure == from;
+            if fits {
+                *tenure = to;
+            }
+            fits
+        })
+    }
+
+    /// Repeats a call of a workflow for as long as the attempt lasts, so that a full disk or quota costs no step its result.
+    async fn persist<T, F>(&self, send: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let mut backoff = Backoff::default();
+        loop {
+            let error = match Box::pin(send()).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let may_pass = error.is_retryable() && !error.awaits_upgrade();
+            if self.halt_reason().is_none()
+                && (may_pass || is_loss(&error) && Box::pin(self.regain(&error)).await)
+            {
+                tracing::warn!(
+                    code = error.code(),
+                    "a call of a workflow was not accepted; retrying"
+                );
+                backoff.wait().await;
+                continue;
+            }
+            // What is not found may be the queue of a child.
+            if is_loss(&error) && error.code() != "not_found" && !self.is_released() {
+                self.halt(Halt::Lost);
+            }
+            return Err(error);
+        }
+    }
+
+    /// A server that restarts may requeue a job that it had just delivered. A heartbeat takes it back.
+    async fn regain(&self, error: &Error) -> bool {
+        matches!(error, Error::Refused(refusal) if refusal.state.as_deref() == Some("queued"))
+            && self.send(&self.heartbeat(None), self.retry_limit()).await.is_ok()
+    }
+
+    async fn send_parts(&self, parts: &[NewPart]) -> Result<Vec<Part>, Error> {
+        match &self.grantor {
+            Grantor::Server {
+                transport,
+                path,
+                token,
+            } => {
+                let (path, body) = (format!("{path}/parts"), NewParts { lease: token, parts });
+                let stored: Page = transport.post(&path, &body, self.retry_limit()).await?;
+                match stored.parts.len() == parts.len() {
+                    true => Ok(stored.parts),
+                    false => Err(Error::Unavailable("the answer lacks some parts".to_owned())),
+                }
+            }
+            Grantor::Memory(memory) => memory.add_parts(parts),
+        }
+    }
+
+    async fn send_wait(&self, wait: &Wait) -> Result<WaitAnswer, Error> {
+        match &self.grantor {
+            Grantor::Server {
+                transport,
+                path,
+                token,
+            } => {
+                let mut body = json!(wait);
+                body["lease"] = token.as_str().into();
+                transport
+                    .post(&format!("{path}/wait"), &body, self.retry_limit())
+                    .await
+            }
+            Grantor::Memory(memory) => memory.wait(wait),
+        }
     }
 
     async fn send(&self, call: &Call<'_>, retry_limit: Duration) -> Result<(), Error> {
@@ -234,6 +398,10 @@ impl Lease {
                 .apply(call)
                 .map_err(|refused| Error::Setup(refused.to_string())),
         }
+    }
+
+    fn retry_limit(&self) -> Duration {
+        self.duration().max(RETRY_LIMIT_MIN)
     }
 
     fn duration(&self) -> Duration {

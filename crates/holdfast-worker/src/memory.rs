@@ -7,6 +7,9 @@ use job_core::{Checkpoint, Job, JobId, Moment, NewJob, Refused, Spec};
 use types::{Timestamp, WallTime};
 
 use crate::call::Call;
+use crate::error::Error;
+use crate::memory_parts::MemoryParts;
+use crate::part::{NewPart, Part, Wait, WaitAnswer};
 use crate::result::{ResultRef, Saved};
 
 /// Time does not pass in memory: the test kit ends leases and delays itself.
@@ -18,7 +21,10 @@ pub(crate) const NOW: Moment = Moment {
 };
 
 #[derive(Debug, Clone)]
-pub(crate) struct Memory(Arc<Mutex<Job>>);
+pub(crate) struct Memory {
+    job: Arc<Mutex<Job>>,
+    parts: Arc<Mutex<MemoryParts>>,
+}
 
 impl Memory {
     pub(crate) fn new(id: JobId, payload: &str) -> Self {
@@ -38,11 +44,38 @@ impl Memory {
             via: job_core::Via::Call,
             extras: job_core::Extras::default(),
         };
-        Self(Arc::new(Mutex::new(Job::new(new, MAX_ATTEMPTS_DEFAULT, NOW))))
+        Self {
+            job: Arc::new(Mutex::new(Job::new(new, MAX_ATTEMPTS_DEFAULT, NOW))),
+            parts: Arc::default(),
+        }
     }
 
     pub(crate) fn job(&self) -> MutexGuard<'_, Job> {
-        self.0.lock().expect("no handler runs under this lock")
+        self.job.lock().expect("no handler runs under this lock")
+    }
+
+    pub(crate) fn parts(&self) -> MutexGuard<'_, MemoryParts> {
+        self.parts.lock().expect("no handler runs under this lock")
+    }
+
+    pub(crate) fn add_parts(&self, new: &[NewPart]) -> Result<Vec<Part>, Error> {
+        let before = self.parts().count();
+        let stored = self.parts().add(new)?;
+        if self.parts().count() > before {
+            self.job().advance();
+        }
+        Ok(stored)
+    }
+
+    pub(crate) fn wait(&self, wait: &Wait) -> Result<WaitAnswer, Error> {
+        let answer = self.parts().begin_wait(wait);
+        if answer.state != "running" {
+            let mut job = self.job();
+            job.snooze(0, NOW)
+                .map_err(|refused| Error::Setup(refused.to_string()))?;
+            job.advance();
+        }
+        Ok(answer)
     }
 
     pub(crate) fn apply(&self, call: &Call<'_>) -> Result<(), Refused> {

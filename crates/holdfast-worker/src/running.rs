@@ -171,6 +171,8 @@ impl<L: Ledger> Running<L> {
 
     fn record(&self, ending: &Ending) {
         let has_failed = match ending {
+            // A workflow that has reached a wait works, and its end may be days away.
+            _ if self.attempt.job.lease.is_released() => false,
             Ending::Done(_) => false,
             Ending::Failed(error) if error.is_transient() => true,
             Ending::Halted(Halt::TimedOut) => {

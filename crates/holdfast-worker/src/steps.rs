@@ -15,7 +15,7 @@ use crate::result::ResultRef;
 
 const CHECKPOINT_BYTES_MAX: usize = 1_024;
 
-/// The steps available to a handler during one attempt.
+/// The steps available to a handler during one attempt. The durable steps of a workflow come from [`Claimed::steps`].
 pub struct Steps<L = HttpLedger> {
     pub(crate) job: Arc<Claimed>,
     pub(crate) ledger: Arc<L>,
@@ -66,8 +66,15 @@ impl<L> Steps<L> {
         &self,
         transaction: impl Future<Output = Result<(), JobError>>,
     ) -> Result<(), JobError> {
+        crate::running_steps::refuse_inside_step("a transaction")?;
+        // Once the transaction commits, a redelivery skips the handler. So no wait may begin now, and none may have ended the lease.
+        self.job.history().has_transaction = true;
+        self.job.steps().settle().await?;
         let before = self.job.draft().clone();
-        transaction.await.inspect_err(|_| *self.job.draft() = before)?;
+        transaction.await.inspect_err(|_| {
+            *self.job.draft() = before;
+            self.job.history().has_transaction = false;
+        })?;
         self.job.draft().is_recorded = true;
         self.progress.is_recorded.set(true);
         self.pass(Boundary::Published).await;
@@ -76,6 +83,7 @@ impl<L> Steps<L> {
 
     /// Asks the server whether this worker still has the job. If not, waits to be dropped.
     pub(crate) async fn confirm_lease(&self, checkpoint: Option<&str>) -> Result<(), JobError> {
+        self.job.steps().settle().await?;
         let lease = &self.job.lease;
         let renewed = lease.call(&lease.heartbeat(checkpoint)).await;
         if self.is_cancelled() {

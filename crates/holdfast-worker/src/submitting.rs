@@ -6,7 +6,7 @@ use std::{fmt, mem};
 
 use ::client::jobs::{Accepted, BATCH_JOBS_MAX, Refusal, encode};
 use http::{Method, StatusCode};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::Error;
@@ -128,11 +128,13 @@ pub(crate) fn warn_if_blocked(queue: &str, job_id: &str, answer: &Accepted) {
     }
 }
 
-/// Splits jobs into calls, in order. A job that is too large gets its own, so that only it is refused.
-fn batches(jobs: Vec<Value>) -> Vec<Vec<Value>> {
+const _: () = assert!(BATCH_JOBS_MAX <= job_core::limits::PARTS_PER_CALL_MAX);
+
+/// Splits jobs or children into calls, in order. A job that is too large gets its own, so that only it is refused.
+pub(crate) fn batches<T: Serialize>(jobs: Vec<T>) -> Vec<Vec<T>> {
     let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
     for job in jobs {
-        let size = job.to_string().len() + ADDED_BYTES_MAX;
+        let size = serde_json::to_vec(&job).expect("a job is JSON").len() + ADDED_BYTES_MAX;
         if !batch.is_empty() && (batch.len() == BATCH_JOBS_MAX || bytes + size > CALL_BYTES_MAX) {
             batches.push(mem::take(&mut batch));
             bytes = 0;
@@ -152,7 +154,7 @@ mod tests {
     fn a_call_has_at_most_100_jobs_and_one_mebibyte() {
         let lengths = |sizes: &[usize]| {
             let jobs = sizes.iter().map(|size| Value::from("x".repeat(*size)));
-            Vec::from_iter(batches(jobs.collect()).iter().map(Vec::len))
+            Vec::from_iter(batches::<Value>(jobs.collect()).iter().map(Vec::len))
         };
         assert_eq!(lengths(&[1; 201]), [100, 100, 1]);
         assert_eq!(lengths(&[1, 600_000, 600_000, 2_000_000, 1]), [2, 1, 1, 1]);

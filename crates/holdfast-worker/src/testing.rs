@@ -1,5 +1,8 @@
 //! The test kit: crashes a handler after every step, without a server, so that a test can count its effects.
 //!
+//! [`WorkflowTest`] does the same for the durable steps of a workflow, and runs its children and signals. In [`kill_at_every_step`], each
+//! wait of a workflow ends at once, as timed out.
+//!
 //! A crash drops the handler's future. Unlike in a real crash, destructors run.
 
 use std::sync::Arc;
@@ -14,13 +17,13 @@ pub use crate::completion::Completion;
 use crate::error::JobError;
 use crate::event::{Boundary, Event, Observer};
 use crate::job::{Claim, Claimed, Job};
-use crate::lease::{Grantor, Halt, Lease};
+use crate::lease::Halt;
 use crate::ledger::{HttpLedger, Ledger};
 use crate::memory::{Memory, NOW, result_of};
 use crate::payload::decode;
-use crate::phase::CurrentPhase;
 use crate::result::ResultRef;
 use crate::steps::Steps;
+pub use crate::workflow_test::{WorkflowRun, WorkflowTest};
 
 /// What became of the job that was to crash at one boundary.
 #[derive(Debug, Clone)]
@@ -71,14 +74,14 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
         let id = format!("killed-when-{boundary:?}").to_lowercase();
         let memory = Memory::new(id.parse().expect("it has letters and hyphens only"), &payload);
         let (mut was_killed, mut completion) = (false, Completion::default());
-        while let Some(job) = claim(&memory, &payload) {
+        while let Some(claim) = Claim::in_memory(&memory, &payload) {
             let attempt = Attempt {
-                job,
+                job: Claimed::in_memory(claim, &memory),
                 ledger: Arc::clone(&ledger),
                 observer: killer((!was_killed).then_some(boundary)),
                 queue_creator: None,
             };
-            let is_killed = || attempt.job.lease.halt_reason().is_some();
+            let is_killed = || attempt.job.lease.halt_reason().is_some() && !attempt.job.lease.is_released();
             let ending = attempt
                 .run(async |steps| invoke(&handler, decode(&payload)?, steps).await)
                 .await;
@@ -91,6 +94,10 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
                 completion = attempt.job.draft().completion.clone();
             }
             was_killed |= is_killed();
+            let mut parts = memory.parts();
+            if let Some(wait) = parts.wait.take() {
+                parts.time_out(&wait);
+            }
         }
         let job = memory.job();
         let code = job.error.as_ref().map(|error| error.code.to_string());
@@ -105,26 +112,6 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
         runs.push((run, completion));
     }
     runs
-}
-
-fn claim(memory: &Memory, payload: &str) -> Option<Arc<Claimed>> {
-    let mut job = memory.job();
-    job.deliver(true, None, NOW).ok()?;
-    let claim = Claim {
-        id: job.spec.id.to_string(),
-        queue: "test".to_owned(),
-        attempt: job.attempt,
-        max_attempts: Some(job.max_attempts),
-        result: result_of(&job),
-        checkpoint: job.checkpoint.as_ref().map(|text| text.0.to_string()),
-        body: Some(payload.to_owned()),
-        ..Claim::default()
-    };
-    Some(Claimed::new(
-        claim,
-        Lease::new(Grantor::Memory(memory.clone()), u32::MAX, None),
-        CurrentPhase::default(),
-    ))
 }
 
 fn killer(at: Option<Boundary>) -> Observer {

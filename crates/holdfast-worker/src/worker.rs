@@ -171,7 +171,7 @@ impl<L: Ledger> Worker<L> {
         self
     }
 
-    /// Creates the worker's queues when it starts, and the queue of a follow-up when it is missing, with default settings.
+    /// Creates the worker's queues when it starts, and the queue of a follow-up or child when it is missing, with default settings.
     pub fn create_queues(mut self) -> Self {
         self.creates_queues = true;
         self

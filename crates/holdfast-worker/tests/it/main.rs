@@ -1,5 +1,7 @@
 //! The order of steps, checked with the test kit. Tests against a real server are in `tests/compat`.
 
+mod workflows;
+
 use std::cell::{Cell, RefCell};
 
 use holdfast_worker::testing::{State, kill_at_every_step, kill_at_every_step_with_completions};
