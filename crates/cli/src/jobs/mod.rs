@@ -6,10 +6,12 @@ pub(crate) mod fields;
 mod filter;
 mod limits;
 mod list;
+mod parts;
 pub(crate) mod printed;
 mod process_group;
 mod program;
 pub mod schedule;
+mod signal;
 mod stopping_file;
 mod verbs;
 mod wait;
@@ -30,8 +32,10 @@ Examples:
   holdfast jobs submit exports --kind export --timeout 10m --unique-key sales --wait
   holdfast jobs work exports -- ./export.sh
   holdfast jobs timeline exports/export-42
+  holdfast jobs signal orders/order-7 approved --output true
   holdfast jobs quarantine exports
   holdfast jobs replay exports --code unknown_report_kind --canary 10 --rate 50/s
+  holdfast jobs replay albums/album-7 --children
   holdfast jobs list --input ana@example.com
   holdfast jobs run --state waiting --code ConnectionError
   holdfast jobs cancel exports/export-42 exports/export-43

@@ -8,6 +8,7 @@ use crate::display::output::counted;
 use crate::display::shell::quote;
 use crate::display::table::Table;
 use crate::display::terminal::blank;
+use crate::display::time::exact;
 use crate::display::verbatim;
 
 /// The name of a document's schema, the document, and how to print it for people.
@@ -85,6 +86,7 @@ pub(super) fn job(job: &Value) -> String {
     lines.push(("backoff", backoff(job)));
     lines.push(("attempt", attempt(job)));
     lines.push(("progress", job_progress(&job["progress"])));
+    lines.extend(workflow(job));
     lines.push(("replays", text(job, "epoch")));
     lines.push(("blocked_submits", text(job, "blocked_submissions")));
     lines.push(("result", text(result, "key")));
@@ -126,6 +128,29 @@ pub(super) fn job(job: &Value) -> String {
         ));
     }
     labelled(&lines)
+}
+
+fn workflow(job: &Value) -> [(&'static str, String); 3] {
+    let known = |name: &str, line: fn(&Value) -> String| {
+        let field = Some(&job[name]).filter(|field| !field.is_null());
+        field.map(line).unwrap_or_default()
+    };
+    let parent = |parent: &Value| format!("{}/{}", text(parent, "queue"), text(parent, "id"));
+    let wait = |wait: &Value| {
+        let [what, name, since, until] = ["for", "name", "since", "until"].map(|name| text(wait, name));
+        let what = if what == "time" { "timer" } else { &what };
+        format!("{what} {name}, since {since}, until {until}")
+    };
+    [
+        ("parent", known("parent", parent)),
+        ("waiting_for", known("waiting_for", wait)),
+        ("children", known("children", by_state)),
+    ]
+}
+
+fn by_state(counts: &Value) -> String {
+    let states = STATES.iter().filter(|state| counts[state] != 0);
+    Vec::from_iter(states.map(|state| format!("{} {state}", counts[state]))).join(", ")
 }
 
 /// Returns the error code of a job or group. Older servers send only the reason, under one of three names.
@@ -192,12 +217,9 @@ pub(super) fn list(page: &Value) -> String {
     if let Some(next) = page["next"].as_str() {
         printed += &format!("more: --after {}\n", quote(next));
     }
-    let counts = STATES.iter().filter(|state| page["counts"][state] != 0);
-    let counts: Vec<_> = counts
-        .map(|state| format!("{} {state}", page["counts"][state]))
-        .collect();
+    let counts = by_state(&page["counts"]);
     if !counts.is_empty() {
-        printed += &format!("total: {}\n", counts.join(", "));
+        printed += &format!("total: {counts}\n");
     }
     printed
         + &format!(
@@ -319,6 +341,19 @@ pub(super) fn timeline(job: &Value) -> String {
 }
 
 fn details(event: &Value) -> String {
+    let seconds = || exact(event["seconds"].as_u64().unwrap_or(0));
+    match (event["event"].as_str(), event["code"].as_str()) {
+        (Some("wait_started"), Some("time")) => format!("sleeps for {}", seconds()),
+        (Some("wait_started"), Some("signal")) => format!("for a signal, at most {}", seconds()),
+        (Some("wait_started"), Some("children")) => format!("for its children, at most {}", seconds()),
+        (Some("wait_ended"), Some("signal")) => "the signal arrived".to_owned(),
+        (Some("wait_ended"), Some("children")) => "no child is open".to_owned(),
+        (Some("wait_ended"), Some("timed_out")) => "the time is over".to_owned(),
+        _ => fields_of(event),
+    }
+}
+
+fn fields_of(event: &Value) -> String {
     let fields = [
         ("attempt ", "attempt", ""),
         ("in ", "seconds", " s"),
@@ -380,7 +415,7 @@ pub(super) fn replay(replay: &Value) -> String {
 }
 
 /// Returns the option that keeps a suggested command in the same account.
-fn tenant(document: &Value) -> String {
+pub(super) fn tenant(document: &Value) -> String {
     document["tenant"]
         .as_str()
         .map(|tenant| format!(" --tenant {tenant}"))
@@ -412,14 +447,14 @@ pub(crate) fn text(document: &Value, name: &str) -> String {
     blank(&verbatim::field(document, name).unwrap_or_else(|| operator::text(document, name)))
 }
 
-fn time(value: &Value) -> Timestamp {
+pub(super) fn time(value: &Value) -> Timestamp {
     value
         .as_str()
         .and_then(|text| text.parse().ok())
         .unwrap_or_default()
 }
 
-fn ago(value: &Value) -> String {
+pub(super) fn ago(value: &Value) -> String {
     age(value) + " ago"
 }
 

@@ -13,7 +13,9 @@ use super::fields::{Content, JobFields, given, random_id};
 use super::filter::query;
 use super::limits::{self, Limits};
 use super::list::{self, List};
+use super::parts;
 use super::printed::{self, Output};
+use super::signal::{self, Signal};
 use super::wait::until_succeeded;
 use crate::connection::operator::{items, part, text, with_schema};
 use crate::connection::session::{Common, Session, account_of, confirm, name_of};
@@ -29,7 +31,7 @@ pub(super) enum Verb {
     Submit(Box<Submit>),
     /// Lists or searches the jobs of one queue or of all.
     List(List),
-    /// Shows a job and its last error.
+    /// Shows a job, its last error, and the steps and children of a workflow.
     Show {
         #[command(flatten)]
         job: OneJob,
@@ -39,6 +41,9 @@ pub(super) enum Verb {
         /// Also shows the output of a job that has succeeded.
         #[arg(long)]
         output: bool,
+        /// Lists all steps, children, signals and timers, not only the first 20.
+        #[arg(long)]
+        parts: bool,
     },
     /// Waits until a job ends or is quarantined, and prints its output. Exits with 1 unless it has succeeded.
     Wait {
@@ -48,7 +53,17 @@ pub(super) enum Verb {
         #[arg(long, value_name = "DURATION", value_parser = seconds)]
         timeout: Option<u64>,
     },
-    /// Runs delayed jobs and pending retries now.
+    /// Sends a signal to a workflow. It is kept until the job waits for it.
+    ///
+    /// Sending the same value again has no effect. Another value, a signal after the wait has timed out, and a signal for a job that
+    /// has ended are refused with exit code 5.
+    Signal {
+        #[command(flatten)]
+        job: OneJob,
+        #[command(flatten)]
+        signal: Signal,
+    },
+    /// Runs delayed jobs and pending retries now. The wait of a workflow ends as timed out.
     Run(Targets),
     /// Shows the events of a job.
     Timeline(OneJob),
@@ -121,6 +136,12 @@ pub(super) struct Replay {
     /// Stops the running replay of the queue.
     #[arg(long, conflicts_with_all = ["code", "kind", "canary", "rate", "max", "payload_version"])]
     stop: bool,
+    /// Drops the recorded steps and signals of one workflow and cancels its open children, so that it starts over.
+    #[arg(long)]
+    fresh: bool,
+    /// Replays the quarantined children of one workflow, then the job itself if it is quarantined.
+    #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "payload_version"])]
+    children: bool,
     #[command(flatten)]
     content: Content,
 }
@@ -145,11 +166,20 @@ impl Verb {
             Self::Submit(submit) => submit.perform(session, as_json)?,
             Self::Limits(arguments) => ("jobs.limits", arguments.call(session)?, limits::printed),
             Self::List(list) => list.call(session, common)?,
-            Self::Show { job, payload, output } => (
-                "jobs.show",
-                job.name.show(session, *payload, *output)?,
-                printed::job,
-            ),
+            Self::Show {
+                job,
+                payload,
+                output,
+                parts,
+            } => {
+                let mut job = job.name.show(session, *payload, *output)?;
+                parts::attach(session, &mut job, *parts)?;
+                ("jobs.show", job, parts::shown)
+            }
+            Self::Signal { job, signal } => {
+                let sent = signal.send(session, &job.name.queue, &job.name.id)?;
+                ("jobs.signal", sent, signal::printed)
+            }
             Self::Wait { job, timeout } => (
                 "jobs.wait",
                 job.name.wait(session, *timeout, as_json)?,
@@ -323,6 +353,12 @@ impl Replay {
                 "name the job as QUEUE/ID",
             ));
         }
+        if job.is_none() && (self.fresh || self.children) {
+            return Err(usage(
+                "--fresh and --children apply to one job",
+                "name the job as QUEUE/ID",
+            ));
+        }
         match (job, &names[..]) {
             // The replay of one queue needs only an access key, and continues after a restart.
             (None, [queue]) if !all && filter.state.is_none() && !filter.has_text() => {
@@ -332,6 +368,11 @@ impl Replay {
                 "--canary, --max and --stop apply to a whole queue",
                 "name only the queue, without --all, --state or a text search",
             )),
+            (Some(job), _) if self.children => {
+                let job = job.call(session, Method::Get, "")?;
+                let job = parts::replay_children(session, &job, common.json)?;
+                Ok(("jobs.replay", job, parts::replayed))
+            }
             (Some(job), _) => Ok(("jobs.replay", self.one(session, &job)?, printed::state)),
             (None, _) => many(&self.targets, BulkJobAction::Replay, session, common),
         }
@@ -342,6 +383,7 @@ impl Replay {
             "body": self.content.read()?,
             "group": self.content.group,
             "payload_version": self.targets.filter.payload_version,
+            "fresh": self.fresh.then_some(true),
         });
         if dry_run::is_dry_run() {
             // The server would look for the job only in the write.

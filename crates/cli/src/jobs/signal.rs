@@ -1,0 +1,126 @@
+//! `jobs signal`: sends a value to the wait of a workflow.
+
+use std::path::Path;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use client::Method;
+use serde_json::{Number, Value, json};
+
+use super::printed::text;
+use crate::connection::operator::part;
+use crate::connection::session::Session;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::text_source::{STANDARD_INPUT, read_body};
+
+#[derive(Debug, Args)]
+pub(super) struct Signal {
+    /// Name of the signal, as the handler waits for it.
+    #[arg(id = "signal", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// Value that the wait returns, up to 16 KiB; - reads it from standard input [default: null].
+    #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
+    output: Option<String>,
+}
+
+impl Signal {
+    /// Returns the signal as a part, with its job.
+    pub(super) fn send(&self, session: &mut Session, queue: &str, id: &str) -> Result<Value, Failure> {
+        let input = json!({ "output": self.value()? });
+        let queue = session.own_queue(queue)?;
+        let job_path = format!("/jobs/{}/{}", part(&queue), part(id));
+        if dry_run::is_dry_run() {
+            // The server would look for the job only in the write.
+            session.rest(Method::Get, &job_path)?;
+        }
+        let sent = session.rest(
+            Method::Put(input),
+            &format!("{job_path}/signals/{}", part(&self.name)),
+        );
+        let mut signal =
+            sent.map_err(|failure| explained(failure, &format!("{queue}/{id}"), session.tenant()))?;
+        signal["job"] = json!({ "queue": queue, "id": id });
+        Ok(signal)
+    }
+
+    fn value(&self) -> Result<Value, Failure> {
+        let json = match self.output.as_deref() {
+            None => return Ok(Value::Null),
+            Some(STANDARD_INPUT) => read_body(Path::new(STANDARD_INPUT))?,
+            Some(json) => json.to_owned(),
+        };
+        let value = serde_json::from_str(&json).map_err(|error| {
+            let hint = "put a text in double quotes: --output '\"yes\"'";
+            Failure::new(Kind::Usage, "the output is not JSON", error.to_string(), hint)
+        })?;
+        match rounded_number(&json) {
+            Some(number) => Err(Failure::new(
+                Kind::Usage,
+                "the signal was not sent",
+                format!("the number {number} would be rounded"),
+                "send it as a string",
+            )),
+            None => Ok(value),
+        }
+    }
+}
+
+pub(super) fn printed(signal: &Value) -> String {
+    let job = &signal["job"];
+    let (queue, id, name) = (text(job, "queue"), text(job, "id"), text(signal, "name"));
+    format!("{queue}/{id} has the signal {name}\n")
+}
+
+fn explained(mut failure: Failure, name: &str, tenant: Option<String>) -> Failure {
+    let tenant = tenant.map_or_else(String::new, |tenant| format!(" --tenant {tenant}"));
+    failure.hint = match failure.code() {
+        "too_late" => format!("see when the wait timed out: holdfast jobs timeline {name}{tenant}"),
+        "job_conflict" => "a signal keeps its first value; repeat that value, or use another name".to_owned(),
+        "job_ended" => format!("see how the job ended: holdfast jobs timeline {name}{tenant}"),
+        _ if failure.is_unknown_path() => "this server has no workflows: upgrade it".to_owned(),
+        _ => return failure,
+    };
+    failure
+}
+
+/// Returns the first number of valid JSON that a `Value` holds with other digits.
+fn rounded_number(json: &str) -> Option<&str> {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let is_separator = move |character: char| {
+        is_in_string ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+        is_in_string || !(character.is_ascii_digit() || "+-.eE".contains(character))
+    };
+    json.split(is_separator).find(|token| {
+        let held = token.parse::<Number>();
+        held.is_ok_and(|held| significant_digits(&held.to_string()) != significant_digits(token))
+    })
+}
+
+fn significant_digits(number: &str) -> String {
+    let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+    mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_number_that_would_lose_digits_is_found() {
+        let long = "123456789012345678901234567891";
+        for (json, expected) in [
+            (
+                "[true, -0.10, 1e3, 2.5E-7, 0, 18446744073709551615]".to_owned(),
+                None,
+            ),
+            (format!(r#"{{"a\"{long}": "{long}"}}"#), None),
+            (format!(r#"["\\", {long}]"#), Some(long)),
+            (
+                "0.12345678901234567891".to_owned(),
+                Some("0.12345678901234567891"),
+            ),
+        ] {
+            assert_eq!(super::rounded_number(&json), expected, "{json}");
+        }
+    }
+}
