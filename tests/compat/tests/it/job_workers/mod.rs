@@ -15,3 +15,4 @@ mod timeouts;
 mod unique_keys;
 mod values;
 mod verbs;
+mod workflows;
