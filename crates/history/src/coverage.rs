@@ -49,3 +49,25 @@ pub const JOB_AT_LIMIT: &str = "job at a limit";
 pub const JOB_FOLLOWED: &str = "job followed up";
 /// Ticks of the schedule that were seen before any clock jumped.
 pub const JOB_TICKED: &str = "job of a tick";
+/// Workflows that succeeded, in the drain too. Children do not count.
+pub const WORKFLOW_FINISHED: &str = "workflow finished";
+/// Those of them that ran with their children under a concurrency limit of 1.
+pub const WORKFLOW_SERIAL: &str = "workflow finished under a limit of 1";
+/// Those that succeeded before the drain. The counters below leave out the drain too, and count children.
+pub const WORKFLOW_UNDER_FAULTS: &str = "workflow finished before the drain";
+/// Jobs with a recorded step.
+pub const WORKFLOW_STEP: &str = "workflow step recorded";
+/// Jobs with a step whose code ran in two deliveries.
+pub const WORKFLOW_STEP_AGAIN: &str = "workflow step run again";
+/// Jobs that were claimed after they had waited for children.
+pub const WORKFLOW_GATHERED: &str = "workflow gathered";
+/// Jobs that were claimed after a sleep.
+pub const WORKFLOW_SLEPT: &str = "workflow slept";
+/// Jobs that received a signal.
+pub const WORKFLOW_SIGNALLED: &str = "workflow signalled";
+/// Jobs with a signal that was refused as too late.
+pub const WORKFLOW_TOO_LATE: &str = "workflow signal too late";
+/// Jobs with a worker that called too late.
+pub const WORKFLOW_LEASE_LOST: &str = "workflow lease lost";
+/// Jobs that were replayed from the quarantine.
+pub const WORKFLOW_REPLAYED: &str = "workflow replayed";

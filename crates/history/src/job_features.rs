@@ -26,7 +26,7 @@ pub const PERIOD_SECONDS: u32 = 2;
 const GROUPS: u64 = 4;
 const TICK_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-fn hash(text: &str) -> u64 {
+pub(crate) fn hash(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     text.hash(&mut hasher);
     hasher.finish()

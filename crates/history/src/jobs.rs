@@ -27,7 +27,7 @@ pub const DEAD_LETTER_QUEUE: &str = "jobs-dead";
 pub const LEASE_SECONDS: u32 = 2;
 /// Failed attempts after which a job is quarantined.
 pub const MAX_ATTEMPTS: u16 = 2;
-const LEASE_MICROS: u64 = LEASE_SECONDS as u64 * 1_000_000;
+pub(crate) const LEASE_MICROS: u64 = LEASE_SECONDS as u64 * 1_000_000;
 /// Submissions in a row that share a message group.
 const GROUP_SPAN: u64 = 6;
 /// How many of its latest jobs a client submits again or reads.
@@ -38,11 +38,11 @@ const ROUND_MICROS: u64 = 500_000;
 const GAP_SECONDS_MAX: i64 = 300;
 
 /// A client that makes one call at a time.
-pub trait Workload {
+pub trait Workload<C = JobCall, R = JobReply> {
     /// Returns how many microseconds to pause, and the call to make then; `None` when it has finished.
-    fn next(&mut self, now_micros: u64) -> Option<(u64, JobCall)>;
+    fn next(&mut self, now_micros: u64) -> Option<(u64, C)>;
     /// Takes the reply to that call.
-    fn hear(&mut self, now_micros: u64, call: JobCall, reply: &JobReply);
+    fn hear(&mut self, now_micros: u64, call: C, reply: &R);
 }
 
 /// Submits, works on and replays jobs. As a worker it also fails, dies, and stalls past its lease.

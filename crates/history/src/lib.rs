@@ -19,6 +19,8 @@ pub mod operation;
 mod record;
 mod recorder;
 mod verdict;
+mod workflow_call;
+pub mod workflows;
 
 pub use check::check;
 pub use operation::{Call, Delivery, Operation, Reply};

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Operation;
 use crate::job_call::JobOperation;
+use crate::workflow_call::WorkflowOperation;
 
 /// What a run did to its servers and what clients saw of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +15,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// Their calls about jobs, which have queues of their own.
     pub job_operations: Vec<JobOperation>,
+    /// Their calls about workflows, which have queues of their own too.
+    pub workflow_operations: Vec<WorkflowOperation>,
     /// What was done to the servers.
     pub faults: Vec<Fault>,
     /// From when on everything was healed and every queue was emptied until nothing came for longer than the longest

@@ -3,6 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use crate::job_call::{JobCall, JobOperation, JobReply};
+use crate::workflow_call::{WorkflowCall, WorkflowOperation, WorkflowReply};
 use crate::{Call, Fault, Operation, Reply};
 
 /// Collects what clients do. Shared by their threads or tasks; it holds a lock for the time of one push.
@@ -10,6 +11,7 @@ use crate::{Call, Fault, Operation, Reply};
 pub struct Recorder {
     operations: Mutex<Vec<Operation>>,
     job_operations: Mutex<Vec<JobOperation>>,
+    workflow_operations: Mutex<Vec<WorkflowOperation>>,
     faults: Mutex<Vec<Fault>>,
 }
 
@@ -66,6 +68,47 @@ impl Recorder {
     /// Returns the calls about jobs so far.
     pub fn job_operations(&self) -> Vec<JobOperation> {
         self.job_operations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Like [`Recorder::invoke`], for a call about workflows.
+    pub fn invoke_workflow(
+        &self,
+        process: u32,
+        node: u32,
+        invoked_micros: u64,
+        call: WorkflowCall,
+    ) -> Ticket {
+        let mut operations = self
+            .workflow_operations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        operations.push(Operation {
+            process,
+            node,
+            invoked_micros,
+            returned_micros: None,
+            call,
+            reply: WorkflowReply::Unknown,
+        });
+        Ticket(operations.len() - 1)
+    }
+
+    /// Writes down the reply of a call about workflows.
+    pub fn complete_workflow(&self, ticket: Ticket, returned_micros: u64, reply: WorkflowReply) {
+        let mut operations = self
+            .workflow_operations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let operation = &mut operations[ticket.0];
+        (operation.returned_micros, operation.reply) = (Some(returned_micros), reply);
+    }
+
+    /// Returns the calls about workflows so far.
+    pub fn workflow_operations(&self) -> Vec<WorkflowOperation> {
+        self.workflow_operations
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()

@@ -54,6 +54,24 @@ pub enum Rule {
     J8,
     /// A follow-up exists exactly if the success that brought it was accepted.
     J9,
+    /// The name of a step or a child has one value or one child.
+    W1,
+    /// Only the current lease adds steps and children, or lets its job wait.
+    W2,
+    /// No delivery that begins after a step's answered record runs its code.
+    W3,
+    /// No wait ends before what it is for has happened, or its time is over.
+    W4,
+    /// No job waits for what has happened.
+    W5,
+    /// An accepted signal is the one that its job sees, and a refused one is never seen.
+    W6,
+    /// No part disappears, and no job that has parts.
+    W7,
+    /// The counts that a job shows are those of its listed parts.
+    W8,
+    /// Every workflow succeeds, with the output that follows from its parts.
+    W9,
 }
 
 impl Rule {
@@ -62,6 +80,14 @@ impl Rule {
         matches!(
             self,
             Self::J1 | Self::J2 | Self::J3 | Self::J4 | Self::J5 | Self::J6 | Self::J7 | Self::J8 | Self::J9
+        )
+    }
+
+    /// Whether its violations point into [`History::workflow_operations`](crate::History::workflow_operations).
+    pub const fn is_about_workflows(self) -> bool {
+        matches!(
+            self,
+            Self::W1 | Self::W2 | Self::W3 | Self::W4 | Self::W5 | Self::W6 | Self::W7 | Self::W8 | Self::W9
         )
     }
 }

@@ -16,6 +16,7 @@ mod order;
 mod purges;
 mod range_max;
 mod receive_counts;
+mod workflows;
 
 use crate::{History, Missing, Report, Verdict};
 use index::Index;
@@ -35,6 +36,7 @@ pub fn check(history: &History, required: &[(&str, u64)]) -> Report {
     let mut coverage = coverage::count(&index);
     let jobs = jobs::check(history, &mut violations, &mut coverage);
     job_features::check(history, &jobs, &mut violations, &mut coverage);
+    workflows::check(history, &mut violations, &mut coverage);
     let missing: Vec<Missing> = required
         .iter()
         .map(|(name, required)| Missing {

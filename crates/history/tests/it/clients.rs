@@ -87,6 +87,7 @@ pub(crate) fn play(seed: u64, bug: Option<Bug>) -> History {
     let (operations, faults) = world.recorder.take();
     History {
         job_operations: Vec::new(),
+        workflow_operations: Vec::new(),
         queues: queues(),
         operations,
         faults,

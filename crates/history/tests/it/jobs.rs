@@ -80,6 +80,7 @@ pub(crate) fn history(operations: &[JobOperation], drained_from_millis: Option<u
         queues: Vec::new(),
         operations: Vec::new(),
         job_operations: operations.to_vec(),
+        workflow_operations: Vec::new(),
         faults: Vec::new(),
         drained_from_micros: drained_from_millis.map(|millis| millis * 1_000),
         straggle_micros: 30_000_000,

@@ -7,3 +7,4 @@ mod jobs;
 mod planted;
 mod server;
 mod setting;
+mod workflows;
