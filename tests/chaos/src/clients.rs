@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use harness::{Random, Refusal, Signer, Sqs, wait_for};
-use history::{Call, DeadLetters, Delivery, Queue, Reply, jobs};
+use history::{Call, DeadLetters, Delivery, Queue, Reply, jobs, workflows};
 use serde_json::{Value, json};
 
 use crate::nodes::LIMIT;
@@ -144,6 +144,8 @@ pub(crate) fn create_queues(shared: &Shared) -> Result<()> {
         }
         queues.push((of_jobs, attributes));
     }
+    let of_workflows = workflows::QUEUES.map(|name| queue(name, 0, None));
+    queues.extend(of_workflows.map(|queue| (queue, queue.attributes(shared))));
     for (queue, attributes) in queues {
         let input = json!({ "QueueName": queue.name, "Attributes": attributes });
         wait_for(queue.name, LIMIT, || {

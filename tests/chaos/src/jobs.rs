@@ -25,12 +25,12 @@ pub(crate) const TICKS_MIN: u64 = 5;
 /// The longest pause between two calls of a worker.
 const THINK_MICROS: u64 = 80_000;
 /// Longest that it may take to finish the jobs that are left.
-const DRAIN_LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const DRAIN_LIMIT: Duration = Duration::from_secs(300);
 
 /// An idle connection to a node, and the address that the node had then.
-type Idle = Option<(SocketAddr, Connection)>;
+pub(crate) type Idle = Option<(SocketAddr, Connection)>;
 /// Method, path and body.
-type Request = (&'static str, String, Option<Value>);
+pub(crate) type Request = (&'static str, String, Option<Value>);
 
 /// Sets the limits and starts the schedule, as often as it takes.
 pub(crate) fn configure(shared: &Shared) -> Result<()> {
@@ -38,18 +38,23 @@ pub(crate) fn configure(shared: &Shared) -> Result<()> {
     let limits =
         json!({ "concurrency": CONCURRENCY, "concurrency_per_group": CONCURRENCY_PER_GROUP, "rate": rate });
     let schedule = json!({ "every_seconds": PERIOD_SECONDS, "missed": "all", "max_attempts": MAX_ATTEMPTS });
-    for (path, body) in [
-        (format!("/limits/{}", QUEUES[LIMITED].0), limits),
-        (format!("/schedules/{}/{SCHEDULE}", QUEUES[CHAINED].0), schedule),
-    ] {
-        wait_for(&path, LIMIT, || {
-            let address = shared.directory.lock().expect("nobody panics with it")[0];
-            let answer = address.and_then(|address| {
-                exchange(&mut None, address, ("PUT", path.clone(), Some(body.clone()))).ok()
-            });
-            Ok(answer.filter(|(status, _)| matches!(status, 200 | 201)))
-        })?;
-    }
+    put(shared, &format!("/limits/{}", QUEUES[LIMITED].0), &limits)?;
+    put(
+        shared,
+        &format!("/schedules/{}/{SCHEDULE}", QUEUES[CHAINED].0),
+        &schedule,
+    )
+}
+
+/// Makes a setting, as often as it takes.
+pub(crate) fn put(shared: &Shared, path: &str, body: &Value) -> Result<()> {
+    wait_for(path, LIMIT, || {
+        let address = shared.directory.lock().expect("nobody panics with it")[0];
+        let answer = address.and_then(|address| {
+            exchange(&mut None, address, ("PUT", path.to_owned(), Some(body.clone()))).ok()
+        });
+        Ok(answer.filter(|(status, _)| matches!(status, 200 | 201)))
+    })?;
     Ok(())
 }
 
@@ -99,7 +104,11 @@ fn run(shared: &Shared, process: u32, mut workload: impl Workload, is_over: impl
 }
 
 /// Makes a call. An error means that no answer came.
-fn exchange(idle: &mut Idle, address: SocketAddr, (method, path, body): Request) -> Result<(u16, Value)> {
+pub(crate) fn exchange(
+    idle: &mut Idle,
+    address: SocketAddr,
+    (method, path, body): Request,
+) -> Result<(u16, Value)> {
     let mut connection = match idle.take().filter(|(known, _)| *known == address) {
         Some((_, connection)) => connection,
         None => Connection::open(address)?,

@@ -15,6 +15,7 @@ mod proxy;
 mod redis;
 mod report;
 mod ticks;
+mod workflows;
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -48,6 +49,8 @@ pub(crate) struct Shared {
     pub(crate) recorder: Recorder,
     /// Whether the queues belong to several accounts.
     pub(crate) has_accounts: bool,
+    /// Whether the program under test has workflows.
+    has_workflows: bool,
     pub(crate) directory: Directory,
     pub(crate) network: Arc<Network>,
     pub(crate) began: Instant,
@@ -100,6 +103,7 @@ pub fn run(plan: &Plan) -> Result<Outcome> {
     let shared = Arc::new(Shared {
         recorder: Recorder::default(),
         has_accounts: plan.mode.has_partitions(),
+        has_workflows: workflows::are_supported(plan)?,
         directory: Mutex::new([None; NODES]),
         network: Arc::default(),
         began: Instant::now(),
@@ -169,6 +173,7 @@ fn judge_instances(
 fn with_clients<T>(shared: &Shared, plan: &Plan, faults: impl FnOnce() -> T) -> Result<T> {
     clients::create_queues(shared)?;
     jobs::configure(shared)?;
+    workflows::configure(shared)?;
     Ok(thread::scope(|scope| {
         for number in 0..plan.clients {
             let seed = plan.seed.wrapping_mul(1_000).wrapping_add(u64::from(number) * 2);
@@ -183,18 +188,24 @@ fn with_clients<T>(shared: &Shared, plan: &Plan, faults: impl FnOnce() -> T) -> 
             );
             scope.spawn(move || jobs::work(shared, process, FEATURE_QUEUES, seed));
         }
+        for process in workflows::WORKERS.into_iter().filter(|_| shared.has_workflows) {
+            let seed = plan.seed.wrapping_mul(10_000).wrapping_add(process.into());
+            scope.spawn(move || workflows::work(shared, process, seed));
+        }
         let done = faults();
         shared.is_over.store(true, Ordering::Release);
         done
     }))
 }
 
-/// Empties the queues and finishes the jobs. Returns when it began.
+/// Empties the queues and finishes the jobs and workflows. Returns when it began.
 fn drain_all(shared: &Shared, plan: &Plan) -> Result<u64> {
     let from = shared.now();
     thread::scope(|scope| {
         let jobs = scope.spawn(|| jobs::drain(shared, 3 * plan.clients + 1));
+        let workflows = scope.spawn(|| workflows::drain(shared));
         drain::drain(shared, 3 * plan.clients)?;
+        workflows.join().expect("no client panics")?;
         jobs.join().expect("no client panics")
     })?;
     Ok(from)
@@ -216,17 +227,23 @@ fn judge(
         queues: QUEUES.iter().map(|queue| queue.recorded()).collect(),
         operations,
         job_operations: shared.recorder.job_operations(),
+        workflow_operations: shared.recorder.workflow_operations(),
         faults,
         drained_from_micros,
         straggle_micros: micros(STRAGGLE),
         clock_error_micros: micros(CLOCK_ERROR),
     };
-    let report = check(&history, required);
+    let of_workflows = workflows::REQUIRED.iter().filter(|_| shared.has_workflows);
+    let report = check(
+        &history,
+        &Vec::from_iter(required.iter().chain(of_workflows).copied()),
+    );
     let logs = (0..NODES)
         .map(|node| (format!("node-{node}"), nodes.log(node)))
         .collect();
     Outcome {
         plan: plan.clone(),
+        has_workflows: shared.has_workflows,
         history,
         report,
         error,
