@@ -48,3 +48,4 @@ mod steps;
 mod successes;
 mod tasks;
 mod totality;
+mod workflows;

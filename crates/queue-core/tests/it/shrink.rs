@@ -1,11 +1,9 @@
 //! Makes a failing sequence small, and says how to run it again.
 
-use std::fmt::Write as _;
-
-use crate::steps::Step;
+use std::fmt::{Debug, Write as _};
 
 /// Returns a short sequence that `fails` as well: steps are left out as long as that is so.
-pub(crate) fn shrink(steps: &[Step], fails: impl Fn(&[Step]) -> bool) -> Vec<Step> {
+pub(crate) fn shrink<Step: Clone>(steps: &[Step], fails: impl Fn(&[Step]) -> bool) -> Vec<Step> {
     let mut steps = steps.to_vec();
     let mut length = steps.len() / 2;
     while length > 0 {
@@ -25,7 +23,7 @@ pub(crate) fn shrink(steps: &[Step], fails: impl Fn(&[Step]) -> bool) -> Vec<Ste
 }
 
 /// Returns the text of a failure that a person can act on.
-pub(crate) fn report(name: &str, steps: &[Step], error: &str) -> String {
+pub(crate) fn report(name: &str, steps: &[impl Debug], error: &str) -> String {
     let mut text = format!("{name}: {error}\nthe steps that are left:\n");
     for step in steps {
         writeln!(text, "    {step:?}").expect("a string takes every write");

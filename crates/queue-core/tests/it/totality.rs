@@ -5,26 +5,29 @@
 
 use std::sync::Arc;
 
-use job_core::{Checkpoint, Failure, FailureClass, ReplayPlan, ResultRef, Via, Word};
+use job_core::{
+    Checkpoint, Failure, FailureClass, JobId, ReplayPlan, ResultRef, State, Via, Wait, WaitFor, Word,
+};
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{
-    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Handle, JobCall, JobStep, LEVEL, Outcome,
-    Partition, RedrivePolicy, TaskId, WorkStep,
+    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Handle, JobCall, JobStep, LEVEL, NewPart,
+    Outcome, PartValue, Partition, RedrivePolicy, TaskId, WorkStep, WorkflowCall, WorkflowStep,
 };
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
 
-use crate::jobs::submission;
+use crate::jobs::{seeds, submission};
 use crate::rng::Rng;
 use crate::runner::{restored, through_bytes};
 use crate::steps::{QUEUES, key};
 
 const SEQUENCES: u64 = 3_000;
+const WORKFLOW_SEQUENCES: u64 = 600;
 
 #[test]
 fn any_command_is_applied_and_means_the_same_everywhere() {
     let (mut deliveries, mut moves) = (0, 0);
     for seed in 0..SEQUENCES {
-        let seen = sequence(seed);
+        let seen = sequence(seed, false);
         (deliveries, moves) = (deliveries + seen.0, moves + seen.1);
     }
     assert!(deliveries > SEQUENCES, "unknown: only {deliveries} deliveries");
@@ -34,14 +37,21 @@ fn any_command_is_applied_and_means_the_same_everywhere() {
     );
 }
 
-/// Returns how many messages were delivered, and how many moved by tasks.
-fn sequence(seed: u64) -> (u64, u64) {
+#[test]
+fn any_command_is_applied_among_those_of_workflows() {
+    let waits: u64 = seeds(WORKFLOW_SEQUENCES).map(|seed| sequence(seed, true).2).sum();
+    let sequences = seeds(WORKFLOW_SEQUENCES).count() as u64;
+    assert!(waits >= sequences / 2, "only {waits} waits began");
+}
+
+/// Returns how many messages were delivered, how many moved by tasks, and how many waits began.
+fn sequence(seed: u64, has_workflows: bool) -> (u64, u64, u64) {
     let mut rng = Rng::new(seed);
-    let mut known = Vec::new();
+    let (mut known, mut claims, mut waits) = (Vec::new(), Vec::new(), 0);
     let (mut first, mut second) = (Partition::default(), Partition::default());
     let (mut at, mut moves, mut moved_before) = (0, 0, 0);
     // Jobs need a level that all nodes understand.
-    let has_jobs = seed % 2 == 1;
+    let has_jobs = has_workflows || seed % 2 == 1;
     for index in 0..rng.below(150) {
         at = time(&mut rng, at);
         let context = Context {
@@ -52,6 +62,13 @@ fn sequence(seed: u64) -> (u64, u64) {
         };
         let command = match index {
             0 if has_jobs => Command::RaiseLevel { level: LEVEL },
+            1..5 if has_workflows => Command::CreateQueue {
+                key: key([0, 1, 5, 2][index as usize - 1]),
+                attributes: attributes(&mut rng),
+                tags: Vec::new(),
+                deleted_name_wait_seconds: 0,
+            },
+            _ if has_workflows && rng.percent(55) => workflow_command(&mut rng, &known, &claims),
             _ if has_jobs && rng.percent(8) => disposal(&mut rng),
             _ if has_jobs && rng.percent(5) => success(&mut rng, &known),
             _ if has_jobs && rng.percent(30) => job_command(&mut rng, &known),
@@ -69,6 +86,12 @@ fn sequence(seed: u64) -> (u64, u64) {
         moved_before = moved;
         if let Ok(Outcome::Received(deliveries)) = applied.outcome {
             known.extend(deliveries.iter().map(|delivery| delivery.handle));
+            let claimed = deliveries
+                .into_iter()
+                .map(|one| Some((one.claim?.job?.spec.id, one.handle)));
+            claims.extend(claimed.flatten());
+        } else if let Ok(Outcome::Workflow(answer)) = applied.outcome {
+            waits += u64::from(answer.state == State::Waiting && answer.parts == Ok(Vec::new()));
         }
         first.check_invariants();
         if rng.percent(10) {
@@ -81,7 +104,7 @@ fn sequence(seed: u64) -> (u64, u64) {
         }
     }
     assert_eq!(first.state_hash(), second.state_hash(), "seed {seed}");
-    (known.len() as u64, moves)
+    (known.len() as u64, moves, waits)
 }
 
 /// Returns how many messages were moved by the tasks that are still listed.
@@ -414,5 +437,89 @@ fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
                 _ => WorkStep::Snooze { seconds },
             },
         ),
+    }
+}
+
+/// Makes a call about parts, mostly with the id and lease of a late claim, or a command that leads to one.
+fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)]) -> Command {
+    let claim = claims.iter().nth_back(rng.pick(&[0, 0, 0, 1, 2]));
+    let Some((id, own)) = claim.filter(|_| rng.percent(65)).cloned() else {
+        return lead_to_claim(rng);
+    };
+    let handle = handles(rng, known)
+        .pop()
+        .filter(|_| rng.percent(10))
+        .unwrap_or(own);
+    let queue = if rng.percent(95) {
+        own.queue
+    } else {
+        QueueId(rng.below(6))
+    };
+    let name = |rng: &mut Rng| rng.pick(&["a", "a.0", "a.1", "b"]).parse().expect("a name");
+    let value = |rng: &mut Rng| PartValue(rng.pick(&["", "1"]).as_bytes().into());
+    let step = match rng.below(10) {
+        0..4 => {
+            let count = rng.below(4);
+            let part = |_| {
+                if let Command::Enqueue { mut entries, .. } = job_command(rng, known) {
+                    let (queue, entry) = (key(rng.pick(&[0, 0, 1, 1, 2, 5])).name, entries.remove(0));
+                    NewPart::Child(name(rng), queue_core::FollowUp { queue, entry })
+                } else if rng.percent(50) {
+                    let (queue, mut entry) = (key(rng.index(2)).name, submission(rng.bytes::<1>()[0], 0));
+                    entry.job.as_mut().expect("it is one").via = Via::Call;
+                    NewPart::Child(name(rng), queue_core::FollowUp { queue, entry })
+                } else {
+                    let (name, value, millis) = (name(rng), value(rng), rng.pick(&[0, u32::MAX]));
+                    NewPart::Step { name, value, millis }
+                }
+            };
+            WorkflowStep::Add(handle, (0..count).map(part).collect())
+        }
+        4..7 => {
+            let wait = Wait {
+                target: rng.pick(&WaitFor::ALL),
+                name: name(rng),
+                seconds: rng.pick(&[0, 1, 30, u32::MAX]),
+            };
+            WorkflowStep::Wait(handle, wait)
+        }
+        7 => WorkflowStep::Signal {
+            name: name(rng),
+            value: value(rng),
+            digest: [rng.pick(&[0, 1]); 8],
+        },
+        _ => {
+            let step = if rng.percent(15) {
+                JobStep::ReplayAfresh
+            } else {
+                job_step(rng, &[own])
+            };
+            let call = Box::new(JobCall { id, step });
+            return Command::Job { queue, call };
+        }
+    };
+    let call = Box::new(WorkflowCall { id, step });
+    Command::Workflow { queue, call }
+}
+
+/// Submits a job to a standard queue, replays it, or takes one from there: by a claim, or as a plain SQS client.
+fn lead_to_claim(rng: &mut Rng) -> Command {
+    let queue = QueueId(1 + rng.below(2));
+    if rng.percent(35) {
+        let mut entry = submission(rng.pick(&[0, 1, 2, 3, 4]), rng.pick(&[0, 0, 1]));
+        let new = entry.job.as_mut().expect("it is one");
+        (new.via, new.extras.is_fresh) = (rng.pick(&[Via::Call, Via::Call, Via::Replay]), rng.percent(20));
+        new.extras.timeout_seconds = rng.pick(&[None, None, Some(10)]);
+        let entries = vec![entry];
+        return Command::Enqueue { queue, entries };
+    }
+    Command::Receive {
+        queue,
+        max: rng.pick(&[1, 1, 10]),
+        visibility_timeout_seconds: rng.pick(&[Some(0), Some(10), Some(100), Some(100)]),
+        is_long_poll: false,
+        attempt: None,
+        name: 0,
+        worker: rng.percent(90).then(|| Word::known("w")),
     }
 }

@@ -1,0 +1,59 @@
+//! Workflows against a model: seeded calls of workers, senders of signals and operators, with purges, restarts and moves between them.
+//!
+//! `ops.rs` names the operations, `choice.rs` picks them, `world.rs` carries them out, `model.rs` has the rules, `run.rs` compares, and
+//! `mutant.rs` has the bugs that the model must find. The other files test single rules in the same terms.
+
+mod choice;
+mod commands;
+mod failures;
+mod limits;
+mod model;
+mod mutant;
+mod ops;
+mod run;
+mod script;
+mod stored;
+mod waits;
+mod world;
+
+use std::collections::BTreeSet;
+
+use crate::jobs::seeds;
+use mutant::Bug;
+use run::Mode;
+
+const SEEDS: u64 = 200;
+/// The cases that the model notes.
+const CASES: usize = 16;
+
+fn play_all(seeds: impl Iterator<Item = u64>, mode: Mode) -> BTreeSet<&'static str> {
+    let play = |seed| run::play(seed, mode).unwrap_or_else(|ops| panic!("{}", run::report(seed, mode, &ops)));
+    seeds.flat_map(play).collect()
+}
+
+#[test]
+fn workflows_follow_the_model() {
+    let cases = play_all(seeds(SEEDS), Mode::Modelled);
+    let is_whole = seeds(SEEDS).count() as u64 >= SEEDS;
+    assert!(
+        cases.len() == CASES || !is_whole,
+        "only these cases came up: {cases:#?}"
+    );
+}
+
+#[test]
+fn large_families_keep_the_invariants_while_background_work_lags() {
+    // Such a sequence takes as long as forty others.
+    let cases = play_all(seeds(SEEDS).step_by(40), Mode::Crowded);
+    let is_whole = seeds(SEEDS).count() as u64 >= SEEDS;
+    assert!(!cases.is_empty() || !is_whole, "background work never lagged");
+}
+
+#[test]
+fn the_model_finds_every_planted_bug() {
+    for bug in Bug::ALL {
+        let is_found =
+            |seed| run::play(seed, Mode::Planted(bug)).is_err() && run::play(seed, Mode::Modelled).is_ok();
+        assert!((0..SEEDS).any(is_found), "{bug:?} was not found");
+    }
+}

@@ -1,0 +1,174 @@
+//! The commands that stand for operations.
+
+use std::sync::Arc;
+
+use job_core::{Failure, FailureClass, JobId, Via, Wait, Word};
+use queue_core::{
+    AttributeChange, Command, Deduplication, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, NewPart,
+    PartValue, RedrivePolicy, Success, WorkStep, WorkflowCall, WorkflowStep,
+};
+use types::{QueueId, QueueKey};
+
+use super::ops::{DEAD, Decision, FIFO, MAIN, MAX_ATTEMPTS, Name, New, QUEUES, Value, Work};
+use crate::host::account;
+use crate::jobs::submission;
+
+/// The length of every output and signal.
+pub(super) const VALUE_BYTES: usize = 50;
+/// How long the code of every step has run.
+pub(super) const STEP_MILLIS: u32 = 12;
+
+pub(super) fn key(queue: usize) -> QueueKey {
+    let (tenant, name) = (account(1), QUEUES[queue].parse().unwrap());
+    QueueKey { tenant, name }
+}
+
+pub(super) fn create(queue: usize) -> Command {
+    let redrive = AttributeChange::RedrivePolicy(Some(RedrivePolicy {
+        dead_letter_queue: key(DEAD),
+        max_receive_count: 1,
+    }));
+    Command::CreateQueue {
+        key: key(queue),
+        attributes: Vec::from_iter((queue == MAIN).then_some(redrive)),
+        tags: Vec::new(),
+        deleted_name_wait_seconds: 0,
+    }
+}
+
+fn id(name: Name) -> JobId {
+    name.1.to_string().parse().unwrap()
+}
+
+fn content(value: Value) -> Arc<[u8]> {
+    Arc::from([value; VALUE_BYTES])
+}
+
+pub(super) fn message(name: Name, payload: Value) -> EnqueueEntry {
+    let mut entry = submission(0, payload);
+    entry.content = Arc::from([payload; 7]);
+    if name.0 == FIFO {
+        entry.group = Some("group".into());
+        entry.deduplication = Some(Deduplication::Id(name.1.to_string().into()));
+    }
+    let job = entry.job.as_mut().unwrap();
+    (job.spec.id, job.via, job.max_attempts) = (id(name), Via::Call, Some(MAX_ATTEMPTS));
+    entry
+}
+
+pub(super) fn claim(queue: QueueId) -> Command {
+    Command::Receive {
+        queue,
+        max: 1,
+        visibility_timeout_seconds: None,
+        is_long_poll: false,
+        attempt: None,
+        name: 0,
+        worker: Some(Word::known("worker")),
+    }
+}
+
+pub(super) fn new_part(new: &New) -> NewPart {
+    match new {
+        New::Step(name, value) => NewPart::Step {
+            name: name.parse().unwrap(),
+            value: PartValue(content(*value)),
+            millis: STEP_MILLIS,
+        },
+        New::Child(name, child, payload) => {
+            let (queue, entry) = (key(child.0).name, message(*child, *payload));
+            NewPart::Child(name.parse().unwrap(), FollowUp { queue, entry })
+        }
+    }
+}
+
+pub(super) fn workflow(queue: QueueId, name: Name, step: WorkflowStep) -> Command {
+    let call = Box::new(WorkflowCall { id: id(name), step });
+    Command::Workflow { queue, call }
+}
+
+fn job(queue: QueueId, name: Name, step: JobStep) -> Command {
+    let call = Box::new(JobCall { id: id(name), step });
+    Command::Job { queue, call }
+}
+
+pub(super) fn signal(queue: QueueId, to: Name, name: &str, value: Value) -> Command {
+    let step = WorkflowStep::Signal {
+        name: name.parse().unwrap(),
+        value: PartValue(content(value)),
+        digest: [value; 8],
+    };
+    workflow(queue, to, step)
+}
+
+pub(super) fn work(name: Name, handle: Handle, work: &Work) -> Command {
+    let queue = handle.queue;
+    let fail = |class, retry_after_seconds| WorkStep::Fail {
+        failure: Failure::new(class, Word::known("broken"), "it broke"),
+        retry_after_seconds,
+        backoff: None,
+        detail: None,
+        max_attempts: None,
+    };
+    let report = |step| job(queue, name, JobStep::Work(handle, step));
+    match work {
+        Work::Add(parts) => {
+            let parts = parts.iter().map(new_part).collect();
+            workflow(queue, name, WorkflowStep::Add(handle, parts))
+        }
+        Work::Wait(target, wait, seconds) => {
+            let wait = Wait {
+                target: *target,
+                name: wait.parse().unwrap(),
+                seconds: *seconds,
+            };
+            workflow(queue, name, WorkflowStep::Wait(handle, wait))
+        }
+        Work::Heartbeat => report(WorkStep::Heartbeat {
+            seconds: None,
+            checkpoint: None,
+            progress: None,
+            timeout_seconds: None,
+            max_attempts: None,
+        }),
+        Work::Succeed(output) => {
+            let success = Box::new(Success {
+                id: id(name),
+                handle,
+                result: None,
+                output: output.map(content),
+                follow_ups: Vec::new(),
+            });
+            Command::Succeed { queue, success }
+        }
+        Work::Retry(seconds) => report(fail(FailureClass::Transient, Some(*seconds))),
+        Work::FailForGood => report(fail(FailureClass::Permanent, None)),
+        Work::GiveBack => {
+            let handles = vec![handle];
+            Command::GiveBack { queue, handles }
+        }
+    }
+}
+
+pub(super) fn decide(queue: QueueId, name: Name, decision: Decision) -> Command {
+    let step = match decision {
+        Decision::Cancel { is_forced } => JobStep::Cancel { is_forced },
+        Decision::Discard => JobStep::Discard {
+            code: Word::known("obsolete"),
+        },
+        Decision::Run => JobStep::Run,
+        Decision::Replay {
+            payload: Some(payload),
+            is_fresh,
+        } => {
+            let mut entry = message(name, payload);
+            let job = entry.job.as_mut().unwrap();
+            (job.via, job.extras.is_fresh) = (Via::Replay, is_fresh);
+            let entries = vec![entry];
+            return Command::Enqueue { queue, entries };
+        }
+        Decision::Replay { is_fresh: true, .. } => JobStep::ReplayAfresh,
+        Decision::Replay { .. } => JobStep::Replay,
+    };
+    job(queue, name, step)
+}

@@ -1,0 +1,459 @@
+//! The rules of workflows on plain maps. A job owns its parts, nothing is indexed, and what the server does bit by bit happens at once.
+//!
+//! `calls.rs` has what workers and operators do. The order of a queue is not modelled: a claim may bring any job that is due.
+
+mod calls;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use job_core::{PartState, PartTotals, PartType, State, WaitFor};
+
+use super::ops::{Answer, DEAD, LEASE_SECONDS, MAIN, Name, Op, QUEUES, SeenClaim, SeenJob, SeenPart, Value};
+
+/// Workers in a row that a job may take with it.
+const CRASHES_MAX: u32 = 3;
+
+type Key = (PartType, String);
+/// A second, and the number of the operation that set the timer: that orders the timers of one second.
+type Deadline = (u32, u32);
+
+#[derive(Debug, Clone)]
+enum Part {
+    /// A step or a signal.
+    Value {
+        value: Value,
+        is_lost: bool,
+    },
+    TimedOut,
+    /// A child, with the payload that it was added with.
+    Child {
+        job: Name,
+        payload: Value,
+        is_lost: bool,
+    },
+    /// A child whose queue was purged or deleted.
+    Gone,
+}
+
+/// Why the worker with the last lease of a queued job may still come back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Absence {
+    Lapsed,
+    GivenBack,
+}
+
+#[derive(Debug, Clone)]
+struct Job {
+    state: State,
+    payload: Value,
+    output: Option<Value>,
+    attempt: u32,
+    failures: u16,
+    crashes: u32,
+    is_cancel_requested: bool,
+    /// The lease that may act, counted from 1 for each name.
+    lease: Option<usize>,
+    absence: Option<Absence>,
+    is_confirmed: bool,
+    /// The lease that ended the last attempt itself.
+    settled_by: Option<usize>,
+    /// When its lease, its wait or the delay of its retry ends.
+    deadline: Option<Deadline>,
+    wait: Option<(WaitFor, String)>,
+    parent: Option<(Name, u8)>,
+    parts: BTreeMap<Key, Part>,
+    ended_second: u32,
+    /// Whether it would be forgotten, were it not for its family.
+    is_overdue: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Model {
+    queues: BTreeSet<usize>,
+    jobs: BTreeMap<Name, Job>,
+    /// How many leases each name has had.
+    leases: BTreeMap<Name, usize>,
+    /// Children whose parent was cancelled, discarded or purged, or has dropped them.
+    abandoned: Vec<Name>,
+    second: u32,
+    operations: u32,
+    /// The rare cases that have come up.
+    pub(super) cases: BTreeSet<&'static str>,
+}
+
+impl Job {
+    const fn new(payload: Value, parent: Option<(Name, u8)>) -> Self {
+        Self {
+            state: State::Queued,
+            payload,
+            output: None,
+            attempt: 0,
+            failures: 0,
+            crashes: 0,
+            is_cancel_requested: false,
+            lease: None,
+            absence: None,
+            is_confirmed: false,
+            settled_by: None,
+            deadline: None,
+            wait: None,
+            parent,
+            parts: BTreeMap::new(),
+            ended_second: 0,
+            is_overdue: false,
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        [State::Queued, State::Running, State::Waiting].contains(&self.state)
+    }
+
+    fn has_ended(&self) -> bool {
+        !self.is_open() && self.state != State::Quarantined
+    }
+
+    fn children(&self) -> impl Iterator<Item = Name> {
+        self.parts.values().filter_map(|part| match part {
+            Part::Child { job, .. } => Some(*job),
+            Part::Value { .. } | Part::TimedOut | Part::Gone => None,
+        })
+    }
+
+    /// `max_attempts` holds for each step anew.
+    fn reset_counts(&mut self) {
+        (self.attempt, self.failures, self.crashes) = (u32::from(self.state == State::Running), 0, 0);
+    }
+}
+
+impl Model {
+    pub(super) fn new() -> Self {
+        Self {
+            queues: (0..QUEUES.len()).collect(),
+            jobs: BTreeMap::new(),
+            leases: BTreeMap::new(),
+            abandoned: Vec::new(),
+            second: 0,
+            operations: 0,
+            cases: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the answer to an operation. `claimed` is the job that the partition has chosen, if it is a claim.
+    pub(super) fn apply(&mut self, op: &Op, claimed: Option<Name>) -> Answer {
+        if self.is_skipped(op) {
+            return Answer::Skipped;
+        }
+        self.operations += 1;
+        let answer = match op {
+            Op::Submit(name, payload) => self.submit(*name, *payload),
+            Op::Claim(queue) => self.claim(*queue, claimed),
+            Op::Work(name, age, work) => self.work(*name, self.leases[name] - age, work),
+            Op::Signal(to, name, value) => self.signal(*to, name, *value),
+            Op::Decide(name, decision) => self.decide(*name, *decision),
+            Op::Purge(_) | Op::Delete(_) | Op::Create(_) | Op::Lose(..) | Op::Pass(_) | Op::Forget(_) => {
+                self.maintain(op);
+                Answer::Done
+            }
+            Op::Restart | Op::Move => Answer::Done,
+        };
+        self.cancel_abandoned();
+        self.wake();
+        self.forget_overdue();
+        answer
+    }
+
+    fn is_skipped(&self, op: &Op) -> bool {
+        match op {
+            Op::Work(name, age, _) => self.leases.get(name).is_none_or(|count| age >= count),
+            Op::Submit((queue, _), _)
+            | Op::Signal((queue, _), ..)
+            | Op::Decide((queue, _), _)
+            | Op::Claim(queue)
+            | Op::Purge(queue)
+            | Op::Delete(queue) => !self.queues.contains(queue),
+            Op::Create(_) | Op::Lose(..) | Op::Pass(_) | Op::Forget(_) | Op::Restart | Op::Move => false,
+        }
+    }
+
+    fn maintain(&mut self, op: &Op) {
+        if let Op::Purge(queue) = op {
+            self.purge(*queue);
+        } else if let Op::Delete(queue) = op {
+            self.purge(*queue);
+            self.queues.remove(queue);
+            self.leases.retain(|name, _| name.0 != *queue);
+        } else if let Op::Create(queue) = op {
+            self.queues.insert(*queue);
+        } else if let Op::Lose(name, part) = op {
+            self.lose(*name, part.as_ref());
+        } else if let Op::Pass(seconds) = op {
+            self.pass(*seconds);
+        } else if let Op::Forget(seconds) = op {
+            for job in self.jobs.values_mut() {
+                job.is_overdue |= job.has_ended() && job.ended_second + seconds <= self.second;
+            }
+        }
+    }
+
+    fn job(&mut self, name: Name) -> &mut Job {
+        self.jobs.get_mut(&name).unwrap()
+    }
+
+    const fn after(&self, seconds: u32) -> Option<Deadline> {
+        Some((self.second + seconds, self.operations))
+    }
+
+    fn submit(&mut self, name: Name, payload: Value) -> Answer {
+        match self.jobs.entry(name).or_insert(Job::new(payload, None)).payload == payload {
+            true => Answer::Done,
+            false => Answer::Error(queue_core::QueueError::JobConflict),
+        }
+    }
+
+    fn claim(&mut self, queue: usize, chosen: Option<Name>) -> Answer {
+        let due = self
+            .jobs
+            .iter()
+            .filter(|(name, job)| name.0 == queue && job.is_open() && job.deadline.is_none());
+        let due = Vec::from_iter(due.map(|(name, _)| *name));
+        let Some(name) = chosen.filter(|name| due.contains(name)).or(due.first().copied()) else {
+            return Answer::Claimed(None);
+        };
+        *self.leases.entry(name).or_default() += 1;
+        let (lease, deadline, totals) = (self.leases[&name], self.after(LEASE_SECONDS), self.totals(name));
+        let job = self.job(name);
+        (job.state, job.lease, job.deadline) = (State::Running, Some(lease), deadline);
+        (job.absence, job.settled_by, job.is_confirmed) = (None, None, false);
+        job.attempt += 1;
+        let claim = SeenClaim {
+            payload: job.payload,
+            attempt: job.attempt,
+            totals,
+        };
+        Answer::Claimed(Some((name, claim)))
+    }
+
+    /// Puts a job into a state in which no worker has it.
+    fn leave(&mut self, name: Name, state: State) {
+        let second = self.second;
+        let job = self.job(name);
+        (job.state, job.ended_second, job.is_overdue) = (state, second, false);
+        (job.lease, job.absence, job.deadline, job.wait) = (None, None, None, None);
+        if matches!(state, State::Cancelled | State::Discarded) {
+            self.abandoned.extend(self.jobs[&name].children());
+        }
+    }
+
+    fn cancel(&mut self, name: Name, is_forced: bool) {
+        match self.jobs[&name].state == State::Running && !is_forced {
+            true => self.job(name).is_cancel_requested = true,
+            false => self.leave(name, State::Cancelled),
+        }
+    }
+
+    fn cancel_abandoned(&mut self) {
+        while let Some(child) = self.abandoned.pop() {
+            if let Some(job) = self.jobs.get(&child).filter(|job| job.is_open()) {
+                if job.parent.is_some_and(|(_, depth)| depth > 1) {
+                    self.cases.insert("a grandchild is cancelled");
+                }
+                self.cancel(child, false);
+            }
+        }
+    }
+
+    /// Whether what a wait is for has happened, or it has timed out before.
+    fn is_over(&self, name: Name, target: WaitFor, wait: &str) -> bool {
+        let parts = &self.jobs[&name].parts;
+        if parts.contains_key(&ending_part(target, wait)) {
+            return true;
+        }
+        let children = Vec::from_iter(parts.iter().filter(|((kind, _), _)| *kind == PartType::Child));
+        let prefix = format!("{wait}.");
+        let has_named = children.iter().any(|((_, name), _)| name.starts_with(&prefix));
+        let mut covered = children
+            .iter()
+            .filter(|((_, name), _)| !has_named || name.starts_with(&prefix));
+        let is_open = |part: &Part| matches!(part, Part::Child { job, .. } if self.jobs[job].is_open());
+        target == WaitFor::Children && !covered.any(|(_, part)| is_open(part))
+    }
+
+    fn end_wait(&mut self, name: Name) {
+        let (target, wait) = self.jobs[&name].wait.clone().unwrap();
+        if !self.is_over(name, target, &wait) {
+            self.cases.insert(if target == WaitFor::Children {
+                "a gather times out"
+            } else {
+                "a wait times out"
+            });
+            self.job(name)
+                .parts
+                .insert(ending_part(target, &wait), Part::TimedOut);
+        }
+        self.leave(name, State::Queued);
+        self.job(name).reset_counts();
+    }
+
+    fn wake(&mut self) {
+        for name in Vec::from_iter(self.jobs.keys().copied()) {
+            let job = &self.jobs[&name];
+            if job
+                .wait
+                .as_ref()
+                .is_some_and(|(target, wait)| self.is_over(name, *target, wait))
+            {
+                let has_lost = job.parts.values().any(|part| matches!(part, Part::Gone));
+                self.cases.insert(if has_lost {
+                    "a lost child wakes"
+                } else {
+                    "a child wakes"
+                });
+                self.end_wait(name);
+            }
+        }
+    }
+
+    fn pass(&mut self, seconds: u32) {
+        self.second += seconds;
+        let timers = self
+            .jobs
+            .iter()
+            .filter_map(|(name, job)| Some((job.deadline?, *name)));
+        let due = BTreeSet::from_iter(timers.filter(|((second, _), _)| *second <= self.second));
+        for (_, name) in due {
+            let job = self.job(name);
+            job.deadline = None;
+            if job.wait.is_some() {
+                self.end_wait(name);
+            } else if job.state == State::Running {
+                job.crashes += 1;
+                if job.is_cancel_requested {
+                    self.leave(name, State::Cancelled);
+                } else if job.crashes >= CRASHES_MAX {
+                    self.leave(name, State::Quarantined);
+                } else {
+                    (job.state, job.absence) = (State::Queued, Some(Absence::Lapsed));
+                }
+            }
+        }
+    }
+
+    fn purge(&mut self, queue: usize) {
+        for name in Vec::from_iter(self.jobs.keys().copied()) {
+            if queue == DEAD && name.0 == MAIN && self.jobs[&name].state == State::Quarantined {
+                self.leave(name, State::Discarded);
+            } else if name.0 == queue {
+                self.abandoned.extend(self.jobs.remove(&name).unwrap().children());
+            }
+        }
+        for part in self.jobs.values_mut().flat_map(|job| job.parts.values_mut()) {
+            if matches!(part, Part::Child { job, .. } if job.0 == queue) {
+                *part = Part::Gone;
+            }
+        }
+    }
+
+    fn lose(&mut self, name: Name, key: Option<&Key>) {
+        let Some(job) = self.jobs.get_mut(&name) else {
+            return;
+        };
+        match key.map(|key| job.parts.get_mut(key)) {
+            Some(Some(Part::Value { is_lost, .. })) => *is_lost = true,
+            Some(Some(&mut Part::Child { job, .. })) => self.lose(job, None),
+            Some(Some(Part::TimedOut | Part::Gone) | None) => {}
+            None if job.output.take().is_none() => {}
+            None => {
+                for part in self.jobs.values_mut().flat_map(|job| job.parts.values_mut()) {
+                    if let Part::Child { job, is_lost, .. } = part
+                        && *job == name
+                    {
+                        *is_lost = true;
+                        self.cases.insert("the output of a child is lost");
+                    }
+                }
+            }
+        }
+    }
+
+    /// A job is remembered for as long as its parent is, and while it has open children.
+    fn forget_overdue(&mut self) {
+        loop {
+            let children = BTreeSet::from_iter(self.jobs.values().flat_map(Job::children));
+            let has_open = |job: &Job| job.children().any(|child| self.jobs[&child].is_open());
+            let mut overdue = self.jobs.iter().filter(|(_, job)| job.is_overdue);
+            let is_held = overdue.clone().any(|(_, job)| has_open(job));
+            let free = overdue.find(|(name, job)| !children.contains(name) && !has_open(job));
+            let Some(name) = free.map(|(name, _)| *name) else {
+                self.cases
+                    .extend(is_held.then_some("open children keep their parent"));
+                return;
+            };
+            self.jobs.remove(&name);
+        }
+    }
+
+    pub(super) fn names(&self) -> Vec<Name> {
+        self.jobs.keys().copied().collect()
+    }
+
+    pub(super) fn see(&self, name: Name) -> SeenJob {
+        let job = &self.jobs[&name];
+        SeenJob {
+            state: job.state,
+            attempt: if job.has_ended() { 0 } else { job.attempt },
+            is_cancel_requested: job.is_cancel_requested && !job.has_ended(),
+            payload: job.payload,
+            output: job.output,
+            wait: job.wait.clone(),
+            parent: job.parent,
+            parts: job.parts.keys().map(|key| self.see_part(name, key)).collect(),
+            totals: self.totals(name),
+        }
+    }
+
+    fn see_part(&self, name: Name, key: &Key) -> SeenPart {
+        let (state, output, child) = match self.jobs[&name].parts[key] {
+            Part::Value { is_lost: true, .. } | Part::Gone => (PartState::Lost, None, None),
+            Part::Value { value, .. } => (PartState::Job(State::Succeeded), Some(value), None),
+            Part::TimedOut => (PartState::TimedOut, None, None),
+            Part::Child {
+                job, is_lost: true, ..
+            } => (PartState::Lost, None, Some(job)),
+            Part::Child { job, .. } => (
+                PartState::Job(self.jobs[&job].state),
+                self.jobs[&job].output,
+                Some(job),
+            ),
+        };
+        SeenPart {
+            kind: key.0,
+            name: key.1.clone(),
+            state,
+            output,
+            child,
+        }
+    }
+
+    fn totals(&self, name: Name) -> PartTotals {
+        let mut totals = PartTotals::default();
+        for ((kind, _), part) in &self.jobs[&name].parts {
+            match part {
+                Part::Child { is_lost: true, .. } | Part::Gone => {
+                    totals.children[State::Discarded as usize] += 1
+                }
+                Part::Child { job, .. } => totals.children[self.jobs[job].state as usize] += 1,
+                Part::Value { .. } | Part::TimedOut => totals.others += 1,
+            }
+            totals.signals += u32::from(*kind == PartType::Signal && matches!(part, Part::Value { .. }));
+        }
+        totals
+    }
+}
+
+/// Returns the part whose existence ends a wait for good.
+fn ending_part(target: WaitFor, wait: &str) -> Key {
+    match target {
+        WaitFor::Signal => (PartType::Signal, wait.to_owned()),
+        WaitFor::Time | WaitFor::Children => (PartType::Timer, wait.to_owned()),
+    }
+}

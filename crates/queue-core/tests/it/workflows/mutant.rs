@@ -1,0 +1,119 @@
+//! Deviations that the model must notice. Each changes what the partition is asked, so that it acts as one with that bug would.
+
+use job_core::{State, WaitFor};
+
+use super::ops::{Answer, Decision, New, Op, Work};
+use super::world::World;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bug {
+    StaleLeaseAddsParts,
+    KnownChildIsNotCompared,
+    ReplayDropsParts,
+    FreshReplayKeepsParts,
+    WaitEndsEarly,
+    FirstChildWakesParent,
+    CancelSparesChildren,
+    QuarantineCancelsChildren,
+    ForgettingLosesSteps,
+}
+
+impl Bug {
+    pub(super) const ALL: [Self; 9] = [
+        Self::StaleLeaseAddsParts,
+        Self::KnownChildIsNotCompared,
+        Self::ReplayDropsParts,
+        Self::FreshReplayKeepsParts,
+        Self::WaitEndsEarly,
+        Self::FirstChildWakesParent,
+        Self::CancelSparesChildren,
+        Self::QuarantineCancelsChildren,
+        Self::ForgettingLosesSteps,
+    ];
+
+    pub(super) fn apply(self, world: &mut World, op: &Op) -> Answer {
+        let mut op = op.clone();
+        self.distort(world, &mut op);
+        let answer = world.apply(&op);
+        for further in self.consequences(world, &op, &answer) {
+            world.apply(&further);
+        }
+        answer
+    }
+
+    fn distort(self, world: &World, op: &mut Op) {
+        match (self, op) {
+            (Self::StaleLeaseAddsParts, Op::Work(name, age, Work::Add(_))) => {
+                if world.leases.get(name).is_some_and(|leases| leases.len() > *age) {
+                    *age = 0;
+                }
+            }
+            (Self::KnownChildIsNotCompared, Op::Work(name, _, Work::Add(parts))) => {
+                let known = world.see(*name).map(|job| job.parts).unwrap_or_default();
+                for part in parts {
+                    if let New::Child(name, _, payload) = part
+                        && let Some(first) = known
+                            .iter()
+                            .filter(|part| part.name == *name)
+                            .find_map(|part| part.child)
+                    {
+                        *payload = world.see(first).map_or(*payload, |first| first.payload);
+                    }
+                }
+            }
+            (Self::ReplayDropsParts, Op::Decide(_, Decision::Replay { is_fresh, .. })) => *is_fresh = true,
+            (Self::FreshReplayKeepsParts, Op::Decide(_, Decision::Replay { is_fresh, .. })) => {
+                *is_fresh = false
+            }
+            (Self::WaitEndsEarly, Op::Work(_, _, Work::Wait(_, _, seconds @ 2..))) => *seconds -= 1,
+            _ => {}
+        }
+    }
+
+    fn consequences(self, world: &World, op: &Op, answer: &Answer) -> Vec<Op> {
+        let children = |name| {
+            let parts = world.see(name).into_iter().flat_map(|job| job.parts);
+            parts.filter_map(|part| part.child)
+        };
+        match (self, op, answer) {
+            (Self::FirstChildWakesParent, Op::Work(child, ..), Answer::State(State::Succeeded)) => {
+                let parent = world.see(*child).and_then(|child| child.parent);
+                let waits = |(parent, _): &_| {
+                    matches!(
+                        world.see(*parent).and_then(|job| job.wait),
+                        Some((WaitFor::Children, _))
+                    )
+                };
+                Vec::from_iter(
+                    parent
+                        .filter(waits)
+                        .map(|(parent, _)| Op::Decide(parent, Decision::Run)),
+                )
+            }
+            (Self::CancelSparesChildren, Op::Decide(name, _), Answer::State(State::Cancelled)) => {
+                let queued = children(*name).filter_map(|child| Some((child, world.see(child)?)));
+                let queued = queued.filter(|(_, child)| child.state == State::Queued);
+                let replay = |payload| Decision::Replay {
+                    payload,
+                    is_fresh: false,
+                };
+                queued
+                    .map(|(name, child)| Op::Decide(name, replay(Some(child.payload))))
+                    .collect()
+            }
+            (Self::QuarantineCancelsChildren, Op::Work(name, ..), Answer::State(State::Quarantined)) => {
+                let cancel = Decision::Cancel { is_forced: false };
+                children(*name).map(|child| Op::Decide(child, cancel)).collect()
+            }
+            (Self::ForgettingLosesSteps, Op::Forget(_), _) => {
+                let step = || Some((job_core::PartType::Step, "a".to_owned()));
+                world
+                    .listed()
+                    .into_iter()
+                    .map(|(name, _)| Op::Lose(name, step()))
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}

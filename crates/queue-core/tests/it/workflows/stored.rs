@@ -1,0 +1,153 @@
+//! The stored forms of workflows, and the feature level that they need.
+
+use job_core::{PartType, State, WORKFLOWS_LEVEL, WaitFor};
+use queue_core::{Command, Entry, EntryEncoder, Handle, Partition};
+use types::{LeaseToken, QueueId, Sequence, Slot, Timestamp, WallTime};
+
+use super::commands;
+use super::ops::{Decision, FIFO, MAIN, OTHER, Op, THIRD, Work};
+use super::script::{CANCEL, FOREVER, PARENT, add, child, signal, step, wait};
+use super::world::World;
+use crate::fixture::{fixture, hex};
+use crate::host::account;
+
+fn examples() -> [(&'static str, Command); 5] {
+    let queue = QueueId(7);
+    let handle = Handle {
+        queue,
+        slot: Slot(1),
+        sequence: Sequence(2),
+        token: LeaseToken(3),
+    };
+    let parts = vec![step("list"), child((OTHER, 1)), child((FIFO, 2)), step("charge")];
+    let gather = Work::Wait(WaitFor::Children, "resize".to_owned(), FOREVER);
+    let afresh = |payload| {
+        commands::decide(
+            queue,
+            PARENT,
+            Decision::Replay {
+                payload,
+                is_fresh: true,
+            },
+        )
+    };
+    [
+        ("workflow-add", commands::work(PARENT, handle, &Work::Add(parts))),
+        ("workflow-wait", commands::work(PARENT, handle, &gather)),
+        ("workflow-signal", commands::signal(queue, PARENT, "approved", 1)),
+        ("job-replay-afresh", afresh(None)),
+        ("enqueue-replay-afresh", afresh(Some(1))),
+    ]
+}
+
+/// Returns a state with each type of part, each wait, a child that only its parent keeps, and a cancellation under way.
+fn world() -> World {
+    let mut world = World::at_level(WORKFLOWS_LEVEL);
+    world.apply(&Op::Submit(PARENT, 0));
+    world.claim(MAIN);
+    world.must(&add(PARENT, [step("kept"), step("lost"), child((THIRD, 9))]));
+    world.add_children(PARENT, OTHER, 1..5);
+    world.must(&signal("approved", 1));
+    world.must(&wait(WaitFor::Signal, "late", 0));
+    world.must(&wait(WaitFor::Time, "rest", 0));
+    world.gather(PARENT);
+    world.finish_next(OTHER, Work::Succeed(Some(7)));
+    for target in [WaitFor::Time, WaitFor::Signal] {
+        world.finish_next(OTHER, Work::Wait(target, "long".to_owned(), 60));
+    }
+    let last = world.claim(OTHER).unwrap();
+    world.add_children(last, MAIN, 5..6);
+    world.gather(last);
+    world.apply(&Op::Purge(THIRD));
+    world.apply(&Op::Lose(PARENT, Some((PartType::Step, "lost".to_owned()))));
+    world.apply(&Op::Forget(0));
+    world.must(&Op::Decide(last, CANCEL));
+    world
+}
+
+fn snapshot(partition: &Partition) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    partition.snapshot().write(&mut bytes).unwrap();
+    bytes
+}
+
+#[test]
+fn each_command_keeps_its_bytes_and_needs_its_level() {
+    let (at, wall) = (
+        Timestamp::from_millis(1_000),
+        WallTime::from_millis(1_764_000_000_000),
+    );
+    for (name, command) in examples() {
+        assert_eq!(command.level(), WORKFLOWS_LEVEL, "{name}");
+        let mut bytes = Vec::new();
+        let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
+        encoder.push(&command);
+        encoder.finish();
+        let stored = fixture(&format!("entry-1-{name}.hex"), &bytes);
+        assert_eq!(hex(&bytes), hex(&stored), "{name} is written differently");
+        let commands = vec![command];
+        assert_eq!(
+            Entry::decode(&stored).unwrap(),
+            Entry { at, wall, commands },
+            "{name}"
+        );
+        for length in 0..stored.len() {
+            assert!(
+                Entry::decode(&stored[..length]).is_err(),
+                "{name} cut at {length}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_state_with_workflows_keeps_its_bytes_and_its_background_work() {
+    let mut world = world();
+    let image = world.partition().snapshot().write_account(account(1));
+    assert_eq!(hex(&image), hex(&fixture("account-1-workflows.hex", &image)));
+    let bytes = snapshot(world.partition());
+    let stored = fixture("snapshot-5-workflows.hex", &bytes);
+    assert_eq!(hex(&bytes), hex(&stored));
+    let before = world.see(PARENT);
+    world.host.partition = Partition::restore(&mut stored.as_slice()).unwrap();
+    world.host.check();
+    assert_eq!(
+        (world.see(PARENT), world.state((MAIN, 5))),
+        (before, State::Queued)
+    );
+    world.settle();
+    assert_eq!(world.state((MAIN, 5)), State::Cancelled);
+}
+
+#[test]
+fn a_job_without_parts_has_the_bytes_that_it_has_below_the_level() {
+    let rows = [WORKFLOWS_LEVEL - 1, WORKFLOWS_LEVEL].map(|level| {
+        let mut world = World::at_level(level);
+        for (id, work) in (0..).zip([
+            Work::Succeed(Some(1)),
+            Work::FailForGood,
+            Work::Retry(9),
+            Work::Heartbeat,
+        ]) {
+            world.apply(&Op::Submit((MAIN, id), 0));
+            world.finish_next(MAIN, work);
+        }
+        world.must(&Op::Decide((MAIN, 2), CANCEL));
+        let (payload, is_fresh) = (Some(1), level == WORKFLOWS_LEVEL);
+        world.apply(&Op::Decide((MAIN, 1), Decision::Replay { payload, is_fresh }));
+        world.apply(&Op::Lose((MAIN, 0), None));
+        Vec::from_iter(world.partition().ledger().tables().rows.iter().cloned())
+    });
+    assert_eq!((rows[0].len(), &rows[0]), (4, &rows[1]));
+}
+
+#[test]
+fn a_flipped_byte_in_a_state_with_workflows_never_panics() {
+    let bytes = snapshot(world().partition());
+    let is_refused = |at: &usize| {
+        let mut damaged = bytes.clone();
+        damaged[*at] ^= 1 << (at % 3);
+        Partition::restore(&mut damaged.as_slice()).is_err()
+    };
+    assert!((0..bytes.len()).filter(is_refused).count() > 0);
+}
