@@ -65,9 +65,9 @@ function chart(job, rows) {
   const hasOutputs = rows.some((row) => row.output_bytes && !row.type.startsWith("child"));
   return html`${firstRows("parts", w.workflow, rows, [
     [w.name, (row) => html`<span class="mono">${relative(job, row.type == "child" ? row : {}, row.name)}</span> <span class="faint">${word(w.partTypes, row.type)}</span>
-      <span class="narrow">${outcomeOf(row)}</span>`, "wrap"],
+      <span class="narrow">${outcomeOf(row)}</span>`, "wrap third"],
     [w.state, outcomeOf, "short w3"],
-    [html`<span class="row"><span class="w3">${time(start)}</span><span class="end">+${millis(end - start)}</span></span>`,
+    [html`<span class="row"><span class="w1">${time(start)}</span><span class="end">+${millis(end - start)}</span></span>`,
       (row) => html`<i class="period ${colourOf(row)} ${row.to == Infinity ? "open" : ""}"
         .style=${`margin-left:${share(row.from - start)};width:${share(length(row))}`}></i>${unseen(time(row.from))}`, "axis"],
     [w.duration, (row) => html`${millis(length(row))}<span class="narrow">${outputButton(job, row)}</span>`, "n"],

@@ -87,6 +87,7 @@ export default {
     succeeded: "succeeded",
     failed: "failed",
     snoozed: "snoozed",
+    suspended: "suspended",
     lost: "worker lost",
     ended: "ended",
     unknown: "–",

@@ -88,6 +88,7 @@ export default {
     succeeded: "completado",
     failed: "falló",
     snoozed: "aplazado",
+    suspended: "suspendido",
     lost: "sin respuesta",
     ended: "terminado",
     unknown: "–",

@@ -70,6 +70,7 @@ export default {
     "messages.move": "movió",
     "messages.delete": "eliminó",
     "job.reveal": "vio la entrada",
+    "job.signal": "envió una señal",
     "queue.pause": "pausó",
     "queue.resume": "reanudó",
     "tenant.create": "creó la cuenta",

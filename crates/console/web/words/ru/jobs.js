@@ -88,6 +88,7 @@ export default {
     succeeded: "готово",
     failed: "ошибка",
     snoozed: "отложена",
+    suspended: "приостановлена",
     lost: "нет связи",
     ended: "завершена",
     unknown: "–",

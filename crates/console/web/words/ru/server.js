@@ -70,6 +70,7 @@ export default {
     "messages.move": "перенос",
     "messages.delete": "удаление",
     "job.reveal": "просмотр данных",
+    "job.signal": "отправка сигнала",
     "queue.pause": "пауза",
     "queue.resume": "возобновление",
     "tenant.create": "создание аккаунта",
