@@ -15,7 +15,7 @@ use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::text_source::{STANDARD_INPUT, read_body};
 
 #[derive(Debug, Args)]
-pub(super) struct Signal {
+pub(super) struct NewSignal {
     /// Name of the signal, as the handler waits for it.
     #[arg(id = "signal", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -24,7 +24,7 @@ pub(super) struct Signal {
     output: Option<String>,
 }
 
-impl Signal {
+impl NewSignal {
     /// Returns the signal as a part, with its job.
     pub(super) fn send(&self, session: &mut Session, queue: &str, id: &str) -> Result<Value, Failure> {
         let input = json!({ "output": self.value()? });

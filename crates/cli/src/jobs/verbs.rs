@@ -15,7 +15,7 @@ use super::limits::{self, Limits};
 use super::list::{self, List};
 use super::parts;
 use super::printed::{self, Output};
-use super::signal::{self, Signal};
+use super::signal::{self, NewSignal};
 use super::wait::until_succeeded;
 use crate::connection::operator::{items, part, text, with_schema};
 use crate::connection::session::{Common, Session, account_of, confirm, name_of};
@@ -61,7 +61,7 @@ pub(super) enum Verb {
         #[command(flatten)]
         job: OneJob,
         #[command(flatten)]
-        signal: Signal,
+        signal: NewSignal,
     },
     /// Runs delayed jobs and pending retries now. The wait of a workflow ends as timed out.
     Run(Targets),
