@@ -68,7 +68,7 @@ def test_a_fresh_replay_runs_steps_and_children_again(client):
     for fields, expected in (({}, 1), ({"fresh": True}, 2)):
         client.replay("q", "a", **fields)
         worker.drain()
-        assert (runs, client.job("q", "a")["error"]["code"]) == (["step", "child"] * expected, "KeyError")
+        assert (runs, client.job("q", "a")["error"]["code"]) == (["step", "child"] * expected, "max_attempts")
 
 
 def test_gather_sends_each_child_once_and_notices_another_payload(client, front):

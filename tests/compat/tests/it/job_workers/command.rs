@@ -275,11 +275,13 @@ fn the_rust_snippets_of_the_guides_are_code_that_tests_run() -> Result<()> {
     let tested = [
         read("crates/holdfast-worker/examples/export.rs")?,
         read("crates/holdfast-worker/tests/it/main.rs")?,
+        read("crates/holdfast-worker/tests/it/workflow_guide.rs")?,
         read("tests/compat/tests/it/job_workers/ledgers.rs")?,
         read("tests/compat/tests/it/job_workers/results.rs")?,
     ];
     let tested = squeezed(&tested.concat());
-    let guides = read("docs/guides/workers.md")? + &read("docs/guides/jobs.md")?;
+    let guides =
+        read("docs/guides/workers.md")? + &read("docs/guides/jobs.md")? + &read("docs/guides/workflows.md")?;
     let blocks: Vec<_> = guides.split("\n```rust").skip(1).collect();
     ensure!(!blocks.is_empty());
     for block in blocks {

@@ -1,0 +1,39 @@
+//! The Rust program in `docs/guides/workflows.md`.
+
+use std::time::Duration;
+
+use holdfast_worker::testing::{State, WorkflowTest};
+use holdfast_worker::{Handler, Job, JobError, NewJob, Steps};
+
+#[rustfmt::skip] // As the guide has it.
+async fn publish(job: Job<u64>, _: Steps) -> Result<(), JobError> {
+    let steps = job.steps();
+    let photos = steps.run("list", async |_| photo_ids(job.payload).await).await?;
+    let children = photos.iter().map(|photo| NewJob::new("resize", photo));
+    let children = children.collect::<Result<Vec<_>, _>>()?;
+    let sizes: Vec<u64> = steps.gather("resize", children, None).await?;
+    if steps.signal_or("approved", Duration::from_secs(86_400), false).await? {
+        steps.run("charge", async |key| charge(sizes.iter().sum(), key).await).await?;
+    }
+    steps.sleep("rest", Duration::from_secs(3_600)).await
+}
+
+async fn photo_ids(album: u64) -> Result<Vec<u64>, JobError> {
+    Ok(vec![album, album + 1])
+}
+
+async fn charge(bytes: u64, key: &str) -> Result<(), JobError> {
+    assert_eq!((bytes, key.len()), (1_500, 32));
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_album_of_the_guide_is_charged_after_its_approval() {
+    let resize = Handler::with_output(async |job: Job<u64>, _| Ok(job.payload * 100));
+    let test = WorkflowTest::new().handle("publish", Handler::new(publish));
+    let test = test.handle("resize", resize).signal("approved", true);
+    let run = test.run_twice("publish", 7).await;
+    assert_eq!(run.state, State::Succeeded);
+    assert_eq!(run.crashed, ["list", "charge"]);
+    assert_eq!(run.waited, Duration::from_secs(3_600));
+}
