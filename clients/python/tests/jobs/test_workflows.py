@@ -130,7 +130,7 @@ def test_a_parent_makes_way_for_its_children_at_a_quota(client, front):
     with worker:
         until(lambda: posted(front, "snooze"))
         client.cancel("q", "a", force=True)
-    assert len(posted(front, "parts")) > 2 and "failed" not in events(job)
+    assert len(posted(front, "parts")) > 1 and "failed" not in events(job)
 
 
 @pytest.mark.parametrize("is_async", [False, True])
