@@ -7,7 +7,9 @@ import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ChildError, Client, Permanent, Snooze, Suspended, Worker, runTwice } from "holdfast";
 import { startServer } from "holdfast/testing";
-import { LIMIT, behindProxy, client, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
+import { Gather } from "../src/gather.js";
+import { toOutput } from "../src/outcome.js";
+import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const HOUR = 3600;
 const output = { output: true };
@@ -123,7 +125,7 @@ describe("a step", { concurrency: true }, () => {
     }, { timeoutSeconds: 0.2, maxAttempts: 1 });
     await worker.drain();
     late.open();
-    assert.deepEqual([await ended, (await job.refresh()).error.code, ending(calls, "/parts")], [Array(2).fill("Error: timeout"), "timeout", []]);
+    assert.deepEqual([await ended, events(await job.refresh(), "failed")[0].code, ending(calls, "/parts")], [Array(2).fill("Error: timeout"), "timeout", []]);
   });
 });
 
@@ -277,13 +279,16 @@ describe("a gather", { concurrency: true }, () => {
 
   test("adds children in calls of 100 parts and 1 MiB, and reads them in pages", async (t) => {
     const { worker, calls, queue, submit } = await watched(t, undefined, { concurrency: 100 });
-    worker.on("size", ({ payload }) => payload.length, output);
-    const sizes = [500_000, 500_000, ...Array(1001).keys()];
-    const job = await submit(({ steps }) => steps.gather("g", sizes.map((size) => ({ kind: "size", payload: "x".repeat(size) }))));
+    // A page ends after 1 MiB of outputs.
+    worker.on("size", ({ payload }) => String(payload.length).padStart(16_000), output);
+    const sizes = [500_000, 500_000, ...Array(101).keys()];
+    const children = sizes.map((size) => ({ kind: "size", payload: "x".repeat(size) }));
+    const job = await submit(async ({ steps }) => (await steps.gather("g", children)).map(Number));
     await worker.drain();
     assert.deepEqual(await job.result(0), sizes);
-    assert.deepEqual(ending(calls, "/parts").slice(0, 12).map(({ fields }) => fields.parts.length), [1, ...Array(10).fill(100), 2]);
-    assert.equal((await client.parts(queue, job.id)).length, sizes.length);
+    assert.deepEqual(ending(calls, "/parts").slice(0, 3).map(({ fields }) => fields.parts.length), [1, 100, 2]);
+    assert.ok(calls.some(({ path }) => path.includes("after=")));
+    assert.equal((await client.parts(queue, job.id, output)).length, sizes.length);
   });
 
   test("notices a known child with another payload", async (t) => {
@@ -314,6 +319,16 @@ describe("a gather", { concurrency: true }, () => {
     await lenient.signal("go");
     await worker.drain();
     assert.deepEqual([await strict.result(0), await lenient.result(0)], [[0, 1, 2], [0, ["quarantined", "odd"], 2]]);
+  });
+
+  test("records the failed places of 10,000 children in one step", () => {
+    const gather = new Gather("g", Array(10_000).fill({ kind: "k" }));
+    const codeOf = (n) => String(n).padStart(64, "e");
+    const parts = gather.children.map(({ name }, n) => ({ name, state: n % 2 ? "succeeded" : "quarantined", error: { code: codeOf(n) } }));
+    gather.update(parts);
+    gather.keepFailures(toOutput(gather.newFailures(true)));
+    gather.update(parts.map(({ name }) => ({ name, state: "succeeded" })));
+    assert.deepEqual(gather.results(() => 1).map((result) => result.code ?? result), parts.map((_, n) => (n % 2 ? 1 : n < 2 * 59 ? codeOf(n) : "quarantined")));
   });
 
   test("that has timed out stays so, and one whose child is lost says so", async (t) => {
@@ -352,15 +367,6 @@ describe("the test kit", { concurrency: true }, () => {
     let runs = 0;
     await assert.rejects(runTwice(({ steps }) => steps.gather("g", [{ kind: "k", payload: ++runs }]), null, { children: { k() {} } }), { code: "job_conflict" });
     await assert.rejects(runTwice(({ steps }) => steps.gather("g", [{ kind: "k" }])), /g.0 comes from no task/);
-  });
-
-  test("all places of 10,000 failed children fit into one step", async () => {
-    const jobs = Array.from({ length: 10_000 }, (_, n) => ({ kind: "k", payload: n }));
-    const codeOf = (n) => String(n).padStart(64, "e");
-    let results;
-    const children = { k: ({ payload }) => (payload % 2 ? payload : Promise.reject(new Permanent(codeOf(payload)))) };
-    await runTwice(async ({ steps }) => (results = await steps.gather("g", jobs, { allowFailures: true })), null, { children });
-    assert.deepEqual(results.map((result) => result.code ?? result), jobs.map((_, n) => (n % 2 ? n : n < 2 * 59 ? codeOf(n) : "quarantined")));
   });
 
   test("the clock ends sleeps and time-outs", async (t) => {
