@@ -74,3 +74,8 @@ fn w13_bundles_and_commonjs_projects_run() -> Result<()> {
 fn w24_to_w27_no_value_changes_silently() -> Result<()> {
     run("values", &[])
 }
+
+#[test]
+fn workflows_survive_crashes_and_wait_without_a_worker() -> Result<()> {
+    run("workflows", &[])
+}
