@@ -15,9 +15,12 @@ const STRETCHES = { waits: "visible", holds: "flight", silent: "flight dashed", 
 /** @type {Record<string, string | undefined>} */
 const MARKS = { succeeded: "good full", failed: "warning", lease_expired: "warning", quarantined: "critical full", duplicate_suppressed: "faint dashed" };
 
-/** The reason of a wait is a word of the server, and that of a failure is the user's. @param {Api.JobEvent} event */
-function describe(event) {
-  const reason = event.reason && event.event.startsWith("wait_") ? word({ ...w.partTypes, ...w.partStates }, event.reason) : event.reason;
+/** The reason of a wait is a word of the server, and that of a failure is the user's. @type {(event: Api.JobEvent, previous?: Api.JobEvent) => View} */
+function describe(event, previous) {
+  let { reason } = event;
+  // The server calls the end of a sleep a time-out.
+  if (event.event == "wait_ended" && previous?.reason == "time") reason = "elapsed";
+  if (event.event.startsWith("wait_")) reason &&= word({ ...w.partTypes, ...w.partStates }, reason);
   return sentence(w.events[event.event], { ...event, reason });
 }
 
@@ -38,7 +41,7 @@ const timeline = ({ lanes, events }) => {
           ${from == null ? "" : svg`<line x1=${x(from)} x2=${x(lane)} y1="16" y2="16"/>
             <svg x=${x(lane)} y="16"><path class="full" d=${lane > from ? "M-6 0l-5-3v6z" : "M6 0l5-3v6z"}/></svg>`}
           <circle class=${MARKS[event.event] ?? (from == null ? "full" : "")} cx=${x(lane)} cy="16" r="4.5"/></svg></td>
-        <td class="wrap what">${describe(event)}<span class="narrow faint">${at}</span></td></tr>`;
+        <td class="wrap what">${describe(event, events[i - 1])}<span class="narrow faint">${at}</span></td></tr>`;
   });
   return html`<table class="timeline" aria-label=${w.timeline} .style=${`--lanes:${lanes.length}`}>
     <thead><tr><th scope="col" class="w3">${time(events[0]?.at, { dateStyle: "medium" })}</th><th scope="col">${unseen(w.after)}</th>
@@ -118,7 +121,7 @@ export const job = {
       <div class="cols"><div>${failureOf(job)}${workflowOf(job, parts)}${section(w.timeline, timeline(job))}</div><aside>
         ${attempts.length ? section(w.attempts, html`<ul>${attempts.map(({ attempt, worker, outcome, reason, millis: took }) => html`<li>
           <p class="row"><span>${flagged(SIGNS[outcome], "")}${attempt} · ${worker ?? "–"}</span><span class="end">${millis(took)}</span></p>
-          <p class="soft">${flagged(null, [w.outcomes[outcome], reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}
+          <p class="soft">${flagged(null, [w.outcomes[outcome], outcome == "suspended" ? word(w.partTypes, reason) : reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}
         ${section(w.input, onRequest(job.revealed, (contents) => contentsOf(job, contents)))}
         ${section(w.job, facts([[w.queue, html`<a href=${link("queues", [owner, queue])}>${queue}</a>`], [w.account, owner], [w.kind, kindOf(job)],
           [w.schedule, job.schedule && html`<a href=${link("schedules", [owner, queue, job.schedule])}>${job.schedule}</a>`],

@@ -78,7 +78,9 @@ async function update(job, held, version) {
   try {
     const parts = await readParts(job);
     const nextAt = Date.now() + parts.length * PAUSE_MILLIS_PER_PART;
-    Object.assign(held, { version, nextAt, rows: fold(parts), failed: parts.filter(isFailedChild), failure: undefined });
+    const { compare } = new Intl.Collator("en", { numeric: true });
+    const failed = parts.filter(isFailedChild).sort((a, b) => compare(a.name, b.name));
+    Object.assign(held, { version, nextAt, rows: fold(parts), failed, failure: undefined });
   } catch (failure) {
     held.failure = /** @type {Failure} */ (failure);
   }

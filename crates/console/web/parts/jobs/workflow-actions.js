@@ -53,6 +53,7 @@ export function replayChildren(job, count) {
       const progress = (more = 0) => say(w.jobsDone.replay, { done: done + more, total: jobs.length });
       for (let first = 0; first < jobs.length; first += BATCH) {
         const request = { jobs: jobs.slice(first, first + BATCH), rate: Number(rate) || undefined };
+        report(progress());
         done += await replay(job.account, request, (more) => report(progress(more)));
       }
       // The parent may have gone to quarantine since the dialog opened.

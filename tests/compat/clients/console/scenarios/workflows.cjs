@@ -15,7 +15,7 @@ const stateOf = async (job) => (await shop.rest("GET", `/jobs/${job}`)).state;
 /** Signs in, and returns the addresses of the page's requests for parts. */
 async function enter(page, path, token = api.token) {
   const asked = [];
-  page.on("request", (request) => request.url().includes("/parts") && asked.push(request.url()));
+  page.on("request", (request) => request.url().includes("/parts?") && asked.push(request.url()));
   await page.open(path);
   await page.signIn(token);
   await page.role("table", "Timeline").waitFor();
@@ -101,7 +101,7 @@ visit("a signal is checked, sent with its long number, and not changed afterward
   await page.role("button", "Send signal…").press("Enter");
   await page.field("Name").fill("approved");
   await page.keyboard.press("Enter");
-  await page.sees(/another value/, page.dialog.getByRole("alert"));
+  await page.sees("keeps the first value", page.dialog.getByRole("alert"));
 }, { failing: /40[19]/ });
 
 visit("failed children are replayed and then their parent, which keeps its parts unless it starts afresh", async (page) => {
@@ -109,9 +109,14 @@ visit("failed children are replayed and then their parent, which keeps its parts
   await fail();
   await enter(page, ALBUM);
   await page.push("Replay failed children…");
-  await page.field("Rate limit (per second)").fill("1");
-  await page.push("Replay 2 jobs");
-  await page.sees(/Replayed [01] of 2/, page.dialog.getByRole("status"));
+  const isShown = page.sees("Replayed 0 of 2.", page.dialog.getByRole("status"));
+  // A replay of two jobs has ended when the server answers, so the answer is changed to that of a longer one.
+  await page.route(/job-actions/, async (route) => {
+    await isShown;
+    const operation = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...operation, state: "running", done: 1 } });
+  });
+  await Promise.all([isShown, page.push("Replay 2 jobs")]);
   await page.sees("Replayed 2 of 2. Their parent is still quarantined.", page.role("dialog", "Replay album-7"));
   await page.submit("Replay job");
   assert.deepEqual(await Promise.all(["photos/resize-1", "photos/resize-2", "albums/album-7"].map(stateOf)), ["queued", "queued", "queued"]);
