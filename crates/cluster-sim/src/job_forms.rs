@@ -4,15 +4,16 @@ use history::job_features::timeout_seconds;
 use history::jobs::{JobReply, JobState, JobView, MAX_ATTEMPTS, QUEUES};
 use job_core::{Job, JobId, NewJob, Refused, Spec, Via};
 use queue_core::{EnqueueEntry, JobAnswer};
+use types::QueueKey;
 
 use crate::clients::{entry, key};
 
-fn new_job(queue: usize, id: &str) -> NewJob {
+pub(crate) fn new_job(id: &str, payload: &str) -> NewJob {
     let spec = Spec {
         id: job_id(id),
         kind: None,
         payload_version: 1,
-        digest: Spec::digest_of(None, 1, id.as_bytes()),
+        digest: Spec::digest_of(None, 1, payload.as_bytes()),
         run_at: None,
     };
     NewJob {
@@ -21,16 +22,18 @@ fn new_job(queue: usize, id: &str) -> NewJob {
         created: None,
         max_attempts: Some(MAX_ATTEMPTS),
         via: Via::Call,
-        extras: job_core::Extras {
-            timeout_seconds: timeout_seconds(queue, id),
-            ..job_core::Extras::default()
-        },
+        extras: job_core::Extras::default(),
     }
 }
 
 pub(crate) fn job_entry(queue: usize, id: &str, group: Option<&str>) -> EnqueueEntry {
-    let job = new_job(queue, id);
-    let mut entry = entry(job.spec.message_id(&key(QUEUES[queue].0)), id, group, None, 0);
+    let mut job = new_job(id, id);
+    job.extras.timeout_seconds = timeout_seconds(queue, id);
+    entry_of(&key(QUEUES[queue].0), job, id, group)
+}
+
+pub(crate) fn entry_of(queue: &QueueKey, job: NewJob, payload: &str, group: Option<&str>) -> EnqueueEntry {
+    let mut entry = entry(job.spec.message_id(queue), payload, group, None, 0);
     entry.job = Some(Box::new(job));
     entry
 }

@@ -9,7 +9,7 @@ use history::job_features::{CHAINED, LIMITED, follow_up};
 use history::jobs::{
     DEAD_LETTER_QUEUE, JobCall, JobReply, LEASE_SECONDS, MAX_ATTEMPTS, QUEUES, Work, Workload,
 };
-use job_core::{Failure, FailureClass, ReplayPlan, ResultRef, Word};
+use job_core::{Failure, FailureClass, Job, ReplayPlan, ResultRef, Word};
 use queue_core::{
     AttributeChange, EnqueueEntry, Handle, JobStep, QueueError, RedrivePolicy, ScheduleStep, WorkStep,
 };
@@ -21,7 +21,7 @@ use crate::job_features;
 use crate::job_forms::{job_entry, job_id, reply, view};
 
 /// The handles behind the leases that a client was given.
-type Leases = BTreeMap<String, Handle>;
+pub(crate) type Leases = BTreeMap<String, Handle>;
 
 impl Client {
     pub(crate) async fn create_job_queues(&mut self, queues: Range<usize>) {
@@ -78,7 +78,12 @@ impl Client {
             ),
             JobCall::Claim {
                 max, wait_seconds, ..
-            } => self.claim(node, key, (max, wait_seconds), leases).await,
+            } => {
+                let jobs = self.claim(node, key, (max, wait_seconds), leases).await?;
+                Ok(JobReply::Claimed(
+                    jobs.into_iter().map(|(job, lease)| (view(&job), lease)).collect(),
+                ))
+            }
             JobCall::Work { id, lease, work, .. } => {
                 let handle = leases[&lease];
                 if let Some(next) = follow_up(queue, &id, &lease).filter(|_| work == Work::Succeed) {
@@ -117,13 +122,14 @@ impl Client {
         }
     }
 
-    async fn claim(
+    /// Claims jobs, and returns each with its lease.
+    pub(crate) async fn claim(
         &mut self,
         node: usize,
         key: QueueKey,
         (max, wait_seconds): (u32, u32),
         leases: &mut Leases,
-    ) -> Result<JobReply, BrokerError> {
+    ) -> Result<Vec<(Job, String)>, BrokerError> {
         let options = ReceiveOptions {
             max,
             visibility_timeout_seconds: Some(LEASE_SECONDS),
@@ -141,9 +147,9 @@ impl Client {
                 .expect("the queue holds only jobs");
             let lease = handle.token.0.to_string();
             leases.insert(lease.clone(), handle);
-            (view(&job), lease)
+            (job, lease)
         });
-        Ok(JobReply::Claimed(jobs.collect()))
+        Ok(jobs.collect())
     }
 }
 
@@ -166,7 +172,7 @@ async fn tell(broker: Broker, key: QueueKey, id: String, step: JobStep) -> Resul
         .map(reply)
 }
 
-fn work_step(work: Work, lease: String) -> WorkStep {
+pub(crate) fn work_step(work: Work, lease: String) -> WorkStep {
     let fail = |class, retry_after_seconds| WorkStep::Fail {
         failure: Failure::new(class, Word::known("boom"), ""),
         retry_after_seconds,
@@ -191,7 +197,7 @@ fn work_step(work: Work, lease: String) -> WorkStep {
     }
 }
 
-fn answer<T>(told: Told<T>) -> Result<T, BrokerError> {
+pub(crate) fn answer<T>(told: Told<T>) -> Result<T, BrokerError> {
     match told {
         Told::Answer(answer) => answer,
         Told::Nothing => Err(BrokerError::Unknown),

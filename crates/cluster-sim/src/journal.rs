@@ -12,7 +12,6 @@ use journal::{
 use queue_core::{Command, Entry, EntryEncoder};
 use simulator::Random;
 use types::{LogIndex, MessageId, Term};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bug::Bug;
 use crate::ledger::Ledger;
@@ -127,7 +126,7 @@ impl Watched {
                 let early = self.memory.early.remove(&ticket.0);
                 let own = self.memory.own.remove(&ticket.0);
                 if let Some(bytes) = own.as_ref().or(early.as_ref()) {
-                    self.ledger.committed(self.node, index.0, term.0, xxh3_64(bytes));
+                    self.ledger.committed(self.node, index.0, term.0, bytes);
                 }
                 self.trace
                     .note(format_args!("node {} own {}", self.node, index.0));
@@ -139,7 +138,7 @@ impl Watched {
             }
             Source::Foreign(bytes) => bytes,
         };
-        self.ledger.committed(self.node, index.0, term.0, xxh3_64(&bytes));
+        self.ledger.committed(self.node, index.0, term.0, &bytes);
         self.trace
             .note(format_args!("node {} entry {}", self.node, index.0));
         self.memory.last = index.0;

@@ -3,12 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::invariants;
 use crate::trace::Trace;
 
 /// Hears what all nodes do, and finds what contradicts.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     trace: Arc<Trace>,
+    /// Whether it keeps the committed entries, which [`Ledger::check_invariants`] needs.
+    keeps_log: bool,
     state: Mutex<State>,
 }
 
@@ -16,6 +21,8 @@ pub(crate) struct Ledger {
 struct State {
     /// By index: term and hash of what was committed there, and the node that was told first.
     entries: BTreeMap<u64, (u64, u64, usize)>,
+    /// By index: what was committed there, if the ledger keeps it.
+    log: BTreeMap<u64, Vec<u8>>,
     /// Who led in which term. Two may in one: the one with the higher id then takes the place of the other.
     leaders: BTreeSet<(u64, u64)>,
     /// The latest term in which somebody served: its term and the id of its node.
@@ -33,16 +40,20 @@ struct State {
 }
 
 impl Ledger {
-    pub(crate) fn new(trace: Arc<Trace>) -> Arc<Self> {
+    pub(crate) fn new(trace: Arc<Trace>, keeps_log: bool) -> Arc<Self> {
         Arc::new(Self {
             trace,
+            keeps_log,
             state: Mutex::default(),
         })
     }
 
     /// A node was told that an entry is committed.
-    pub(crate) fn committed(&self, node: usize, index: u64, term: u64, hash: u64) {
-        let mut state = self.state();
+    pub(crate) fn committed(&self, node: usize, index: u64, term: u64, bytes: &[u8]) {
+        let (mut state, hash) = (self.state(), xxh3_64(bytes));
+        if self.keeps_log {
+            state.log.entry(index).or_insert_with(|| bytes.to_vec());
+        }
         let (first_term, first_hash, first) = *state.entries.entry(index).or_insert((term, hash, node));
         if (first_term, first_hash) != (term, hash) {
             self.trace.find(format!(
@@ -82,6 +93,16 @@ impl Ledger {
             self.trace.find(format!(
                 "state: behind entry {index} it is {hash:016x} on node {node}, and {first:016x} on node {other}"
             ));
+        }
+    }
+
+    /// Checks the invariants of the states that the committed entries give, up to the last state that a node had.
+    pub(crate) fn check_invariants(&self) {
+        let state = self.state();
+        if let Some((index, (hash, _))) = state.states.last_key_value()
+            && let Err(finding) = invariants::check(&state.log, (*index, *hash))
+        {
+            self.trace.find(format!("state: {finding}"));
         }
     }
 

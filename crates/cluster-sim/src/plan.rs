@@ -110,6 +110,8 @@ pub(crate) const FIRST_WITH_TOPIC: u64 = 2_000_000;
 pub(crate) const FIRST_WITH_JOB_FEATURES: u64 = 3_000_000;
 /// From this seed on, nodes also erase deleted contents every few seconds.
 const FIRST_WITH_ERASURE: u64 = 4_000_000;
+/// From this seed on, clients also run workflows.
+pub(crate) const FIRST_WITH_WORKFLOWS: u64 = 5_000_000;
 /// How far the clocks of two machines may run apart, in thousandths.
 pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use history::jobs::{Drain, FEATURE_QUEUES, PLAIN_QUEUES, Worker};
-use history::{History, Recorder, Report, Verdict, check};
+use history::{History, Recorder, Report, Verdict, check, workflows};
 use simulator::Random;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -18,7 +18,9 @@ use crate::durability;
 use crate::ledger::Ledger;
 use crate::network::{SimNetwork, address};
 use crate::node::{Machine, Site, runtime, step};
-use crate::plan::{FIRST_WITH_JOB_FEATURES, FIRST_WITH_JOBS, FIRST_WITH_TOPIC, LASTS_MAX, Plan};
+use crate::plan::{
+    FIRST_WITH_JOB_FEATURES, FIRST_WITH_JOBS, FIRST_WITH_TOPIC, FIRST_WITH_WORKFLOWS, LASTS_MAX, Plan,
+};
 use crate::trace::Trace;
 
 /// How far time goes at once, in microseconds.
@@ -64,6 +66,9 @@ const REQUIRED_OF_JOBS: [(&str, u64); 3] = [
 /// The clients that work on jobs, and the longest pause between two calls of one.
 const WORKERS: Range<u32> = 100..103;
 const WORKER_THINK: u64 = 150_000;
+/// The same for workflows.
+const WORKFLOW_WORKERS: Range<u32> = 200..203;
+const WORKFLOW_THINK: u64 = 150_000;
 
 /// What a run came to.
 #[derive(Debug)]
@@ -114,7 +119,7 @@ pub(crate) fn run(seed: u64, bug: Option<Bug>, prints: bool) -> Outcome {
     let site = Site {
         seed,
         network,
-        ledger: Ledger::new(Arc::clone(&trace)),
+        ledger: Ledger::new(Arc::clone(&trace), seed >= FIRST_WITH_WORKFLOWS),
         trace,
         bug,
         plan,
@@ -145,7 +150,7 @@ impl Run {
         }
         let mut first = self.client(0);
         let (has_jobs, has_topic) = (self.has_jobs(), self.site.seed >= FIRST_WITH_TOPIC);
-        let job_queues = self.job_queues();
+        let (job_queues, has_workflows) = (self.job_queues(), self.has_workflows());
         let made = self.clients.spawn(async move {
             first.create_queues().await;
             if has_topic {
@@ -153,6 +158,9 @@ impl Run {
             }
             if has_jobs {
                 first.create_job_queues(job_queues).await;
+            }
+            if has_workflows {
+                first.create_workflow_queues().await;
             }
         });
         if !self.until(FORMING_MAX, false, |run| {
@@ -165,6 +173,15 @@ impl Run {
         }
         let lasts = u64::try_from(self.site.plan.faults_for.as_micros()).unwrap_or(0);
         let until = self.site.trace.now() + lasts + CALM_FOR;
+        self.start_clients(until);
+        self.until(lasts, true, |_| false);
+        self.heal()?;
+        self.until(until.saturating_sub(self.site.trace.now()), false, |_| false);
+        self.drain()
+    }
+
+    fn start_clients(&mut self, until: u64) {
+        let (has_jobs, has_workflows) = (self.has_jobs(), self.has_workflows());
         let (producers, consumers, think) = (
             self.site.plan.producers,
             self.site.plan.consumers,
@@ -189,10 +206,15 @@ impl Run {
             let worker = Worker::new(process, queues, WORKER_THINK, move |bound| random.below(bound));
             self.clients.spawn(client.run_jobs(worker, until));
         }
-        self.until(lasts, true, |_| false);
-        self.heal()?;
-        self.until(until.saturating_sub(self.site.trace.now()), false, |_| false);
-        self.drain()
+        for process in WORKFLOW_WORKERS.filter(|_| has_workflows) {
+            let (client, mut random) = (self.client(process), Random::new(self.random.next_u64()));
+            let worker = workflows::Worker::new(process, WORKFLOW_THINK, move |bound| random.below(bound));
+            self.clients.spawn(client.run_workflows(worker, until));
+        }
+    }
+
+    fn has_workflows(&self) -> bool {
+        self.site.seed >= FIRST_WITH_WORKFLOWS
     }
 
     fn has_jobs(&self) -> bool {
@@ -330,8 +352,16 @@ impl Run {
             self.clients
                 .spawn(client.run_jobs(Drain::new(&self.recorder, self.job_queues()), u64::MAX))
         });
+        let workflows = self.has_workflows().then(|| {
+            let mut client = self.client(1_002);
+            client.stay();
+            let drain = workflows::Drain::new(client.process, &self.recorder.workflow_operations());
+            self.clients.spawn(client.run_workflows(drain, u64::MAX))
+        });
         let is_done = self.until(DRAINING_MAX, false, |run| {
-            drained.is_finished() && jobs.iter().all(|jobs| jobs.is_finished()) && run.are_equal()
+            drained.is_finished()
+                && jobs.iter().chain(&workflows).all(|jobs| jobs.is_finished())
+                && run.are_equal()
         });
         if !is_done {
             self.site
@@ -459,6 +489,7 @@ impl Run {
             queues: QUEUES.iter().map(|queue| queue.recorded()).collect(),
             operations,
             job_operations: self.recorder.job_operations(),
+            workflow_operations: self.recorder.workflow_operations(),
             faults,
             drained_from_micros: drained_from,
             straggle_micros: STRAGGLE,
@@ -471,6 +502,13 @@ impl Run {
             required.extend(REQUIRED_OF_JOBS);
         }
         let report = check(&history, &required);
+        if self.has_workflows() {
+            self.site.ledger.check_invariants();
+            let finished = report.coverage.get(history::coverage::WORKFLOW_FINISHED);
+            if finished.is_none_or(|count| *count == 0) {
+                trace.find("liveness: no workflow has finished".to_owned());
+            }
+        }
         let proof = proof(&history, &report);
         let (hash, lines) = trace.hash();
         let mut counts: Vec<_> = trace.counts().into_iter().collect();
@@ -492,19 +530,23 @@ fn proof(history: &History, report: &Report) -> Vec<String> {
     let Verdict::Fail(violations) = &report.verdict else {
         return Vec::new();
     };
-    let named: BTreeSet<(bool, usize)> = violations
+    let named: BTreeSet<(bool, bool, usize)> = violations
         .iter()
         .take(3)
         .flat_map(|violation| {
-            violation
-                .operations
-                .iter()
-                .map(|place| (violation.rule.is_about_jobs(), *place))
+            violation.operations.iter().map(|place| {
+                (
+                    violation.rule.is_about_workflows(),
+                    violation.rule.is_about_jobs(),
+                    *place,
+                )
+            })
         })
         .collect();
-    let text = |(is_job, place): (bool, usize)| match is_job {
-        true => format!("{place}: {:?}", history.job_operations[place]),
-        false => format!("{place}: {:?}", history.operations[place]),
+    let text = |named: (bool, bool, usize)| match named {
+        (true, _, place) => format!("{place}: {:?}", history.workflow_operations[place]),
+        (false, true, place) => format!("{place}: {:?}", history.job_operations[place]),
+        (false, false, place) => format!("{place}: {:?}", history.operations[place]),
     };
     named.into_iter().map(text).collect()
 }

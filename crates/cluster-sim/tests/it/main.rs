@@ -32,6 +32,14 @@ fn keep_their_promises(first: u64) -> String {
     output
 }
 
+/// Adds up one counter of the runs that printed this.
+fn total(output: &str, name: &str) -> u64 {
+    let counts = output
+        .split(", ")
+        .filter_map(|count| count.strip_prefix(name)?.trim().parse::<u64>().ok());
+    counts.sum()
+}
+
 #[test]
 fn seeds_1_to_20_keep_every_promise() {
     keep_their_promises(1);
@@ -58,11 +66,32 @@ fn twenty_seeds_with_jobs_keep_every_promise() {
         coverage::JOB_FOLLOWED,
         coverage::JOB_TICKED,
     ] {
-        let counts = output
-            .split(", ")
-            .filter_map(|count| count.strip_prefix(name)?.trim().parse::<u64>().ok());
-        let count: u64 = counts.sum();
+        let count = total(&output, name);
         assert!(count >= SEEDS_PER_TEST / 2, "{name}: {count}");
+    }
+}
+
+#[test]
+fn five_seeds_with_workflows_keep_every_promise() {
+    let mut output = String::new();
+    for seed in 5_000_000..5_000_005 {
+        let run = play(&[&seed.to_string()]);
+        assert_ne!(run.verdict, Verdict::Fail, "seed {seed}:\n{}", run.output);
+        output.push_str(&run.output.replace('\n', ", "));
+    }
+    // One seed may be too short for these.
+    for name in [
+        coverage::WORKFLOW_SERIAL,
+        coverage::WORKFLOW_UNDER_FAULTS,
+        coverage::WORKFLOW_STEP_AGAIN,
+        coverage::WORKFLOW_GATHERED,
+        coverage::WORKFLOW_SLEPT,
+        coverage::WORKFLOW_SIGNALLED,
+        coverage::WORKFLOW_TOO_LATE,
+        coverage::WORKFLOW_LEASE_LOST,
+        coverage::WORKFLOW_REPLAYED,
+    ] {
+        assert!(total(&output, name) > 0, "{name}:\n{output}");
     }
 }
 

@@ -1,0 +1,235 @@
+//! Turns the calls about one job of a workflow into requests to a broker, and its answers into what a history records.
+
+use broker::{Broker, BrokerError, PartQuery};
+use history::jobs::{JobReply, JobState};
+use history::workflows::{
+    Action, Counts, Part, PartType, QUEUES, WaitFor, Work, WorkflowReply, WorkflowView, queue_of,
+};
+use job_core::limits::PARTS_PER_PAGE_MAX;
+use job_core::{Job, PartName, PartSearch, Spec, State, WORKFLOWS_LEVEL, Wait};
+use queue_core::{
+    EnqueueEntry, FollowUp, Handle, JobAnswer, JobCall, JobStep, NewPart, PartValue, Success, WorkflowCall,
+    WorkflowError, WorkflowStep,
+};
+use types::QueueKey;
+
+use crate::clients::key;
+use crate::job_forms::{entry_of, job_id, new_job, reply};
+use crate::jobs::work_step;
+
+/// Makes a call that needs no lease.
+pub(crate) async fn act(broker: Broker, id: String, action: Action) -> Result<WorkflowReply, BrokerError> {
+    match action {
+        Action::Submit => {
+            let submitted = broker.submit_jobs(home(&id), vec![entry(&id, &id)]).await?;
+            submitted
+                .into_iter()
+                .try_for_each(|submitted| submitted.result.map(drop))?;
+            Ok(WorkflowReply::Done)
+        }
+        Action::Show => show(&broker, &id).await,
+        Action::List => list(&broker, &id).await.map(WorkflowReply::Parts),
+        Action::Replay => tell_job(&broker, &id, JobStep::Replay).await,
+        Action::Signal { name, value } => {
+            let signal = WorkflowStep::Signal {
+                name: part_name(&name),
+                digest: Spec::digest_of(None, 0, value.as_bytes()),
+                value: PartValue(value.as_bytes().into()),
+            };
+            tell(&broker, &id, signal, |_, _| WorkflowReply::Done).await
+        }
+        Action::Work(..) => unreachable!("a worker's call needs its handle"),
+    }
+}
+
+/// Makes the call of a worker.
+pub(crate) async fn work(
+    broker: Broker,
+    id: String,
+    handle: Handle,
+    work: Work,
+) -> Result<WorkflowReply, BrokerError> {
+    match work {
+        Work::Run(_) => unreachable!("the code of a step sends nothing"),
+        Work::Record { name, value } => record(&broker, &id, handle, (name, value)).await,
+        Work::Spawn(children) => {
+            let children = children.iter().map(|(name, id)| {
+                let (queue, entry) = (home(id).name, entry(id, name));
+                NewPart::Child(part_name(name), FollowUp { queue, entry })
+            });
+            let stored = |_, parts: &[_]| {
+                WorkflowReply::Parts(parts.iter().map(|stored| part(stored, None)).collect())
+            };
+            tell(
+                &broker,
+                &id,
+                WorkflowStep::Add(handle, children.collect()),
+                stored,
+            )
+            .await
+        }
+        Work::Wait(wait) => {
+            let wait = Wait {
+                target: match wait.target {
+                    WaitFor::Time => job_core::WaitFor::Time,
+                    WaitFor::Signal => job_core::WaitFor::Signal,
+                    WaitFor::Children => job_core::WaitFor::Children,
+                },
+                name: part_name(&wait.name),
+                seconds: wait.seconds,
+            };
+            let waited = |state, _: &[_]| match state == State::Running {
+                true => WorkflowReply::Done,
+                false => WorkflowReply::Waiting,
+            };
+            tell(&broker, &id, WorkflowStep::Wait(handle, wait), waited).await
+        }
+        Work::Succeed(output) => {
+            let success = Success {
+                id: job_id(&id),
+                handle,
+                result: None,
+                output: Some(output.as_bytes().into()),
+                follow_ups: Vec::new(),
+            };
+            broker.succeed_job(home(&id), success).await.map(done)
+        }
+        Work::Fail => {
+            let failure = work_step(history::jobs::Work::Fail, String::new());
+            tell_job(&broker, &id, JobStep::Work(handle, failure)).await
+        }
+    }
+}
+
+/// Records a step, and reads the first result of one that is known.
+async fn record(
+    broker: &Broker,
+    id: &str,
+    handle: Handle,
+    (name, value): (String, String),
+) -> Result<WorkflowReply, BrokerError> {
+    let step = NewPart::Step {
+        name: part_name(&name),
+        value: PartValue(value.as_bytes().into()),
+        millis: 0,
+    };
+    let stored = |_, parts: &[queue_core::Part]| {
+        let new = parts.iter().filter(|stored| stored.is_new);
+        WorkflowReply::Parts(new.map(|stored| part(stored, Some(value.as_bytes()))).collect())
+    };
+    let reply = tell(broker, id, WorkflowStep::Add(handle, vec![step]), stored).await?;
+    if reply != WorkflowReply::Parts(Vec::new()) {
+        return Ok(reply);
+    }
+    let mut parts = list(broker, id).await?;
+    parts.retain(|part| part.kind == PartType::Step && part.name == name);
+    Ok(WorkflowReply::Parts(parts))
+}
+
+async fn tell(
+    broker: &Broker,
+    id: &str,
+    step: WorkflowStep,
+    accepted: impl FnOnce(State, &[queue_core::Part]) -> WorkflowReply,
+) -> Result<WorkflowReply, BrokerError> {
+    broker.require_level(WORKFLOWS_LEVEL)?;
+    let answer = broker
+        .tell_workflow(home(id), WorkflowCall { id: job_id(id), step })
+        .await?;
+    Ok(match answer.parts {
+        Ok(parts) => accepted(answer.state, &parts),
+        Err(WorkflowError::LeaseLost) => WorkflowReply::LeaseLost,
+        Err(WorkflowError::TooLate) => WorkflowReply::TooLate,
+        Err(error) => WorkflowReply::Refused(format!("{error:?}")),
+    })
+}
+
+async fn tell_job(broker: &Broker, id: &str, step: JobStep) -> Result<WorkflowReply, BrokerError> {
+    broker
+        .tell_job(home(id), JobCall { id: job_id(id), step })
+        .await
+        .map(done)
+}
+
+async fn show(broker: &Broker, id: &str) -> Result<WorkflowReply, BrokerError> {
+    let Some(job) = broker.job(home(id), job_id(id)).await?.job else {
+        return Ok(WorkflowReply::NotFound);
+    };
+    let mut shown = view(&job);
+    if job.state == State::Succeeded {
+        let output = broker.job_output(home(id), job_id(id)).await?;
+        shown.output = output.map(|output| text(&output.bytes));
+    }
+    Ok(WorkflowReply::Job(shown))
+}
+
+/// The parts of a job fit on one page.
+async fn list(broker: &Broker, id: &str) -> Result<Vec<Part>, BrokerError> {
+    let query = PartQuery {
+        key: home(id),
+        id: job_id(id),
+        search: PartSearch::default(),
+        max: PARTS_PER_PAGE_MAX,
+        with_outputs: true,
+    };
+    let page = broker.job_parts(query).await?;
+    Ok(page
+        .parts
+        .iter()
+        .map(|listed| part(listed, page.output(listed)))
+        .collect())
+}
+
+fn done(answer: JobAnswer) -> WorkflowReply {
+    match reply(answer) {
+        JobReply::Unknown => WorkflowReply::Unknown,
+        JobReply::Refused(reason) => WorkflowReply::Refused(reason),
+        JobReply::NotFound => WorkflowReply::NotFound,
+        JobReply::LeaseLost => WorkflowReply::LeaseLost,
+        JobReply::Created(_) | JobReply::Job(_) | JobReply::Claimed(_) | JobReply::Done => {
+            WorkflowReply::Done
+        }
+    }
+}
+
+pub(crate) fn view(job: &Job) -> WorkflowView {
+    let totals = job
+        .workflow()
+        .and_then(|workflow| workflow.totals)
+        .unwrap_or_default();
+    WorkflowView {
+        id: job.spec.id.to_string(),
+        state: JobState::named(job.state.name()),
+        counts: Counts {
+            parts: totals.count() as usize,
+            children: totals.child_count() as usize,
+            succeeded: totals.children[State::Succeeded as usize] as usize,
+        },
+        waiting_for: job.awaited().map(|(wait, _)| wait.name.to_string()),
+        output: None,
+    }
+}
+
+fn part(stored: &queue_core::Part, output: Option<&[u8]>) -> Part {
+    Part {
+        child: stored.child.as_ref().map(|(_, id)| id.to_string()),
+        output: output.map(text),
+        ..Part::named(stored.key.kind.name(), &stored.key.name, stored.state.name())
+    }
+}
+
+fn entry(id: &str, payload: &str) -> EnqueueEntry {
+    entry_of(&home(id), new_job(id, payload), payload, None)
+}
+
+fn home(id: &str) -> QueueKey {
+    key(QUEUES[queue_of(id)])
+}
+
+fn part_name(name: &str) -> PartName {
+    name.parse().expect("programs have valid names")
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
