@@ -42,7 +42,7 @@ usage: cluster-sim SEED [--bug NAME] [--trace] [--log FILTER]
 
 Plays a seed. Ends with 0 if every promise was kept, 1 if one was broken, 3 if too little happened to say so.
 Seeds from 1000000 on run background jobs beside messages, and from 3000000 on also a schedule, limits, timeouts and follow-ups.
-Seeds from 5000000 on also run workflows, and fail if none of them finishes.
+Seeds from 5000000 on run workflows, every eighth with all of the above, and fail if no workflow finishes.
   --bug NAME     plants a bug, which the run may find
   --trace        prints everything that happens
   --log FILTER   prints the log of the nodes

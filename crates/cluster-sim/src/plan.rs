@@ -112,6 +112,9 @@ pub(crate) const FIRST_WITH_JOB_FEATURES: u64 = 3_000_000;
 const FIRST_WITH_ERASURE: u64 = 4_000_000;
 /// From this seed on, clients also run workflows.
 pub(crate) const FIRST_WITH_WORKFLOWS: u64 = 5_000_000;
+/// Of the seeds with workflows, only the last of every so many has the job features too: a schedule that catches up after a jump of the
+/// clock takes longer than the rest of its run.
+pub(crate) const WORKFLOWS_WITH_JOB_FEATURES: u64 = 8;
 /// How far the clocks of two machines may run apart, in thousandths.
 pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 

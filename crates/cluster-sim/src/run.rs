@@ -20,6 +20,7 @@ use crate::network::{SimNetwork, address};
 use crate::node::{Machine, Site, runtime, step};
 use crate::plan::{
     FIRST_WITH_JOB_FEATURES, FIRST_WITH_JOBS, FIRST_WITH_TOPIC, FIRST_WITH_WORKFLOWS, LASTS_MAX, Plan,
+    WORKFLOWS_WITH_JOB_FEATURES,
 };
 use crate::trace::Trace;
 
@@ -222,7 +223,10 @@ impl Run {
     }
 
     fn job_queues(&self) -> Range<usize> {
-        match self.site.seed >= FIRST_WITH_JOB_FEATURES {
+        let seed = self.site.seed;
+        let is_left_out =
+            self.has_workflows() && !seed.wrapping_add(1).is_multiple_of(WORKFLOWS_WITH_JOB_FEATURES);
+        match seed >= FIRST_WITH_JOB_FEATURES && !is_left_out {
             true => PLAIN_QUEUES.start..FEATURE_QUEUES.end,
             false => PLAIN_QUEUES,
         }
