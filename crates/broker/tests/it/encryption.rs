@@ -27,7 +27,7 @@ impl KeyWrap for Numbered {
 }
 
 /// Returns a follower and its leader, with these seal keys and a queue.
-async fn pair(seal_keys: [u8; 2]) -> (SharedLog, Running, Running) {
+pub(crate) async fn pair(seal_keys: [u8; 2]) -> (SharedLog, Running, Running) {
     let log = SharedLog::new(2);
     let [front, leader] = [0, 1].map(|node| {
         log.set_encryption(Encryption {

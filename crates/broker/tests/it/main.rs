@@ -94,3 +94,5 @@ mod topic_model;
 mod topics;
 #[cfg(test)]
 mod wakes;
+#[cfg(test)]
+mod workflows;

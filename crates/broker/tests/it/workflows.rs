@@ -1,0 +1,437 @@
+//! The parts of jobs on the disk, under quotas and encrypted, and what wakes a parent while no request arrives.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::{
+    Broker, BrokerError, PartQuery, Receive, Received, Reply, Request, Writable, decode_reply,
+    decode_request, encode_reply, encode_request,
+};
+use job_core::{
+    Failure, FailureClass, JobId, PartKey, PartSearch, PartState, PartType, State, Via, Wait, WaitFor, Word,
+};
+use queue_core::{
+    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, LEVEL, NewPart, OperatorChange,
+    Part, PartValue, QueueError, Quota, Quotas, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
+    WorkflowStep,
+};
+use types::{Slot, WallTime};
+
+use crate::encryption::pair;
+use crate::forwarded::{example_handle, fixture};
+use crate::node::{Node, text_of};
+use crate::requests::{create, entry, key};
+use crate::served::{Driver, Served, Settings, receive, until};
+use crate::store::{consume, job_entry, small};
+
+by_both_drivers!(
+    values_outlive_cleaning_and_restarts,
+    a_full_disk_takes_only_short_steps_repetitions_and_waits,
+    a_quota_refuses_children_and_signals_before_steps,
+    a_page_ends_after_a_mebibyte_of_outputs,
+);
+
+fn id(number: usize) -> JobId {
+    format!("job-{number}").parse().unwrap()
+}
+
+fn job(number: usize) -> EnqueueEntry {
+    let mut entry = job_entry(number);
+    entry.job.as_mut().unwrap().via = Via::Call;
+    entry
+}
+
+/// Returns a call about job 0.
+fn call(step: WorkflowStep) -> WorkflowCall {
+    WorkflowCall { id: id(0), step }
+}
+
+fn step(name: &str, value: &str) -> NewPart {
+    NewPart::Step {
+        name: name.parse().unwrap(),
+        value: PartValue(value.as_bytes().into()),
+        millis: 12,
+    }
+}
+
+fn child(queue: &str, number: usize, payload: &str) -> NewPart {
+    let entry = EnqueueEntry {
+        job: job(number).job,
+        ..entry(payload)
+    };
+    let queue = key(queue).name;
+    NewPart::Child(format!("c.{number}").parse().unwrap(), FollowUp { queue, entry })
+}
+
+fn signal(name: &str, value: &str) -> WorkflowStep {
+    WorkflowStep::Signal {
+        name: name.parse().unwrap(),
+        value: PartValue(Arc::from(value.as_bytes())),
+        digest: [1; 8],
+    }
+}
+
+fn wait(handle: Handle, target: WaitFor, seconds: u32) -> WorkflowStep {
+    let name = "c".parse().unwrap();
+    WorkflowStep::Wait(
+        handle,
+        Wait {
+            target,
+            name,
+            seconds,
+        },
+    )
+}
+
+fn request(step: WorkflowStep) -> Request {
+    let call = Box::new(call(step));
+    Request::write(key("q"), |queue| Command::Workflow { queue, call })
+}
+
+fn about(queue: &str, number: usize, step: JobStep) -> Request {
+    let call = Box::new(JobCall { id: id(number), step });
+    Request::write(key(queue), |queue| Command::Job { queue, call })
+}
+
+/// Returns a node on which job 0 runs, and its lease.
+fn running() -> (Node, Handle) {
+    let raise = Request::Internal(Command::RaiseLevel { level: LEVEL });
+    let mut node = Node::with(&[raise, create("q", &[]), create("next", &[])]);
+    let entries = vec![job(0)];
+    node.ask(Request::write(key("q"), |queue| Command::Enqueue {
+        queue,
+        entries,
+    }));
+    let handle = node.take("q").unwrap().delivery.handle;
+    (node, handle)
+}
+
+/// Returns a node on which job 0 waits, with a child in the queue `next`, and a claim that is parked for it.
+fn waiting(target: WaitFor, seconds: u32) -> (Node, u64) {
+    let (mut node, handle) = running();
+    node.ask(request(WorkflowStep::Add(
+        handle,
+        vec![step("s", "[42]"), child("next", 1, "part")],
+    )));
+    node.ask(request(wait(handle, target, seconds)));
+    let claim = Receive {
+        worker: Some(Word::known("worker")),
+        ..node.receive("q", 20)
+    };
+    let claim = node.submit(Request::Receive(claim));
+    node.settle();
+    assert_eq!(node.take_reply(claim), None);
+    (node, claim)
+}
+
+#[test]
+fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
+    let (mut node, claim) = waiting(WaitFor::Children, 60);
+    let handle = node.take("next").unwrap().delivery.handle;
+    node.ask(about("next", 1, JobStep::Work(handle, WorkStep::Succeed(None))));
+    assert_eq!(node.text(claim).as_deref(), Some("work"), "its child");
+
+    let (mut node, claim) = waiting(WaitFor::Signal, 60);
+    node.ask(request(signal("c", "true")));
+    assert_eq!(node.text(claim).as_deref(), Some("work"), "its signal");
+    node.restart();
+    let mut contents = Vec::from_iter(node.contents().into_values());
+    contents.sort();
+    assert_eq!(contents, [b"[42]", b"part", b"true", b"work"]);
+
+    let (mut node, claim) = waiting(WaitFor::Time, 5);
+    node.pass_seconds(4);
+    assert_eq!(node.take_reply(claim), None);
+    node.pass_seconds(2);
+    assert_eq!(node.text(claim).as_deref(), Some("work"), "its time");
+
+    let (mut node, claim) = waiting(WaitFor::Children, 60);
+    node.ask(Request::purge_queue(key("next")));
+    node.pass_seconds(2);
+    assert_eq!(node.text(claim).as_deref(), Some("work"), "a purge");
+}
+
+#[test]
+fn the_children_of_a_cancelled_job_are_cancelled_without_another_request() {
+    let (mut node, _) = waiting(WaitFor::Children, 60);
+    node.ask(about("q", 0, JobStep::Cancel { is_forced: false }));
+    node.pass_seconds(2);
+    assert_eq!(Vec::from_iter(node.contents().into_values()), [b"[42]"]);
+}
+
+#[test]
+fn a_repeated_call_writes_no_contents() {
+    let (mut node, handle) = running();
+    let long = "1".repeat(9_000);
+    let add = || {
+        request(WorkflowStep::Add(
+            handle,
+            vec![step("s", &long), child("next", 1, &long)],
+        ))
+    };
+    node.ask(add());
+    let again = node.submit(add());
+    assert!(node.turn().entry_bytes < 300);
+    let Some(Reply::Workflow(answer)) = node.take_reply(again) else {
+        panic!("it was refused")
+    };
+    assert_eq!(
+        answer.parts.unwrap()[0].output.map(|(_, bytes)| bytes),
+        Some(9_000)
+    );
+}
+
+#[test]
+fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
+    let part = |kind, state| Part {
+        key: PartKey {
+            kind,
+            name: "c.1".parse().unwrap(),
+        },
+        state,
+        started: WallTime::from_millis(1_000),
+        ended: Some(WallTime::from_millis(2_000)),
+        output: (kind == PartType::Step).then_some((Slot(3), 4)),
+        child: (kind == PartType::Child).then(|| (key("next").name, id(1))),
+        error: (kind == PartType::Child)
+            .then(|| Failure::new(FailureClass::Permanent, Word::known("boom"), "it broke")),
+        is_new: kind == PartType::Step,
+    };
+    let states = [
+        PartState::Job(State::Succeeded),
+        PartState::Job(State::Quarantined),
+        PartState::Lost,
+        PartState::TimedOut,
+    ];
+    let parts = PartType::ALL
+        .into_iter()
+        .zip(states)
+        .map(|(kind, state)| part(kind, state));
+    let errors = [
+        WorkflowError::LeaseLost,
+        WorkflowError::NotAJob,
+        WorkflowError::FifoParent,
+        WorkflowError::Ended,
+        WorkflowError::TooLate,
+        WorkflowError::OtherValue,
+        WorkflowError::TooManyChildren,
+        WorkflowError::TooManyParts,
+        WorkflowError::TooManySignals,
+        WorkflowError::TooDeep,
+        WorkflowError::OtherChild(3),
+        WorkflowError::Part(3, FollowUpError::Conflict),
+    ];
+    let line = |name, bytes: &[u8]| {
+        format!(
+            "{name} {}\n",
+            String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")))
+        )
+    };
+    let (handle, mut written) = (example_handle(), String::new());
+    let add = WorkflowStep::Add(handle, vec![step("s", "[42]"), child("next", 1, "part")]);
+    for request in [add, wait(handle, WaitFor::Children, 60), signal("go", "true")].map(request) {
+        let bytes = encode_request(&request);
+        assert_eq!(decode_request(&bytes), Ok(request));
+        written += &line("request", &bytes);
+    }
+    for parts in [Ok(parts.collect())].into_iter().chain(errors.map(Err)) {
+        let state = State::Running;
+        let reply = Reply::Workflow(Box::new(WorkflowAnswer { state, parts }));
+        let bytes = encode_reply(&reply);
+        assert_eq!(decode_reply(&bytes), Ok(reply));
+        written += &line("reply", &bytes);
+    }
+    assert_eq!(written, fixture("forward-workflows.txt", &written));
+}
+
+/// Submits job 0 to a queue that has no other message, and returns its lease.
+async fn start(broker: &Broker) -> Handle {
+    broker.submit_jobs(key("q"), vec![job(0)]).await.unwrap();
+    let Received { messages, take } = receive(broker.clone(), 20).await.unwrap();
+    take.into_iter().for_each(broker::Take::delivered);
+    messages[0].delivery.handle
+}
+
+/// Returns how many parts a call has added.
+async fn tell(broker: &Broker, step: WorkflowStep) -> Result<usize, BrokerError> {
+    let parts = broker.tell_workflow(key("q"), call(step)).await?.parts.unwrap();
+    Ok(parts.iter().filter(|part| part.is_new).count())
+}
+
+/// Returns the outputs of the parts of job 0, page by page.
+async fn pages(broker: &Broker) -> Vec<Vec<String>> {
+    let (mut pages, mut search) = (Vec::new(), PartSearch::default());
+    loop {
+        let query = PartQuery {
+            key: key("q"),
+            id: id(0),
+            search: search.clone(),
+            max: 1_000,
+            with_outputs: true,
+        };
+        let page = broker.job_parts(query).await.unwrap();
+        let outputs = page.parts.iter().filter_map(|part| page.output(part));
+        pages.push(
+            outputs
+                .map(|text| String::from_utf8(text.to_vec()).unwrap())
+                .collect(),
+        );
+        if !page.has_more {
+            return pages;
+        }
+        search.after = page.parts.last().map(|part| part.key.clone());
+    }
+}
+
+fn text(number: usize) -> String {
+    format!("<value {number}> {}", "v".repeat(2_000))
+}
+
+async fn values_outlive_cleaning_and_restarts(driver: Driver) {
+    const STEPS: usize = 40;
+    let settings = small(driver);
+    let served = Served::with_queue(&settings).await;
+    let (handle, passing) = (start(&served.broker).await, "p".repeat(8_000));
+    tell(&served.broker, signal("go", &text(STEPS))).await.unwrap();
+    for number in 0..STEPS {
+        // The known step in front gives the new one another ordinal than its place among the new.
+        let parts = [
+            step("10", &text(0)),
+            step(&format!("{}", 10 + number), &text(number)),
+        ];
+        let parts = parts[usize::from(number == 0)..].to_vec();
+        assert_eq!(
+            tell(&served.broker, WorkflowStep::Add(handle, parts)).await,
+            Ok(1)
+        );
+        for _ in 0..8 {
+            served.send(&passing).await.unwrap();
+            assert_eq!(consume(&served, "q", 10).await, [&*passing]);
+        }
+    }
+    until("values are copied forward", || {
+        served.clock.advance(Duration::from_millis(10));
+        served.counts.now().copied_bytes > 0
+    })
+    .await;
+    let (cut, stopped) = (served.disk.fork().crash(5), served.stop().kill());
+    for disk in [cut, stopped] {
+        let served = Served::start(&disk, &settings);
+        assert!(served.report.as_ref().unwrap().snapshot.is_some());
+        assert_eq!(
+            pages(&served.broker).await,
+            [Vec::from_iter((0..=STEPS).map(text))]
+        );
+        served.stop();
+    }
+}
+
+async fn a_full_disk_takes_only_short_steps_repetitions_and_waits(driver: Driver) {
+    let settings = Settings {
+        reserve_bytes: Some(512 << 10),
+        has_real_time: true,
+        ..small(driver)
+    };
+    let served = Served::with_queue(&settings).await;
+    let (broker, handle) = (&served.broker, start(&served.broker).await);
+    let add = |part| WorkflowStep::Add(handle, vec![part]);
+    let calls = |number| {
+        [
+            add(step(&format!("s{number}"), &text(0))),
+            add(child("q", number, &text(1))),
+            signal(&format!("s{number}"), "1"),
+        ]
+    };
+    for call in calls(1) {
+        assert_eq!(tell(broker, call).await, Ok(1));
+    }
+    served
+        .disk
+        .set_capacity(Some(served.disk.bytes_used() + (256 << 10)));
+    until("the disk is full", || broker.writable() == Writable::NoSends).await;
+    for (known, new) in calls(1).into_iter().zip(calls(2)) {
+        assert_eq!(tell(broker, new).await, Err(BrokerError::NoRoom));
+        assert_eq!(tell(broker, known).await, Ok(0));
+    }
+    assert_eq!(tell(broker, add(step("short", "2"))).await, Ok(1));
+    assert_eq!(tell(broker, wait(handle, WaitFor::Children, 600)).await, Ok(0));
+    assert_eq!(consume(&served, "q", 10).await, [text(1)]);
+    assert_eq!(consume(&served, "q", 10).await, ["work"]);
+    assert_eq!(pages(broker).await, [[&*text(0), "2", "1"]]);
+    served.stop();
+}
+
+async fn a_quota_refuses_children_and_signals_before_steps(driver: Driver) {
+    let served = Served::with_queue(&Settings::of(driver)).await;
+    let (broker, handle) = (&served.broker, start(&served.broker).await);
+    let (tenant, name) = (key("q").tenant, "shop".into());
+    broker
+        .operate(OperatorChange::CreateTenant { tenant, name })
+        .await
+        .unwrap();
+    let limit = |bytes| {
+        let quotas = Quotas {
+            bytes_max: Some(bytes),
+            ..Quotas::default()
+        };
+        broker.operate(OperatorChange::SetQuotas { tenant, quotas })
+    };
+    let add = |part| WorkflowStep::Add(handle, vec![part]);
+    let known = [
+        add(step("long", &"1".repeat(16_000))),
+        add(child("q", 1, "part")),
+        signal("first", "1"),
+    ];
+    for call in known.clone() {
+        assert_eq!(tell(broker, call).await, Ok(1));
+    }
+    let refused = Err(BrokerError::from(QueueError::QuotaExceeded(Quota::Bytes)));
+    // The account holds more than this, but less than twice as much, which is where results are refused.
+    limit(16_000).await.unwrap();
+    assert_eq!(tell(broker, add(child("q", 2, "part"))).await, refused);
+    assert_eq!(tell(broker, signal("second", "1")).await, refused);
+    assert_eq!(tell(broker, add(step("short", "2"))).await, Ok(1));
+    limit(5_000).await.unwrap();
+    assert_eq!(tell(broker, add(step("shorter", "3"))).await, refused);
+    for call in known.into_iter().chain([wait(handle, WaitFor::Children, 600)]) {
+        assert_eq!(tell(broker, call).await, Ok(0));
+    }
+    assert_eq!(consume(&served, "q", 10).await, ["part"]);
+    assert_eq!(consume(&served, "q", 10).await, ["work"]);
+    assert_eq!(pages(broker).await.concat().len(), 3);
+    served.stop();
+}
+
+async fn a_page_ends_after_a_mebibyte_of_outputs(driver: Driver) {
+    let served = Served::with_queue(&Settings::of(driver)).await;
+    let handle = start(&served.broker).await;
+    let values = Vec::from_iter((100..170).map(|number| format!("{number:16384}")));
+    for values in values.chunks(35) {
+        let parts = values.iter().map(|value| step(value.trim(), value)).collect();
+        assert_eq!(
+            tell(&served.broker, WorkflowStep::Add(handle, parts)).await,
+            Ok(35)
+        );
+    }
+    assert!(pages(&served.broker).await == [&values[..64], &values[64..]]);
+    served.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn steps_children_and_signals_are_encrypted_in_the_log() {
+    let (log, front, leader) = pair([1, 1]).await;
+    let secrets = ["a secret result", "a secret signal", "a secret payload"];
+    let handle = start(&front.broker).await;
+    let parts = vec![child("q", 1, secrets[2]), step("s", secrets[0])];
+    assert_eq!(tell(&front.broker, WorkflowStep::Add(handle, parts)).await, Ok(2));
+    assert_eq!(tell(&leader.broker, signal("go", secrets[1])).await, Ok(1));
+    assert_eq!(secrets.map(|secret| log.contains(secret)), [false; 3]);
+    for node in [&front, &leader] {
+        assert_eq!(pages(&node.broker).await, [&secrets[..2]]);
+    }
+    let received = receive(front.broker.clone(), 20).await.unwrap();
+    assert_eq!(text_of(&received.messages[0].content), secrets[2]);
+    drop(received);
+    front.stop();
+    leader.stop();
+}
