@@ -55,6 +55,7 @@ def parse() -> argparse.Namespace:
     verbs.add_parser("report", parents=[shown], help="shows the last comparison in a file again")
     verbs.add_parser("reactors", parents=[server, timed], help="compares --reactors 2 with the default")
     counting = verbs.add_parser("instructions", parents=[server], help="counts instructions under Valgrind")
+    counting.add_argument("--baseline", type=executable, help="an earlier binary to compare with")
     counting.add_argument("--profiles", type=Path, help="keeps the profile of each workload in this folder, for callgrind_annotate")
     return parser.parse_args()
 
@@ -99,7 +100,7 @@ def main() -> None:
             if options.verb == "reactors":
                 print(compare_reactors(options.holdfast, options.only, Effort(options.runs, options.secs, options.tries), data))
             else:
-                print(count_instructions(options.holdfast, options.only, data, options.profiles))
+                print(count_instructions(options.holdfast, options.baseline, options.only, data, options.profiles))
 
 
 if __name__ == "__main__":

@@ -47,12 +47,14 @@ WORKLOADS = {
         Workload("quoted", "full cycle, 4 KiB of JSON", "cycle", 4 * KIB, BATCHES, has_quotes=True),
     )
 }
+# No other broker has jobs, so only its instructions are counted.
+JOB = Workload("job", "submit, claim and succeed, 100 B", "job", 100, Shape(1, 1))
 
 
 def chosen(names: Iterable[str], pattern: str) -> list[Workload]:
     """Returns those of the workloads whose names begin with the pattern."""
     known = list(names)
-    found = [WORKLOADS[name] for name in known if re.match(pattern, name)]
+    found = [{**WORKLOADS, JOB.name: JOB}[name] for name in known if re.match(pattern, name)]
     if not found:
         sys.exit(f"no workload begins with {pattern}: they are {', '.join(known)}")
     return found

@@ -128,7 +128,7 @@ fn conda_program(name: &str, version: &str) -> Result<PathBuf> {
 }
 
 /// Returns the prefix that contains PostgreSQL. If the system has none, unpacks it: installing it would start a service.
-pub(crate) fn postgres() -> Result<PathBuf> {
+pub fn postgres() -> Result<PathBuf> {
     let mut versions = fs::read_dir("/usr/lib/postgresql")
         .into_iter()
         .flatten()

@@ -55,6 +55,8 @@ struct Binaries {
 
 /// Names a `dist` binary to measure instead of building one. The sections on sends need `hello` beside it.
 const MEASURED: &str = "MEASURED_HOLDFAST";
+/// Names the binary to compare with. Servers inherit it, so it has not the prefix of their settings.
+const PREVIOUS: &str = "PREVIOUS_HOLDFAST";
 
 fn main() -> ExitCode {
     let arguments = Vec::from_iter(env::args().skip(1));

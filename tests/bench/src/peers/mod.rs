@@ -3,4 +3,5 @@
 pub(crate) mod fauxqs;
 pub(crate) mod group_commit;
 pub(crate) mod http_peer;
+pub(crate) mod postgres;
 pub(crate) mod redis;

@@ -18,7 +18,7 @@ use crate::bar::Bar;
 use crate::peers::redis::{ALWAYS, Redis};
 use crate::report::{Report, grouped, median};
 
-const CONCURRENCY: &str = "16";
+pub(super) const CONCURRENCY: &str = "16";
 const BESIDE_BULLMQ: Bar = Bar::at_least(1.0, 2.0, "");
 const BESIDE_CELERY: Bar = Bar::at_least(2.0, 5.0, "");
 const BEYOND_SYNCS: Bar = Bar::bound(5.0, "ms");
@@ -154,17 +154,17 @@ fn compare(report: &mut Report, name: &str, jobs: u32, [ours, theirs]: [f64; 2],
     );
 }
 
-fn program(interpreter: impl AsRef<OsStr>, script: &str, jobs: u32) -> Command {
+pub(super) fn program(interpreter: impl AsRef<OsStr>, script: &str, jobs: u32) -> Command {
     let mut command = Command::new(interpreter);
     command.arg(programs().join(script)).arg(jobs.to_string());
     command
 }
 
-fn programs() -> PathBuf {
+pub(super) fn programs() -> PathBuf {
     root().join("xtask/peers")
 }
 
-fn on_server(command: &mut Command, server: &Server) -> Result<Value> {
+pub(super) fn on_server(command: &mut Command, server: &Server) -> Result<Value> {
     figures(command.envs([
         ("HOLDFAST_ENDPOINT", server.sqs_url().as_str()),
         ("HOLDFAST_ACCESS_KEY_ID", ACCESS_KEY_ID),
@@ -179,12 +179,12 @@ fn on_redis(command: &mut Command, durability: &mut String) -> Result<Value> {
     figures(command.env("REDIS_URL", redis.url()))
 }
 
-fn figures(command: &mut Command) -> Result<Value> {
+pub(super) fn figures(command: &mut Command) -> Result<Value> {
     let printed = capture(command)?;
     let last = printed.lines().next_back().unwrap_or_default();
     serde_json::from_str(last).with_context(|| format!("{command:?} printed {printed:?}"))
 }
 
-fn median_of(runs: &[Value], field: &str) -> f64 {
+pub(super) fn median_of(runs: &[Value], field: &str) -> f64 {
     median(runs.iter().filter_map(|run| run[field].as_f64()).collect())
 }

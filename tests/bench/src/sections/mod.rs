@@ -27,6 +27,7 @@ mod start;
 mod static_binary;
 mod survivor;
 mod topics;
+mod workflows;
 
 use anyhow::Result;
 
@@ -38,7 +39,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 47] = [
+pub(crate) const SECTIONS: [(&str, Section); 51] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -74,6 +75,10 @@ pub(crate) const SECTIONS: [(&str, Section); 47] = [
     ("job-libraries, sick worker", job_libraries::sick_worker),
     ("jobs, schedules through failovers", schedules::failover),
     ("jobs, idle schedules", schedules::idle),
+    ("workflows, steps", workflows::steps),
+    ("workflows, gather", workflows::gather),
+    ("workflows, sleepers", workflows::sleepers),
+    ("workflows, plain jobs", rivals::plain_jobs),
     ("topics", topics::run),
     ("console", console::run),
     ("cluster", cluster::run),

@@ -10,8 +10,8 @@ use anyhow::{Context, Result, ensure};
 use xtask::install::{apt_install, in_path};
 use xtask::tools::{root, run, target_dir};
 
-use crate::Bench;
 use crate::report::Report;
+use crate::{Bench, PREVIOUS};
 
 /// A longer run lets the brokers that keep everything in memory grow by gigabytes.
 const SECONDS_MAX: u32 = 2;
@@ -34,8 +34,27 @@ pub(super) fn reactors(bench: &Bench, report: &mut Report) -> Result<()> {
 
 /// Counts the instructions that a message takes.
 pub(super) fn instructions(bench: &Bench, report: &mut Report) -> Result<()> {
+    add_output(&mut counting(bench)?, report)
+}
+
+/// Compares the instructions of a send, and of a job without steps, with those of an earlier binary.
+pub(super) fn plain_jobs(bench: &Bench, report: &mut Report) -> Result<()> {
+    if env::var_os(PREVIOUS).is_none() {
+        report.text(&format!(
+            "Set `{PREVIOUS}` to the path of an earlier `dist` binary to compare with it."
+        ));
+        return Ok(());
+    }
+    add_output(counting(bench)?.args(["--only", "a-1-100|job"]), report)
+}
+
+fn counting(bench: &Bench) -> Result<Command> {
     require("valgrind")?;
-    add_output(&mut with_binary(bench, "instructions")?, report)
+    let mut command = with_binary(bench, "instructions")?;
+    if let Some(previous) = env::var_os(PREVIOUS) {
+        command.arg("--baseline").arg(path::absolute(previous)?);
+    }
+    Ok(command)
 }
 
 fn timed(bench: &Bench, verb: &str) -> Result<Command> {

@@ -10,12 +10,12 @@ use harness::Server;
 
 use super::deployment::{Deployment, over};
 use super::shards::Shards;
-use crate::Bench;
 use crate::bar::Bar;
 use crate::load::Scenario;
 use crate::peers::redis::{EVERY_SECOND, Redis};
 use crate::report::{Report, grouped, median};
 use crate::server::Readings;
+use crate::{Bench, PREVIOUS};
 
 const STORAGE: Bar = Bar::minimum(3.2, "x");
 const SMALLEST_SHARD: Bar = Bar::minimum(20.0, "%");
@@ -27,8 +27,6 @@ const PREVIOUS_VERSION: Bar = Bar::bound(1.03, "x");
 const ACCOUNTS: usize = 16;
 /// So little that two cores can fill four of them.
 const SHARD_BYTES_PER_SECOND: u32 = 2_000_000;
-/// Names the binary to compare with. Servers inherit it, so it has not the prefix of their settings.
-const PREVIOUS: &str = "PREVIOUS_HOLDFAST";
 const PAIRS: usize = 9;
 
 /// Compares one partition with four, on four shards of a fixed bandwidth.
