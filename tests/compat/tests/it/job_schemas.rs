@@ -30,6 +30,21 @@ POST /claims/{queue} - {}
 POST /jobs/{queue}/{id}/succeed plain {"lease":LEASE}
 POST /jobs/{queue} - {"jobs":[{"id":"c","run_at":"2020-01-01T00:00:00Z"},{"id":"a"}]}
 POST /jobs/{queue}/{id}/discard c {"code":"old"}
+PUT /jobs/{queue}/{id} p {}
+POST /claims/{queue} - {"lease_seconds":600}
+POST /jobs/{queue}/{id}/parts p {"lease":LEASE,"parts":[{"name":"s","output":[1],"duration_ms":5},{"name":"all.0","job":{"id":"kid","queue":"QUEUE","kind":"k"}}]}
+POST /jobs/{queue}/{id}/wait p {"lease":LEASE,"name":"t","for":"time","seconds":0}
+POST /jobs/{queue}/{id}/wait p {"lease":LEASE,"name":"all","for":"children"}
+PUT /jobs/{queue}/{id}/signals/{signal} p {"output":{"ok":true}}
+PUT /jobs/{queue}/{id}/signals/{signal} p {"output":{"ok":true}}
+GET /jobs/{queue}/{id} p {}
+GET /jobs/{queue}/{id}/parts p?type=child&prefix=all.&after=step.s {}
+POST /claims/{queue} - {"lease_seconds":600}
+POST /jobs/{queue}/{id}/fail kid {"lease":LEASE,"class":"permanent","code":"other","message":"m"}
+GET /jobs/{queue}/{id}/parts p?output=true&max=3 {}
+POST /claims/{queue} - {"lease_seconds":600}
+POST /jobs/{queue}/{id}/fail p {"lease":LEASE,"class":"permanent","code":"other"}
+POST /jobs/{queue}/{id}/replay p {"fresh":true}
 POST /quarantine/{queue}/replay - {"code":"bad","rate":5}
 GET /quarantine/{queue}/replay - {}
 DELETE /quarantine/{queue}/replay - {}
@@ -79,6 +94,7 @@ fn every_call_about_jobs_takes_and_answers_what_its_schemas_say() -> Result<()> 
                 .replace("QUEUE", queue)
                 .replace("HASH", &"0".repeat(64));
             let target = path.replace("{tenant}", "000000000000").replace("{queue}", queue);
+            let target = target.replace("{signal}", "go");
             let target = format!("{}?{query}", target.replace("{id}", name).replace("{name}", name));
             let reply = connection.request(method, &target, &[], body.as_bytes())?;
             let answer: Value = serde_json::from_slice(&reply.body)?;

@@ -134,3 +134,4 @@ mod webhooks;
 mod windows_settings;
 mod worker_contract;
 mod workers;
+mod workflows;

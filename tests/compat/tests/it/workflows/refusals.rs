@@ -1,0 +1,255 @@
+//! A call that is refused names the cause or the limit, and stores nothing.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use harness::cluster::Trio;
+use harness::rest::call_as;
+use harness::{Scratch, Server};
+use serde_json::{Value, json};
+
+use super::caller::{Caller, check_equal, child, step};
+
+/// The part that follows two good ones, the refusal, and a piece of its message.
+const BAD_PARTS: &str = r#"{"name":"a b","output":1} | 400 invalid | parts[2]: Value a b for parameter name is invalid
+{"name":"good","output":2} | 400 invalid | parts[2]: An earlier part of this call has the same name.
+{"name":"x"} | 400 invalid | parts[2]: A part has either an output
+{"name":"x","output":1,"job":{"id":"x"}} | 400 invalid | parts[2]: A part has either an output
+{"name":"x","duration_ms":1,"job":{"id":"x"}} | 400 invalid | parts[2]: A part has either an output
+{"name":"x","outptu":1} | 400 invalid | unknown field `outptu`
+{"name":"x","job":{}} | 400 invalid | parts[2]:
+{"name":"x","job":{"id":"x","unique_key":"u"}} | 400 invalid | parts[2]: A child cannot have a unique_key
+{"name":"x","job":{"id":"x","is_fresh":true}} | 400 invalid | unknown field `is_fresh`
+{"name":"x","job":{"id":"x","queue":"none"}} | 404 not_found | parts[2]:
+{"name":"x","job":{"id":"a"}} | 409 job_conflict | parts[2]: A job with the id of this child already exists.
+{"name":"x","job":{"id":"good","queue":"kids"}} | 409 job_conflict | parts[2]: A job with the id of this child already exists.
+{"name":"known","job":{"id":"x","queue":"kids","kind":"resize","payload":2}} | 409 job_conflict | parts[2]: The job already has a different child
+{"name":"known","job":{"id":"x","queue":"kids","kind":"crop","payload":1}} | 409 job_conflict | parts[2]: The job already has a different child"#;
+
+/// The request below `/jobs/flows/`, its body, the refusal, and a piece of its message. A POST gets the lease.
+const BAD_CALLS: &str = r#"POST a/parts | {"parts":[]} | 400 invalid | parts must be a list of 1 to 100
+POST a/wait | {"name":"x","for":"ever"} | 400 invalid | for must be time, signal or children
+POST a/wait | {"name":"","for":"time"} | 400 invalid | for parameter name is invalid
+POST a/wait | {"name":"x","for":"time","seconds":-1} | 400 invalid | seconds must be whole seconds from 0 to 34560000 (400 days)
+POST a/wait | {"name":"x","for":"time","seconds":34560001} | 400 invalid | seconds must be whole seconds from 0 to 34560000 (400 days)
+POST a/wait | {"name":"x","for":"time","until":1} | 400 invalid | unknown field `until`
+POST ended/parts | {"parts":[{"name":"x","output":1}]} | 409 lease_lost | no longer holds the lease
+POST ended/wait | {"name":"x","for":"time"} | 409 lease_lost | no longer holds the lease
+PUT a/signals/sent | {"output":2} | 409 job_conflict | This signal was already sent with a different value.
+PUT a/signals/x:y | {} | 400 invalid | for parameter name is invalid
+PUT a/signals/x | {"value":1} | 400 invalid | unknown field `value`
+PUT ended/signals/x | {} | 409 job_ended | The job has ended.
+PUT none/signals/x | {} | 404 not_found | The queue has no job with this id.
+GET none/parts | null | 404 not_found | The queue has no job with this id.
+GET a/parts?max=0 | null | 400 invalid | max must be from 1 to 1000.
+GET a/parts?max=1001 | null | 400 invalid | max must be from 1 to 1000.
+GET a/parts?type=job | null | 400 invalid | type must be step, child, signal or timer.
+GET a/parts?prefix=x | null | 400 invalid | prefix needs a type.
+GET a/parts?after=x | null | 400 invalid | after must be the next of an earlier page."#;
+
+fn cells<const COUNT: usize>(line: &str) -> [&str; COUNT] {
+    let cells = Vec::from_iter(line.split(" | "));
+    cells.try_into().expect("each line of a table has all cells")
+}
+
+fn steps(numbers: std::ops::Range<u32>) -> Vec<Value> {
+    Vec::from_iter(numbers.map(|number| step(&number.to_string(), number)))
+}
+
+#[test]
+fn a_bad_call_is_refused_with_its_cause_and_stores_nothing() -> Result<()> {
+    let server = Server::dev()?;
+    let caller = Caller::of(&server).with_queues()?;
+    caller.start("flows/ended")?.tell("succeed", json!({}))?;
+    let claim = caller.start("flows/a")?;
+    claim.add(&[child("known")])?;
+    caller.done("PUT /jobs/flows/a/signals/sent", &json!({ "output": 1 }))?;
+    let before = caller.parts("flows/a")?;
+
+    let after_good = |part: Value| json!({ "parts": [step("good", 1), child("good"), part] });
+    for [part, refusal, text] in BAD_PARTS.lines().map(cells) {
+        claim.refused("parts", after_good(part.parse()?), refusal, text)?;
+    }
+    for [request, body, refusal, text] in BAD_CALLS.lines().map(cells) {
+        let body = match request.starts_with("POST") {
+            true => claim.leased(body.parse()?),
+            false => body.parse()?,
+        };
+        caller.refused(&request.replace(' ', " /jobs/flows/"), &body, refusal, text)?;
+    }
+    let (long, limit) = ("x".repeat(16_383), "output has 16385 bytes, and can have 16384.");
+    claim.refused("parts", after_good(step("x", &*long)), "413 too_large", limit)?;
+    caller.refused(
+        "PUT /jobs/flows/a/signals/x",
+        &json!({ "output": long }),
+        "413 too_large",
+        limit,
+    )?;
+    let name = "n".repeat(129);
+    claim.refused("parts", after_good(step(&name, 1)), "400 invalid", "128")?;
+    claim.refused(
+        "parts",
+        json!({ "parts": steps(0..101) }),
+        "400 invalid",
+        "a list of 1 to 100",
+    )?;
+    let large = Vec::from_iter((0..66).map(|number| step(&number.to_string(), "x".repeat(16_000))));
+    claim.refused(
+        "parts",
+        json!({ "parts": large }),
+        "413 too_large",
+        "parts can have 1 MiB in all.",
+    )?;
+
+    check_equal(&caller.parts("flows/a")?, &before)?;
+    check_equal(&caller.parts("flows/ended")?, &json!([]))?;
+    ensure!(server.sqs().counters("kids")? == [1, 0, 0] && server.sqs().counters("flows")? == [0, 1, 0]);
+    claim.tell("succeed", json!({})).map(drop)
+}
+
+#[test]
+fn only_the_current_worker_of_a_job_in_a_standard_queue_adds_parts() -> Result<()> {
+    let server = Server::dev()?;
+    let caller = Caller::of(&server).with_queues()?;
+    let calls = [
+        ("parts", json!({ "parts": [step("x", 1), child("x")] })),
+        ("wait", json!({ "name": "x", "for": "time" })),
+    ];
+    let stale = caller.start("flows/a")?;
+    stale.wait(json!({ "name": "go", "for": "signal" }), "waiting")?;
+    let lost = (
+        "409 lease_lost",
+        "This worker no longer holds the lease of the job.",
+    );
+    stale.refused("parts", calls[0].1.clone(), lost.0, lost.1)?;
+    caller.done("PUT /jobs/flows/a/signals/go", &json!({}))?;
+    caller.claim("flows/a")?;
+
+    let mut sqs = server.sqs();
+    sqs.create_queue("line.fifo", json!({ "FifoQueue": "true" }))?;
+    caller.done("PUT /jobs/line.fifo/f", &json!({ "group": "g" }))?;
+    let in_line = caller.claim("line.fifo/f")?;
+    let fifo = "A job of a FIFO queue cannot have steps, children, signals or waits";
+    caller.refused("PUT /jobs/line.fifo/f/signals/x", &json!({}), "400 invalid", fifo)?;
+    sqs.call(
+        "SendMessage",
+        json!({ "QueueUrl": "flows", "MessageBody": "no job" }),
+    )?;
+    let message = caller.done("POST /claims/flows", &json!({ "wait_seconds": 20 }))?;
+
+    for (verb, mut body) in calls {
+        stale.refused(verb, body.clone(), lost.0, lost.1)?;
+        in_line.refused(verb, body.clone(), "400 invalid", fifo)?;
+        body["lease"] = message["jobs"][0]["lease"].clone();
+        let request = format!("POST /jobs/flows/plain/{verb}");
+        caller.refused(&request, &body, "400 invalid", "This message is no job")?;
+    }
+    check_equal(
+        &caller.parts("flows/a")?,
+        &json!([["signal", "go", "succeeded", null]]),
+    )?;
+    check_equal(&caller.parts("line.fifo/f")?, &json!([]))?;
+    ensure!(sqs.counters("kids")? == [0, 0, 0]);
+    Ok(())
+}
+
+#[test]
+fn a_job_takes_parts_up_to_each_limit_and_repeats_beyond_it() -> Result<()> {
+    const TOO_MANY: &str = "400 too_many_parts";
+    let server = Server::dev()?;
+    let caller = Caller::of(&server).with_queues()?;
+    let claim = caller.start("flows/a")?;
+    let signal = |number: u32| format!("PUT /jobs/flows/a/signals/{number}");
+    (0..100).try_for_each(|number| caller.done(&signal(number), &json!({})).map(drop))?;
+    caller.refused(
+        &signal(100),
+        &json!({}),
+        TOO_MANY,
+        "A job can have at most 100 signals.",
+    )?;
+
+    for first in (0..899).step_by(100) {
+        claim.add(&steps(first..(first + 100).min(899)))?;
+    }
+    let others = "A job can have at most 1000 steps, signals and timers.";
+    claim.refused("parts", json!({ "parts": steps(899..901) }), TOO_MANY, others)?;
+    claim.add(&steps(898..900))?;
+    claim.refused("wait", json!({ "name": "x", "for": "time" }), TOO_MANY, others)?;
+
+    let children =
+        |first: u32| Vec::from_iter((first..first + 100).map(|number| child(&format!("c.{number}"))));
+    (0..10_000)
+        .step_by(100)
+        .try_for_each(|first| claim.add(&children(first)).map(drop))?;
+    let one_more = json!({ "parts": [child("c.10000")] });
+    claim.refused(
+        "parts",
+        one_more,
+        TOO_MANY,
+        "A job can have at most 10000 children.",
+    )?;
+    claim.add(&[step("0", 0), child("c.0")])?;
+    caller.done(&signal(0), &json!({}))?;
+    let job = caller.get("/jobs/flows/a")?;
+    ensure!(
+        job["parts"] == 11_000 && job["children"]["queued"] == 10_000,
+        "{job}"
+    );
+
+    let deeper = |depth: u32| json!({ "name": "next", "job": { "id": format!("depth-{depth}") } });
+    let mut claim = caller.start("flows/depth-0")?;
+    for depth in 1..=8 {
+        claim.add(&[deeper(depth)])?;
+        claim = caller.claim(&format!("flows/depth-{depth}"))?;
+    }
+    claim.refused(
+        "parts",
+        json!({ "parts": [deeper(9)] }),
+        TOO_MANY,
+        "A job can have at most 8 ancestors.",
+    )?;
+    caller.check_idle()
+}
+
+#[test]
+fn a_cluster_refuses_workflows_until_its_last_node_is_upgraded() -> Result<()> {
+    let scratch = Scratch::new("versions")?;
+    let faults = scratch.path().join("faults.toml");
+    fs::write(&faults, "feature_level = 19\n")?;
+    let mut trio = Trio::form_of(|node, launch| match node {
+        2 => launch.variable("HOLDFAST_FAULTS", &faults.display().to_string()),
+        _ => launch,
+    })?;
+    let [new, _, old] = &mut trio.nodes[..] else {
+        unreachable!("a trio has three nodes");
+    };
+    let caller = Caller::of(new).with_queues()?;
+    let claim = caller.start("flows/a")?;
+    let parts = claim.leased(json!({ "parts": [step("x", 1), child("x")] }));
+    let wait = claim.leased(json!({ "name": "x", "for": "time", "seconds": 0 }));
+    for (request, body) in [
+        ("POST /jobs/flows/a/parts", &parts),
+        ("POST /jobs/flows/a/wait", &wait),
+        ("PUT /jobs/flows/a/signals/x", &json!({})),
+        ("GET /jobs/flows/a/parts", &Value::Null),
+        ("POST /jobs/flows/a/replay", &json!({ "fresh": true })),
+    ] {
+        let (status, answer) = call_as(new, &caller.key, request, body)?;
+        let message = answer["error"]["message"].as_str().unwrap_or_default();
+        ensure!(
+            status == 503 && message.contains("level 20"),
+            "{request}: {status} {answer}"
+        );
+    }
+
+    old.stop()?;
+    fs::remove_file(&faults)?;
+    old.restart()?;
+    check_equal(&caller.parts("flows/a")?, &json!([]))?;
+    ensure!(caller.ask("GET /jobs/kids/x", &Value::Null)?.0 == 404);
+    claim.add(&[step("x", 2)])?;
+    check_equal(
+        &Caller::of(old).parts("flows/a")?,
+        &json!([["step", "x", "succeeded", 2]]),
+    )
+}
