@@ -21,7 +21,7 @@ use crate::routes::find;
 use crate::topics::stream;
 
 /// The calls that have a dry run: they change things by writes alone, which is where a dry run stops.
-const DRY_RUNS: [&str; 16] = [
+const DRY_RUNS: [&str; 17] = [
     "AddGroup",
     "CancelJob",
     "DeleteSchedule",
@@ -35,6 +35,7 @@ const DRY_RUNS: [&str; 16] = [
     "RunJob",
     "RunSchedule",
     "SetLimits",
+    "SignalJob",
     "StartReplay",
     "StopReplay",
     "SubmitJob",

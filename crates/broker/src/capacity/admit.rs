@@ -198,6 +198,10 @@ impl Capacity {
             let output = success.output.as_ref().map_or(0, |output| output.len() as u64);
             self.check_results(state, command, *queue, output)?;
         } else if let Command::Workflow { queue, call } = command {
+            // A new signal is refused like a submission, however short it is.
+            if self.disk.is_full() && call.new_parts().is_empty() && partition.addition(command).is_some() {
+                return Err(NO_DISK);
+            }
             self.check_results(state, command, *queue, partition.step_bytes(*queue, call))?;
         }
         if command.free_bytes() >= LONG_CHANGE_BYTES

@@ -246,6 +246,8 @@ impl Committer {
                         .saturating_sub(first.sent.as_millis());
                     self.handle.options.observer.delivered(waited);
                 }
+            } else if let Reply::Parts(found) = &mut reply {
+                add_files(&*self.journal, &mut found.outputs);
             }
             if let Err(Reply::Received(messages)) = reply_to.send(reply) {
                 self.owner.give_back(&messages);
