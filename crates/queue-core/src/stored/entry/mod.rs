@@ -486,11 +486,10 @@ fn fields(
         kind::ENQUEUE | kind::ENQUEUE_JOBS => enqueue(kind, decoder, named, entry_bytes, contents)?,
         kind::RECEIVE | kind::RECEIVE_NAMED | kind::CLAIM => receive(kind, decoder)?,
         kind::DELETE | kind::GIVE_BACK | kind::WITHHOLD | kind::DISCARD => by_handles(kind, decoder, named)?,
-        kind::CHANGE_VISIBILITY => {
-            let queue = named.queue(decoder)?;
-            let entries = repeat(decoder, |decoder| Ok((handle(decoder)?, decoder.u32()?)))?;
-            Command::ChangeVisibility { queue, entries }
-        }
+        kind::CHANGE_VISIBILITY => Command::ChangeVisibility {
+            queue: named.queue(decoder)?,
+            entries: repeat(decoder, |decoder| Ok((handle(decoder)?, decoder.u32()?)))?,
+        },
         kind::TAG_QUEUE => {
             let (queue, tags) = named.queue_with(decoder)?;
             Command::TagQueue { queue, tags }
