@@ -125,7 +125,7 @@ export type AdminError = {
 };
 
 /** `ended`: the job was cancelled, discarded or too old; `unknown`: the events of its end are not kept */
-export type AttemptOutcome = "running" | "succeeded" | "failed" | "snoozed" | "lost" | "ended" | "unknown";
+export type AttemptOutcome = "running" | "succeeded" | "failed" | "snoozed" | "suspended" | "lost" | "ended" | "unknown";
 
 export type AuditLog = {
   notes: AuditNote[];
@@ -191,6 +191,17 @@ export type Changed = {
   status: string;
 };
 
+/** A child whose queue was purged or deleted counts as discarded */
+export type ChildCounts = {
+  cancelled: number;
+  discarded: number;
+  quarantined: number;
+  queued: number;
+  running: number;
+  succeeded: number;
+  waiting: number;
+};
+
 /** A job in the hands of a worker. A message that is no job has only the required fields, and its payload. */
 export type ClaimedJob = {
   attempt: number;
@@ -212,9 +223,13 @@ export type ClaimedJob = {
   /** Whether the worker should stop */
   cancel: boolean;
   checkpoint: string | null;
+  /** Its children by state; not in lists */
+  children?: ChildCounts | null;
   /** Leases that expired in a row */
   crashes?: number;
   created?: string | null;
+  /** A hash of kind, version and payload, for the idempotency keys of steps */
+  digest?: string | null;
   /** How often it was replayed */
   epoch?: number;
   error?: {
@@ -229,7 +244,7 @@ export type ClaimedJob = {
   } | null;
   /** The code of the last error, also if `error.code` is `max_attempts` */
   error_code?: string | null;
-  /** From 18 on, reports can have `error_type`, `stack` and `max_attempts` */
+  /** From 18 on, reports can have `error_type`, `stack` and `max_attempts`; from 20 on, a job can have parts */
   feature_level?: number;
   group: string | null;
   id: string;
@@ -244,6 +259,9 @@ export type ClaimedJob = {
   output_bytes?: number | null;
   /** Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply */
   own_max_attempts?: boolean;
+  parent?: ParentJob | null;
+  /** How many steps, children, signals and timers it has; not in lists */
+  parts?: number | null;
   /** The payload, if it is JSON */
   payload?: unknown;
   payload_version?: number;
@@ -273,6 +291,7 @@ export type ClaimedJob = {
   unique_key?: string | null;
   /** `started` or `failed`; absent for `ended` */
   unique_until?: string | null;
+  waiting_for?: WaitingFor | null;
 };
 
 export type ClaimedJobs = {
@@ -670,6 +689,8 @@ export type Job = {
   } | null;
   /** Submissions that ran nothing, because this job holds their unique key in quarantine */
   blocked_submissions?: number | null;
+  /** Its children by state; not in lists */
+  children?: ChildCounts | null;
   /** Leases that expired in a row */
   crashes: number;
   created: string | null;
@@ -694,6 +715,9 @@ export type Job = {
   max_attempts: number;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
+  parent?: ParentJob | null;
+  /** How many steps, children, signals and timers it has; not in lists */
+  parts?: number | null;
   payload_version: number;
   /** How far a worker has come. Each report replaces the one before. */
   progress?: {
@@ -721,6 +745,7 @@ export type Job = {
   unique_key?: string | null;
   /** `started` or `failed`; absent for `ended` */
   unique_until?: string | null;
+  waiting_for?: WaitingFor | null;
 };
 
 export type JobAction = "run" | "cancel" | "replay" | "discard";
@@ -803,6 +828,7 @@ export type JobCriteria = {
   text?: string | null;
 };
 
+/** The fields of a job that only a parent or a child has. */
 export type JobDetail = {
   account: string;
   /** What its state allows */
@@ -823,6 +849,8 @@ export type JobDetail = {
   } | null;
   /** The age of its last event */
   changed_seconds_ago: number;
+  /** Its children by state; not in lists */
+  children?: ChildCounts | null;
   created: string;
   /** The code of its last error, also if `reason` is `max_attempts` */
   error_code?: string | null;
@@ -841,6 +869,9 @@ export type JobDetail = {
   late_calls: number;
   max_attempts: number;
   output_bytes?: number | null;
+  parent?: ParentJob | null;
+  /** How many steps, children, signals and timers it has; not in lists */
+  parts?: number | null;
   payload_version: number;
   /** What its worker reported last */
   progress?: JobProgress | null;
@@ -863,6 +894,7 @@ export type JobDetail = {
   timeout_seconds?: number | null;
   /** From its creation to its end */
   took_millis?: number | null;
+  waiting_for?: WaitingFor | null;
 };
 
 export type JobEvent = {
@@ -882,13 +914,13 @@ export type JobEvent = {
   /** The source that sent the job, or the worker that had it */
   name?: string | null;
   reason?: string | null;
-  /** The wait of `retry_scheduled` and `snoozed` */
+  /** The wait of `retry_scheduled`, `snoozed` and `wait_started` */
   seconds?: number | null;
   /** Where the job was until the next event */
   then?: JobStretch | null;
 };
 
-export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "run_requested" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed";
+export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "run_requested" | "wait_started" | "wait_ended" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed";
 
 export type JobLane = {
   name?: string | null;
@@ -1009,6 +1041,8 @@ export type JobWithTimeline = {
   blocked_submissions?: number | null;
   /** The payload, if it is any other text */
   body?: string;
+  /** Its children by state; not in lists */
+  children?: ChildCounts | null;
   /** Leases that expired in a row */
   crashes: number;
   created: string | null;
@@ -1039,6 +1073,9 @@ export type JobWithTimeline = {
   output?: unknown;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
+  parent?: ParentJob | null;
+  /** How many steps, children, signals and timers it has; not in lists */
+  parts?: number | null;
   /** The payload, if it is JSON */
   payload?: unknown;
   payload_version: number;
@@ -1069,6 +1106,7 @@ export type JobWithTimeline = {
   unique_key?: string | null;
   /** `started` or `failed`; absent for `ended` */
   unique_until?: string | null;
+  waiting_for?: WaitingFor | null;
 };
 
 export type JoinQuestion = {
@@ -1574,6 +1612,39 @@ export type OutlookLevel = "good" | "held" | "warning" | "critical";
 /** How a queue is doing; the first that fits */
 export type OutlookState = "paused" | "new_dead_letters" | "dead_letters" | "quiet" | "unread" | "blocked" | "undeleted" | "growing" | "expiring" | "draining" | "idle" | "keeps_up";
 
+/** The job that added a child */
+export type ParentJob = {
+  id: string;
+  queue: string;
+};
+
+/** A step, a child, a signal or a timer of a job. */
+export type Part = {
+  /** Null for a child that is queued, running or waiting */
+  ended: string | null;
+  /** Its last error */
+  error?: {
+    class: "transient" | "permanent" | "unsupported";
+    code: string;
+    /** Null for a caller who may not look at the child */
+    message: string | null;
+  } | null;
+  /** The id of such a child */
+  id?: string | null;
+  name: string;
+  /** The result of a step or a child, or the value of a signal, if it was asked for */
+  output?: unknown;
+  /** The length of its output, if it has one */
+  output_bytes?: number | null;
+  /** The queue of a child, unless that was purged or deleted */
+  queue?: string | null;
+  /** When a step's code or a wait began, a child was added, or a signal arrived */
+  started: string;
+  /** The state of a child; `succeeded` for a step and for a signal that was received */
+  state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded" | "timed_out" | "lost";
+  type: "step" | "child" | "signal" | "timer";
+};
+
 export type PartitionList = {
   /** Partitions whose counts are unknown */
   missing_partitions?: number[];
@@ -1600,6 +1671,12 @@ export type PartitionRow = {
   shard?: string | null;
   /** The instances that follow its log, to take over */
   standbys: string[];
+};
+
+export type Parts = {
+  /** The `after` of the next page; null on the last */
+  next: string | null;
+  parts: Part[];
 };
 
 export type PlacedAccount = {
@@ -2460,6 +2537,10 @@ export type SourceList = {
   until: number;
 };
 
+export type StoredParts = {
+  parts: Part[];
+};
+
 export type SubmitResult = {
   error?: CallError;
   job?: Job;
@@ -2537,7 +2618,7 @@ export type TimelineEvent = {
   attempt?: number;
   code?: string;
   epoch?: number;
-  event: "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "ack_sent" | "duplicate_suppressed" | "late_call_rejected" | "run_requested";
+  event: "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "ack_sent" | "duplicate_suppressed" | "late_call_rejected" | "run_requested" | "wait_started" | "wait_ended";
   number?: number;
   seconds?: number;
   source?: string;
@@ -2591,6 +2672,22 @@ export type UnmanagedAccount = {
   /** Its requests on this node */
   per_second: Activity;
   usage: AccountUsage;
+};
+
+export type WaitState = {
+  /** `running` if the wait is over and the lease stays; otherwise the lease has ended */
+  state: "running" | "waiting" | "cancelled";
+  /** Whether the wait is over because its time has run out */
+  timed_out: boolean;
+};
+
+/** What a job waits for without a worker */
+export type WaitingFor = {
+  for: "time" | "signal" | "children";
+  name: string;
+  since: string;
+  /** When the wait times out; later by as long as the server is down */
+  until: string;
 };
 
 /** Why the last request to a webhook failed */
