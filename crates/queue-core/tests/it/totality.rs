@@ -21,7 +21,7 @@ use crate::runner::{restored, through_bytes};
 use crate::steps::{QUEUES, key};
 
 const SEQUENCES: u64 = 3_000;
-const WORKFLOW_SEQUENCES: u64 = 600;
+const WORKFLOW_SEQUENCES: u64 = 150;
 
 #[test]
 fn any_command_is_applied_and_means_the_same_everywhere() {

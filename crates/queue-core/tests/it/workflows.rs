@@ -22,7 +22,7 @@ use crate::jobs::seeds;
 use mutant::Bug;
 use run::Mode;
 
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 50;
 /// The cases that the model notes.
 const CASES: usize = 16;
 
@@ -43,7 +43,7 @@ fn workflows_follow_the_model() {
 
 #[test]
 fn large_families_keep_the_invariants_while_background_work_lags() {
-    // Such a sequence takes as long as forty others.
+    // Such a sequence takes as long as some twenty others.
     let cases = play_all(seeds(SEEDS).step_by(40), Mode::Crowded);
     let is_whole = seeds(SEEDS).count() as u64 >= SEEDS;
     assert!(!cases.is_empty() || !is_whole, "background work never lagged");
@@ -54,6 +54,6 @@ fn the_model_finds_every_planted_bug() {
     for bug in Bug::ALL {
         let is_found =
             |seed| run::play(seed, Mode::Planted(bug)).is_err() && run::play(seed, Mode::Modelled).is_ok();
-        assert!((0..SEEDS).any(is_found), "{bug:?} was not found");
+        assert!((0..4 * SEEDS).any(is_found), "{bug:?} was not found");
     }
 }

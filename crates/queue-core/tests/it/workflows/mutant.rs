@@ -44,9 +44,8 @@ impl Bug {
     fn distort(self, world: &World, op: &mut Op) {
         match (self, op) {
             (Self::StaleLeaseAddsParts, Op::Work(name, age, Work::Add(_))) => {
-                if world.leases.get(name).is_some_and(|leases| leases.len() > *age) {
-                    *age = 0;
-                }
+                let exists = world.leases.get(name).is_some_and(|leases| leases.len() > *age);
+                *age = if exists { 0 } else { *age };
             }
             (Self::KnownChildIsNotCompared, Op::Work(name, _, Work::Add(parts))) => {
                 let known = world.see(*name).map(|job| job.parts).unwrap_or_default();
