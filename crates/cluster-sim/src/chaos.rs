@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::network::{Weather, address};
 use crate::node::{Machine, Site};
-use crate::plan::{CALM, Fault, LASTS_MAX};
+use crate::plan::{CALM, Fault, LASTS_MAX, ample_capacity};
 
 /// Longest that a disk works on that is about to lose power, in microseconds.
 const POWER_WITHIN: u64 = 1_500_000;
@@ -119,7 +119,7 @@ impl Chaos {
         site.network.set_weather(CALM);
         for machine in machines.iter_mut() {
             machine.disk.disarm();
-            machine.disk.set_capacity(None);
+            machine.disk.set_capacity(ample_capacity(site.seed));
             machine.paused_until = 0;
             if machine.running.is_none() {
                 self.start(site, machine);
@@ -182,7 +182,7 @@ impl Chaos {
                     site.network.set_cut(from, to, false);
                 }
             }
-            End::Room(node) => machines[node].disk.set_capacity(None),
+            End::Room(node) => machines[node].disk.set_capacity(ample_capacity(site.seed)),
             End::Weather => site.network.set_weather(site.plan.weather),
             End::Start(node) => {
                 if machines[node].running.is_none() {
@@ -204,7 +204,7 @@ impl Chaos {
 
     fn start(&mut self, site: &Site, machine: &mut Machine) {
         // A node does not start on a full disk.
-        machine.disk.set_capacity(None);
+        machine.disk.set_capacity(ample_capacity(site.seed));
         let node = machine.number;
         if site.bug == Some(crate::bug::Bug::ForgetsLog)
             && let Some(image) = machine.old_image.take()

@@ -121,6 +121,12 @@ pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 /// How long a fault lasts at most, in microseconds.
 pub(crate) const LASTS_MAX: u64 = 6_000_000;
 
+/// Returns the capacity of a disk that has room again. A disk without one reports no free space, so a node that was full goes on refusing
+/// sends. Seeds without workflows stay those runs; the drain of the others has to submit jobs and send signals.
+pub(crate) fn ample_capacity(seed: u64) -> Option<u64> {
+    (seed >= FIRST_WITH_WORKFLOWS).then_some(1 << 40)
+}
+
 /// A run.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
@@ -155,6 +161,10 @@ impl Plan {
         }
         // Jobs replace some of the messages, so that a run takes about as long.
         plan.producers -= u32::from(seed >= FIRST_WITH_JOBS);
+        if seed >= FIRST_WITH_WORKFLOWS {
+            // So do workflows, and they replace some of the jobs too.
+            (plan.producers, plan.consumers) = (1, 2);
+        }
         plan.erase_after = (seed >= FIRST_WITH_ERASURE).then(|| Duration::from_secs(1 + random.below(6)));
         plan
     }

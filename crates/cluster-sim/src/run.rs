@@ -196,7 +196,8 @@ impl Run {
             let client = self.client(producers + process);
             self.clients.spawn(client.consume(until, think));
         }
-        for process in WORKERS.filter(|_| has_jobs) {
+        let replaced = usize::from(has_workflows && self.job_queues() == PLAIN_QUEUES);
+        for process in WORKERS.filter(|_| has_jobs).skip(replaced) {
             let (client, mut random) = (self.client(process), Random::new(self.random.next_u64()));
             let has_features = self.job_queues() != PLAIN_QUEUES && process != WORKERS.start;
             let queues = if has_features {
