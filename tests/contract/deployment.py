@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +36,12 @@ class Deployment:
         for start in range(0, len(jobs), 100):
             results = self.client.call("POST", f"/jobs/{queue}", {"jobs": jobs[start : start + 100]})["results"]
             assert all(result["status"] == 201 for result in results), results
+
+    def limit_messages(self, count: int) -> None:
+        """Gives the account a quota of messages."""
+        account, environment = self._account.id, {**os.environ, **self._account.environment}
+        for arguments in (["create", "limited", "--account", account], ["set-quota", account, f"--max-messages={count}"]):
+            subprocess.run(["holdfast", "tenant", *arguments], env=environment, check=True)
 
     def touch(self, name: str) -> None:
         (self.folder / name).touch()

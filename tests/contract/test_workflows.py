@@ -170,6 +170,36 @@ def test_one_slot_runs_a_parent_and_its_children(deployment: Deployment) -> None
     assert permanent_error(deployment, "orphan")["code"] == "part_lost"
 
 
+def test_a_gather_refuses_a_list_that_has_become_shorter(deployment: Deployment) -> None:
+    cases = {"shorter": (1, False), "empty": (0, False), "lenient": (0, True)}
+    for id, (count, allow_failures) in cases.items():
+        submit(deployment, id, {"gather": "fan", "children": [echo("same")] * count, "allow_failures": allow_failures})
+    # The scenario plays an earlier delivery, whose list had three children.
+    claims = [deployment.client.call("POST", "/claims/jobs", {"wait_seconds": 20})["jobs"][0] for _ in cases]
+    for claim in claims:
+        id, lease = claim["id"], claim["lease"]
+        children = [{"name": f"fan.{place}", "job": echo("same", id=f"{id}-{place}")} for place in range(3)]
+        deployment.client.call("POST", f"/jobs/jobs/{id}/parts", {"lease": lease, "parts": children})
+        deployment.client.call("POST", f"/jobs/jobs/{id}/snooze", {"lease": lease, "seconds": 0})
+
+    deployment.start(release=2)
+    for id, (count, _) in cases.items():
+        error = permanent_error(deployment, id)
+        assert error["code"] == "job_conflict", error
+        assert f"fan had 3 children and now has {count}" in error["message"] and "make the list in a step" in error["message"], error
+
+
+def test_a_gather_passes_through_a_quota_that_is_smaller_than_one_call(deployment: Deployment) -> None:
+    deployment.limit_messages(40)
+    texts = numbered("text", 150)
+    submit(deployment, "album", {"gather": "all", "children": [*map(echo, texts)]}, max_attempts=1)
+    deployment.start(release=2)
+    assert output(deployment, "album") == [texts]
+    assert deployment.count("succeeded") == 1 + 150
+    assert deployment.runs().count("album") > 2, "the quota has not held"
+    assert deployment.failures("album") == []
+
+
 def test_a_waiting_job_needs_no_worker(deployment: Deployment) -> None:
     deployment.client.create_queue("idle")
     nap = {"sleep": "nap", "seconds": HOUR}

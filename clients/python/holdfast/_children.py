@@ -37,6 +37,7 @@ class Children:
 
     async def add(self, mode: Mode) -> None:
         """Adds the children that the server does not have. It checks them all before it adds the first."""
+        self._refuse_shorter_list()
         self._parts.check_room_for_children(self._name, sum(not self._parts.find("child", name) for name in self._names))
         entries: list[dict[str, Any]] = []
         for start in range(0, len(self._jobs), BATCH_JOBS_MAX):
@@ -70,6 +71,12 @@ class Children:
         failures.update({place: failure for place, failure in recorded.items() if failure[0] or place not in failures})
         return [_failure(part, *failures[place]) if place in failures else self._jobs[place]._restore(outputs[place])
                 for place, part in self._children()]
+
+    def _refuse_shorter_list(self) -> None:
+        now = len(self._names)
+        before = next(place for place in itertools.count(now) if not self._parts.find("child", f"{self._name}.{place}"))
+        if before > now:
+            raise Permanent("job_conflict", f"{self._name} had {before} children and now has {now} (try: make the list in a step)")
 
     def _children(self) -> Iterator[tuple[int, Part]]:
         return ((place, self._parts.require("child", name)) for place, name in enumerate(self._names))

@@ -46,7 +46,7 @@ def of_error(error: BaseException) -> Outcome:
     return failure("transient", "retry_after", error, retry_after_seconds=seconds)
 
 
-def checked_output(value: object) -> Any:
+def checked_output(value: object, code_if_large: str = "invalid_output") -> Any:
     """Returns a copy of a handler's return value as plain JSON data. Another attempt would not mend a bad one."""
     try:
         output = plain(value, "output")
@@ -54,7 +54,7 @@ def checked_output(value: object) -> Any:
     except (TypeError, ValueError, RecursionError) as error:
         raise Permanent("invalid_output", f"the output is not JSON: {error}") from error
     if len(data) > OUTPUT_BYTES_MAX:
-        raise Permanent("invalid_output", f"the output has {len(data)} bytes, and the limit is {OUTPUT_BYTES_MAX}; return a link to it")
+        raise Permanent(code_if_large, f"the output has {len(data)} bytes, and the limit is {OUTPUT_BYTES_MAX}; return a link to it")
     return output
 
 

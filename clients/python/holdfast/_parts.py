@@ -21,6 +21,8 @@ Part = dict[str, Any]
 CHILDREN_MAX = 10_000
 OTHER_PARTS_MAX = 1000
 PAGE_PARTS = 1000
+# How long a single child is retried at a quota. A limit on requests per second has the same error, and passes in that time.
+_QUOTA_SECONDS = 1
 
 
 class Parts:
@@ -71,8 +73,16 @@ class Parts:
         return (await self._add(mode, [{"name": name, "output": output, **fields}], math.inf))[0]
 
     async def add_children(self, mode: Mode, entries: list[dict[str, Any]]) -> None:
-        # A quota may have room again only once the earlier children have run, and they may need this job's slot for that.
-        await self._add(mode, entries, patience_seconds=self._job._lease_seconds)
+        """Halves a call that a quota refuses. If not even one child fits, it raises `Snooze`: earlier children may need this job's slot."""
+        size = len(entries)
+        while call := entries[:size]:
+            try:
+                await self._add(mode, call, patience_seconds=0 if len(call) > 1 else _QUOTA_SECONDS)
+                entries, size = entries[len(call):], 2 * len(call)
+            except Snooze:
+                if len(call) == 1:
+                    raise
+                size = len(call) // 2
 
     async def wait(self, mode: Mode, name: str, subject: str, seconds: int) -> bool:
         answer = await self._call(mode, "wait", {"name": name, "for": subject, "seconds": seconds})

@@ -108,7 +108,7 @@ class Steps:
             _current.reset(current)
         duration_ms = round((time.monotonic() - began) * 1000)
         try:
-            output = checked_output(value)
+            output = checked_output(value, "too_large")
         except Permanent as error:
             raise Permanent(error.code, f"step {name}: {error}") from error
         return await self._parts.record(mode, name, output, duration_ms=duration_ms)

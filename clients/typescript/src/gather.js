@@ -70,9 +70,16 @@ export class Gather {
     return this.#parts.some(({ state }, at) => OPEN.includes(state) && !this.#failureAt(at));
   }
 
-  /** @param {Part[]} parts They may include children of other gathers. */
+  /**
+   * Throws if an earlier run has added more children than this one lists.
+   * @param {Part[]} parts They may include children of other gathers.
+   */
   update(parts) {
     const byName = new Map(parts.map((part) => [part.name, part]));
+    const now = this.children.length;
+    let before = now;
+    while (byName.has(`${this.name}.${before}`)) before++;
+    if (before > now) throw new Permanent("job_conflict", `${this.name} had ${before} children and now has ${now} (try: make the list in a step)`);
     // A part that was there a moment ago can only be missing from a node that lags, so it counts as open.
     this.#parts = this.children.map(({ name }, at) => byName.get(name) ?? { ...this.#parts[at], state: "queued" });
   }

@@ -2,6 +2,7 @@
 
 import { Permanent, RetryAfter, Snooze, Unsupported } from "./errors.js";
 import { word } from "./fields.js";
+import { hidesItsData } from "./json.js";
 import { refusedField } from "./refused-field.js";
 import { messageOf } from "./stack.js";
 
@@ -34,10 +35,10 @@ export function success({ result, followUps }, output) {
  * @param {unknown} value
  * @returns {unknown}
  */
-export function toOutput(value, label = "the output", codeIfLarge = "invalid_output") {
+export function toOutput(value, label = "the output", codeIfLarge = "invalid_output", replacer = refuseLoss) {
   let text;
   try {
-    text = JSON.stringify(value, refuseLoss);
+    text = JSON.stringify(value, replacer);
   } catch (error) {
     throw new Permanent("invalid_output", `${label} is not JSON: ${error}`);
   }
@@ -45,6 +46,18 @@ export function toOutput(value, label = "the output", codeIfLarge = "invalid_out
   const bytes = Buffer.byteLength(text);
   if (bytes > OUTPUT_BYTES_MAX) throw new Permanent(codeIfLarge, `${label} has ${bytes} bytes; the limit is 16 KiB (try: store it elsewhere, and return its name)`);
   return JSON.parse(text);
+}
+
+/**
+ * Does the same for a step. The handler goes on with the stored value, so an object that JSON would empty, such as a `Response`, is refused too.
+ * @param {unknown} result
+ * @param {string} name
+ */
+export function toStepOutput(result, name) {
+  return toOutput(result, `the result of the step ${name}`, "too_large", (key, value) => {
+    if (typeof value !== "object" || value === null || Array.isArray(value) || !hidesItsData(value)) return refuseLoss(key, value);
+    throw new TypeError(`it contains an instance of ${value.constructor?.name || "an iterator"} (try: return its data in a plain object)`);
+  });
 }
 
 /**

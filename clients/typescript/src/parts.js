@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
-import { Permanent, Stopped, Suspended } from "./errors.js";
+import { Permanent, Snooze, Stopped, Suspended } from "./errors.js";
 import { toBatches } from "./fields.js";
 import { HoldfastError, backoff } from "./http.js";
 import { unwinding } from "./unwinding.js";
@@ -22,6 +22,11 @@ const KEY_DIGITS = 32;
 const PERMANENT_CODES = ["too_many_parts", "job_conflict", "invalid", "too_large", "not_found", "access_denied"];
 /** A call that still fails after so many tries is logged. */
 const QUIET_TRIES = 3;
+/** How long a single child is retried at a quota. A limit on requests per second has the same error, and passes in that time. */
+const QUOTA_SECONDS = 1;
+
+/** @type {(error: unknown) => boolean} */
+const isAtQuota = (error) => error instanceof HoldfastError && error.code === "quota_exceeded";
 
 /** @param {Part} part */
 export function outputOf({ type, name, state, output = null }) {
@@ -54,6 +59,7 @@ export class Parts {
     this.#link = link;
     this.#children = Object.values(children).reduce((sum, count) => sum + count, 0);
     this.#others = parts - this.#children;
+    this.hadChildren = this.#children > 0;
     // Every call that waits to be repeated listens.
     setMaxListeners(0, this.#interrupted.signal);
   }
@@ -115,16 +121,7 @@ export class Parts {
     await this.#countChildren(gather);
     /** @type {Part[]} */
     const added = [];
-    for (const parts of toBatches(gather.children, (child) => JSON.stringify(child))) {
-      // Not for ever: if a quota is full of children, they may need this job's slot to make room.
-      const add = () => this.#call("parts", { parts }, this.#link.retrySeconds);
-      const answer = await add().catch(async (error) => {
-        if (!(error instanceof Permanent && error.code === "not_found")) throw error;
-        await this.#link.createQueues(gather.queues, gather.creatableQueues);
-        return add();
-      });
-      added.push(...answer.parts);
-    }
+    for (const batch of toBatches(gather.children, (child) => JSON.stringify(child))) added.push(...(await this.#addBatch(gather, batch)));
     return added;
   }
 
@@ -189,6 +186,36 @@ export class Parts {
     throw new Permanent("too_many_parts", `the gather ${name} would give the job ${count} children; the limit is ${CHILDREN_MAX} (try: give each child several items)`);
   }
 
+  /**
+   * Halves a call that a quota refuses. If not even one child fits, it throws `Snooze`: earlier children may need this job's slot.
+   * @param {import("./gather.js").Gather} gather
+   * @param {object[]} batch
+   */
+  async #addBatch(gather, batch) {
+    /** @type {Part[]} */
+    const added = [];
+    for (let [done, size] = [0, batch.length]; done < batch.length; ) {
+      const parts = batch.slice(done, done + size);
+      const add = () => this.#call("parts", { parts }, this.#link.retrySeconds, parts.length > 1 ? 0 : QUOTA_SECONDS);
+      try {
+        const answer = await add().catch(async (error) => {
+          if (!(error instanceof Permanent && error.code === "not_found")) throw error;
+          await this.#link.createQueues(gather.queues, gather.creatableQueues);
+          return add();
+        });
+        added.push(...answer.parts);
+        [done, size] = [done + parts.length, 2 * parts.length];
+      } catch (error) {
+        if (!isAtQuota(error)) throw error;
+        size = Math.floor(parts.length / 2);
+        if (size > 0) continue;
+        this.#link.log(`job ${this.#attempt.job.key}: no room for another child of ${gather.name}, will retry: quota_exceeded`);
+        throw unwinding(new Snooze(QUOTA_SECONDS));
+      }
+    }
+    return added;
+  }
+
   async #recordAll() {
     this.#isRecording = true;
     await setImmediate();
@@ -210,9 +237,9 @@ export class Parts {
    * @param {import("./job.js").PartsCall} call
    * @param {object} fields
    */
-  async #call(call, fields, seconds = Infinity) {
+  async #call(call, fields, seconds = Infinity, quotaSeconds = Infinity) {
     const attempt = this.#attempt;
-    let deadline;
+    let firstFailure;
     for (let tries = 0; ; tries++) {
       // A cancelled job still has its lease, so work that is done is recorded.
       if (attempt.isOver || tries > 0) this.throwIfStopped();
@@ -221,7 +248,8 @@ export class Parts {
       } catch (error) {
         if (!(error instanceof HoldfastError)) throw error;
         if (!error.retryable) this.#refused(call, error);
-        if (performance.now() > (deadline ??= performance.now() + seconds * 1000)) throw error;
+        firstFailure ??= performance.now();
+        if (performance.now() - firstFailure >= (isAtQuota(error) ? quotaSeconds : seconds) * 1000) throw error;
         if (tries === QUIET_TRIES) this.#link.log(`job ${attempt.job.key}: the server does not take a call of its workflow, will retry: ${error.code}`);
         await sleep(backoff(tries, error), undefined, { signal: this.#interrupted.signal }).catch(() => {});
       }

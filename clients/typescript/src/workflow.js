@@ -5,7 +5,7 @@ import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { Permanent, Stopped, Unsupported } from "./errors.js";
 import { Gather } from "./gather.js";
 import { findBigint, findLoss, withBigints } from "./json.js";
-import { toOutput } from "./outcome.js";
+import { toStepOutput } from "./outcome.js";
 import { Parts, outputOf } from "./parts.js";
 import { checkName } from "./rules.js";
 import { unwinding } from "./unwinding.js";
@@ -23,6 +23,20 @@ const currentStep = new AsyncLocalStorage();
 let stepsInProcess = 0;
 
 const ignore = () => {};
+
+/**
+ * Throws for an option that would be ignored, such as a time-out under another name.
+ * @param {string} call
+ * @param {unknown} options
+ * @param {string[]} known
+ */
+function checkOptions(call, options, known) {
+  if (options === undefined || options === null) return;
+  if (known.length === 0) throw new TypeError(`${call} takes no options`);
+  if (typeof options !== "object") throw new Permanent("invalid", `the options of ${call} must be an object, such as { seconds: 3600 }`);
+  const unknown = Object.keys(options).find((key) => !known.includes(key));
+  if (unknown !== undefined) throw new TypeError(`${call} has no option ${unknown}; its options are ${known.join(" and ")}`);
+}
 
 /**
  * The promise of a call. It knows whether the handler has looked at it, so that a forgotten `await` cannot hide a failure.
@@ -72,7 +86,7 @@ export class Workflow {
     this.#parts = new Parts(attempt, link);
     /** @type {Record<keyof import("./index.js").Steps, (name: string, ...rest: any[]) => Promise<any>>} */
     this.steps = {
-      run: (name, code) => this.#call(name, () => this.#run(name, code), true),
+      run: (name, code, options) => this.#call(name, () => this.#run(name, code, options), true),
       gather: (name, jobs, options) => this.#call(name, () => this.#gather(name, jobs, options ?? {})),
       sleep: (name, seconds) => this.#call(name, () => this.#sleep(name, seconds)),
       signal: (name, options) => this.#call(name, () => this.#signal(name, options ?? {})),
@@ -156,9 +170,11 @@ export class Workflow {
   /**
    * @param {string} name
    * @param {(key: string) => unknown} code
+   * @param {unknown} options
    */
-  async #run(name, code) {
+  async #run(name, code, options) {
     if (typeof code !== "function") throw new Permanent("invalid", `the step ${name} needs a function, such as (key) => charge(order, key)`);
+    checkOptions(`the step ${name}`, options, []);
     await this.#parts.load();
     return outputOf(this.#parts.get("step", name) ?? (await this.#withLease(() => this.#runAndRecord(name, code))));
   }
@@ -183,7 +199,7 @@ export class Workflow {
       // While it is enabled, the storage slows every promise of the process, also those of jobs without steps.
       if (--stepsInProcess === 0) currentStep.disable();
     }
-    const output = toOutput(result, `the result of the step ${name}`, "too_large");
+    const output = toStepOutput(result, name);
     const loss = findLoss(result);
     if (loss) this.#link.log(`job ${this.#attempt.job.key}: step ${name}: result${loss}, which JSON does not keep as it is`);
     return this.#parts.record({ name, output, duration_ms: Math.round(performance.now() - started) });
@@ -194,10 +210,15 @@ export class Workflow {
    * @param {Iterable<import("./index.js").FollowUp>} jobs
    * @param {import("./index.js").GatherOptions} options
    */
-  async #gather(name, jobs, { allowFailures = false, seconds = WAIT_SECONDS_MAX }) {
+  async #gather(name, jobs, options) {
+    checkOptions(`the gather ${name}`, options, ["allowFailures", "seconds"]);
+    const { allowFailures = false, seconds = WAIT_SECONDS_MAX } = options;
     const wait = this.#newWait(name, "children", seconds);
     const gather = new Gather(name, jobs, this.#link.tracing);
-    if (gather.children.length === 0) return [];
+    if (gather.children.length === 0) {
+      if (this.#parts.hadChildren) gather.update(await this.#parts.read({ type: "child", prefix: `${name}.`, output: false }));
+      return [];
+    }
     await this.#parts.load();
     if (this.#parts.get("timer", name)) throw gather.timedOut();
     const recorded = allowFailures ? this.#parts.get("step", name) : undefined;
@@ -230,7 +251,7 @@ export class Workflow {
    * @param {{ seconds?: number, default?: unknown }} options
    */
   async #signal(name, options) {
-    if (typeof options !== "object") throw new Permanent("invalid", `the options of the signal ${name} must be an object, such as { seconds: 3600 }`);
+    checkOptions(`the signal ${name}`, options, ["seconds", "default"]);
     const wait = this.#newWait(name, "signal", options.seconds ?? WAIT_SECONDS_MAX);
     await this.#parts.load();
     let part = this.#parts.get("signal", name);

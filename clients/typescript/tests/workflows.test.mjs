@@ -83,6 +83,7 @@ describe("a step", { concurrency: true }, () => {
       ["too_large", /a.1 .*1 MiB/, ({ steps }) => steps.gather("a", [child, { ...child, payload: "x".repeat(2 ** 20) }])],
       ["too_large", /step a has 16385 bytes/, ({ steps }) => steps.run("a", () => "x".repeat(16_383))],
       ["invalid_output", /step a is not JSON.*Map/, ({ steps }) => steps.run("a", () => new Map())],
+      ["invalid_output", /step a is not JSON.*Response/, ({ steps }) => steps.run("a", () => [[], undefined, new Response("text")])],
       ["not_found", /queue/, ({ steps }) => steps.gather("a", [{ ...child, queue: "missing" }])],
       ["forgotten", /^$/, ({ steps }) => void steps.run("a", thrower(new Permanent("forgotten")))],
     ];
@@ -94,6 +95,15 @@ describe("a step", { concurrency: true }, () => {
       assert.match(jobs[at].error.message, message);
       assert.deepEqual(await names(jobs[at], "child"), []);
     }
+  });
+
+  test("refuses an unknown option, as waits do", async () => {
+    const cases = [
+      [/the step a takes no options/, ({ steps }) => steps.run("a", () => assert.fail("the code ran"), { timeout: 1 })],
+      [/no option timeout; its options are seconds and default/, ({ steps }) => steps.signal("a", { timeout: 1 })],
+      [/no option allow_failures; its options are allowFailures and seconds/, ({ steps }) => steps.gather("a", [], { allow_failures: true })],
+    ];
+    for (const [message, handler] of cases) await assert.rejects(runTwice(handler), { name: "TypeError", message });
   });
 
   test("does not run in a FIFO queue, or with a server that is too old", async (t) => {

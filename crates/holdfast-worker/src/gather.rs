@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep_until};
 
 use crate::backoff::Backoff;
 use crate::child::{Child, ChildError, Failures, code_of, new_parts};
@@ -15,12 +16,14 @@ use crate::workflow::{Workflow, new_step, new_wait, refuse_lost, refused, timed_
 
 /// How many failed children an error names. Its message is cut to 256 bytes.
 const NAMED_FAILURES_MAX: usize = 3;
+/// The pause when a quota refuses a single child. A limit on requests per second has the same error, and passes in that time.
+const QUOTA_PAUSE: Duration = Duration::from_secs(1);
 
 impl Workflow<'_> {
     /// Adds the children `NAME.0`, `NAME.1` and so on, waits until all have ended, and returns their outputs in order.
     ///
     /// A job has up to 10,000 children. Every delivery must list the same ones, so take the list from the payload or from a step:
-    /// another kind or payload under a known name fails as `job_conflict`. Their random ids may differ.
+    /// a shorter list, or another kind or payload under a known name, fails as `job_conflict`. Their random ids may differ.
     ///
     /// If a child is quarantined, cancelled or discarded, it fails permanently as `child_failed`. After the timeout, which is 400 days
     /// at most and by default, it fails permanently as `wait_timed_out`, and the children go on.
@@ -50,7 +53,7 @@ impl Workflow<'_> {
         let (parts, wait) = self.prepare(name, listed(children), timeout.into())?;
         let (children, failures) = match self.take(PartType::Step, name) {
             Some(record) => self.recall(parts, &record).await?,
-            None if parts.is_empty() => return Ok(Vec::new()),
+            None if parts.is_empty() => (self.with_outputs(name, Vec::new()).await?, Failures::default()),
             None => self.complete_and_record(parts, &wait).await?,
         };
         let place = |(index, child)| match failures.code_at(index) {
@@ -111,9 +114,7 @@ impl Workflow<'_> {
     async fn recall(self, parts: Vec<NewPart>, record: &Part) -> Result<(Vec<Part>, Failures), JobError> {
         let (name, failures): (_, Failures) = (&record.name, value_of(record)?);
         if failures.children() != parts.len() {
-            let (before, now) = (failures.children(), parts.len());
-            let message = format!("{name} had {before} children and now has {now}; make the list in a step");
-            return Err(JobError::permanent("job_conflict", message));
+            return Err(other_count(name, failures.children(), parts.len()));
         }
         let children = self.add_children(parts).await?;
         Ok((self.with_outputs(name, children).await?, failures))
@@ -131,8 +132,34 @@ impl Workflow<'_> {
         self.start().await?.drive(Box::pin(work)).await
     }
 
+    /// Halves a call that a quota refuses. If not even one child fits, it snoozes: earlier children may need this job's slot.
     async fn add_batch(self, batch: &[NewPart]) -> Result<Vec<Part>, JobError> {
-        let added = self.add(batch).await;
+        let mut children: Vec<Part> = Vec::with_capacity(batch.len());
+        let (mut size, mut has_paused) = (batch.len(), false);
+        while children.len() < batch.len() {
+            let rest = &batch[children.len()..];
+            let count = size.min(rest.len());
+            match self.offer_children(&rest[..count]).await? {
+                Some(added) => {
+                    children.extend(added);
+                    (size, has_paused) = (2 * count, false);
+                }
+                None if count > 1 => size = count / 2,
+                None if has_paused => {
+                    tracing::warn!(code = "quota_exceeded", "no room for another child; snoozing");
+                    return Err(JobError::snooze(QUOTA_PAUSE));
+                }
+                None => {
+                    has_paused = true;
+                    sleep_until(Instant::now() + QUOTA_PAUSE).await;
+                }
+            }
+        }
+        Ok(children)
+    }
+
+    async fn offer_children(self, batch: &[NewPart]) -> Result<Option<Vec<Part>>, JobError> {
+        let added = self.offer(batch).await;
         let lacks_queue = added
             .as_ref()
             .is_err_and(|error| error.code() == Some("not_found"));
@@ -147,18 +174,25 @@ impl Workflow<'_> {
                 .await
                 .map_err(refused)?;
         }
-        self.add(batch).await
+        self.offer(batch).await
     }
 
     /// Reads the children again. The server orders them as text, and the prefix may also match those of another `gather`.
     async fn with_outputs(self, name: &str, children: Vec<Part>) -> Result<Vec<Part>, JobError> {
-        if children.is_empty() {
+        if children.is_empty() && !self.job.history().had_children {
             return Ok(children);
         }
         let found = self
             .read(Selection::of(PartType::Child, &format!("{name}.")))
             .await?;
         let mut found = BTreeMap::from_iter(found.into_iter().map(|child| (child.name.clone(), child)));
+        let mut before = children.len();
+        while found.contains_key(&format!("{name}.{before}")) {
+            before += 1;
+        }
+        if before > children.len() {
+            return Err(other_count(name, before, children.len()));
+        }
         let current = |child: Part| {
             let missing = || JobError::transient("unavailable", format!("the answer lacks {}", child.name));
             found.remove(&child.name).ok_or_else(missing)
@@ -169,6 +203,11 @@ impl Workflow<'_> {
 
 fn listed(children: impl IntoIterator<Item = impl Into<Child>>) -> Vec<Child> {
     children.into_iter().map(Into::into).collect()
+}
+
+fn other_count(name: &str, before: usize, now: usize) -> JobError {
+    let message = format!("{name} had {before} children and now has {now}; make the list in a step");
+    JobError::permanent("job_conflict", message)
 }
 
 fn child_failed(children: &[Part]) -> JobError {

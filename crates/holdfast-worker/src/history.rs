@@ -16,6 +16,8 @@ pub(crate) struct History {
     names: BTreeSet<String>,
     children: usize,
     other_parts: u32,
+    /// Whether the job had children at its claim.
+    pub(crate) had_children: bool,
     /// Set from the start of a ledger's transaction, unless that fails.
     pub(crate) has_transaction: bool,
     /// Set if the worker creates the queues of children.
@@ -25,6 +27,7 @@ pub(crate) struct History {
 impl History {
     pub(crate) fn remember(&mut self, parts: Vec<Part>) {
         for part in parts {
+            self.had_children |= part.is(PartType::Child);
             let types = [PartType::Step, PartType::Signal, PartType::Timer];
             if let Some(part_type) = types.into_iter().find(|part_type| part.is(*part_type)) {
                 self.other_parts += 1;

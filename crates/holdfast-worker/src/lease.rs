@@ -239,7 +239,12 @@ impl Lease {
 
     /// Returns one stored part for each new one.
     pub(crate) async fn add_parts(&self, parts: &[NewPart]) -> Result<Vec<Part>, Error> {
-        self.persist(|| self.send_parts(parts)).await
+        self.persist(|| self.send_parts(parts, self.retry_limit())).await
+    }
+
+    /// Does the same, but returns none at once if a quota has no room for them.
+    pub(crate) async fn offer_parts(&self, parts: &[NewPart]) -> Result<Option<Vec<Part>>, Error> {
+        self.persist(|| self.send_offer(parts)).await
     }
 
     /// Returns the selected parts with their outputs.
@@ -318,7 +323,15 @@ impl Lease {
             && self.send(&self.heartbeat(None), self.retry_limit()).await.is_ok()
     }
 
-    async fn send_parts(&self, parts: &[NewPart]) -> Result<Vec<Part>, Error> {
+    async fn send_offer(&self, parts: &[NewPart]) -> Result<Option<Vec<Part>>, Error> {
+        match self.send_parts(parts, Duration::ZERO).await {
+            Ok(stored) => Ok(Some(stored)),
+            Err(error) if error.is_retryable() && error.code() == "quota_exceeded" => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn send_parts(&self, parts: &[NewPart], retry_limit: Duration) -> Result<Vec<Part>, Error> {
         match &self.grantor {
             Grantor::Server {
                 transport,
@@ -326,7 +339,7 @@ impl Lease {
                 token,
             } => {
                 let (path, body) = (format!("{path}/parts"), NewParts { lease: token, parts });
-                let stored: Page = transport.post(&path, &body, self.retry_limit()).await?;
+                let stored: Page = transport.post(&path, &body, retry_limit).await?;
                 match stored.parts.len() == parts.len() {
                     true => Ok(stored.parts),
                     false => Err(Error::Unavailable("the answer lacks some parts".to_owned())),

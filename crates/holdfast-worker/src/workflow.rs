@@ -123,6 +123,7 @@ impl<'a> Workflow<'a> {
     pub(crate) async fn load(self) -> Result<(), JobError> {
         let claim = &self.job.claim;
         let children = claim.children.map_or(0, |children| children.total());
+        self.job.history().had_children = children > 0;
         if claim.parts <= children {
             return Ok(());
         }
@@ -179,14 +180,15 @@ impl<'a> Workflow<'a> {
 
     /// Returns the stored step, which is that of another delivery if that was first.
     pub(crate) async fn record(self, step: NewPart) -> Result<Part, JobError> {
-        let mut stored = self.add(&[step]).await?;
+        self.settle().await?;
+        let mut stored = self.job.lease.add_parts(&[step]).await.map_err(refused)?;
         Ok(stored.remove(0))
     }
 
-    /// Returns one stored part for each new one.
-    pub(crate) async fn add(self, parts: &[NewPart]) -> Result<Vec<Part>, JobError> {
+    /// Returns one stored part for each new one, or none if a quota has no room for them.
+    pub(crate) async fn offer(self, parts: &[NewPart]) -> Result<Option<Vec<Part>>, JobError> {
         self.settle().await?;
-        self.job.lease.add_parts(parts).await.map_err(refused)
+        self.job.lease.offer_parts(parts).await.map_err(refused)
     }
 
     pub(crate) async fn read(self, selection: Selection<'_>) -> Result<Vec<Part>, JobError> {

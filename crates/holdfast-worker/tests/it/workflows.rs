@@ -99,6 +99,18 @@ async fn a_gather_notices_that_its_list_has_changed() {
     assert_eq!(run.await.code.as_deref(), Some("job_conflict"));
 }
 
+#[tokio::test]
+async fn a_gather_notices_that_its_list_has_become_shorter() {
+    for later in [1, 0] {
+        let count = AtomicU32::new(3);
+        let run = run(async move |job, _| {
+            let children = doubles((0..count.swap(later, Ordering::Relaxed)).map(|number| number + 1));
+            job.steps().gather::<u32>("all", children, None).await
+        });
+        assert_eq!(run.await.code.as_deref(), Some("job_conflict"), "{later}");
+    }
+}
+
 async fn make_mistake(job: &Job<()>, mistake: &str) -> Result<(), JobError> {
     let steps = job.steps();
     let gather = async |name: &str, last: Vec<NewJob>| {
