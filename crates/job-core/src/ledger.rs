@@ -278,6 +278,9 @@ impl Ledger {
         let result = change(&mut row.job);
         if row.job.state != before {
             row.job.follow_state();
+            if !before.is_open() && row.job.state.is_open() {
+                self.release_replayed(&mut row.job);
+            }
             row.mark = self.next_mark(id, &row, at);
         }
         if let Some(slot) = row.slot.take_if(|_| row.job.has_ended()) {

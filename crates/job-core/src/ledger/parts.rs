@@ -154,6 +154,14 @@ impl Ledger {
         }
     }
 
+    /// Releases a child at once that is replayed after its parent has gone. It would be cancelled with those that were open then.
+    pub(super) fn release_replayed(&self, job: &mut Job) {
+        let part = job.workflow().and_then(|workflow| workflow.part.as_ref());
+        if part.is_some_and(|(family, _)| self.families.parent(*family).is_none()) {
+            job.change_workflow(|workflow| workflow.part = None);
+        }
+    }
+
     /// Frees a row of a queue that is gone, and returns its message. A child leaves a record, or its parent would add it again.
     pub(super) fn free_stale(&mut self, id: RowId) -> Option<Slot> {
         let row = self.free(id);

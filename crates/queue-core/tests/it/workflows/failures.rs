@@ -318,3 +318,17 @@ fn parts_stay_for_as_long_as_their_job_is_remembered() {
         World::new().partition().held(account(1))
     );
 }
+
+#[test]
+fn a_child_that_is_replayed_while_its_parent_is_being_forgotten_runs() {
+    let mut world = World::running();
+    world.add_all(PARENT, (0..900).map(step));
+    world.add_children(PARENT, OTHER, 1..2);
+    world.finish_next(OTHER, Work::FailForGood);
+    world.work(PARENT, Work::Succeed(None));
+    world.apply(&Op::Forget(0));
+    world.must(&Op::Decide((OTHER, 1), REPLAY));
+    assert!(world.partition().has_garbage(), "the steps are not all freed yet");
+    world.settle();
+    assert_eq!(world.state((OTHER, 1)), State::Queued);
+}
