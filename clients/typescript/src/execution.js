@@ -20,7 +20,7 @@ import { traceAttempt } from "./tracing.js";
  * @typedef {object} Route
  * @property {string | null} kind
  * @property {number[]} versions
- * @property {import("./index.js").Handler<any>} handler
+ * @property {import("./index.js").RunningJobHandler<any>} handler
  * @property {(payload: unknown) => unknown} [decode]
  * @property {number} [timeoutSeconds]
  * @property {number} [maxAttempts]
@@ -33,7 +33,7 @@ import { traceAttempt } from "./tracing.js";
  * What an execution needs of its worker.
  * @typedef {object} Host
  * @property {import("./thread.js").LeaseThread} link
- * @property {import("./index.js").AttemptMiddleware[]} middleware
+ * @property {import("./index.js").RunningJobMiddleware[]} middleware
  * @property {(line: string) => void} log
  * @property {(execution: Execution, ended: Promise<Outcome | undefined>) => void} abandon Takes a handler that nobody waits for.
  */

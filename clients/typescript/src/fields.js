@@ -14,7 +14,7 @@ const TEXT_OPTIONS = ["id", "group", "uniqueKey"];
 /** The key under which `task.newJob` notes its task. A symbol survives a spread, and is never sent as an option. */
 export const TASK = Symbol.for("holdfast.task");
 
-/** @typedef {{ createsQueue: boolean, rehearse: import("./index.js").Handler<any> }} TaskNote `runTwice` runs a child in `rehearse`. */
+/** @typedef {{ createsQueue: boolean, rehearse: import("./index.js").RunningJobHandler<any> }} TaskNote `runTwice` runs a child in `rehearse`. */
 
 /** @type {(job: object) => TaskNote & { queue: string } | undefined} */
 export const taskOf = (job) => Reflect.get(job, TASK);

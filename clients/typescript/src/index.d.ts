@@ -402,7 +402,7 @@ export class ChildError extends Error {
   code: string;
 }
 
-/** One attempt at a job. */
+/** One attempt at a job. Tests build these by hand, so it never gets another member: new ones go into `RunningJob`. */
 export interface Job<Payload = unknown> {
   readonly id: string;
   readonly queue: string;
@@ -410,12 +410,6 @@ export interface Job<Payload = unknown> {
   /** `queue/id`: an idempotency key for calls to other services. */
   readonly key: string;
   readonly attempt: number;
-  /** The job's own limit, else the handler's, else the default. Null for a plain message. */
-  readonly maxAttempts: number | null;
-  /** The time of the tick, for a job of a schedule. */
-  readonly scheduledAt: Date | null;
-  /** True from SIGTERM, Ctrl-C or `worker.stop()` on. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
-  readonly stopping: boolean;
   readonly payload: Payload;
   readonly payloadVersion: number;
   readonly group: string | null;
@@ -425,8 +419,6 @@ export interface Job<Payload = unknown> {
   readonly lastCheckpoint: string | null;
   /** Aborted with `Stopped` when the handler should stop. Stop by throwing: returning means success. */
   readonly signal: AbortSignal;
-  /** Durable steps, children, sleeps and signals. */
-  readonly steps: Steps;
   /** Produces the job's result unless an earlier attempt did, and returns its key. */
   effect(key: string, steps: Effect): Promise<string>;
   /** Saves up to 1 KiB of progress. The next attempt gets it as `lastCheckpoint`. */
@@ -437,7 +429,26 @@ export interface Job<Payload = unknown> {
   followUp(job: FollowUp): string;
 }
 
+/** The job that a worker passes to handlers and middleware. Annotate a parameter with it to use these members. */
+export interface RunningJob<Payload = unknown> extends Job<Payload> {
+  /** The job's own limit, else the handler's, else the default. Null for a plain message. */
+  readonly maxAttempts: number | null;
+  /** The time of the tick, for a job of a schedule. */
+  readonly scheduledAt: Date | null;
+  /** True from SIGTERM, Ctrl-C or `worker.stop()` on. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
+  readonly stopping: boolean;
+  /** Durable steps, children, sleeps and signals. */
+  readonly steps: Steps;
+}
+
+/** A handler that needs only a `Job`, so that a test can call it with one of its own. */
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
+
+/** Any handler. Every `Handler` is one. */
+export type RunningJobHandler<Payload = unknown> = (job: RunningJob<Payload>) => unknown;
+
+/** Makes TypeScript compare a callback as an object, so that a subclass may still declare it as `Handler` or `AttemptMiddleware`. */
+type Overridable<Callback> = Callback & { readonly name: string };
 
 export interface HandlerOptions {
   /** The limit of one attempt, unless the job has its own. Default: none. */
@@ -482,10 +493,14 @@ export interface Task<Payload = unknown, Output = unknown> {
   readonly kind: string;
   submit(payload: Payload, options?: JobOptions): Promise<JobHandle<Output>>;
   submitMany(payloads: Iterable<Payload>): Promise<JobHandle<Output>[]>;
-  /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
-  enqueue(connection: Transaction, payload: Payload, options?: JobOptions & EnqueueOptions): Promise<string>;
   /** Describes a job. `job.followUp` and `steps.gather` send it to the task's queue; calls that take a queue send it there. */
   newJob(payload: Payload, options?: JobOptions): TaskJob<Payload, Output>;
+}
+
+/** The task that `worker.task` returns. Tests build a `Task` by hand, so new members go here. */
+export interface WorkerTask<Payload = unknown, Output = unknown> extends Task<Payload, Output> {
+  /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
+  enqueue(connection: Transaction, payload: Payload, options?: JobOptions & EnqueueOptions): Promise<string>;
 }
 
 /**
@@ -493,6 +508,9 @@ export interface Task<Payload = unknown, Output = unknown> {
  * `next` rejects with `Stopped` even if the handler still runs. When a workflow waits, it rejects with `Suspended`, which is no failure.
  */
 export type AttemptMiddleware = (job: Job, next: () => Promise<unknown>) => unknown;
+
+/** The same for middleware that uses the members of `RunningJob`. */
+export type RunningJobMiddleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
 
 export interface WorkerOptions {
   /** Default: 1. */
@@ -521,17 +539,17 @@ export interface RunOptions {
 
 export class Worker {
   /** A list of queues is served in strict order, and an object by weight, such as `{ urgent: 3, bulk: 1 }`. At most 16. */
-  constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: WorkerOptions);
+  constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: Omit<WorkerOptions, "middleware"> & { middleware?: RunningJobMiddleware[] });
   /** Adds the handler of a kind, by default for version 1. Throws if a version has a handler already. */
-  on<Payload>(kind: string | null, handler: Handler<Payload>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
+  on<Payload>(kind: string | null, handler: Overridable<RunningJobHandler<Payload>>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
   /** Adds a handler that takes the payload, and returns the task that submits its jobs. */
-  task<Payload, Output>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Received<Awaited<Output>>>;
-  task<Payload>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined>;
-  task<Payload>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: Decoding<Payload>): Task<Payload>;
-  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Received<Awaited<Output>>>;
-  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined>;
-  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>>;
-  use(middleware: AttemptMiddleware): this;
+  task<Payload, Output>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: Decoding<Payload> & { output: true }): WorkerTask<Payload, Received<Awaited<Output>>>;
+  task<Payload>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => unknown, options: Decoding<Payload> & { output?: false }): WorkerTask<Payload, undefined>;
+  task<Payload>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => unknown, options: Decoding<Payload>): WorkerTask<Payload>;
+  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): WorkerTask<Payload & Sendable<Payload>, Received<Awaited<Output>>>;
+  task<Payload = void>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => unknown, options?: TaskOptions<Payload> & { output?: false }): WorkerTask<Payload & Sendable<Payload>, undefined>;
+  task<Payload = void>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => unknown, options: TaskOptions<Payload>): WorkerTask<Payload & Sendable<Payload>>;
+  use(middleware: Overridable<RunningJobMiddleware>): this;
   /** Works until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is refused. It can run again afterwards. */
   run(options?: RunOptions): Promise<void>;
   /** For tests: works on the queues of the worker and its tasks until no job is ready or running. Jobs that wait for a time or a signal stay. */
@@ -575,11 +593,12 @@ export interface WorkflowStandIns {
   /** The values of the signals that arrive, by name. The others time out. */
   signals?: Record<string, unknown>;
   /** Handlers for children, by kind. Other children run in the handlers of their tasks. A child fails by throwing `Permanent`. */
-  children?: Record<string, { handler(job: Job): unknown }["handler"]>;
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Each kind has a payload type of its own.
+  children?: Record<string, RunningJobHandler<any>>;
 }
 
 /**
  * For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success. A workflow also dies after
  * the code of each step, before its record, and its sleeps end at once. Its children run in the same way.
  */
-export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
+export function runTwice<Payload>(handler: RunningJobHandler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;

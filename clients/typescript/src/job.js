@@ -125,7 +125,7 @@ export class Attempt {
   constructor(claim, link) {
     this.claim = claim;
     this.#link = link;
-    /** @type {Omit<import("./index.js").Job, "signal" | "stopping" | "steps">} */
+    /** @type {Omit<import("./index.js").RunningJob, "signal" | "stopping" | "steps">} */
     const job = {
       id: claim.id,
       queue: claim.queue,
@@ -151,12 +151,12 @@ export class Attempt {
     Object.defineProperty(job, ATTEMPT, { value: this });
     Object.defineProperty(job, "stopping", STOPPING);
     Object.defineProperty(job, "steps", LAZY_STEPS);
-    this.job = /** @type {{ -readonly [Name in keyof import("./index.js").Job]: import("./index.js").Job[Name] }} */ (
+    this.job = /** @type {{ -readonly [Name in keyof import("./index.js").RunningJob]: import("./index.js").RunningJob[Name] }} */ (
       Object.defineProperty(job, "signal", LAZY_SIGNAL)
     );
   }
 
-  /** @param {import("./index.js").Handler<any>} handler */
+  /** @param {import("./index.js").RunningJobHandler<any>} handler */
   async run(handler) {
     try {
       const output = await handler(this.job);

@@ -22,7 +22,7 @@ const RUNS_MAX = 2 * OTHER_PARTS_MAX + 2;
 const WHOLE = { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true };
 
 /**
- * @param {import("./index.js").Handler<any>} handler
+ * @param {import("./index.js").RunningJobHandler<any>} handler
  * @param {unknown} payload
  * @param {{ id?: string, payloadVersion?: number } & StandIns} options
  */
@@ -57,7 +57,7 @@ class JobInMemory {
 
   /**
    * Returns the output of the second run that reaches the handler's end.
-   * @param {import("./index.js").Handler<any>} handler
+   * @param {import("./index.js").RunningJobHandler<any>} handler
    */
   async run(handler) {
     for (let [runs, successes] = [0, 0]; runs < RUNS_MAX; runs++) {

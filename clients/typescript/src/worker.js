@@ -51,7 +51,7 @@ export class Worker {
 
   /**
    * @param {string | null} kind
-   * @param {import("./index.js").Handler<any>} handler
+   * @param {import("./index.js").RunningJobHandler<any>} handler
    * @param {import("./index.js").HandlerOptions & { versions?: number[], decode?(payload: unknown): unknown }} options
    */
   on(kind, handler, { versions = [1], decode, timeoutSeconds, maxAttempts, backoff, bigints, output = false, ...unknown } = {}) {
@@ -69,14 +69,14 @@ export class Worker {
 
   /**
    * @param {string} kind
-   * @param {(payload: any, job: import("./index.js").Job<any>) => unknown} handler
+   * @param {(payload: any, job: import("./index.js").RunningJob<any>) => unknown} handler
    * @param {import("./index.js").TaskOptions<any>} options
    */
   task(kind, handler, { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, ...defaults } = {}) {
     checkHandler(handler);
     this.on(kind, (job) => handler(job.payload, job), { versions: [defaults.payloadVersion ?? 1], decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, output });
     this.#taskQueues.add(queue);
-    /** @type {import("./index.js").Handler<any>} */
+    /** @type {import("./index.js").RunningJobHandler<any>} */
     const rehearse = async (job) => {
       if (decode) Object.assign(job, { payload: await decode(job.payload) });
       const result = await handler(job.payload, job);
@@ -85,7 +85,7 @@ export class Worker {
     return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse });
   }
 
-  /** @param {import("./index.js").AttemptMiddleware} middleware */
+  /** @param {import("./index.js").RunningJobMiddleware} middleware */
   use(middleware) {
     this.#options.middleware.push(middleware);
     return this;
