@@ -86,6 +86,7 @@ pub(crate) struct Route {
     pub(crate) name: &'static str,
     pub(crate) method: &'static str,
     pub(crate) path: &'static str,
+    ending: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) takes: &'static str,
     pub(crate) answer_type: &'static str,
@@ -102,6 +103,7 @@ impl Route {
             name,
             method: C::METHOD,
             path: C::PATH,
+            ending: ending(C::PATH),
             summary: C::SUMMARY,
             takes: C::TAKES,
             answer_type: C::ANSWER_TYPE,
@@ -120,6 +122,8 @@ impl Route {
         query: &'a str,
         resources: &'a Resources,
     ) -> Option<Place<'a>> {
+        // Most calls differ only here, and every request passes those before its own.
+        path.strip_suffix(self.ending)?;
         let mut place = Place {
             queue: "",
             id: "",
@@ -128,28 +132,45 @@ impl Route {
             resources,
             query,
         };
-        // The name of a topic can have slashes.
-        if let Some((before, after)) = self.path.split_once("{topic}") {
-            let rest = path.strip_prefix(before)?;
-            (place.queue, place.id) = if after.is_empty() {
-                (rest, "")
-            } else {
-                rest.rsplit_once('/')?
-            };
-            return Some(place);
-        }
-        let (mut own, mut given) = (self.path.split('/'), path.split('/'));
-        loop {
-            match (own.next(), given.next()) {
-                (None, None) => return Some(place),
-                (Some("{queue}"), Some(queue)) => place.queue = queue,
-                (Some("{id}" | "{name}"), Some(id)) => place.id = id,
-                (Some("{signal}"), Some(signal)) => place.signal = signal,
-                (Some(own), Some(given)) if own == given => {}
-                _ => return None,
+        let (mut own, mut given) = (self.path, path);
+        while let Some((literal, variable)) = cut(own, b'{') {
+            given = given.strip_prefix(literal)?;
+            let name;
+            (name, own) = cut(variable, b'}')?;
+            let (value, rest) = given.split_at(cut(given, b'/').map_or(given.len(), |(part, _)| part.len()));
+            match name {
+                // The name of a topic can have slashes.
+                "topic" => {
+                    (place.queue, place.id) = if own.is_empty() {
+                        (given, "")
+                    } else {
+                        given.rsplit_once('/')?
+                    };
+                    return Some(place);
+                }
+                "queue" => place.queue = value,
+                "signal" => place.signal = value,
+                _ => place.id = value,
             }
+            given = rest;
         }
+        (own == given).then_some(place)
     }
+}
+
+/// Splits a text at an ASCII character. Measured: on texts this short, `split_once` spends most of its time getting ready.
+fn cut(text: &str, at: u8) -> Option<(&str, &str)> {
+    let end = text.bytes().position(|byte| byte == at)?;
+    Some((&text[..end], &text[end + 1..]))
+}
+
+/// Returns what follows the last variable of a path.
+const fn ending(path: &str) -> &str {
+    let mut start = path.len();
+    while start > 0 && path.as_bytes()[start - 1] != b'}' {
+        start -= 1;
+    }
+    path.split_at(start).1
 }
 
 /// Returns what a path is about.
