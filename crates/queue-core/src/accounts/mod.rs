@@ -4,6 +4,7 @@ pub(crate) mod bulk;
 pub(crate) mod key_details;
 pub(crate) mod losses;
 pub(crate) mod operator;
+pub(crate) mod role;
 pub(crate) mod sealing;
 pub(crate) mod tenant;
 pub(crate) mod usage;

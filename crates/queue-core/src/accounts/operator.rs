@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use types::{MessageId, QueueKey, TenantId, WallTime};
 
 use super::key_details::{KeyDetails, KeyUse};
+use super::role::{ClaimRule, Role, Roles};
 use super::tenant::{Quotas, Tenant};
 use crate::placement::table::Placement;
 use crate::{
-    Bulk, BulkChange, CONSOLE_LEVEL, DIAGNOSIS_LEVEL, KEYS_LEVEL, LossCause, Losses, QueueError,
-    RECOVERY_LEVEL, SealChange, Sealing,
+    Bulk, BulkChange, CONSOLE_LEVEL, DIAGNOSIS_LEVEL, IDENTITY_LEVEL, KEYS_LEVEL, LossCause, Losses,
+    QueueError, RECOVERY_LEVEL, SealChange, Sealing,
 };
 
 /// The feature level from which on operators can change the state.
@@ -147,6 +148,33 @@ pub enum OperatorChange {
     ForgetLosses(Option<TenantId>),
     /// Changes the record of a bulk action. From feature level 19 on.
     Bulk(MessageId, BulkChange),
+    /// Creates or replaces a role. It is refused as a key is: with `KeyExists`, `NoSuchKey` or `TooManyKeys`. From feature level 21 on.
+    PutRole {
+        /// The account.
+        tenant: TenantId,
+        /// The name of the role.
+        name: Box<str>,
+        /// The role; the time of its creation is ignored.
+        role: Box<Role>,
+        /// The id of the role that has this name now; `None` if there must be none.
+        replaces: Option<u64>,
+    },
+    /// Takes a role away, or is refused with `NoSuchKey`. From feature level 21 on.
+    RemoveRole {
+        /// The account.
+        tenant: TenantId,
+        /// The name of the role.
+        name: Box<str>,
+    },
+    /// Adds an operator as whom people sign in with a claim. From feature level 21 on.
+    AddClaimOperator {
+        /// The operator's name; no other may have it.
+        name: Box<str>,
+        /// Its rights. The hash is random, and that of no token; the time of its creation is ignored.
+        operator: Box<Operator>,
+        /// Who may sign in.
+        rule: ClaimRule,
+    },
 }
 
 /// Somebody with a personal token. The state only keeps the rights; the admin API enforces them.
@@ -210,6 +238,10 @@ pub struct Operations {
     pub notes: Arc<VecDeque<Note>>,
     /// Who has a personal token.
     pub operators: Arc<Operators>,
+    /// The claims of those operators who have one instead of a token.
+    pub claim_rules: Arc<BTreeMap<Box<str>, ClaimRule>>,
+    /// The roles of accounts.
+    pub roles: Arc<Roles>,
     /// Where accounts live. Empty but in the first partition.
     pub placement: Arc<Placement>,
     /// In another partition than the first, the quotas of those of its accounts that have any.
@@ -227,6 +259,11 @@ pub struct Operations {
 }
 
 impl Operations {
+    /// Returns a role of an account.
+    pub fn role(&self, tenant: TenantId, name: &str) -> Option<&Role> {
+        self.roles.get(&tenant)?.get(name)
+    }
+
     pub(crate) fn label_key(
         &mut self,
         tenant: TenantId,
@@ -281,6 +318,7 @@ impl OperatorChange {
             Self::Bulk(..) => DIAGNOSIS_LEVEL,
             Self::RecordLoss(_) | Self::ForgetLosses(_) => DIAGNOSIS_LEVEL,
             Self::LabelKey { .. } | Self::ReportKeyUses(_) => DIAGNOSIS_LEVEL,
+            Self::PutRole { .. } | Self::RemoveRole { .. } | Self::AddClaimOperator { .. } => IDENTITY_LEVEL,
         }
     }
 }

@@ -8,7 +8,7 @@ use types::Timestamp;
 use super::codec::DecodeError;
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 20;
+pub const LEVEL: u32 = 21;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -87,6 +87,9 @@ pub const DIAGNOSIS_LEVEL: u32 = 19;
 /// The feature level from which on messages move to a dead-letter queue of the other type, and back. Only a server that stands in
 /// for an emulator accepts such a policy.
 pub(crate) const MIXED_TYPES_LEVEL: u32 = DIAGNOSIS_LEVEL;
+
+/// The feature level from which on accounts have roles, and operators can sign in with a claim.
+pub const IDENTITY_LEVEL: u32 = 21;
 
 /// Refuses a level that this program does not understand.
 pub(crate) fn check_level(level: u32) -> Result<u32, DecodeError> {

@@ -39,6 +39,8 @@ const HOLDS: u8 = 10;
 const LOSSES: u8 = 11;
 const KEY_DETAILS: u8 = 12;
 const BULKS: u8 = 13;
+const ROLES: u8 = 14;
+const CLAIM_RULES: u8 = 15;
 
 /// What the sections hold. The selections of move tasks go by the numbers of the tasks.
 pub(crate) type Sections = (
@@ -108,6 +110,11 @@ pub(crate) fn write(
     if !holds.is_empty() {
         write_value(out, HOLDS, holds)?;
     }
+    write_last_of_operations(out, operations)?;
+    write_block(out, &[END])
+}
+
+fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io::Result<()> {
     if !operations.losses.is_empty() {
         write_value(out, LOSSES, &*operations.losses)?;
     }
@@ -117,7 +124,13 @@ pub(crate) fn write(
     if !operations.bulks.is_empty() {
         write_value(out, BULKS, &*operations.bulks)?;
     }
-    write_block(out, &[END])
+    if !operations.roles.is_empty() {
+        write_value(out, ROLES, &*operations.roles)?;
+    }
+    if !operations.claim_rules.is_empty() {
+        write_value(out, CLAIM_RULES, &*operations.claim_rules)?;
+    }
+    Ok(())
 }
 
 /// Writes a section that is one value.
@@ -151,6 +164,8 @@ pub(crate) fn read(
             KEY_DETAILS => operations.key_details = Arc::new(read_value(decoder)?),
             LAST_BACKUP => operations.last_backup = Some(read_value(decoder)?),
             BULKS => operations.bulks = Arc::new(read_value(decoder)?),
+            ROLES => operations.roles = Arc::new(read_value(decoder)?),
+            CLAIM_RULES => operations.claim_rules = Arc::new(read_value(decoder)?),
             SELECTIONS => selections = read_value(decoder)?,
             LIMITS => limiters = read_value(decoder)?,
             HOLDS => holds = read_value(decoder)?,

@@ -35,6 +35,7 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::sealing::examples());
     let later = later.chain(crate::losses::examples());
     let later = later.chain(crate::key_details::examples());
+    let later = later.chain(crate::roles::examples());
     for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);

@@ -39,6 +39,7 @@ mod planted;
 mod play;
 mod recovery;
 mod rng;
+mod roles;
 mod rules;
 mod runner;
 mod schedules;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use types::{QueueKey, TenantId};
 
-use super::seal;
+use super::{roles, seal};
 use crate::accounts::operator::{
     BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange,
 };
 use crate::accounts::tenant::{AccessKey, Quotas, Tenant};
-use crate::{Context, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL};
+use crate::{ClaimRule, Context, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL};
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -21,6 +21,11 @@ pub(in crate::commands) fn apply(
     if change.level() >= RECOVERY_LEVEL && partition.level < change.level() {
         return Err(QueueError::LevelTooLow);
     }
+    carry_out(partition, context, change).map(|()| Outcome::Done)
+}
+
+#[rustfmt::skip] // One line for the fields of each change.
+fn carry_out(partition: &mut Partition, context: Context, change: &OperatorChange) -> Result<(), QueueError> {
     match change {
         OperatorChange::Seal(change) => seal::apply(partition, context, change)?,
         OperatorChange::ReportBackup { id } => report_backup(partition, context, id),
@@ -36,13 +41,7 @@ pub(in crate::commands) fn apply(
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
         OperatorChange::SuspendTenant { tenant, is_suspended } => suspend(partition, *tenant, *is_suspended)?,
         OperatorChange::SetQuotas { tenant, quotas } => set_quotas(partition, *tenant, *quotas)?,
-        OperatorChange::AddKey {
-            tenant,
-            id,
-            secret,
-            scopes,
-            expires,
-        } => {
+        OperatorChange::AddKey { tenant, id, secret, scopes, expires } => {
             let key = AccessKey {
                 secret: secret.clone(),
                 scopes: scopes.clone(),
@@ -62,13 +61,7 @@ pub(in crate::commands) fn apply(
         OperatorChange::ReportKeyUses(uses) => partition.operations.record_key_uses(uses, context.wall),
         OperatorChange::PauseQueue { key, is_paused } => pause(partition, key, *is_paused)?,
         OperatorChange::Note(note) => add_note(partition, context, note),
-        OperatorChange::AddOperator {
-            name,
-            role,
-            reads_bodies,
-            accounts,
-            token_hash,
-        } => {
+        OperatorChange::AddOperator { name, role, reads_bodies, accounts, token_hash } => {
             let operator = Operator {
                 role: *role,
                 reads_bodies: *reads_bodies,
@@ -79,8 +72,15 @@ pub(in crate::commands) fn apply(
             add_operator(partition, name, operator)?;
         }
         OperatorChange::RemoveOperator { name } => remove_operator(partition, name)?,
+        OperatorChange::AddClaimOperator { name, operator, rule } => {
+            add_claim_operator(partition, context, name, operator, rule)?;
+        }
+        OperatorChange::PutRole { tenant, name, role, replaces } => {
+            roles::put(&mut partition.operations, (*tenant, name), role, *replaces, context.wall)?;
+        }
+        OperatorChange::RemoveRole { tenant, name } => roles::remove(&mut partition.operations, *tenant, name)?,
     }
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 fn set_quotas(partition: &mut Partition, tenant: TenantId, quotas: Quotas) -> Result<(), QueueError> {
@@ -93,6 +93,7 @@ fn set_quotas(partition: &mut Partition, tenant: TenantId, quotas: Quotas) -> Re
 fn remove_operator(partition: &mut Partition, name: &str) -> Result<(), QueueError> {
     let removed = Arc::make_mut(&mut partition.operations.operators).remove(name);
     removed.ok_or(QueueError::NoSuchKey)?;
+    Arc::make_mut(&mut partition.operations.claim_rules).remove(name);
     Ok(())
 }
 
@@ -142,6 +143,22 @@ fn add_operator(partition: &mut Partition, name: &str, operator: Operator) -> Re
     Ok(())
 }
 
+fn add_claim_operator(
+    partition: &mut Partition,
+    context: Context,
+    name: &str,
+    operator: &Operator,
+    rule: &ClaimRule,
+) -> Result<(), QueueError> {
+    let operator = Operator {
+        created: context.wall,
+        ..operator.clone()
+    };
+    add_operator(partition, name, operator)?;
+    Arc::make_mut(&mut partition.operations.claim_rules).insert(name.into(), rule.clone());
+    Ok(())
+}
+
 fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str) -> Result<(), QueueError> {
     require_new(partition, id, name)?;
     let tenant = Tenant {
@@ -186,6 +203,9 @@ fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
     let removed = Arc::make_mut(&mut partition.operations.tenants).remove(&id);
     for key in removed.iter().flat_map(|tenant| tenant.keys.keys()) {
         partition.operations.forget_key(key);
+    }
+    if partition.operations.roles.contains_key(&id) {
+        Arc::make_mut(&mut partition.operations.roles).remove(&id);
     }
     partition.anonymize_losses(id);
     // The number may be given to somebody else later.
