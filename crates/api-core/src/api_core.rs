@@ -11,6 +11,7 @@ use turns::LongWork;
 use types::{PartitionId, TenantId};
 use wire::{Dialect, Protocol, Request};
 
+use crate::authorization::may_log_refusal;
 use crate::{ApiError, ApiOptions, Entrance, Exchange, forwarded_host};
 
 /// What the APIs of one server share. Clones share the limits, so an account has its quota once, not once in each API.
@@ -176,8 +177,8 @@ impl ApiCore {
             confirmed => confirmed,
         };
         let mut confirmed = confirm();
-        if matches!(confirmed, Err(AuthError::InvalidClientTokenId)) {
-            // The key may be so new that only the other instance has applied it.
+        if confirmed.as_ref().is_err_and(AuthError::is_unknown_key) {
+            // The key or the role may be so new that only the other instance has applied it.
             self.broker.current_topics().await?;
             confirmed = confirm();
         }
@@ -196,11 +197,7 @@ impl ApiCore {
             Err(AuthError::Throttled(tenant) | AuthError::Suspended(tenant)) => Some(*tenant),
             Err(_) => None,
         };
-        if matches!(verified, Err(AuthError::InvalidClientTokenId)) {
-            // It may have been created while this node was away.
-            self.broker.knows_keys()?;
-        }
-        let principal = verified?;
+        let principal = verified.map_err(|error| self.refuse(error, request))?;
         if let Some(sender) = request.sender {
             sender.get_or_init(|| principal.tenant);
         }
@@ -209,6 +206,21 @@ impl ApiCore {
         }
         let permit = self.count_request(principal.tenant)?;
         Ok((principal, permit))
+    }
+
+    #[cold]
+    fn refuse(&self, error: AuthError, request: &Request<'_>) -> ApiError {
+        // The key may have been created while this node was away.
+        if let Some(behind) = self.broker.knows_keys().err().filter(|_| error.is_unknown_key()) {
+            return behind.into();
+        }
+        if let AuthError::InvalidSession(cause) = &error
+            && may_log_refusal()
+        {
+            let address = request.client.map(tracing::field::display);
+            tracing::warn!(%cause, address, "refused a role session");
+        }
+        error.into()
     }
 
     /// Counts a request against its account's limits until the permit is dropped.

@@ -334,6 +334,13 @@ pub fn may_warn() -> bool {
     WARNINGS.is_due(STARTED.elapsed())
 }
 
+/// Whether the cause of a refused token or session may be logged now. Anybody can provoke those: after 100, one a second is logged.
+pub fn may_log_refusal() -> bool {
+    static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static REFUSALS: RateLimit = RateLimit::per(Duration::from_secs(100));
+    REFUSALS.try_take(STARTED.elapsed(), Duration::from_secs(1))
+}
+
 /// Returns the refusal of what neither the key of an account nor a policy allows.
 pub(crate) fn no_right(account: TenantId, action: &str, resource: &str) -> ApiError {
     let action = action.to_ascii_lowercase();

@@ -36,7 +36,7 @@ pub use access::{Access, Entrance, QUEUE_ACTIONS};
 pub use aliases::Aliases;
 pub use answer::{Answer, Reply};
 pub use api_core::ApiCore;
-pub use authorization::may_warn;
+pub use authorization::{may_log_refusal, may_warn};
 pub use context::{Context, Pending};
 pub use dry_run::{RestDryRun, no_dry_run};
 pub use emulation::{Emulation, Forwards, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};

@@ -1,14 +1,15 @@
 //! What operators say of accounts and their keys, as requests are checked against it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use types::{TenantId, WallTime};
 
 use crate::rate::Rate;
+use crate::session::SessionId;
 use crate::signing_key::SigningKeys;
-use crate::{AuthError, Key, Principal, Scope, Secret};
+use crate::{AuthError, Key, Principal, Role, Scope, Secret, SessionFault};
 
 /// What operators say of an account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +83,13 @@ struct Account {
 pub(crate) struct Directory {
     keys: HashMap<Arc<str>, Arc<KnownKey>>,
     accounts: HashMap<TenantId, Arc<Account>>,
+    roles: Arc<Roles>,
+}
+
+#[derive(Debug, Default)]
+struct Roles {
+    by_id: BTreeMap<u64, Arc<Role>>,
+    by_account: HashMap<TenantId, Vec<Arc<Role>>>,
 }
 
 impl Directory {
@@ -120,7 +128,50 @@ impl Directory {
         Self {
             keys: keys.into_iter().map(key).collect(),
             accounts: accounts.into_iter().map(account).collect(),
+            roles: Arc::clone(&self.roles),
         }
+    }
+
+    /// Makes the next one, with other roles.
+    pub(crate) fn with_roles(&self, roles: impl IntoIterator<Item = Role>) -> Self {
+        let mut next = Roles::default();
+        for role in roles.into_iter().map(Arc::new) {
+            next.by_id.insert(role.id, Arc::clone(&role));
+            next.by_account.entry(role.tenant).or_default().push(role);
+        }
+        Self {
+            keys: self.keys.clone(),
+            accounts: self.accounts.clone(),
+            roles: Arc::new(next),
+        }
+    }
+
+    pub(crate) fn role(&self, id: u64) -> Option<&Arc<Role>> {
+        self.roles.by_id.get(&id)
+    }
+
+    pub(crate) fn role_named(&self, tenant: TenantId, name: &str) -> Option<&Arc<Role>> {
+        let roles = self.roles.by_account.get(&tenant)?;
+        roles.iter().find(|role| *role.name == *name)
+    }
+
+    /// Returns who a session is at this time, by its role as it is now.
+    pub(crate) fn session(
+        &self,
+        id: SessionId,
+        key: Arc<str>,
+        now: WallTime,
+    ) -> Result<Principal, AuthError> {
+        if now >= id.expires {
+            return Err(AuthError::ExpiredToken);
+        }
+        let role = self.role(id.role).ok_or(SessionFault::NoRole)?;
+        Ok(Principal {
+            tenant: role.tenant,
+            access_key_id: key,
+            scopes: role.scopes.clone(),
+            expires: Some(id.expires),
+        })
     }
 
     pub(crate) fn key(&self, access_key_id: &str) -> Option<&Arc<KnownKey>> {

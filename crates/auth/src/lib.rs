@@ -5,7 +5,7 @@
 //! codes: [`AuthError`] says what happened, and the API layer maps it.
 //!
 //! Start reading at [`Verifier::verify`]; `presented` finds the signature in the header or the query, `canonical`
-//! builds what was signed, `signing_key` keeps the derived keys.
+//! builds what was signed, `signing_key` keeps the derived keys, `session` recognizes the temporary credentials of roles.
 
 #![forbid(unsafe_code)]
 
@@ -15,14 +15,17 @@ mod condition;
 mod directory;
 mod error;
 mod headers;
+mod issuer;
 mod pattern;
 mod pieces;
 mod policy;
 mod presented;
 mod rate;
 mod requester;
+mod role;
 mod scope;
 mod secret;
+mod session;
 mod sign_date;
 mod signing_key;
 mod verifier;
@@ -33,11 +36,17 @@ mod published_vectors;
 pub use claimed_region::ClaimedRegion;
 pub use condition::{Circumstances, root_of};
 pub use directory::{AccountRules, ManagedKey};
-pub use error::AuthError;
+pub use error::{AuthError, SessionFault};
 pub use headers::{Header, Headers};
+pub use issuer::{ClientSettings, IssuerSettings, is_private_url};
 pub use policy::{Decision, Policy, PolicyError};
 pub use presented::BEARER_KEY_ID;
 pub use requester::Requester;
+pub use role::{
+    AssumedRole, Role, SESSION_SECONDS, check_subject_pattern, is_role_name, is_session_name, role_arn,
+    role_in_arn,
+};
 pub use scope::{Scope, ScopeError};
 pub use secret::{Key, Secret};
+pub use session::{SessionCredentials, SessionKey, SessionKeys};
 pub use verifier::{Mode, Principal, SignedRequest, Verifier, claimed_service};

@@ -205,6 +205,12 @@ pub(crate) fn claimed_credential<'a>(headers: Headers<'a>, query: &'a Query) -> 
     }
 }
 
+/// Returns the session token of a request. The signature covers it in both places.
+pub(crate) fn session_token<'a>(headers: Headers<'a>, query: &'a Query) -> Option<Cow<'a, str>> {
+    let in_header = headers.text("x-amz-security-token").map(Cow::Borrowed);
+    in_header.or_else(|| query.find("X-Amz-Security-Token").ok().flatten())
+}
+
 /// Returns a header's value, refusing a header that is there twice: two readers of it could take different ones.
 pub(crate) fn single_header<'a>(headers: Headers<'a>, name: &str) -> Result<Option<&'a str>, AuthError> {
     let mut values = headers.values(name);

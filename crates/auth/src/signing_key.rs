@@ -62,6 +62,8 @@ fn keep(days: &mut Vec<(Validity, KeyedHmac)>, new: Validity, key: &KeyedHmac) {
     if days.iter().any(|(valid, _)| *valid == new) {
         return;
     }
+    // Most keys sign for one service and one day, and there can be many sessions.
+    days.reserve_exact(1);
     days.push((new, key.clone()));
     // Today's key comes first and is found by the first comparison.
     days.sort_unstable_by_key(|(day, _)| std::cmp::Reverse(*day));
@@ -82,7 +84,7 @@ fn derive(secret: &Secret, day: [u8; 8], region: &str, service: &str) -> KeyedHm
     keyed(&*of_request)
 }
 
-fn keyed(key: &[u8]) -> KeyedHmac {
+pub(crate) fn keyed(key: &[u8]) -> KeyedHmac {
     KeyedHmac::new(HMAC_SHA256, key)
 }
 

@@ -12,9 +12,10 @@ use crate::canonical::{self, AbsentHeader, Parts, Query};
 use crate::directory::{Directory, KnownKey};
 use crate::pieces::pieces;
 use crate::presented::{self, ALGORITHM, Credential, Place, Presented, SIGNATURE_PARAMETER, TERMINATOR};
+use crate::session::{self, Found, SessionCredentials, SessionId, SessionKeys, Sessions};
 use crate::sign_date::SignDate;
-use crate::signing_key::mac;
-use crate::{AccountRules, AuthError, Headers, Key, ManagedKey, Scope};
+use crate::signing_key::{SigningKeys, mac};
+use crate::{AccountRules, AssumedRole, AuthError, Headers, Key, ManagedKey, Role, Scope, Secret};
 
 /// The header that every signature must cover.
 const HOST: &str = "host";
@@ -94,6 +95,29 @@ pub struct Verifier {
     dev_principal: Principal,
     /// What operators say. Read by every request, and replaced whole.
     directory: RwLock<Arc<Directory>>,
+    sessions: Sessions,
+}
+
+/// Whom a request claims to be signed by.
+enum Signer<'a> {
+    Key(&'a KnownKey),
+    Session(Found, Principal),
+}
+
+impl Signer<'_> {
+    fn keys(&self) -> (&Secret, &SigningKeys) {
+        match self {
+            Self::Key(key) => (&key.secret, &key.signing_keys),
+            Self::Session(found, _) => (&found.session.secret, &found.session.signing_keys),
+        }
+    }
+
+    fn tenant(&self) -> TenantId {
+        match self {
+            Self::Key(key) => key.principal.tenant,
+            Self::Session(_, principal) => principal.tenant,
+        }
+    }
 }
 
 /// Memory that a thread reuses from request to request.
@@ -136,6 +160,7 @@ impl Verifier {
                 expires: None,
             },
             directory: RwLock::default(),
+            sessions: Sessions::default(),
         }
     }
 
@@ -156,14 +181,57 @@ impl Verifier {
         *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
     }
 
+    /// Replaces the roles. Like [`direct`](Self::direct), it is called by one thread at a time.
+    pub fn direct_roles(&self, roles: impl IntoIterator<Item = Role>) {
+        let next = self.directory().with_roles(roles);
+        *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+    }
+
+    /// Says where the keys of sessions come from. Only the first call counts.
+    pub fn open_sessions_with(&self, keys: SessionKeys) {
+        self.sessions.keys.get_or_init(|| keys);
+    }
+
+    /// Returns a role of an account.
+    pub fn role(&self, tenant: TenantId, name: &str) -> Option<Arc<Role>> {
+        self.directory().role_named(tenant, name).cloned()
+    }
+
+    /// Returns credentials for somebody who may assume a role; `None` while this node has no key for sessions.
+    pub fn open_session(
+        &self,
+        role: &Role,
+        name: &str,
+        expires: WallTime,
+        random: u64,
+    ) -> Option<SessionCredentials> {
+        let role = role.id;
+        self.sessions.open(SessionId { role, expires }, name, random)
+    }
+
+    /// Returns the names of the session that has signed a request; `None` if a key has.
+    pub fn assumed_role(
+        &self,
+        principal: &Principal,
+        headers: Headers<'_>,
+        query: Option<&str>,
+    ) -> Option<AssumedRole> {
+        let id = SessionId::parse(&principal.access_key_id)?;
+        let mut parameters = Query::default();
+        parameters.read(query);
+        let token = presented::session_token(headers, &parameters)?;
+        let (name, _) = session::split(&token)?;
+        Some(self.directory().role(id.role)?.assumed_as(name))
+    }
+
     fn directory(&self) -> Arc<Directory> {
         Arc::clone(&self.directory.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Returns who signed the request, or why it is not accepted at this time.
     ///
-    /// A session token must be covered by the signature, and is otherwise ignored: the keys of this server have none,
-    /// and a token left over in a client's environment gives it nothing that its key does not.
+    /// A session token must be covered by the signature. Beside a long-lived key it is otherwise ignored:
+    /// a token left over in a client's environment gives it nothing that its key does not.
     pub fn verify(&self, request: &SignedRequest<'_>, now: WallTime) -> Result<Principal, AuthError> {
         self.verify_for(SERVICE, request, now)
     }
@@ -232,7 +300,9 @@ impl Verifier {
             scratch.query.read(query);
             let claimed = presented::claimed_access_key_id(headers, &scratch.query);
             let directory = self.directory();
-            let account = claimed.and_then(|id| Some(self.key(&directory, &id, now).ok()?.principal.tenant));
+            let signer =
+                claimed.and_then(|id| self.signer(&directory, &id, (headers, &scratch.query), now).ok());
+            let account = signer.map(|signer| signer.tenant());
             scratch.query.shrink(SCRATCH_BYTES_MAX);
             account
         })
@@ -246,9 +316,15 @@ impl Verifier {
             Mode::Dev => Ok(self.claimed(Some(id), now)),
             Mode::Keys => {
                 let directory = self.directory();
-                let principal = &self.key(&directory, id, now)?.principal;
+                let principal = match self.key(&directory, id, now) {
+                    Ok(key) => key.principal.clone(),
+                    Err(unknown) => {
+                        let session = SessionId::parse(id).ok_or(unknown)?;
+                        directory.session(session, Arc::clone(&principal.access_key_id), now)?
+                    }
+                };
                 directory.check(principal.tenant)?;
-                Ok(principal.clone())
+                Ok(principal)
             }
         }
     }
@@ -291,6 +367,24 @@ impl Verifier {
             .ok_or(AuthError::InvalidClientTokenId)
     }
 
+    /// Returns the key or the session that a request names, if it is accepted at this time.
+    #[inline]
+    fn signer<'a>(
+        &'a self,
+        directory: &'a Directory,
+        id: &str,
+        (headers, query): (Headers<'_>, &Query),
+        now: WallTime,
+    ) -> Result<Signer<'a>, AuthError> {
+        if let Ok(key) = self.key(directory, id, now) {
+            return Ok(Signer::Key(key));
+        }
+        let token = presented::session_token(headers, query);
+        let found = self.sessions.find(id, token.as_deref())?;
+        let principal = directory.session(found.session.id, Arc::clone(&found.session.access_key_id), now)?;
+        Ok(Signer::Session(found, principal))
+    }
+
     /// Returns the principal that a request claims to be signed by.
     fn claimed(&self, id: Option<&str>, now: WallTime) -> Principal {
         let is_printable = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic());
@@ -298,6 +392,15 @@ impl Verifier {
         if let Some(known) = known {
             known.mark_used(now);
             return known.principal.clone();
+        }
+        // Like a key, a session does not end on a development server.
+        if let Some((id, session)) = id.zip(id.and_then(SessionId::parse))
+            && let Ok(principal) = self.directory().session(session, id.into(), WallTime::default())
+        {
+            return Principal {
+                expires: None,
+                ..principal
+            };
         }
         match id {
             Some(id) if id.len() <= CLAIMED_KEY_ID_BYTES_MAX && is_printable(id) => Principal {
@@ -323,7 +426,12 @@ impl Verifier {
         self.check_scope(service, &credential, &presented.date)?;
         check_time(&presented, now)?;
         let directory = self.directory();
-        let key = self.key(&directory, credential.access_key_id, now)?;
+        let signer = self.signer(
+            &directory,
+            credential.access_key_id,
+            (request.headers, query),
+            now,
+        )?;
         check_coverage(&presented, request.headers)?;
         let body_hash = request.body_hash.unwrap_or_else(|| Sha256::of(request.body));
         check_body_hash(&body_hash, request.headers, query)?;
@@ -348,18 +456,25 @@ impl Verifier {
         text.clear();
         self.write_string_to_sign(text, service, &presented.date, &request_hash);
 
-        let signing_key =
-            key.signing_keys
-                .of_day(&key.secret, presented.date.day(), self.region.as_str(), service);
+        let (secret, signing_keys) = signer.keys();
+        let signing_key = signing_keys.of_day(secret, presented.date.day(), self.region.as_str(), service);
         let expected = mac(&signing_key, text);
         let expected = canonical::to_hex(&expected);
-        if is_same_signature(&expected, presented.signature.as_bytes()) {
-            key.mark_used(now);
-            directory.admit(key.principal.tenant, now)?;
-            Ok(key.principal.clone())
-        } else {
-            Err(mismatch(request.headers))
+        if !is_same_signature(&expected, presented.signature.as_bytes()) {
+            return Err(mismatch(request.headers));
         }
+        let principal = match signer {
+            Signer::Key(key) => {
+                key.mark_used(now);
+                key.principal.clone()
+            }
+            Signer::Session(found, principal) => {
+                self.sessions.keep(&found);
+                principal
+            }
+        };
+        directory.admit(principal.tenant, now)?;
+        Ok(principal)
     }
 
     fn check_scope(

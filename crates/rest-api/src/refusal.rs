@@ -165,6 +165,14 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
     (
+        &[Code::ExpiredToken],
+        Words(
+            "access_denied",
+            "the session of the role has ended",
+            "assume the role again, and repeat the call",
+        ),
+    ),
+    (
         &[Code::RequestThrottled, Code::PurgeQueueInProgress],
         Words(
             "quota_exceeded",
@@ -234,6 +242,7 @@ fn topic_words(error: &ApiError) -> Words {
             "the request has no credentials",
             "send an access key (curl -u KEY:SECRET), or the API key (Authorization: Bearer TOKEN)",
         ),
+        (_, Code::ExpiredToken) => general,
         ("unavailable", _) => Words(code, cause, repeat),
         ("lease_lost", _) => Words(
             code,

@@ -8,7 +8,8 @@ use crate::action::Entry;
 use crate::actions::TABLE;
 
 /// The errors that every action can answer with.
-const COMMON: [Code; 17] = [
+const COMMON: [Code; 18] = [
+    Code::ExpiredToken,
     Code::IncompleteSignature,
     Code::InternalFailure,
     Code::InvalidAction,

@@ -7,5 +7,6 @@ mod dev;
 mod mutations;
 mod negatives;
 mod request;
+mod sessions;
 mod signer;
 mod slow_verifier;

@@ -26,7 +26,10 @@ fn refusal(result: Result<auth::Principal, AuthError>) -> Option<(Refusal, Strin
         AuthError::InvalidClientTokenId => Refusal::UnknownKey,
         AuthError::SignatureDoesNotMatch(_) => Refusal::Mismatch,
         AuthError::RequestExpired(_) => Refusal::Expired,
-        AuthError::Suspended(_) | AuthError::Throttled(_) => unreachable!("no operator has said anything"),
+        AuthError::Suspended(_)
+        | AuthError::Throttled(_)
+        | AuthError::InvalidSession(_)
+        | AuthError::ExpiredToken => unreachable!("no operator has said anything"),
     };
     Some((refusal, text))
 }

@@ -1,16 +1,17 @@
 //! Rights that end while a receive waits.
 //!
-//! Who may receive is decided where a request comes in, by accounts, keys and policies. The commit thread says here that
+//! Who may receive is decided where a request comes in, by accounts, keys, roles and policies. The commit thread says here that
 //! something of them has changed, and whoever waits has its right looked at again: nothing is taken for a caller that has lost
 //! it, and what was taken in the same moment goes back.
 //!
 //! A follower can hear of a change later than the leader that takes messages for its clients. The leader says with them which entry
 //! rights depend on, and the follower looks when it has applied that.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{self, Arc, PoisonError};
 
-use queue_core::{Operations, Tenants};
+use queue_core::{Operations, Roles, Tenants};
 use tokio::sync::{Mutex, MutexGuard, Notify};
 use types::{LogIndex, TenantId};
 
@@ -23,8 +24,8 @@ pub(crate) struct Rights {
     changes: Arc<RightChanges>,
     /// For each place, the entry that brought its last change.
     entries: [AtomicU64; PLACES],
-    /// What operators had said of accounts when it was last compared.
-    accounts: sync::Mutex<Arc<Tenants>>,
+    /// What operators had said of accounts and their roles when it was last compared.
+    accounts: sync::Mutex<(Arc<Tenants>, Arc<Roles>)>,
     /// The last entry with which that has changed.
     operated: AtomicU64,
     /// The last entry whose changes are in force on this node.
@@ -56,9 +57,18 @@ impl Rights {
 
     /// Says it of every account of which operators say something else than before.
     pub(crate) fn follow(&self, operations: &Operations, entry: LogIndex) {
-        let now = &operations.tenants;
         let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::replace(&mut *accounts, Arc::clone(now));
+        self.compare(&mut accounts.0, &operations.tenants, entry);
+        self.compare(&mut accounts.1, &operations.roles, entry);
+    }
+
+    fn compare<T: PartialEq>(
+        &self,
+        last: &mut Arc<BTreeMap<TenantId, T>>,
+        now: &Arc<BTreeMap<TenantId, T>>,
+        entry: LogIndex,
+    ) {
+        let before = std::mem::replace(last, Arc::clone(now));
         if Arc::ptr_eq(&before, now) {
             return;
         }

@@ -1,0 +1,267 @@
+//! Temporary credentials of a role. Nothing is stored: every node derives the same keys, and computes them again from what a request has.
+//!
+//! ```text
+//! access key id   "HFSA" | id of the role (16) | end in Unix seconds (9) | random (11)      hexadecimal digits
+//! session token   name of the session | "." | 18 bytes of an HMAC of the key id and the name
+//! secret          30 bytes of another HMAC of them
+//! ```
+//!
+//! The key id alone says whose session it is, so a request that was verified once can be confirmed anywhere. The token is short because
+//! every request hashes it: `docs/decisions/0021-sessions-are-not-stored.md`.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use subtle::ConstantTimeEq;
+use types::WallTime;
+use zeroize::Zeroizing;
+
+use crate::error::{AuthError, SessionFault};
+use crate::secret::Secret;
+use crate::signing_key::{SigningKeys, keyed, mac};
+
+const PREFIX: &str = "HFSA";
+const ROLE_DIGITS: usize = 16;
+const END_DIGITS: usize = 9;
+const RANDOM_DIGITS: usize = 11;
+const TAG_BYTES: usize = 18;
+const TAG_CHARACTERS: usize = TAG_BYTES / 3 * 4;
+const SECRET_BYTES: usize = 30;
+/// Sessions in each of the two generations of the cache. One takes about 600 bytes.
+const GENERATION_MAX: usize = 16_384;
+
+/// A key that sessions are made with.
+pub type SessionKey = Zeroizing<[u8; 32]>;
+
+/// Returns the keys that sessions are accepted with, first the one for new sessions; none while they are not known.
+pub type SessionKeys = Box<dyn Fn() -> Vec<SessionKey> + Send + Sync>;
+
+/// What a client signs with.
+pub struct SessionCredentials {
+    /// The public part.
+    pub access_key_id: String,
+    /// The private part.
+    pub secret_access_key: Zeroizing<String>,
+    /// What every request carries.
+    pub session_token: String,
+}
+
+impl fmt::Debug for SessionCredentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SessionCredentials({}, redacted)", self.access_key_id)
+    }
+}
+
+/// What the key id of a session says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SessionId {
+    pub(crate) role: u64,
+    pub(crate) expires: WallTime,
+}
+
+impl SessionId {
+    pub(crate) fn parse(access_key_id: &str) -> Option<Self> {
+        let digits = access_key_id.strip_prefix(PREFIX)?;
+        let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'A'..=b'F');
+        if digits.len() != ROLE_DIGITS + END_DIGITS + RANDOM_DIGITS || !digits.bytes().all(is_digit) {
+            return None;
+        }
+        let number = |from, count| u64::from_str_radix(&digits[from..from + count], 16).ok();
+        Some(Self {
+            role: number(0, ROLE_DIGITS)?,
+            expires: WallTime::from_millis(number(ROLE_DIGITS, END_DIGITS)? * 1_000),
+        })
+    }
+
+    fn text(self, random: u64) -> String {
+        let (end, random) = (self.expires.as_seconds(), random >> (64 - 4 * RANDOM_DIGITS));
+        format!(
+            "{PREFIX}{:0ROLE_DIGITS$X}{end:0END_DIGITS$X}{random:0RANDOM_DIGITS$X}",
+            self.role
+        )
+    }
+}
+
+/// A session whose token is genuine, with what is kept ready for it.
+pub(crate) struct KnownSession {
+    pub(crate) id: SessionId,
+    pub(crate) access_key_id: Arc<str>,
+    name: Box<str>,
+    tag: [u8; TAG_CHARACTERS],
+    pub(crate) secret: Secret,
+    pub(crate) signing_keys: SigningKeys,
+}
+
+/// A session that a request names.
+pub(crate) struct Found {
+    pub(crate) session: Arc<KnownSession>,
+    is_recent: bool,
+}
+
+/// The sessions that have signed lately. When the recent ones are many they become the earlier ones, and those before are evicted.
+#[derive(Default)]
+struct Cache {
+    recent: HashMap<Arc<str>, Arc<KnownSession>>,
+    earlier: HashMap<Arc<str>, Arc<KnownSession>>,
+}
+
+/// Makes and recognizes sessions.
+#[derive(Default)]
+pub(crate) struct Sessions {
+    pub(crate) keys: OnceLock<SessionKeys>,
+    cache: RwLock<Cache>,
+}
+
+impl fmt::Debug for Sessions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Sessions(redacted)")
+    }
+}
+
+impl Sessions {
+    /// Returns the credentials of a new session; `None` while there is no key.
+    pub(crate) fn open(&self, id: SessionId, name: &str, random: u64) -> Option<SessionCredentials> {
+        let (key, access_key_id) = (self.keys().into_iter().next()?, id.text(random));
+        let tag = derive(&key, "token", &access_key_id, name, TAG_BYTES);
+        Some(SessionCredentials {
+            secret_access_key: Zeroizing::new(derive(&key, "secret", &access_key_id, name, SECRET_BYTES)),
+            session_token: format!("{name}.{tag}"),
+            access_key_id,
+        })
+    }
+
+    /// Returns the session of a key id and a token, if this deployment has made them. It may have ended.
+    pub(crate) fn find(&self, access_key_id: &str, token: Option<&str>) -> Result<Found, AuthError> {
+        let parts = token.and_then(split);
+        if let Some(found) = parts.and_then(|(name, tag)| self.cached(access_key_id, name, tag)) {
+            return Ok(found);
+        }
+        let id = SessionId::parse(access_key_id).ok_or(AuthError::InvalidClientTokenId)?;
+        token.ok_or(SessionFault::NoToken)?;
+        let (name, tag) = parts.ok_or(SessionFault::WrongToken)?;
+        let has_made_it = |key: &SessionKey| {
+            let expected = derive(key, "token", access_key_id, name, TAG_BYTES);
+            expected.as_bytes().ct_eq(tag).into()
+        };
+        let key = self.keys().into_iter().find(has_made_it);
+        let key = key.ok_or(SessionFault::WrongToken)?;
+        let session = Arc::new(KnownSession {
+            id,
+            access_key_id: access_key_id.into(),
+            name: name.into(),
+            tag: *tag,
+            secret: Secret::new(derive(&key, "secret", access_key_id, name, SECRET_BYTES)),
+            signing_keys: SigningKeys::new(),
+        });
+        Ok(Found {
+            session,
+            is_recent: false,
+        })
+    }
+
+    /// Keeps a session that has signed a request. Whoever lacks the secret cannot evict others.
+    pub(crate) fn keep(&self, found: &Found) {
+        if found.is_recent {
+            return;
+        }
+        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        let evicted = (cache.recent.len() >= GENERATION_MAX).then(|| {
+            let recent = std::mem::take(&mut cache.recent);
+            std::mem::replace(&mut cache.earlier, recent)
+        });
+        let session = Arc::clone(&found.session);
+        cache.recent.insert(Arc::clone(&session.access_key_id), session);
+        // Other reactors do not wait while a generation is freed.
+        drop(cache);
+        drop(evicted);
+    }
+
+    fn cached(&self, access_key_id: &str, name: &str, tag: &[u8; TAG_CHARACTERS]) -> Option<Found> {
+        let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);
+        let recent = cache.recent.get(access_key_id);
+        let session = recent.or_else(|| cache.earlier.get(access_key_id))?;
+        // By words: each byte would cost a call.
+        let words = |tag: &[u8; TAG_CHARACTERS]| -> [u64; TAG_CHARACTERS / 8] {
+            std::array::from_fn(|at| u64::from_ne_bytes(tag.as_chunks().0[at]))
+        };
+        let is_same = *session.name == *name && bool::from(words(&session.tag).ct_eq(&words(tag)));
+        is_same.then(|| Found {
+            session: Arc::clone(session),
+            is_recent: recent.is_some(),
+        })
+    }
+
+    fn keys(&self) -> Vec<SessionKey> {
+        self.keys.get().map(|keys| keys()).unwrap_or_default()
+    }
+}
+
+/// Returns the name and the tag in a token.
+pub(crate) fn split(token: &str) -> Option<(&str, &[u8; TAG_CHARACTERS])> {
+    let (head, tag) = token.split_at_checked(token.len().checked_sub(TAG_CHARACTERS)?)?;
+    Some((head.strip_suffix('.')?, tag.as_bytes().try_into().ok()?))
+}
+
+/// Key ids have one length, so no two sessions have the same text here.
+fn derive(key: &SessionKey, purpose: &str, access_key_id: &str, name: &str, bytes: usize) -> String {
+    let text = [purpose, " ", access_key_id, name].concat();
+    URL_SAFE_NO_PAD.encode(&mac(&keyed(&**key), text.as_bytes())[..bytes])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: SessionId = SessionId {
+        role: 0x0102_0304_0506_0708,
+        expires: WallTime::from_millis(1_800_000_000_000),
+    };
+
+    fn sessions() -> Sessions {
+        let sessions = Sessions::default();
+        assert!(
+            sessions
+                .keys
+                .set(Box::new(|| vec![Zeroizing::new([1; 32])]))
+                .is_ok()
+        );
+        sessions
+    }
+
+    /// Nodes of different versions accept each other's sessions. The expected values were computed with Python's `hmac`.
+    #[test]
+    fn credentials_keep_their_form() {
+        let opened = sessions().open(ID, "pod.1", u64::MAX).unwrap();
+        assert_eq!(opened.access_key_id, "HFSA010203040506070806B49D200FFFFFFFFFFF");
+        assert_eq!(opened.session_token, "pod.1.4gOfz8ohbDeiIxIYHVOGmtaB");
+        assert_eq!(
+            *opened.secret_access_key,
+            "-tTBEKofeA9fo-WXYcP_Bu8W2r6mPOPkt7Hr__7B"
+        );
+        assert_eq!(SessionId::parse(&opened.access_key_id), Some(ID));
+    }
+
+    #[test]
+    fn the_cache_is_bounded_and_keeps_what_is_in_use() {
+        let sessions = sessions();
+        let sign = |number: usize| {
+            let opened = sessions.open(ID, "pod", (number as u64) << 32).unwrap();
+            let found = sessions.find(&opened.access_key_id, Some(&opened.session_token));
+            let found = found.unwrap();
+            sessions.keep(&found);
+            found.session
+        };
+        let busy = sign(0);
+        for number in 1..3 * GENERATION_MAX {
+            sign(number);
+            if number % 1_000 == 0 {
+                assert!(Arc::ptr_eq(&busy, &sign(0)));
+            }
+        }
+        let cache = sessions.cache.read().unwrap();
+        assert!(cache.recent.len() + cache.earlier.len() <= 2 * GENERATION_MAX);
+    }
+}
