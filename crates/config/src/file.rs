@@ -2,6 +2,7 @@
 
 mod queues;
 mod schedules;
+mod text_tables;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use crate::table::OPTIONS;
 
 pub(crate) use queues::QueueTable;
 pub(crate) use schedules::ScheduleTable;
+pub(crate) use text_tables::TextTable;
 pub(crate) use topics::TopicTable;
 
 /// The sections that are not of options: one table for each access key, queue, topic and schedule.
@@ -24,8 +26,8 @@ const KEY_TABLES: &str = "key";
 const QUEUE_TABLES: &str = "queue";
 const TOPIC_TABLES: &str = "topic";
 const SCHEDULE_TABLES: &str = "schedule";
-/// The fields of such a table.
-pub(crate) const KEY_FIELDS: [&str; 3] = ["account", "access_key_id", "secret_access_key"];
+/// The section and the key of the tables of issuers.
+const ISSUER_TABLES: (&str, &str) = ("auth", "issuers");
 
 /// What a file says, secrets among it: nothing of it has a `Debug` that would print them.
 #[derive(Default)]
@@ -35,7 +37,9 @@ pub(crate) struct File {
     /// The variables of other programs that set options in an environment file, by the name of the option.
     pub(crate) aliases: BTreeMap<&'static str, &'static str>,
     /// The tables of access keys.
-    pub(crate) keys: Vec<KeyTable>,
+    pub(crate) keys: Vec<TextTable>,
+    /// The tables of issuers.
+    pub(crate) issuers: Vec<TextTable>,
     /// The tables of queues.
     pub(crate) queues: Vec<QueueTable>,
     /// The tables of topics.
@@ -62,12 +66,6 @@ impl FileValue {
     }
 }
 
-/// The fields of one access key.
-pub(crate) struct KeyTable {
-    pub(crate) fields: BTreeMap<&'static str, FileValue>,
-    pub(crate) origin: Origin,
-}
-
 struct Reader<'a> {
     path: &'a Path,
     /// Where each line ends, in order.
@@ -91,7 +89,7 @@ impl File {
         let mut file = Self::default();
         for (section, value) in document.get_ref() {
             if section.get_ref() == KEY_TABLES {
-                file.keys = reader.key_tables(value)?;
+                file.keys = reader.text_tables(&text_tables::KEY, value)?;
             } else if section.get_ref() == QUEUE_TABLES {
                 file.queues = reader.queue_tables(value)?;
             } else if section.get_ref() == TOPIC_TABLES {
@@ -148,6 +146,10 @@ impl Reader<'_> {
             return Err(error.at(self.origin(section.span().start)));
         }
         for (key, value) in table {
+            if (name, key.get_ref().as_ref()) == ISSUER_TABLES {
+                file.issuers = self.text_tables(&text_tables::ISSUER, value)?;
+                continue;
+            }
             let option = self.known_option(name, key)?;
             let text = self.text_of(option, value)?;
             let origin = self.origin(key.span().start);
@@ -184,7 +186,8 @@ impl Reader<'_> {
                         key_name,
                         keys()
                             .filter(|(_, of, _)| *of == section)
-                            .map(|(_, _, option_key)| option_key),
+                            .map(|(_, _, option_key)| option_key)
+                            .chain((section == ISSUER_TABLES.0).then_some(ISSUER_TABLES.1)),
                     ),
                 };
                 ConfigError::new(
@@ -235,65 +238,6 @@ impl Reader<'_> {
             )
             .at(self.origin(value.span().start))),
         }
-    }
-
-    fn key_tables(&self, value: &Spanned<DeValue<'_>>) -> Result<Vec<KeyTable>, ConfigError> {
-        let wrong = |at: usize| {
-            ConfigError::new(
-                "access keys are not written as tables",
-                "each key needs its own table",
-                "write [[key]], followed by account, access_key_id and secret_access_key",
-            )
-            .at(self.origin(at))
-        };
-        let DeValue::Array(tables) = value.get_ref() else {
-            return Err(wrong(value.span().start));
-        };
-        let mut keys = Vec::new();
-        for table in tables {
-            let DeValue::Table(fields) = table.get_ref() else {
-                return Err(wrong(table.span().start));
-            };
-            keys.push(self.key_table(fields, self.origin(table.span().start))?);
-        }
-        Ok(keys)
-    }
-
-    fn key_table(&self, table: &DeTable<'_>, origin: Origin) -> Result<KeyTable, ConfigError> {
-        let mut fields = BTreeMap::new();
-        for (name, value) in table {
-            let at = self.origin(name.span().start);
-            let field = KEY_FIELDS
-                .into_iter()
-                .find(|field| field == name.get_ref())
-                .ok_or_else(|| {
-                    let hint = did_you_mean(name.get_ref(), KEY_FIELDS);
-                    let known = format!("a [[key]] has {}", KEY_FIELDS.join(", "));
-                    ConfigError::new(
-                        format!("unknown key \"key.{}\"", name.get_ref()),
-                        known,
-                        hint.unwrap_or("remove it".to_owned()),
-                    )
-                    .at(at.clone())
-                })?;
-            let DeValue::String(text) = value.get_ref() else {
-                let cause = format!("it is {}, not a string in quotes", type_of(value.get_ref()));
-                return Err(ConfigError::new(
-                    format!("key.{field} is of the wrong type"),
-                    cause,
-                    "put it in quotes",
-                )
-                .at(at));
-            };
-            fields.insert(
-                field,
-                FileValue {
-                    text: text.to_string(),
-                    origin: at,
-                },
-            );
-        }
-        Ok(KeyTable { fields, origin })
     }
 }
 

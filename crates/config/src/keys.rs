@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use auth::{Key, Secret};
 
 use crate::error::ConfigError;
-use crate::file::{FileValue, KeyTable};
+use crate::file::{FileValue, TextTable};
 use crate::origin::Origin;
 use crate::secret;
 use crate::sources::{Environment, ReadFile};
@@ -14,7 +14,7 @@ use crate::sources::{Environment, ReadFile};
 const ACCESS_KEY_ID_BYTES_MAX: usize = 128;
 
 pub(crate) fn check(
-    tables: &[KeyTable],
+    tables: &[TextTable],
     environment: Environment<'_>,
     read_file: ReadFile<'_>,
 ) -> Result<Vec<Key>, ConfigError> {
@@ -54,7 +54,7 @@ pub(crate) fn check(
     Ok(keys)
 }
 
-fn field<'a>(table: &'a KeyTable, name: &str) -> Result<&'a FileValue, ConfigError> {
+fn field<'a>(table: &'a TextTable, name: &str) -> Result<&'a FileValue, ConfigError> {
     table.fields.get(name).ok_or_else(|| {
         ConfigError::new(
             format!("a [[key]] has no {name}"),
@@ -65,7 +65,7 @@ fn field<'a>(table: &'a KeyTable, name: &str) -> Result<&'a FileValue, ConfigErr
     })
 }
 
-fn access_key_id(table: &KeyTable) -> Result<&FileValue, ConfigError> {
+fn access_key_id(table: &TextTable) -> Result<&FileValue, ConfigError> {
     let id = field(table, "access_key_id")?;
     // The id stands in a list of fields with slashes, commas and equal signs between them.
     let is_valid = (1..=ACCESS_KEY_ID_BYTES_MAX).contains(&id.text.len())

@@ -20,6 +20,7 @@ mod error;
 mod file;
 mod flags;
 mod foreign;
+mod issuers;
 mod keys;
 mod log_level;
 mod memory;

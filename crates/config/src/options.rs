@@ -21,6 +21,7 @@ use crate::error::ConfigError;
 use crate::file::{self, File};
 use crate::flags::Flags;
 use crate::foreign;
+use crate::issuers;
 use crate::keys;
 use crate::log_level;
 use crate::memory;
@@ -194,6 +195,8 @@ pub struct AuthOptions {
     pub seal_key_previous: Option<SealKey>,
     /// The bearer token that is being replaced. The current one is among `keys`.
     pub api_key_previous: Option<auth::Secret>,
+    /// Whose tokens workloads and people get in with.
+    pub issuers: Vec<auth::IssuerSettings>,
 }
 
 /// Who may change how the server runs.
@@ -578,7 +581,10 @@ fn check_exposure(
     }
     // A variable is easily inherited or left over, so it alone does not switch off the keys of a server that others can reach.
     // A seal key stands for the keys in the data directory.
-    let has_keys = !auth.keys.is_empty() || auth.seal_key.is_some() || raw.given(&secrets::API_KEY).is_some();
+    let has_keys = !auth.keys.is_empty()
+        || !auth.issuers.is_empty()
+        || auth.seal_key.is_some()
+        || raw.given(&secrets::API_KEY).is_some();
     if is_meant && auth.dev && has_keys && matches!(raw.origin(&table::DEV), Origin::Environment(_)) {
         let error = ConfigError::new(
             format!("listening on {bind} would open a server that has access keys or a seal key"),
@@ -631,6 +637,7 @@ fn auth_options(
     Ok(AuthOptions {
         dev,
         keys,
+        issuers: issuers::check(&file.issuers, dev || seal_key.is_some(), environment, read_file)?,
         seal_key: seal_key.map(SealKey::of),
         seal_key_previous: seal_key_previous.map(SealKey::of),
         api_key_previous: api_key_previous.map(|token| auth::Secret::new(token.trimmed.as_str())),

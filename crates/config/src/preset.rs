@@ -212,7 +212,8 @@ fn require_dev(layer: &mut Layer, raw: &Raw, file: &File) -> Result<(), ConfigEr
     ];
     let secret = secrets.into_iter().find(|option| raw.given(option).is_some());
     let credentials = secret.map(|option| raw.origin(option));
-    let credentials = credentials.or_else(|| Some(file.keys.first()?.origin.clone()));
+    let credentials =
+        credentials.or_else(|| Some(file.keys.first().or(file.issuers.first())?.origin.clone()));
     if credentials.is_none() && raw.is_set(&table::OPEN) && raw.given(&table::DEV).is_none() {
         layer.set(&table::DEV, "true", &raw.origin(&table::OPEN));
         return Ok(());

@@ -84,8 +84,28 @@ Each `[[key]]` table of the file is an access key with three strings:
 - `access_key_id`: 1 to 128 letters, digits, underscores, hyphens and dots. Each key needs its own.
 - `secret_access_key`: the secret itself, `file:PATH` to read it from a file, or `env:NAME` to read it from a variable.
 
-Without `--dev`, the server accepts only requests signed with one of these keys or with a key that an operator created. It does
-not listen on an address that other machines can reach unless `admin.token` is set. Since 0.1.
+Without `--dev`, the server accepts only requests signed with one of these keys, a key that an operator created, or a role's session.
+It does not listen on an address that other machines can reach unless `admin.token` is set. Since 0.1.
+";
+
+const ISSUERS: &str = "
+## Issuers
+
+Each `[[auth.issuers]]` table of the file is an OpenID Connect issuer, for [workloads](../operations/identity.md) or
+[people](../operations/operators.md#single-sign-on). All nodes need the same tables. Every value is a string. Since 0.2.
+
+- `name`: what roles and operators call it; 1 to 64 letters, digits, dots, underscores and hyphens.
+- `url`: exactly the claim `iss` of its tokens. It begins with `https://`, or `http://` on this machine.
+- `audience`: what the tokens of workloads must have in `aud`. It needs `auth.seal_key`, except with `--dev`.
+- `ca_file`: the authorities that are trusted for it, in place of the system's.
+- `bearer_file`: a token with which its discovery document and keys are fetched.
+- `jwks_file`: its keys as a JSON Web Key Set, so that they are not fetched.
+- `client_id`: the console's id at the issuer. An issuer needs this, `audience` or both.
+- `client_secret`: the secret itself, `file:PATH` or `env:NAME`. A public client has none.
+- `redirect_url`: the address at which browsers open the console, ending in `/console/`.
+- `scope`: the scopes that a sign-in asks for, separated by spaces. The default is `openid profile email`; `openid` is always added.
+
+`ca_file`, `bearer_file` and `jwks_file` are read again for each fetch.
 ";
 
 const QUEUES: &str = "
@@ -178,6 +198,7 @@ pub fn render_reference() -> String {
         section(&mut page, option);
     }
     page += KEYS;
+    page += ISSUERS;
     page += QUEUES;
     fields(&mut page, &table::queue::FIELDS);
     page += TAGS;

@@ -5,6 +5,7 @@ mod cluster;
 mod declared_topics;
 mod elasticmq;
 mod foreign;
+mod issuers;
 mod large_files;
 mod migrate;
 mod other_services;

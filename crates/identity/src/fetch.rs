@@ -1,0 +1,142 @@
+//! One request to an issuer, over a connection of its own. No redirect is followed.
+
+use std::time::Duration;
+
+use auth::{IssuerSettings, is_private_url};
+use bytes::Bytes;
+use certificates::{Settings, Verify};
+use client::{ClientTls, full_text};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
+use http::{Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::quoted;
+
+/// Longest that one request may take.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+/// Longest answer, or file of keys.
+pub(crate) const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+
+const SETTINGS: Settings = Settings {
+    ca: "the issuer's ca_file",
+    client_cert: "",
+    server_name: "",
+};
+
+/// What is asked.
+pub(crate) struct Ask<'a> {
+    pub(crate) url: &'a str,
+    pub(crate) authorization: Option<String>,
+    /// With a form, the request is a `POST`.
+    pub(crate) form: Option<String>,
+}
+
+/// Returns the body of a successful answer.
+pub(crate) async fn get(issuer: &IssuerSettings, url: &str, bearer: Option<&str>) -> Result<Bytes, String> {
+    let ask = Ask {
+        url,
+        authorization: bearer.map(|token| format!("Bearer {token}")),
+        form: None,
+    };
+    let answer = send(issuer, ask).await?;
+    let status = answer.status();
+    let advice = match status {
+        StatusCode::OK => return Ok(answer.into_body()),
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN if bearer.is_none() => {
+            "; set bearer_file to a token that may read it"
+        }
+        _ if status.is_redirection() => "; redirects are not followed",
+        _ => "",
+    };
+    Err(format!("{} answers {status}{advice}", quoted(url)))
+}
+
+/// Returns the answer whatever its status, or why there is none.
+pub(crate) async fn send(issuer: &IssuerSettings, ask: Ask<'_>) -> Result<Response<Bytes>, String> {
+    let url = quoted(ask.url);
+    let answered = timeout(PATIENCE, connect_and_send(issuer, ask)).await;
+    let answered = answered.unwrap_or_else(|_| Err(format!("no answer within {} s", PATIENCE.as_secs())));
+    answered.map_err(|cause| format!("{url}: {cause}"))
+}
+
+async fn connect_and_send(issuer: &IssuerSettings, ask: Ask<'_>) -> Result<Response<Bytes>, String> {
+    let url = ask.url.parse::<Uri>().ok().filter(|_| may_ask(issuer, ask.url));
+    let (Some(authority), Some(url)) = (url.as_ref().and_then(Uri::authority), &url) else {
+        return Err("it is not an https URL".to_owned());
+    };
+    let mut request = Request::builder()
+        .method(if ask.form.is_some() { "POST" } else { "GET" })
+        .uri(url.path_and_query().map_or("/", |target| target.as_str()))
+        .header(HOST, authority.as_str())
+        .header(USER_AGENT, concat!("holdfast/", env!("CARGO_PKG_VERSION")))
+        .header(ACCEPT, "application/json, application/jwk-set+json");
+    if let Some(authorization) = ask.authorization {
+        request = request.header(AUTHORIZATION, authorization);
+    }
+    if ask.form.is_some() {
+        request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    }
+    let request = request.body(Full::from(ask.form.unwrap_or_default()));
+    let request = request.map_err(|_| "the token for it has a line break or another control character")?;
+    let (host, is_https) = (
+        authority.host().trim_matches(['[', ']']),
+        url.scheme_str() == Some("https"),
+    );
+    let port = authority.port_u16().unwrap_or(if is_https { 443 } else { 80 });
+    let tcp = TcpStream::connect((host, port))
+        .await
+        .map_err(|error| format!("cannot connect: {error}"))?;
+    if !is_https {
+        return exchange(tcp, request).await;
+    }
+    let name = certificates::name_of(host).map_err(|error| error.to_string())?;
+    let stream = connector(issuer)?.connect(name, tcp).await;
+    let explain = |error| certificates::explain(&error, &SETTINGS).unwrap_or_else(|| full_text(&error));
+    exchange(stream.map_err(explain)?, request).await
+}
+
+/// Whether the issuer's documents may name this address. One that speaks TLS cannot lead to a port without.
+pub(crate) fn may_ask(issuer: &IssuerSettings, url: &str) -> bool {
+    is_private_url(url) && (url.starts_with("https:") || issuer.url.starts_with("http:"))
+}
+
+/// Reads the authorities anew, so that a renewed file counts without a restart.
+fn connector(issuer: &IssuerSettings) -> Result<TlsConnector, String> {
+    let tls = ClientTls {
+        ca_file: issuer.ca_file.clone(),
+        also_system: false,
+        verify: Verify::Host,
+        identity: None,
+        settings: SETTINGS,
+    };
+    tls.config().map(TlsConnector::from)
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Full<Bytes>>,
+) -> Result<Response<Bytes>, String> {
+    let begun = http1::handshake(TokioIo::new(stream)).await;
+    let (mut sender, connection) = begun.map_err(|error| full_text(&error))?;
+    let answer = async move {
+        let answer = sender.send_request(request).await;
+        let (head, body) = answer.map_err(|error| full_text(&error))?.into_parts();
+        let body = Limited::new(body, DOCUMENT_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| format!("cannot read an answer of up to 1 MiB: {error}"))?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    };
+    let mut answer = Box::pin(answer);
+    tokio::select! {
+        biased;
+        answer = &mut answer => return answer,
+        // If it has failed, the answer says how.
+        _ = connection => {}
+    }
+    answer.await
+}

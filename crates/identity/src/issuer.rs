@@ -1,0 +1,247 @@
+//! The issuers of the configuration, each with its last good keys and the task that fetches them.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use auth::IssuerSettings;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+use tracing::{info, warn};
+use types::WallTime;
+
+use crate::claims::Claims;
+use crate::discovery::{Metadata, discover};
+use crate::fetch::PATIENCE;
+use crate::keys::KeySet;
+use crate::token::{self, Expected, TokenError};
+
+/// How often keys are fetched while nothing asks for it.
+const FETCH_EVERY: Duration = Duration::from_secs(3_600);
+/// How often a token with an unknown key can ask for it. Anybody can send one.
+const DEMAND_EVERY: Duration = Duration::from_secs(60);
+/// The pause after a first failure. It doubles up to [`DEMAND_EVERY`].
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// All issuers of a server.
+#[derive(Debug, Default)]
+pub struct Issuers(Vec<Arc<Issuer>>);
+
+/// Somebody whose tokens the server believes.
+#[derive(Debug)]
+pub struct Issuer {
+    pub(crate) settings: IssuerSettings,
+    known: watch::Sender<Known>,
+    demands: Mutex<Demands>,
+    demanded: Notify,
+}
+
+/// What the fetches so far have brought.
+#[derive(Debug, Clone, Default)]
+struct Known {
+    keys: Arc<KeySet>,
+    metadata: Option<Arc<Metadata>>,
+    fetched: Option<Instant>,
+    failure: Option<String>,
+    ended: u64,
+}
+
+#[derive(Debug, Default)]
+struct Demands {
+    begun: u64,
+    /// When a fetch was last asked for, and its number.
+    last: Option<(Instant, u64)>,
+}
+
+/// How a node stands with an issuer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IssuerStatus {
+    /// How many keys it has.
+    pub keys: usize,
+    /// The time since it fetched them.
+    pub age: Option<Duration>,
+    /// Why the last fetch failed, if it did.
+    pub failure: Option<String>,
+}
+
+impl Issuers {
+    /// Fetches nothing until its [`tasks`](Self::tasks) run.
+    pub fn new(settings: &[IssuerSettings]) -> Self {
+        let issuer = |settings: &IssuerSettings| Issuer {
+            settings: settings.clone(),
+            known: watch::Sender::default(),
+            demands: Mutex::default(),
+            demanded: Notify::new(),
+        };
+        Self(settings.iter().map(issuer).map(Arc::new).collect())
+    }
+
+    /// Whether the configuration has none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the issuer of this name.
+    pub fn get(&self, name: &str) -> Option<&Issuer> {
+        self.iter().find(|issuer| issuer.name() == name)
+    }
+
+    /// Returns all, in the order of the configuration.
+    pub fn iter(&self) -> impl Iterator<Item = &Issuer> {
+        self.0.iter().map(|issuer| &**issuer)
+    }
+
+    /// Returns a task for each issuer, which keeps its keys current for ever.
+    pub fn tasks(&self) -> impl Iterator<Item = impl Future<Output = ()> + Send + use<>> {
+        self.0.iter().cloned().map(Issuer::keep_keys)
+    }
+}
+
+impl Issuer {
+    /// Returns what roles and operators call it.
+    pub fn name(&self) -> &str {
+        &self.settings.name
+    }
+
+    /// Returns what its tokens call it.
+    pub fn url(&self) -> &str {
+        &self.settings.url
+    }
+
+    /// Returns the audience that the tokens of workloads must have.
+    pub fn audience(&self) -> Option<&str> {
+        self.settings.audience.as_deref()
+    }
+
+    /// Whether workloads can assume roles with its tokens.
+    pub fn takes_workloads(&self) -> bool {
+        self.settings.audience.is_some()
+    }
+
+    /// Whether people can sign in with it.
+    pub fn takes_people(&self) -> bool {
+        self.settings.client.is_some()
+    }
+
+    /// Returns how the last fetch went.
+    pub fn status(&self) -> IssuerStatus {
+        let known = self.known.borrow();
+        IssuerStatus {
+            keys: known.keys.len(),
+            age: known.fetched.map(|fetched| fetched.elapsed()),
+            failure: known.failure.clone(),
+        }
+    }
+
+    /// Returns the claims of a workload's token.
+    pub async fn verify_workload(&self, token: &str, now: WallTime) -> Result<Claims, TokenError> {
+        let no_audience = || TokenError::Invalid("the issuer has no audience for workloads".to_owned());
+        self.verify(token, self.audience().ok_or_else(no_audience)?, now)
+            .await
+    }
+
+    pub(crate) async fn verify(
+        &self,
+        token: &str,
+        audience: &str,
+        now: WallTime,
+    ) -> Result<Claims, TokenError> {
+        let expected = Expected {
+            issuer: self.url(),
+            audience,
+            now,
+        };
+        let keys = Arc::clone(&self.known.borrow().keys);
+        let verified = token::verify(token, &keys, expected);
+        if !matches!(verified, Err(TokenError::UnknownKey(_))) {
+            return verified;
+        }
+        let known = self.fetch_again().await;
+        match (token::verify(token, &known.keys, expected), known.failure) {
+            (Err(TokenError::UnknownKey(_)), Some(cause)) => Err(TokenError::Unavailable(cause)),
+            (verified, _) => verified,
+        }
+    }
+
+    /// Returns its addresses, or why they are not known.
+    pub(crate) async fn metadata(&self) -> Result<Arc<Metadata>, String> {
+        if let Some(metadata) = self.known.borrow().metadata.clone() {
+            return Ok(metadata);
+        }
+        let known = self.fetch_again().await;
+        known.metadata.ok_or_else(|| known.failure.unwrap_or_default())
+    }
+
+    /// Waits for a new fetch, or for the one that was asked for within the last minute. The fetch does not end with a caller who leaves.
+    async fn fetch_again(&self) -> Known {
+        let awaited = {
+            let mut demands = self.demands();
+            match demands.last {
+                _ if self.known.borrow().ended == 0 => 1,
+                Some((at, number)) if at.elapsed() < DEMAND_EVERY => number,
+                Some(_) | None => {
+                    demands.last = Some((Instant::now(), demands.begun + 1));
+                    self.demanded.notify_one();
+                    demands.begun + 1
+                }
+            }
+        };
+        let mut fetches = self.known.subscribe();
+        let has_ended = timeout(2 * PATIENCE, fetches.wait_for(|known| known.ended >= awaited))
+            .await
+            .is_ok();
+        let mut known = self.known.borrow().clone();
+        if !has_ended {
+            known
+                .failure
+                .get_or_insert_with(|| "the issuer has not answered yet".to_owned());
+        }
+        known
+    }
+
+    async fn keep_keys(self: Arc<Self>) {
+        let mut retry_after = RETRY_AFTER;
+        loop {
+            self.demands().begun += 1;
+            let pause = match self.record(Box::pin(discover(&self.settings)).await) {
+                true => {
+                    retry_after = RETRY_AFTER;
+                    FETCH_EVERY
+                }
+                false => {
+                    let doubled = DEMAND_EVERY.min(2 * retry_after);
+                    std::mem::replace(&mut retry_after, doubled)
+                }
+            };
+            // Either is a reason to fetch.
+            timeout(pause, self.demanded.notified()).await.unwrap_or_default();
+        }
+    }
+
+    /// Returns whether the fetch has succeeded. The log hears only of changes.
+    fn record(&self, fetched: Result<(KeySet, Option<Metadata>), String>) -> bool {
+        let (issuer, mut known) = (self.name(), self.known.borrow().clone());
+        match fetched {
+            Ok((keys, metadata)) => {
+                if known.failure.take().is_some() || keys.len() != known.keys.len() {
+                    info!(issuer, keys = keys.len(), "fetched the keys of an issuer");
+                }
+                (known.keys, known.metadata) = (Arc::new(keys), metadata.map(Arc::new));
+                known.fetched = Some(Instant::now());
+            }
+            Err(cause) => {
+                if known.failure.as_ref() != Some(&cause) {
+                    warn!(issuer, %cause, keys_kept = known.keys.len(), "cannot fetch the keys of an issuer");
+                }
+                known.failure = Some(cause);
+            }
+        }
+        known.ended += 1;
+        let is_good = known.failure.is_none();
+        self.known.send_replace(known);
+        is_good
+    }
+
+    fn demands(&self) -> MutexGuard<'_, Demands> {
+        self.demands.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
