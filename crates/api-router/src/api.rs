@@ -6,6 +6,7 @@ use admission::Meters;
 use api_core::{Answer, ApiCore, ApiError, ApiOptions, Exchange, Refusal};
 use auth::Verifier;
 use broker::{Broker, has_written, track_writes};
+use identity::Issuers;
 use rest_api::RestApi;
 use sns_api::SnsApi;
 use sqs_api::SqsApi;
@@ -20,7 +21,7 @@ pub struct Api {
     pub core: ApiCore,
     /// Queues.
     pub sqs: SqsApi,
-    /// Topics, and the one action of STS.
+    /// Topics, and the actions of STS.
     pub sns: SnsApi,
     /// Jobs and topics over plain HTTP.
     pub rest: RestApi,
@@ -30,19 +31,29 @@ impl Api {
     /// Makes the APIs over a broker.
     pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions, meters: &Meters) -> Self {
         let core = ApiCore::new(broker, verifier, options, meters);
-        Self::of(RestApi::new(core.clone(), meters), core)
+        Self::of(RestApi::new(core.clone(), meters), core, Arc::default())
+    }
+
+    /// Lets STS take the tokens of these issuers.
+    #[must_use]
+    pub fn with_issuers(self, issuers: Issuers) -> Self {
+        Self::of(self.rest, self.core, Arc::new(issuers))
     }
 
     /// Returns the same APIs for operators, who do not call them on a reactor.
     #[must_use]
     pub fn for_operators(&self) -> Self {
-        Self::of(self.rest.for_operators(), self.core.for_operators())
+        Self::of(
+            self.rest.for_operators(),
+            self.core.for_operators(),
+            Arc::clone(self.sns.issuers()),
+        )
     }
 
-    fn of(rest: RestApi, core: ApiCore) -> Self {
+    fn of(rest: RestApi, core: ApiCore, issuers: Arc<Issuers>) -> Self {
         Self {
             sqs: SqsApi::new(core.clone(), Arc::new(rest.clone())),
-            sns: SnsApi::new(core.clone()),
+            sns: SnsApi::new(core.clone(), issuers),
             rest,
             core,
         }

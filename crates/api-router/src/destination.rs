@@ -16,6 +16,8 @@ const S3_PARAMETERS: [&str; 7] = [
     "encoding-type",
     "x-id",
 ];
+/// The action of STS that is answered here only if there are issuers.
+const ASSUME_ROLE: &str = "AssumeRoleWithWebIdentity";
 const ACCOUNT_DIGITS: usize = 12;
 
 /// Who answers a request.
@@ -46,6 +48,7 @@ impl Api {
             Some("sqs" | "sns") => Destination::Here,
             Some("sts") => match parameter(request, body, "Action") {
                 Some("GetCallerIdentity") => Destination::Here,
+                Some(ASSUME_ROLE) if self.has_issuers() => Destination::Here,
                 None if body.is_none() => Destination::DependsOnBody,
                 Some(_) | None => other("sts"),
             },
@@ -70,7 +73,8 @@ impl Api {
         if let Some(action) = parameter(request, body, "Action") {
             let has_our_version =
                 parameter(request, body, "Version").is_some_and(|it| VERSIONS.contains(&it));
-            return here_if(is_our_action(action) || has_our_version, "");
+            let has_roles = action == ASSUME_ROLE && self.has_issuers();
+            return here_if(is_our_action(action) || has_roles || has_our_version, "");
         }
         if let Some(action) = Protocol::json_action(request.headers) {
             // The prefix of SQS is gone by now, so a dot ends that of another service.
@@ -97,6 +101,10 @@ impl Api {
         here_if(path == "/" && !is_s3_call, "s3")
     }
 
+    fn has_issuers(&self) -> bool {
+        !self.sns.issuers().is_empty()
+    }
+
     fn is_our_path(&self, request: &Request<'_>, path: &str) -> bool {
         let announced = request.headers.text("access-control-request-method");
         let method = announced
@@ -119,7 +127,7 @@ fn other(service: &str) -> Destination {
 }
 
 pub(crate) fn is_our_action(name: &str) -> bool {
-    sqs_api::ACTIONS.contains(&name) || sns_api::service_of(name).is_some()
+    sqs_api::ACTIONS.contains(&name) || (name != ASSUME_ROLE && sns_api::service_of(name).is_some())
 }
 
 /// Returns a parameter of the query or of a form, not decoded. The form may be cut off anywhere.

@@ -1,9 +1,12 @@
 //! The way of one request: authenticate, run the action, write the answer.
 
+use std::sync::Arc;
+
 use api_core::{Answer, ApiCore, ApiError, Exchange, OperatorRefusal, Pending, THROTTLED};
 use auth::{AuthError, ClaimedRegion};
 use bytes::Bytes;
 use http::StatusCode;
+use identity::Issuers;
 use types::TenantId;
 use wire::{Dialect, Parameters, Protocol, Request, RequestId};
 
@@ -14,17 +17,25 @@ use crate::error::{Code, SnsError};
 
 /// Longest query and body that are parsed for a request without a signature.
 const UNSIGNED_BYTES_MAX: usize = 4096;
+/// The same for STS, whose requests carry a token.
+const UNSIGNED_STS_BYTES_MAX: usize = 64 * 1024;
 
 /// The SNS API of one server.
 #[derive(Debug, Clone)]
 pub struct SnsApi {
     core: ApiCore,
+    issuers: Arc<Issuers>,
 }
 
 impl SnsApi {
     /// Makes the API. It has no state of its own.
-    pub fn new(core: ApiCore) -> Self {
-        Self { core }
+    pub fn new(core: ApiCore, issuers: Arc<Issuers>) -> Self {
+        Self { core, issuers }
+    }
+
+    /// Returns those whose tokens STS takes.
+    pub fn issuers(&self) -> &Arc<Issuers> {
+        &self.issuers
     }
 
     /// Answers a request to SNS or STS. Boxed, so that connections of SQS clients need no memory for it.
@@ -50,6 +61,7 @@ impl SnsApi {
             let entry = find_action(Dialect::Sns, Some(action))?;
             let context = Context {
                 api: &self.core,
+                issuers: &self.issuers,
                 caller: Caller::Operator(tenant),
                 action: entry.name,
                 access: entry.access,
@@ -117,13 +129,17 @@ impl SnsApi {
             return Err(ApiError::MethodNotAllowed(request.method.to_owned()).into());
         }
         let bytes = body.len() + request.query.map_or(0, str::len);
+        let unsigned_bytes_max = match dialect == Dialect::Sts && !self.issuers.is_empty() {
+            true => UNSIGNED_STS_BYTES_MAX,
+            false => UNSIGNED_BYTES_MAX,
+        };
         match self.core.admit(dialect, exchange, request, body).await {
             Ok((principal, _in_progress)) => {
                 let account = principal.tenant;
                 let call = Box::pin(self.run(dialect, exchange, Caller::Key(principal), request, body));
                 self.core.long_work().begin(account, bytes, call).await
             }
-            Err(ApiError::Auth(AuthError::MissingAuthenticationToken)) if bytes <= UNSIGNED_BYTES_MAX => {
+            Err(ApiError::Auth(AuthError::MissingAuthenticationToken)) if bytes <= unsigned_bytes_max => {
                 self.run(dialect, exchange, Caller::Anonymous, request, body)
                     .await
             }
@@ -144,6 +160,7 @@ impl SnsApi {
         exchange.action = entry.label;
         let mut context = Context {
             api: &self.core,
+            issuers: &self.issuers,
             caller,
             action: entry.name,
             access: entry.access,

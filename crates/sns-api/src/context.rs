@@ -6,6 +6,7 @@ use api_core::{ApiCore, ApiError, RegionalNames};
 use auth::{AuthError, ClaimedRegion, Principal};
 use broker::{Actor, Broker, KnownTopic};
 use bytes::Bytes;
+use identity::Issuers;
 use queue_core::{TopicError, TopicStep};
 use serde::{Deserialize, Serialize};
 use topics::{Arns, Resource};
@@ -23,6 +24,7 @@ pub(crate) type Reply = Result<Bytes, SnsError>;
 /// What an action knows of its request.
 pub(crate) struct Context<'a> {
     pub(crate) api: &'a ApiCore,
+    pub(crate) issuers: &'a Issuers,
     pub(crate) caller: Caller,
     pub(crate) action: &'static str,
     pub(crate) access: Access,

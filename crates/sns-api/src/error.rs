@@ -21,15 +21,19 @@ pub(crate) struct SnsError {
     pub(crate) source: Option<Box<ApiError>>,
 }
 
-/// The codes that are specific to SNS.
+/// The codes that are specific to SNS and STS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
+    AccessDenied,
     AuthorizationError,
     BatchEntryIdsNotDistinct,
     BatchRequestTooLong,
     EmptyBatchRequest,
+    ExpiredToken,
+    IdpCommunicationError,
     InternalError,
     InvalidBatchEntryId,
+    InvalidIdentityToken,
     InvalidParameter,
     NotFound,
     ParameterValueInvalid,
@@ -46,12 +50,16 @@ impl Code {
     /// Returns the HTTP status and the name.
     pub(crate) const fn wire(self) -> (u16, &'static str) {
         match self {
+            Self::AccessDenied => (403, "AccessDenied"),
             Self::AuthorizationError => (403, "AuthorizationError"),
             Self::BatchEntryIdsNotDistinct => (400, "BatchEntryIdsNotDistinct"),
             Self::BatchRequestTooLong => (400, "BatchRequestTooLong"),
             Self::EmptyBatchRequest => (400, "EmptyBatchRequest"),
+            Self::ExpiredToken => (400, "ExpiredTokenException"),
+            Self::IdpCommunicationError => (400, "IDPCommunicationError"),
             Self::InternalError => (500, "InternalError"),
             Self::InvalidBatchEntryId => (400, "InvalidBatchEntryId"),
+            Self::InvalidIdentityToken => (400, "InvalidIdentityToken"),
             Self::InvalidParameter => (400, "InvalidParameter"),
             Self::NotFound => (404, "NotFound"),
             Self::ParameterValueInvalid => (400, "ParameterValueInvalid"),

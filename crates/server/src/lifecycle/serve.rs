@@ -107,6 +107,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let health = Health::new(options, &broker, endpoints, &deployment, &directory, links);
     let api_options = api_options(options, &directory, open_files, sqs.address.port());
     let api = Api::new(broker.clone(), verifier.clone(), api_options, &metrics.resources);
+    let api = secrets::with_issuers(api, options, &directory);
     let host = sqs.address.to_string();
     let plane = control_plane(options, &api, &certificates, host, &health, &metrics);
     let pages = ServerPages::new(options, &plane);
@@ -543,6 +544,9 @@ fn control_runtime(
         port.listen("control")?
     };
     runtime.spawn(plane.admin_api.clone().compare_seal_keys());
+    for task in plane.admin_api.issuers().tasks() {
+        runtime.spawn(task);
+    }
     runtime.spawn(plane.health.broker.for_operators().keep_data_keys());
     runtime.spawn(Arc::clone(&plane.admin_api.sampler).run());
     runtime.spawn(plane.admin_api.clone().keep_watch());

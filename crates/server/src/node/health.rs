@@ -160,8 +160,8 @@ impl Health {
         // The snapshot of a node that is still catching up may be from before a rotation.
         let is_compared = !matches!(self.deployment, Deployment::Alone) && self.broker.knows_keys().is_ok();
         (is_compared && self.directory.is_locked_out()).then_some(
-            "this node cannot decrypt stored access keys: start it with the auth.seal_key of the other nodes, or with that key in \
-             auth.seal_key_previous",
+            "this node cannot decrypt stored access keys, or verify the role sessions of the other nodes: start it with their \
+             auth.seal_key, or with that key in auth.seal_key_previous",
         )
     }
 

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use admin_api::{Directory, Gate, SecretBox};
+use api_router::Api;
 use auth::{Mode, Verifier};
 use broker::{Broker, Encryption, KeyWrap};
 use config::Options;
+use identity::Issuers;
 
 /// Makes what verifies requests, and what tells it of accounts and keys.
 pub(crate) fn directory(options: &Options) -> (Arc<Verifier>, Arc<Directory>) {
@@ -15,6 +17,12 @@ pub(crate) fn directory(options: &Options) -> (Arc<Verifier>, Arc<Directory>) {
     let verifier = Arc::new(verifier.with_previous_bearer(auth.api_key_previous.clone()));
     let directory = Directory::new(Arc::clone(&verifier), secret_box(options), auth.dev);
     (verifier, Arc::new(directory))
+}
+
+/// Lets the APIs open and accept the sessions of roles.
+pub(crate) fn with_issuers(api: Api, options: &Options, directory: &Directory) -> Api {
+    directory.open_sessions_with(api.core.broker(), options.auth.dev);
+    api.with_issuers(Issuers::new(&options.auth.issuers))
 }
 
 pub(crate) fn gate(options: &Options, directory: &Arc<Directory>, broker: &Broker) -> Gate {

@@ -1,11 +1,11 @@
-//! GetCallerIdentity: returns the caller's account and key.
+//! GetCallerIdentity: returns the caller's account, and its key or role.
 
 use serde::Serialize;
 use wire::Dialect;
 
 use super::{Action, Doc};
 use crate::arn;
-use crate::context::{Access, Context, Reply};
+use crate::context::{Access, Caller, Context, Reply};
 
 pub(crate) struct GetCallerIdentity;
 
@@ -21,7 +21,7 @@ impl Action for GetCallerIdentity {
     const DIALECT: Dialect = Dialect::Sts;
     const ACCESS: Access = Access::AnyKey;
     const DOC: Doc = Doc {
-        summary: "Returns the caller's account and key.",
+        summary: "Returns the caller's account, and its key or role.",
         parameters: &[],
         errors: &[],
         notes: &["This is an action of STS, signed for the service `sts`. Terraform calls it first."],
@@ -29,9 +29,20 @@ impl Action for GetCallerIdentity {
 
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
         let (account, user_id) = (context.account()?, context.user());
+        let assumed = match (&context.caller, context.request) {
+            (Caller::Key(key), Some(request)) => {
+                context
+                    .api
+                    .verifier()
+                    .assumed_role(key, request.headers, request.query)
+            }
+            _ => None,
+        };
         context.reply(&Response {
-            arn: arn::user(account, user_id),
-            user_id,
+            arn: assumed
+                .as_ref()
+                .map_or_else(|| arn::user(account, user_id), |role| role.arn.clone()),
+            user_id: assumed.as_ref().map_or(user_id, |role| &role.id),
             account: account.to_string(),
         })
     }

@@ -1,6 +1,7 @@
 //! The actions, one file each, and their table. Metric labels and the reference page come from the table.
 
 mod add_permission;
+mod assume_role_with_web_identity;
 mod confirm_subscription;
 mod create_topic;
 mod delete_topic;
@@ -92,6 +93,7 @@ macro_rules! actions {
 
 actions! {
     "sns" add_permission::AddPermission,
+    "sts" assume_role_with_web_identity::AssumeRoleWithWebIdentity,
     "sns" confirm_subscription::ConfirmSubscription,
     "sns" create_topic::CreateTopic,
     "sns" delete_topic::DeleteTopic,

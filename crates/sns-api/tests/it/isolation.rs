@@ -41,7 +41,7 @@ async fn to_others_a_topic_looks_missing_and_stays_unchanged() {
         let unreal = input(action, &missing, &guessed.replace(&topic, &missing));
         assert_eq!(seen, world.call(OTHER, action, &unreal).await, "{action}");
         assert!(!format!("{seen:?}").contains(TOPICS), "{action}: {seen:?}");
-        if ["ConfirmSubscription", "GetCallerIdentity", "Unsubscribe"].contains(&name) {
+        if action.starts_with("sts:") || ["ConfirmSubscription", "Unsubscribe"].contains(&name) {
             continue;
         }
         let is_about_account = ["CreateTopic", "ListSubscriptions", "ListTopics"].contains(&name);
