@@ -8,7 +8,9 @@ use hmac::{Hmac, KeyInit, Mac};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::Connection;
+use crate::{Connection, Reply};
+
+const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// An access key that signs.
 #[derive(Debug, Clone)]
@@ -19,6 +21,8 @@ pub struct Signer {
     pub secret: String,
     /// The region that requests are signed for.
     pub region: String,
+    /// The session token, if the key is that of a role session.
+    pub token: Option<String>,
 }
 
 impl Signer {
@@ -28,7 +32,15 @@ impl Signer {
             id: id.to_owned(),
             secret: secret.to_owned(),
             region: "us-east-1".to_owned(),
+            token: None,
         }
+    }
+
+    /// Signs this session token into each request.
+    #[must_use]
+    pub fn with_token(mut self, token: &str) -> Self {
+        self.token = Some(token.to_owned());
+        self
     }
 
     /// Calls an action over a connection of its own; returns the status and the document.
@@ -46,38 +58,66 @@ impl Signer {
 
     /// Returns the bytes of a signed call over a connection.
     pub fn encode(&self, connection: &Connection, action: &str, input: &Value) -> Result<Vec<u8>> {
-        let body = input.to_string();
-        let host = connection.host();
         let target = format!("AmazonSQS.{action}");
-        let date = now()?;
-        let authorization = self.authorization(host, &target, &date, &body);
         let headers = [
             ("content-type", "application/x-amz-json-1.0"),
             ("x-amz-target", &target),
-            ("x-amz-date", &date),
-            ("authorization", &authorization),
         ];
-        Ok(connection.encode("POST", "/", &headers, body.as_bytes()))
+        self.encode_request(connection, "sqs", "POST /", &headers, &input.to_string())
     }
 
-    fn authorization(&self, host: &str, target: &str, date: &str, body: &str) -> String {
+    /// Sends any request, such as `PUT /jobs/orders/a`, signed for a service. The path must need no escapes, and has no query.
+    pub fn request(
+        &self,
+        connection: &mut Connection,
+        service: &str,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Result<Reply> {
+        let request = self.encode_request(connection, service, line, headers, body)?;
+        connection.send(&request)?;
+        connection.receive()
+    }
+
+    fn encode_request(
+        &self,
+        connection: &Connection,
+        service: &str,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Result<Vec<u8>> {
+        let (method, path) = line.split_once(' ').context("a method and a path")?;
+        let date = now()?;
+        let mut headers = headers.to_vec();
+        headers.push(("x-amz-date", &date));
+        headers.extend(self.token.as_deref().map(|token| ("x-amz-security-token", token)));
+
+        let mut signed = vec![("host", connection.host())];
+        signed.extend(headers.iter().filter(|(name, _)| name.starts_with("x-amz-")));
+        signed.sort_unstable();
+        let names = Vec::from_iter(signed.iter().map(|(name, _)| *name)).join(";");
+        let lines = String::from_iter(signed.iter().map(|(name, value)| format!("{name}:{value}\n")));
         let hash = hex(&Sha256::digest(body));
-        let signed = "host;x-amz-date;x-amz-target";
-        let request =
-            format!("POST\n/\n\nhost:{host}\nx-amz-date:{date}\nx-amz-target:{target}\n\n{signed}\n{hash}");
-        let region = &*self.region;
-        let scope = format!("{}/{region}/sqs/aws4_request", &date[..8]);
-        let text = format!(
-            "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
-            hex(&Sha256::digest(&request))
+        let canonical = format!("{method}\n{path}\n\n{lines}\n{names}\n{hash}");
+
+        let (id, region, day) = (&self.id, &self.region, &date[..8]);
+        let authorization = format!(
+            "{ALGORITHM} Credential={id}/{day}/{region}/{service}/aws4_request, SignedHeaders={names}, Signature={}",
+            self.signature(service, &date, &canonical)
         );
+        headers.push(("authorization", &authorization));
+        Ok(connection.encode(method, path, &headers, body.as_bytes()))
+    }
+
+    fn signature(&self, service: &str, date: &str, canonical: &str) -> String {
+        let scope = [&date[..8], &self.region, service, "aws4_request"];
+        let hash = hex(&Sha256::digest(canonical));
+        let text = format!("{ALGORITHM}\n{date}\n{}\n{hash}", scope.join("/"));
         let first = format!("AWS4{}", self.secret).into_bytes();
-        let key = [&date[..8], region, "sqs", "aws4_request"]
-            .into_iter()
-            .fold(first, |key, part| mac(&key, part));
-        let signature = hex(&mac(&key, &text));
-        let id = &self.id;
-        format!("AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={signed}, Signature={signature}")
+        let key = scope.into_iter().fold(first, |key, part| mac(&key, part));
+        hex(&mac(&key, &text))
     }
 }
 
