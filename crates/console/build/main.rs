@@ -2,6 +2,7 @@
 
 mod squeeze;
 mod strip;
+mod words;
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -30,10 +31,17 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             continue;
         };
         let (name, mut text) = (path.strip_prefix("web")?, fs::read_to_string(path)?);
-        if *extension == "css" {
+        let folder = name.parent().unwrap_or(name);
+        if folder == Path::new("words") {
+            let subjects = paths_below(&path.with_extension(""))?.into_iter();
+            let subjects = subjects.map(fs::read_to_string).collect::<io::Result<Vec<_>>>()?;
+            text = words::join_words(subjects.iter().map(|subject| script(subject)));
+        } else if folder.starts_with("words") {
+            continue;
+        } else if *extension == "css" {
             text = squeeze::squeeze_style(&strip::strip(&text));
         } else if *extension == "js" && !name.starts_with("lit") {
-            text = squeeze::squeeze_script(&strip::strip(&text));
+            text = script(&text);
         }
         hash.update(format!("{}\0{text}\0", name.display()).as_bytes());
         let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
@@ -47,6 +55,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     println!("cargo::rustc-env=CONSOLE_HASH={:016x}", hash.digest());
     Ok(fs::write(out.join("files.rs"), format!("&[{table}]"))?)
+}
+
+fn script(source: &str) -> String {
+    squeeze::squeeze_script(&strip::strip(source))
 }
 
 /// Returns the files at any depth, sorted. Hidden ones belong to editors.

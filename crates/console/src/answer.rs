@@ -22,6 +22,8 @@ const KEEP_FOR_EVER: &str = "public, max-age=31536000, immutable";
 const NO_STORE: &str = "no-store";
 /// The one page of all screens.
 const PAGE: &str = "index.html";
+/// The folder of the modules that the page imports only if the server has an issuer.
+const ON_DEMAND: &str = "identity/";
 /// Most folders above a screen. Each makes every link of the page longer.
 const DEPTH_MAX: usize = 16;
 /// How many entries of `Accept-Language` are read.
@@ -85,8 +87,8 @@ fn page(depth: usize, words: &str) -> Option<Response<Bytes>> {
 
 /// Without preloading, each level of imports costs a round trip.
 fn is_preloaded(path: &str, words: &str) -> bool {
-    let is_in_language = path.starts_with(words.trim_end_matches(".js"));
-    path.ends_with(".js") && (!path.starts_with("words/") || is_in_language)
+    let is_for_all = !path.starts_with("words/") && !path.starts_with(ON_DEMAND);
+    path == words || (path.ends_with(".js") && is_for_all)
 }
 
 /// Returns the file of the first language that the browser asks for and the console has. The page chooses in the same way.

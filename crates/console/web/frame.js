@@ -5,8 +5,8 @@ import { button, menu, notify } from "./parts/controls.js";
 import { find } from "./parts/find.js";
 import { changeTheme, help, openRow, pause, setTheme } from "./parts/keys.js";
 import { dropStaleSelections } from "./parts/selection.js";
-import { language, languages, reason, say, w, word } from "./parts/words.js";
-import { signIn } from "./screens/sign-in.js";
+import { language, languages, reason, say, text, w, word } from "./parts/words.js";
+import { finishSignIn, signIn } from "./screens/sign-in.js";
 
 /** Seconds until the next try, by the number of failures in a row. */
 const PAUSES = [2, 1, 2, 5, 10];
@@ -41,7 +41,7 @@ const route = () => {
 /** A form waits, with what was typed, until its operator has signed in again. Nobody else may see it. */
 const guardDialogs = () => {
   const { session } = page;
-  const current = session ? JSON.stringify([session.name, session.role, session.reads_bodies, session.accounts]) : owner;
+  const current = session ? JSON.stringify([session.name, session.person, session.role, session.reads_bodies, session.accounts]) : owner;
   for (const dialog of document.querySelectorAll("dialog")) {
     if (current != owner || !(session || dialog.querySelector("form"))) dialog.remove();
     else if (!session) dialog.close("later");
@@ -131,7 +131,7 @@ const draw = () => {
     <span role="status" aria-label=${isCut ? w.notConnected : w.live} class="live ${isCut ? "warning" : ""}">${isCut ? w.notConnected : w.live}</span>
     <button aria-label=${w.changeTheme} @click=${changeTheme}>
       <svg class="icon" aria-hidden="true"><circle cx="8" cy="8" r="5.5"/><path class="full" d="M8 3v10A5 5 0 0 0 8 3"/></svg></button>
-    ${session && !session.dev ? menu("user", session.name, [[w.signOut, signOut]], "user") : ""}
+    ${session && !session.dev ? menu("user", text(session.person ?? session.name), [[w.signOut, signOut]], "user") : ""}
   </header>
   <div class="banner warning" role="alert" aria-live="off">${banner()}</div>
   <main tabindex="-1" class=${page.isOld ? "old" : ""}>${content()}</main>
@@ -163,5 +163,8 @@ export const start = (all) => {
     go(to.href);
   });
   setInterval(() => (waitingSince || page.isPaused) && draw(), 1000);
-  refresh();
+  const finished = finishSignIn();
+  // The frame is drawn while the server asks the provider.
+  route();
+  finished.then(() => refresh());
 };

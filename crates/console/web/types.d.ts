@@ -48,6 +48,15 @@ declare global {
     view(data: Data, query: Values): View;
   }
 
+  /** What the accounts screen gains if the server has an issuer. */
+  interface IdentityViews {
+    /** The roles of a managed account, by its number. */
+    roles(account: string): View;
+    roleButton(account: Api.Account): View;
+    /** The fields `issuer` and `claim` of a new operator. */
+    claimFields(typed: Values): View;
+  }
+
   interface MessageData {
     list: Api.MessageList;
     /** The open message, uncut. */

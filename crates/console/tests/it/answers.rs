@@ -1,13 +1,15 @@
 //! Which path gets the page, a file, a redirect or nothing.
 
+use std::fs;
 use std::io::Read;
+use std::path::Path;
 
 use bytes::Bytes;
 use console::{FILES, HASH, answer};
 use flate2::read::GzDecoder;
 use http::{HeaderMap, Method, Response, header};
 
-use crate::stripping::{squeeze_script, squeeze_style, strip};
+use crate::stripping::{join_words, squeeze_script, squeeze_style, strip};
 
 fn get(path: &str, encodings: Option<&str>) -> Response<Bytes> {
     let encodings = encodings.map(|encodings| (header::ACCEPT_ENCODING, encodings.parse().unwrap()));
@@ -36,7 +38,7 @@ fn the_page_links_its_files_relative_to_any_screen() {
             text.contains(&format!(r#"modulepreload" href="{up}{HASH}/lit/lit-html.js""#)),
             "{text}"
         );
-        for absent in ["{{", "=\"/", "words/ru.js", "words/es.js"] {
+        for absent in ["{{", "=\"/", "words/ru.js", "words/es.js", "identity/"] {
             assert!(!text.contains(absent), "{absent} in {text}");
         }
     }
@@ -65,9 +67,15 @@ fn only_the_words_of_the_browsers_language_are_preloaded() {
 fn each_file_is_immutable_and_the_same_with_and_without_gzip() {
     for file in FILES.iter().filter(|file| file.path != "index.html") {
         let path = format!("/console/{HASH}/{}", file.path);
-        let mut written =
-            std::fs::read_to_string(format!("{}/web/{}", env!("CARGO_MANIFEST_DIR"), file.path)).unwrap();
-        if file.path.ends_with(".css") {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("web").join(file.path);
+        let mut written = fs::read_to_string(&source).unwrap();
+        if file.path.starts_with("words/") {
+            // Browsers get the files that the source imports, which is what the type check sees.
+            let imports = written.lines().filter_map(|line| line.strip_prefix("import "));
+            let subjects = imports.map(|line| source.with_file_name(line.split('"').nth(1).unwrap()));
+            let subjects = subjects.map(|subject| fs::read_to_string(subject).unwrap());
+            written = join_words(subjects.map(|subject| squeeze_script(&strip(&subject))));
+        } else if file.path.ends_with(".css") {
             written = squeeze_style(&strip(&written));
         } else if file.path.ends_with(".js") && !file.path.starts_with("lit/") {
             written = squeeze_script(&strip(&written));

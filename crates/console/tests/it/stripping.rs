@@ -4,9 +4,12 @@
 mod squeeze;
 #[path = "../../build/strip.rs"]
 mod strip;
+#[path = "../../build/words.rs"]
+mod words;
 
 pub(crate) use squeeze::{squeeze_script, squeeze_style};
 pub(crate) use strip::strip;
+pub(crate) use words::join_words;
 
 #[test]
 fn comments_and_indentation_go_and_every_line_keeps_its_number() {
@@ -68,5 +71,18 @@ fn blanks_go_from_between_tokens_and_stay_in_literals() {
     assert_eq!(
         squeeze_style(r#"a :is(b, c) > d { top: calc(1px - 2px); content: ", "; }"#),
         r#"a :is(b,c)>d{top:calc(1px - 2px);content:", "}"#
+    );
+}
+
+#[test]
+fn the_subjects_of_a_language_become_one_object() {
+    let subjects = [
+        "export default {\n  // Units\n  a: \"{n} day\",\n  b: {\n    c: \"one\\ntwo\",\n  },\n};\n",
+        "/** @type {Words} */\nexport default {\n  d: [\"B\"],\n};\n",
+    ];
+    let squeezed = subjects.iter().map(|subject| squeeze_script(&strip(subject)));
+    assert_eq!(
+        join_words(squeezed),
+        "export default{a:\"{n} day\",b:{c:\"one\\ntwo\"},d:[\"B\"]}\n"
     );
 }

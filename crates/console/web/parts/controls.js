@@ -15,7 +15,7 @@ export const action = (label, run, kind = "button", role = "operator") =>
 export const toggle = (at, isPaused, kind) => action(isPaused ? w.resume : w.pause,
   () => post(`${at}/${isPaused ? "resume" : "pause"}`).then(() => page.refresh(true), (failure) => notify(reason(failure))), kind);
 
-/** @type {(id: string, label: string, items: [string, () => void][], kind?: string) => View} */
+/** @type {(id: string, label: View, items: [string, () => void][], kind?: string) => View} */
 export const menu = (id, label, items, kind = "button") => {
   const place = (/** @type {On<HTMLElement>} */ { currentTarget }) => {
     const { bottom, right } = currentTarget.getBoundingClientRect();

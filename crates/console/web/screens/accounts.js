@@ -5,7 +5,7 @@ import { action, empty, flagged, menu } from "../parts/controls.js";
 import { accountField, ask, check, field, select } from "../parts/dialog.js";
 import { FIRST_ACCOUNT } from "../parts/first-steps.js";
 import { table, unseen } from "../parts/table.js";
-import { bytes, count, exactBytes, rate, say, time, w } from "../parts/words.js";
+import { bytes, count, exactBytes, rate, say, text, time, w } from "../parts/words.js";
 
 const LIMITS = /** @type {Api.Limit[]} */ (Object.keys(w.limits));
 
@@ -28,12 +28,16 @@ const changes = ({ account, name, quotas, suspended }) => [
   })],
 ];
 
-const newOperator = () => ask({
+/** @param {IdentityViews} [identity] */
+const newOperator = (identity) => ask({
   title: w.newOperator,
-  body: ({ role }) => html`${field(w.name, "name", { required: true })}${select(w.role, "role", Object.entries(w.roles))}
-    ${role == "admin" || role == "backup" ? "" : accountField()}${check(w.readsBodies, "reads")}`,
+  body: (typed) => html`${field(w.name, "name", { required: true })}${select(w.role, "role", Object.entries(w.roles))}
+    ${typed.role == "admin" || typed.role == "backup" ? "" : accountField()}${check(w.readsBodies, "reads")}${identity?.claimFields(typed)}`,
   submit: w.create,
-  run: ({ name, role, account, reads }) => post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads }).then(({ token }) => showOnce(w.token, token)),
+  run: async ({ name, role, account, reads, issuer, claim }) => {
+    const { token } = await post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads, ...(issuer && { issuer, claim: claim.trim() }) });
+    if (token) showOnce(w.token, token);
+  },
 });
 
 /** @param {(account: Api.Account) => void} [next] Continues with the account once it exists. */
@@ -46,9 +50,9 @@ export function newAccount(next) {
   });
 }
 
-/** @param {Api.Account} account */
-function tools(account) {
-  return html`${manage(w.newKey, () => newKey(account), "button")}${menu(`account-${account.account}`, w.more, changes(account))}`;
+/** @type {(account: Api.Account, identity?: IdentityViews) => View} */
+function tools(account, identity) {
+  return html`${manage(w.newKey, () => newKey(account), "button")}${identity?.roleButton(account)}${menu(`account-${account.account}`, w.more, changes(account))}`;
 }
 
 /** @type {(account: Api.UnmanagedAccount & Partial<Api.Account>) => View} */
@@ -58,24 +62,33 @@ const usage = ({ usage, per_second, quotas, near_limits }) => html`<dl class="su
   return html`<div><dt>${w.limits[limit]}</dt><dd>${near_limits?.includes(limit) ? flagged("warning", shown) : shown}</dd></div>`;
 })}</dl>`;
 
-/** @type {ScreenOf<{ list: Api.Accounts }>} */
+/** Without an issuer, the code for roles is not loaded. @type {(get: Get, list: Promise<Api.Accounts>) => Promise<IdentityViews | undefined>} */
+async function loadIdentity(get, list) {
+  const { issuers } = await /** @type {Promise<Api.IssuerList>} */ (get("/issuers"));
+  if (issuers.length) return (await import("../identity/roles.js")).load(get, issuers, (await list).tenants);
+}
+
+/** @type {ScreenOf<{ list: Api.Accounts, identity?: IdentityViews }>} */
 export const accounts = {
   path: "/accounts",
   tab: "accounts",
-  load: (get, _, max_age) => ({ list: get("/tenants", { details: true, max_age }) }),
-  view: ({ list: { tenants, unmanaged, access_keys, operators } }) => html`
-    <div class="row bar"><h1>${w.tabs.accounts}</h1><div class="row end">${manage(w.newOperator, newOperator, "button")}${manage(w.newAccount, newAccount, "button")}</div></div>
+  load(get, _, max_age) {
+    const list = /** @type {Promise<Api.Accounts>} */ (get("/tenants", { details: true, max_age }));
+    return { list, identity: may("admin") ? loadIdentity(get, list) : undefined };
+  },
+  view: ({ list: { tenants, unmanaged, access_keys, operators }, identity }) => html`
+    <div class="row bar"><h1>${w.tabs.accounts}</h1><div class="row end">${manage(w.newOperator, () => newOperator(identity), "button")}${manage(w.newAccount, newAccount, "button")}</div></div>
     ${/** @type {(Api.UnmanagedAccount & Partial<Api.Account>)[]} */ ([...tenants.toSorted((a, b) => a.name.localeCompare(b.name)), ...unmanaged]).map((account) => {
       const name = account.name ?? account.account, keys = access_keys?.filter((key) => key.account == account.account) ?? [];
       return html`<section class="rule" aria-label=${name}>
         <div class="row bar"><h2><a href=${link("", [], { tenant: name })}>${name}</a></h2><span class="faint">${account.name ? account.account : w.unmanaged}</span>
           ${account.suspended ? flagged("warning", w.suspended) : ""}
-          <div class="row end">${account.name && may("admin") ? tools(/** @type {Api.Account} */ (account)) : ""}</div></div>
-        ${usage(account)}${keys.length ? keyTable(keys) : account.name && html`<p class="note">${w.noKeys}</p>`}</section>`;
+          <div class="row end">${account.name && may("admin") ? tools(/** @type {Api.Account} */ (account), identity) : ""}</div></div>
+        ${usage(account)}${keys.length ? keyTable(keys) : account.name && html`<p class="note">${w.noKeys}</p>`}${account.name && identity?.roles(account.account)}</section>`;
     })}
     ${tenants.length + unmanaged.length ? "" : empty(w.noAccounts, w.fromShell, FIRST_ACCOUNT)}
     ${operators?.length ? html`<h2>${w.operators}</h2>${table(w.operators, operators, [
-      [w.name, ({ name }) => name, "wrap third"],
+      [w.name, ({ name, issuer, claim }) => html`${name}${issuer && html`<p class="soft">${issuer}: ${text(claim)}</p>`}`, "wrap third"],
       [w.role, ({ role, reads_bodies }) => `${w.roles[role]}${reads_bodies ? `, ${w.readsBodies.toLowerCase()}` : ""}`],
       [w.tabs.accounts, ({ accounts }) => accounts?.map((id) => tenants.find(({ account }) => account == id)?.name ?? id).join(", ") ?? w.all, "wrap w3"],
       [w.lastSeen, ({ last_seen }) => time(last_seen), "w3"],

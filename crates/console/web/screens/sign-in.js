@@ -1,8 +1,13 @@
 import { html } from "../lit/lit-html.js";
-import { page, post } from "../page.js";
-import { reason, w } from "../parts/words.js";
+import { call, page, post, root } from "../page.js";
+import { button, notify } from "../parts/controls.js";
+import { reason, say, w } from "../parts/words.js";
 
 let refusal = "";
+/** The issuers that people sign in with. It is unset until the server is asked. @type {string[] | undefined} */
+let issuers;
+
+const provider = () => import("../identity/provider.js");
 
 /** @type {(event: SubmitEvent & On<HTMLFormElement>) => Promise<void>} */
 const submit = async (event) => {
@@ -12,10 +17,40 @@ const submit = async (event) => {
   page.refresh();
 };
 
-export const signIn = () => html`<form class="form sign-in" @submit=${submit}>
-  <h1>${w.signIn}</h1>
-  <label>${w.token}<input name="token" type="password" autocomplete="current-password" required autofocus></label>
-  ${refusal && html`<p role="alert" class="critical">${refusal}</p>`}
-  <p><button class="button main">${w.signIn}</button></p>
-  <p class="faint">${w.tokenHint}</p>
-</form>`;
+/** @param {string} issuer */
+async function leaveFor(issuer) {
+  refusal = await provider().then(({ begin }) => begin(issuer), reason);
+  page.draw();
+}
+
+/** The token form does not wait for the list. After a failure, the next drawing asks again. */
+async function listIssuers() {
+  issuers = [];
+  issuers = await call("GET", "/session/issuers").then((answer) => answer.issuers, () => undefined);
+  if (issuers?.length) page.draw();
+}
+
+/** Finishes a sign-in, if a provider has sent the browser here. Its answer leaves the address before anything is awaited. */
+export async function finishSignIn() {
+  const answer = new URLSearchParams(location.search);
+  if (location.pathname != root || !(answer.has("code") || answer.has("error"))) return;
+  history.replaceState(null, "", root);
+  refusal = await provider().then(({ finish }) => finish(answer), reason);
+  // Somebody who is still signed in gets no form that could show the refusal.
+  if (refusal && await call("GET", "/session").catch(() => undefined)) {
+    notify(refusal);
+    refusal = "";
+  }
+}
+
+export function signIn() {
+  if (!issuers) listIssuers();
+  return html`<form class="form sign-in" @submit=${submit}>
+    <h1>${w.signIn}</h1>
+    ${issuers?.map((issuer) => html`<p>${button(say(w.signInWith, { issuer }), () => leaveFor(issuer), "button wrap")}</p>`)}
+    <label>${w.token}<input name="token" type="password" autocomplete="current-password" required autofocus></label>
+    ${refusal && html`<p role="alert" class="critical">${refusal}</p>`}
+    <p><button class="button main">${w.signIn}</button></p>
+    <p class="faint">${w.tokenHint}</p>
+  </form>`;
+}

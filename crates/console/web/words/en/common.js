@@ -52,6 +52,8 @@ export default {
   needsRole: "Requires the {role} role.",
   maybeDone: "The server did not respond. The action may have succeeded.",
   signIn: "Sign in",
+  signInWith: "Sign in with {issuer}",
+  signInFailed: "Sign-in failed.",
   signOut: "Sign out",
   token: "Token",
   wrongToken: "Invalid token.",

@@ -58,6 +58,9 @@ export default {
     no_vote: "A node has no vote, so the cluster tolerates fewer failures.",
     backup_overdue: "Backup overdue.",
     seal_key: "Missing a seal key that is in use.",
+    issuer_failing: "Cannot fetch the keys of issuer {issuer}. The last ones are still in use.",
+    issuer_missing: "Issuer {issuer} is not configured.[ Roles that need it: {roles}.][ Operators that need it: {operators}.]",
+    sessions_refused: "Its seal key differs from another node's, so role sessions do not work on every node.",
     keys_rejected: "Rejects {count} access {count|key|keys} that it cannot read. Check HOLDFAST_SEAL_KEY.",
     keys_unencrypted: "{count} access {count|key|keys} stored unencrypted.",
     links_insecure: "Traffic between nodes is neither authenticated nor encrypted.",
@@ -91,5 +94,6 @@ export default {
   },
   shortResource: "{refusals} {refusals|request|requests} throttled in the last minute by the limit on {resource}.[ Raise {option}.][ For one client, raise {client_option}.]",
   badCertificate: "[{option}: ]The certificate has expired, or the new one cannot be used.",
+  noIssuerKeys: "Cannot fetch the keys of issuer {issuer}. Its tokens are rejected.",
   weakShard: "Redis may lose all data. Check appendonly and maxmemory-policy.",
 };

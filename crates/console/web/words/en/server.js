@@ -76,5 +76,9 @@ export default {
     "key.create": "created key",
     "key.label": "set key label",
     "key.revoke": "revoked key",
+    "role.create": "created role",
+    "role.change": "changed role",
+    "role.replace": "replaced role",
+    "role.delete": "deleted role",
   },
 };

@@ -53,6 +53,8 @@ export default {
   needsRole: "Requiere el rol {role}.",
   maybeDone: "El servidor no responde. Puede que ya lo haya hecho.",
   signIn: "Entrar",
+  signInWith: "Entrar con {issuer}",
+  signInFailed: "No se pudo iniciar sesión.",
   signOut: "Salir",
   token: "Token",
   wrongToken: "El token no es válido.",

@@ -59,6 +59,9 @@ export default {
     no_vote: "Un nodo no tiene voto.",
     backup_overdue: "Copia de seguridad atrasada.",
     seal_key: "Le falta una clave de sellado.",
+    issuer_failing: "No puede obtener las claves del emisor {issuer}. Sigue usando las últimas.",
+    issuer_missing: "El emisor {issuer} no está configurado.[ Roles que lo necesitan: {roles}.][ Operadores que lo necesitan: {operators}.]",
+    sessions_refused: "Su clave de sellado difiere de la de otro nodo: las sesiones de rol no funcionan en todos.",
     keys_rejected: "Claves de acceso ilegibles: {count}. Revise HOLDFAST_SEAL_KEY.",
     keys_unencrypted: "Claves de acceso sin cifrar: {count}.",
     links_insecure: "El tráfico entre nodos no está protegido.",
@@ -92,5 +95,6 @@ export default {
   },
   shortResource: "Peticiones rechazadas por el recurso {resource} en un minuto: {refusals}.[ {option} aumenta el límite.][ Por cliente: {client_option}.]",
   badCertificate: "[{option}: ]El certificado ha caducado, o el nuevo no es válido.",
+  noIssuerKeys: "No puede obtener las claves del emisor {issuer}. Rechaza sus tokens.",
   weakShard: "Redis puede perder todos los datos. Revise appendonly y maxmemory-policy.",
 };

@@ -77,5 +77,9 @@ export default {
     "key.create": "creó la clave",
     "key.label": "etiquetó la clave",
     "key.revoke": "revocó la clave",
+    "role.create": "creó el rol",
+    "role.change": "cambió el rol",
+    "role.replace": "reemplazó el rol",
+    "role.delete": "eliminó el rol",
   },
 };

@@ -53,6 +53,8 @@ export default {
   needsRole: "Нужна роль {role}.",
   maybeDone: "Сервер не отвечает. Возможно, он уже это сделал.",
   signIn: "Войти",
+  signInWith: "Войти через {issuer}",
+  signInFailed: "Не удалось войти.",
   signOut: "Выйти",
   token: "Токен",
   wrongToken: "Неверный токен.",

@@ -59,6 +59,9 @@ export default {
     no_vote: "У узла нет голоса.",
     backup_overdue: "Резервная копия просрочена.",
     seal_key: "Нет ключа шифрования.",
+    issuer_failing: "Не удаётся получить ключи издателя {issuer}. Используются прежние.",
+    issuer_missing: "Издатель {issuer} не настроен.[ Зависит ролей: {roles}.][ Зависит операторов: {operators}.]",
+    sessions_refused: "Ключ шифрования отличается от другого узла: сессии ролей работают не на всех узлах.",
     keys_rejected: "Нечитаемых ключей доступа: {count}. Проверьте HOLDFAST_SEAL_KEY.",
     keys_unencrypted: "Ключей доступа без шифрования: {count}.",
     links_insecure: "Связь между узлами не защищена.",
@@ -92,5 +95,6 @@ export default {
   },
   shortResource: "Отказов из-за ресурса {resource} за минуту: {refusals}.[ Лимит задаёт {option}.][ Для клиента: {client_option}.]",
   badCertificate: "[{option}: ]Сертификат истёк, или новый не подходит.",
+  noIssuerKeys: "Не удаётся получить ключи издателя {issuer}. Его токены отклоняются.",
   weakShard: "Redis может потерять все данные. Проверьте appendonly и maxmemory-policy.",
 };

@@ -77,5 +77,9 @@ export default {
     "key.create": "создание ключа",
     "key.label": "метка ключа",
     "key.revoke": "отзыв ключа",
+    "role.create": "создание роли",
+    "role.change": "изменение роли",
+    "role.replace": "замена роли",
+    "role.delete": "удаление роли",
   },
 };
