@@ -36,8 +36,10 @@ function equip(page, origins) {
     role,
     dialog,
     main: page.getByRole("main"),
+    /** Lets the page make requests to another server of the test. */
+    allow: (url) => origins.add(new URL(url).origin),
     open(path, base = api.controlUrl) {
-      origins.add(new URL(base).origin);
+      page.allow(base);
       return page.goto(`${base}/console${path}`);
     },
     /** Goes to a screen as the Back button does, without loading the page again. */

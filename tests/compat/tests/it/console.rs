@@ -14,7 +14,7 @@ use harness::{Launch, Port, Redis, Server, installed, skip, tool};
 use crate::operators::TOKEN;
 
 /// Runs a scenario. It can have the server killed and started again, by printing a line that says so.
-fn run(scenario: &str, server: &mut Server, token: Option<&str>) -> Result<()> {
+pub(crate) fn run(scenario: &str, server: &mut Server, token: Option<&str>) -> Result<()> {
     let Some(browser_modules) = tool("HOLDFAST_TEST_NODE_BROWSER") else {
         return skip("needs Chromium, or the right to install it");
     };

@@ -52,6 +52,13 @@ visit("only a complete diagnosis reports no issues", async (page) => {
   }
 });
 
+visit("an issuer that cannot be reached is told apart by whether the node still has its keys", async (page) => {
+  const findings = [{ issuer: "k8s", count: 2 }, { issuer: "corp", count: 0 }].map((fields) => ({ ...FINDING, code: "issuer_failing", ...fields }));
+  const attention = await openWith(page, { findings });
+  await page.sees("issuer k8s. The last ones are still in use.", attention);
+  await page.sees("issuer corp. Its tokens are rejected.", attention);
+});
+
 visit("every code has a sentence, and a group's name stays text", async (page) => {
   const { components } = await api.call("GET", "/openapi.json");
   const codes = components.schemas.FindingCode.oneOf.flatMap((one) => one.enum).filter((code) => code != "unknown");

@@ -68,6 +68,16 @@ visit("a wrong token is refused, a right one opens the linked page, and signing 
   assert.deepEqual(await page.context().cookies(), []);
 }, { failing });
 
+visit("without an issuer, the code for roles and providers is not loaded", async (page) => {
+  const loaded = [];
+  page.on("request", (request) => loaded.push(request.url()));
+  await enter(page, api.token);
+  await page.go("/accounts");
+  await page.role("button", "New key").first().waitFor();
+  assert.equal(await page.role("button", "New role").count(), 0);
+  assert.deepEqual(loaded.filter((url) => url.includes("/identity/")), []);
+}, { failing });
+
 visit("a viewer is offered no actions, and gets no bodies and nothing of other accounts", async (page) => {
   const answers = [];
   page.on("requestfinished", (request) => answers.push(request.response().then((answer) => answer.text()).catch(() => "")));
