@@ -22,6 +22,7 @@ from ._outcome import Outcome, failure
 from ._part_calls import VERBS, PartCalls
 from ._refused_field import refused_field
 from ._slots import Slots
+from ._sts import NoSession
 from ._timeout import Timeout
 from .errors import HoldfastError
 from .job import Job, Stopped
@@ -334,7 +335,7 @@ class Attempt:
 
 def _instead(outcome: Outcome, error: HoldfastError) -> Outcome | None:
     """Returns the failure that takes the place of a refused report. Left alone, the job would run again and be refused again."""
-    if error.code in ("lease_lost", "job_ended") or error.status == 0:
+    if error.code in ("lease_lost", "job_ended") or error.status == 0 or isinstance(error, NoSession):
         return None
     if error.retryable:
         # Follow-ups or an output may be over a quota, which a bare failure is not.

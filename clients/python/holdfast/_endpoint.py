@@ -1,4 +1,4 @@
-"""A server's address and key, and the form of its requests and answers. The I/O is in `_transport`."""
+"""A server's address and key, and the form of its requests and answers. The I/O of calls is in `_transport`."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ import hashlib
 import hmac
 import http.client
 import json
-import os
 import ssl
 import time
+from contextlib import closing
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
+from ._credentials import Given, Key, Role, choose, env
+from ._sts import Reply
 from .errors import HoldfastError
 from .proxy import Proxy
 
 _ENCODER = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+_STS_TIMEOUT_SECONDS = 10
 
 # A token for each test account that this process has entered, the innermost last.
 test_accounts: list[object] = []
@@ -36,6 +39,8 @@ class Request(NamedTuple):
     served: bool = False
     # The SQS action, for a request outside the job API.
     action: str | None = None
+    # The key of a role session, which the transport adds.
+    key: Key | None = None
 
 
 class Response(NamedTuple):
@@ -47,21 +52,21 @@ class Response(NamedTuple):
 class Endpoint:
     """Settings that are left out come from the environment."""
 
-    def __init__(self, url: str | None, key_id: str | None, secret: str | None, region: str | None, basic: bool, env_proxy: bool):
-        self.url = urlsplit(url or _env("HOLDFAST_ENDPOINT", "AWS_ENDPOINT_URL_SQS") or "http://127.0.0.1:4100")
+    def __init__(self, url: str | None, given: Given, region: str | None, basic: bool, env_proxy: bool):
+        self.url = urlsplit(url or env("HOLDFAST_ENDPOINT", "AWS_ENDPOINT_URL_SQS") or "http://127.0.0.1:4100")
         if self.url.scheme not in ("http", "https") or self.url.username:
             raise ValueError("the endpoint must be a URL without credentials, such as http://127.0.0.1:4100")
-        prefix = "HOLDFAST" if _env("HOLDFAST_ACCESS_KEY_ID") else "AWS"
-        self._key_id = key_id or _env(f"{prefix}_ACCESS_KEY_ID")
-        self._secret = secret or _env(f"{prefix}_SECRET_ACCESS_KEY")
-        if bool(self._key_id) != bool(self._secret):
-            raise ValueError("the access key is incomplete: set both its id and its secret")
-        self._region = region or _env("HOLDFAST_REGION", "AWS_REGION", "AWS_DEFAULT_REGION") or "us-east-1"
+        if test_accounts and not url:  # The server of a test has no roles, and its account has a key.
+            given = given._replace(role_arn=None, token_file=None)
+        credentials = choose(given, self.url)
+        self._key = credentials if isinstance(credentials, Key) else None
+        self.role = credentials if isinstance(credentials, Role) else None
+        self._region = region or env("HOLDFAST_REGION", "AWS_REGION", "AWS_DEFAULT_REGION") or "us-east-1"
         self._basic = basic
-        ca_file = _env("HOLDFAST_CA_FILE", "AWS_CA_BUNDLE")
+        ca_file = env("HOLDFAST_CA_FILE", "AWS_CA_BUNDLE")
         self.tls = ssl.create_default_context(cafile=ca_file) if self.url.scheme == "https" else None
         self._proxy = Proxy.from_environment(self.url) if env_proxy else None
-        self._arguments = None if url else (None, key_id, secret, region, basic, env_proxy)
+        self._arguments = None if url else (None, given, region, basic, env_proxy)
         self._test_account = test_accounts[-1] if test_accounts else None
         self._followed: Endpoint | None = None
 
@@ -99,14 +104,26 @@ class Endpoint:
         headers = {"host": host}
         if request.action:
             headers["x-amz-target"] = f"AmazonSQS.{request.action}"
-        if self._key_id and self._basic and not request.action:
-            headers["authorization"] = "Basic " + base64.b64encode(f"{self._key_id}:{self._secret}".encode()).decode()
-        elif self._key_id:
-            self._sign(request, path, headers)
+        key = request.key or self._key
+        if key and self._basic and not request.action and not key.is_temporary:
+            headers["authorization"] = "Basic " + base64.b64encode(f"{key.id}:{key.secret}".encode()).decode()
+        elif key:
+            self._sign(request, key, path, headers)
         headers["content-type"] = "application/x-amz-json-1.0" if request.action else "application/json"
-        if self._proxy and not self.tls:
-            return f"http://{host}{path}", {**headers, **self._proxy.headers}
-        return path, headers
+        return self._routed(path, headers)
+
+    def ask_sts(self, form: bytes) -> Reply:
+        """Posts a form unsigned, and blocks. It takes a connection of its own, since renewals are rare and belong to no transport."""
+        headers = {"host": self.url.netloc, "content-type": "application/x-www-form-urlencoded"}
+        target, headers = self._routed(self.url.path.rstrip("/") + "/", headers)
+        try:
+            with closing(self.connection()) as connection:
+                connection.timeout = _STS_TIMEOUT_SECONDS
+                connection.request("POST", target, form, headers)
+                answer = connection.getresponse()
+                return Reply(answer.status, answer.getheader("date", ""), answer.read().decode(errors="replace"))
+        except (OSError, http.client.HTTPException) as error:
+            raise self.no_answer(error) from None
 
     def decode(self, request: Request, response: Response) -> dict[str, Any]:
         """Returns the answer, or raises the error that it stands for."""
@@ -134,17 +151,24 @@ class Endpoint:
         through = f" through the proxy {self._proxy.host}" if self._proxy else ""
         return HoldfastError(0, "no_answer", f"{self.url.netloc}{through}: {error} (try: check that the server is running)")
 
-    def _sign(self, request: Request, path: str, headers: dict[str, str]) -> None:
+    def _routed(self, path: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
+        if self._proxy and not self.tls:
+            return f"http://{self.url.netloc}{path}", {**headers, **self._proxy.headers}
+        return path, headers
+
+    def _sign(self, request: Request, access: Key, path: str, headers: dict[str, str]) -> None:
+        if access.token:
+            headers["x-amz-security-token"] = access.token
         date = headers["x-amz-date"] = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         scope, names = f"{date[:8]}/{self._region}/sqs/aws4_request", sorted(headers)
         path, _, query = path.partition("?")
         lines, signed = "".join(f"{name}:{headers[name]}\n" for name in names), ";".join(names)
         body = hashlib.sha256(request.data).hexdigest()
         canonical = "\n".join([request.method, quote(path), "&".join(sorted(query.split("&"))), lines, signed, body])
-        key = f"AWS4{self._secret}".encode()
+        key = f"AWS4{access.secret}".encode()
         for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{date}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"]:
             key = hmac.digest(key, part.encode(), "sha256")
-        headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={self._key_id}/{scope}, SignedHeaders={signed}, Signature={key.hex()}"
+        headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={access.id}/{scope}, SignedHeaders={signed}, Signature={key.hex()}"
 
 
 def encode(value: object) -> bytes:
@@ -158,7 +182,3 @@ def path_of(*parts: str) -> str:
 def refusal(status: int, error: dict[str, Any], retry_after: int = 0) -> HoldfastError:
     """Converts the `error` of an answer, or of one entry of a batch."""
     return HoldfastError(status, error["code"], "{message} (try: {hint})".format(**error), retry_after)
-
-
-def _env(*names: str) -> str | None:
-    return next(filter(None, (os.environ.get(name, "").strip() for name in names)), None)

@@ -10,6 +10,7 @@ from typing import Any
 
 from ._gate import Gate
 from ._mode import Mode
+from ._sts import NoSession
 from ._transport import pause_after
 from .errors import HoldfastError
 from .job import Job, Permanent, Snooze, Suspended
@@ -113,6 +114,8 @@ class Parts:
                 if error.code == "lease_lost":
                     job._stop("lease_lost")
                 job._check_running()
+                if not error.retryable and isinstance(error, NoSession):  # The worker is at fault, so another may run the job.
+                    raise
                 if not error.retryable:
                     raise Permanent(error.code, error.message) from error
                 if error.status == 429 and time.monotonic() - began >= patience_seconds:

@@ -7,6 +7,8 @@ run those calls without an event loop.
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
+import copy
 import http.client
 import os
 import random
@@ -18,7 +20,10 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from ._connection import Connection
+from ._credentials import Key
 from ._endpoint import Endpoint, Request, Response
+from ._role_session import RoleSession, session_of
+from ._sts import refuses_session
 from .errors import HoldfastError
 
 T = TypeVar("T")
@@ -34,9 +39,33 @@ class Transport:
         self._followed: Transport | None = None
 
     async def send(self, request: Request) -> dict[str, Any]:
-        """Makes one request."""
+        """Makes one request. If the server refuses its role session, nothing was done, so it is repeated once with a new one."""
         if (endpoint := self.endpoint.current()) is not self.endpoint:
             return await self._follow(endpoint).send(request)
+        if not endpoint.role:
+            return await self._send(request)
+        session = session_of(endpoint.url.geturl(), endpoint.role)
+        key = await self._key(session, request.timeout)
+        try:
+            return await self._send(request._replace(key=key))
+        except HoldfastError as error:
+            if not refuses_session(error):
+                raise
+        session.drop(key)
+        return await self._send(request._replace(key=await self._key(session, request.timeout)))
+
+    async def _key(self, session: RoleSession, timeout: float) -> Key:
+        key = session.key(self.endpoint.ask_sts)
+        if isinstance(key, Key):
+            return key
+        await self._wait(key, timeout)
+        if not key.done():
+            raise self.endpoint.no_answer(TimeoutError("no role session in time"))
+        if isinstance(outcome := key.result(), Key):
+            return outcome
+        raise copy.copy(outcome)  # Each call that has waited needs a traceback of its own.
+
+    async def _send(self, request: Request) -> dict[str, Any]:
         try:
             response = await self._exchange(request)
         except (OSError, http.client.HTTPException) as error:
@@ -72,6 +101,10 @@ class Transport:
             self._followed = type(self)(endpoint)
         return self._followed
 
+    async def _wait(self, renewal: concurrent.futures.Future[Any], seconds: float) -> None:
+        """Returns when the renewal has ended or the time is over. The renewal goes on for other calls."""
+        raise NotImplementedError
+
     async def _exchange(self, request: Request) -> Response:
         raise NotImplementedError
 
@@ -91,6 +124,9 @@ class BlockingTransport(Transport):
         with suppress(IndexError):
             while True:
                 idle.pop().close()
+
+    async def _wait(self, renewal: concurrent.futures.Future[Any], seconds: float) -> None:
+        concurrent.futures.wait([renewal], seconds)
 
     async def _exchange(self, request: Request) -> Response:
         try:
@@ -142,6 +178,17 @@ class AsyncTransport(Transport):
                     self._pools.pop(other, None)
             self._pools[loop] = [], asyncio.Semaphore(REQUESTS_MAX)
         return self._pools[loop]
+
+    async def _wait(self, renewal: concurrent.futures.Future[Any], seconds: float) -> None:
+        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake(_: object) -> None:
+            with suppress(RuntimeError):  # The loop has closed.
+                loop.call_soon_threadsafe(ended.set)
+
+        renewal.add_done_callback(wake)
+        with suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(ended.wait(), seconds)
 
     async def _exchange(self, request: Request) -> Response:
         idle, turns = self._pool()

@@ -6,6 +6,7 @@ import copy
 import itertools
 import logging
 import math
+import os
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from . import _middleware, _tracing
+from ._credentials import Given
 from ._endpoint import Endpoint, Request, encode, path_of, refusal
 from ._options import Duration, Name, normalize, seconds, text, whole_seconds
 from ._refused_field import unknown_field
@@ -43,8 +45,11 @@ class AsyncClient:
 
     def __init__(self, endpoint: str | None = None, *, access_key_id: str | None = None, secret_access_key: str | None = None,
                  region: str | None = None, basic: bool = False, retry_seconds: float = 30, env_proxy: bool = False,
-                 middleware: Iterable[Callable[[Submission], Any]] = (), tracing: bool = True):
-        self._transport: Transport = AsyncTransport(Endpoint(endpoint, access_key_id, secret_access_key, region, basic, env_proxy))
+                 middleware: Iterable[Callable[[Submission], Any]] = (), tracing: bool = True, session_token: str | None = None,
+                 role_arn: str | None = None, web_identity_token_file: str | os.PathLike[str] | None = None,
+                 role_session_name: str | None = None):
+        given = Given(access_key_id, secret_access_key, session_token, role_arn, web_identity_token_file, role_session_name)
+        self._transport: Transport = AsyncTransport(Endpoint(endpoint, given, region, basic, env_proxy))
         self._retry_seconds = retry_seconds
         self._middleware = [_middleware.as_context_manager(layer) for layer in middleware]
         self._tracing = _tracing.installed() if tracing else None

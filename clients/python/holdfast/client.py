@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -25,9 +26,13 @@ class Client:
 
     def __init__(self, endpoint: str | None = None, *, access_key_id: str | None = None, secret_access_key: str | None = None,
                  region: str | None = None, basic: bool = False, retry_seconds: float = 30, env_proxy: bool = False,
-                 middleware: Iterable[Callable[[Submission], Any]] = (), tracing: bool = True):
+                 middleware: Iterable[Callable[[Submission], Any]] = (), tracing: bool = True, session_token: str | None = None,
+                 role_arn: str | None = None, web_identity_token_file: str | os.PathLike[str] | None = None,
+                 role_session_name: str | None = None):
         client = AsyncClient(endpoint, access_key_id=access_key_id, secret_access_key=secret_access_key, region=region, basic=basic,
-                             retry_seconds=retry_seconds, env_proxy=env_proxy, middleware=middleware, tracing=tracing)
+                             retry_seconds=retry_seconds, env_proxy=env_proxy, middleware=middleware, tracing=tracing,
+                             session_token=session_token, role_arn=role_arn, web_identity_token_file=web_identity_token_file,
+                             role_session_name=role_session_name)
         self._calls = client._over(BlockingTransport)
 
     def __enter__(self) -> Client:

@@ -12,7 +12,7 @@ class HoldfastError(Exception):
     def __init__(self, status: int, code: str, message: str, retry_after: int = 0):
         super().__init__(status, code, message)
         self.status, self.code, self.message, self.retry_after = status, code, message, retry_after
-        self.retryable = code != "untrusted_certificate" and (status in (0, 408, 429) or status >= 500)
+        self.retryable = code not in ("untrusted_certificate", "invalid_token_file") and (status in (0, 408, 429) or status >= 500)
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}"

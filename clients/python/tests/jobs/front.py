@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Optional
-from urllib.parse import urlsplit
+from urllib.parse import parse_qsl, urlsplit
 
 Answer = tuple[int, bytes]
 Rule = Callable[[str, Any, Callable[[], Answer]], Optional[Answer]]
@@ -57,7 +57,8 @@ class Forwarder(BaseHTTPRequestHandler):
             upstream.close()
             return answer
 
-        body = json.loads(data or "null")
+        is_form = self.headers.get_content_type() == "application/x-www-form-urlencoded"
+        body = dict(parse_qsl(data.decode())) if is_form else json.loads(data or "null")
         self.server.requests.append((self.path, body))
         status, answer = self.server.rule(self.path, body, ask) or ask()
         self.send_response(status)
