@@ -2,7 +2,7 @@
 
 import { newId, toFields, toText } from "./fields.js";
 import { JobHandle } from "./handle.js";
-import { HoldfastError, pathOf, queryOf, retry, send } from "./http.js";
+import { HoldfastError, logRenewals, pathOf, queryOf, retry, send } from "./http.js";
 import { checkPayload } from "./json.js";
 import { PAGE_PARTS_MAX } from "./parts.js";
 import { checkName } from "./rules.js";
@@ -33,6 +33,7 @@ export class Client {
     const { middleware = [], log = (/** @type {string} */ line) => console.warn(line) } = options;
     const settings = settingsFrom(options);
     allSettings.set(this, settings);
+    logRenewals(settings(), log);
     this.#log = log;
     this.#submitter = new Submitter(this, settings, log);
     this.#submitter.middleware.push(...middleware);

@@ -2,14 +2,21 @@
 
 import { createHash, createHmac } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError, noAnswer } from "./call-error.js";
 import { escapeNoncharacters, parseExactly } from "./json.js";
+import { sessionOf } from "./role-session.js";
+import { refusesSession } from "./sts.js";
 import { exchange } from "./transport.js";
+
+export { HoldfastError };
+
+const TIMEOUT_MILLIS = 10_000;
 
 /**
  * @typedef {object} Settings
  * @property {string} endpoint
- * @property {string} [accessKeyId]
- * @property {string} [secretAccessKey]
+ * @property {import("./credentials.js").Key} [key]
+ * @property {import("./credentials.js").Role} [role]
  * @property {string} region
  * @property {boolean} basic
  * @property {number} retrySeconds
@@ -26,23 +33,6 @@ import { exchange } from "./transport.js";
  */
 
 /** @typedef {[number, string, string, number, boolean]} PackedError */
-
-export class HoldfastError extends Error {
-  name = "HoldfastError";
-
-  /**
-   * @param {number} status
-   * @param {string} code
-   * @param {string} message
-   */
-  constructor(status, code, message, retryAfter = 0, outage = false) {
-    super(message);
-    this.status = status;
-    this.code = code;
-    this.retryAfter = retryAfter;
-    this.retryable = outage || (code !== "untrusted_certificate" && ([0, 408, 429].includes(status) || status >= 500));
-  }
-}
 
 /**
  * Returns the arguments that make the error again on another thread: a message would lose its fields.
@@ -66,7 +56,7 @@ export function refusal(status, answer, retryAfter = 0) {
 }
 
 /**
- * Makes one request, without retries.
+ * Makes one request, without retries. If the server refuses its role session, nothing was done, so it is repeated once with a new one.
  * @param {Settings} settings
  * @param {string} method
  * @param {string} path
@@ -74,7 +64,38 @@ export function refusal(status, answer, retryAfter = 0) {
  * @param {SendOptions} options
  * @returns {Promise<any>}
  */
-export async function send(settings, method, path, body, { timeoutMillis = 10_000, signal, expect, served = false, action } = {}) {
+export async function send(settings, method, path, body, options = {}) {
+  if (!settings.role) return sendWithKey(settings, method, path, body, options);
+  const session = sessionOf(settings.endpoint, settings.role);
+  for (let isRepeated = false; ; isRepeated = true) {
+    const key = await session.key(options.timeoutMillis ?? TIMEOUT_MILLIS, options.signal);
+    try {
+      return await sendWithKey({ ...settings, key }, method, path, body, options);
+    } catch (error) {
+      if (isRepeated || !refusesSession(error)) throw error;
+      session.drop(key);
+    }
+  }
+}
+
+/**
+ * Has failed renewals of the role's session logged on this thread.
+ * @param {Settings} settings
+ * @param {(line: string) => void} log
+ */
+export function logRenewals({ endpoint, role }, log) {
+  if (role) sessionOf(endpoint, role).log = log;
+}
+
+/**
+ * @param {Settings} settings
+ * @param {string} method
+ * @param {string} path
+ * @param {string | undefined} body
+ * @param {SendOptions} options
+ * @returns {Promise<any>}
+ */
+async function sendWithKey(settings, method, path, body, { timeoutMillis = TIMEOUT_MILLIS, signal, expect, served = false, action }) {
   body &&= escapeNoncharacters(body);
   const url = new URL(settings.endpoint + path);
   const target = action && `AmazonSQS.${action}`;
@@ -83,9 +104,7 @@ export async function send(settings, method, path, body, { timeoutMillis = 10_00
   Object.assign(headers, sign(settings, method, url, body ?? "", target));
   const { status, text, retryAfter } = await exchange(url, { method, headers, body, timeoutMillis, signal }).catch((error) => {
     signal?.throwIfAborted();
-    const cause = error.cause ?? error;
-    if (/CERT|UNABLE_TO_VERIFY/.test(cause.code)) throw new HoldfastError(0, "untrusted_certificate", `${cause.message} (try: set NODE_EXTRA_CA_CERTS)`);
-    throw new HoldfastError(0, "no_answer", `${url.host}: ${cause.message || cause.code} (try: check that the server is running)`);
+    throw noAnswer(url, error);
   });
   let answer;
   try {
@@ -137,21 +156,24 @@ let derived = { from: "", key: Buffer.alloc(0) };
  * @param {string} body
  * @param {string} [target] Of a call of the SQS API, which takes no Basic credentials.
  */
-function sign({ accessKeyId, secretAccessKey, region, basic }, method, url, body, target) {
-  if (!accessKeyId) return {};
-  if (basic && !target) return { authorization: `Basic ${btoa(`${accessKeyId}:${secretAccessKey}`)}` };
+function sign({ key, region, basic }, method, url, body, target) {
+  if (!key) return {};
+  const { accessKeyId, secretAccessKey, sessionToken } = key;
+  // The server does not take the key of a role session as Basic credentials.
+  if (basic && !target && !accessKeyId.startsWith("HFSA")) return { authorization: `Basic ${btoa(`${accessKeyId}:${secretAccessKey}`)}` };
   const hash = (/** @type {string} */ text) => createHash("sha256").update(text).digest("hex");
   const hmac = (/** @type {Buffer} */ key, /** @type {string} */ text) => createHmac("sha256", key).update(text).digest();
   const date = new Date().toISOString().replace(/[-:]|\.\d+/g, "");
   const scope = `${date.slice(0, 8)}/${region}/sqs/aws4_request`;
   const from = `${scope}/${secretAccessKey}`;
   if (derived.from !== from) derived = { from, key: scope.split("/").reduce(hmac, Buffer.from(`AWS4${secretAccessKey}`)) };
-  const signed = `host;x-amz-date${target ? ";x-amz-target" : ""}`;
-  const headers = `host:${url.host}\nx-amz-date:${date}\n${target ? `x-amz-target:${target}\n` : ""}`;
+  const signed = `host;x-amz-date${sessionToken ? ";x-amz-security-token" : ""}${target ? ";x-amz-target" : ""}`;
+  const headers = `host:${url.host}\nx-amz-date:${date}\n${sessionToken ? `x-amz-security-token:${sessionToken}\n` : ""}${target ? `x-amz-target:${target}\n` : ""}`;
   const query = url.search.slice(1).split("&").sort().join("&");
   const request = [method, encodeURI(url.pathname), query, headers, signed, hash(body)].join("\n");
   const signature = hmac(derived.key, `AWS4-HMAC-SHA256\n${date}\n${scope}\n${hash(request)}`).toString("hex");
-  return { "x-amz-date": date, authorization: `AWS4-HMAC-SHA256 Credential=${accessKeyId}/${scope}, SignedHeaders=${signed}, Signature=${signature}` };
+  const authorization = `AWS4-HMAC-SHA256 Credential=${accessKeyId}/${scope}, SignedHeaders=${signed}, Signature=${signature}`;
+  return { "x-amz-date": date, authorization, ...(sessionToken && { "x-amz-security-token": sessionToken }) };
 }
 
 /** @param {string[]} parts */

@@ -3,8 +3,16 @@ export interface ClientOptions {
   endpoint?: string;
   accessKeyId?: string;
   secretAccessKey?: string;
+  /** Goes with a temporary key, which the client does not renew. */
+  sessionToken?: string;
+  /** Instead of a key: the role whose sessions the client opens and renews with the token in `webIdentityTokenFile`. */
+  roleArn?: string;
+  /** Read anew for each renewal. */
+  webIdentityTokenFile?: string;
+  /** Shown in the server's log. Default: `holdfast-` and the process id. */
+  roleSessionName?: string;
   region?: string;
-  /** Sends the key as Basic credentials instead of signing. Only use this over TLS. */
+  /** Sends the key as Basic credentials instead of signing. Only use this over TLS. Calls with a role session are always signed. */
   basic?: boolean;
   /** How long a call is repeated while the server is unavailable. Default: 30. */
   retrySeconds?: number;

@@ -4,7 +4,7 @@
 import { setImmediate } from "node:timers";
 import { Board, sharedClock } from "./board.js";
 import { serveHealth } from "./health.js";
-import { HoldfastError, pack, pathOf, queryOf, retry, send } from "./http.js";
+import { HoldfastError, logRenewals, pack, pathOf, queryOf, retry, send } from "./http.js";
 import { Lease } from "./lease.js";
 import { Mailbox } from "./mailbox.js";
 import { watchSignals } from "./process.js";
@@ -87,8 +87,9 @@ export class Leases {
     );
   }
 
-  /** Starts to watch the main thread. */
+  /** Starts what only a thread of its own does: to watch the main thread, and to log through it. */
   watch() {
+    logRenewals(this.#setup.settings, (line) => this.#message().lines.push(line));
     this.#watchdog = new Watchdog(this, this.#board, this.#setup);
     if (!this.#setup.hearsSignals) return;
     this.#unwatchSignals = watchSignals((signal) => {

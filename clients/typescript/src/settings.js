@@ -1,4 +1,6 @@
-// Where a client connects, and with which key: its options, else the environment, else the defaults.
+// Where a client connects, and with which key or role: its options, else the environment, else the defaults.
+
+import { credentialsFrom } from "./credentials.js";
 
 /** @typedef {import("./http.js").Settings} Settings */
 /** @typedef {Record<string, string | undefined>} Variables */
@@ -16,12 +18,17 @@ const fixtures = () => Reflect.get(globalThis, FIXTURES) ?? [];
  * @returns {() => Settings}
  */
 export function settingsFrom(options) {
-  const own = resolve(options, process.env);
-  if (options.endpoint !== undefined) return () => own;
+  if (options.endpoint !== undefined) {
+    const fixed = resolve(options, process.env);
+    return () => fixed;
+  }
+  // The server of a test has no roles, and its account has a key.
+  const inTest = { ...options, roleArn: undefined, webIdentityTokenFile: undefined };
   const madeIn = fixtures().at(-1);
+  const own = resolve(madeIn ? inTest : options, process.env);
   return () => {
     const active = fixtures().at(-1);
-    return !active || (madeIn && fixtures().includes(madeIn)) ? own : resolve(options, active);
+    return !active || (madeIn && fixtures().includes(madeIn)) ? own : resolve(inTest, active);
   };
 }
 
@@ -33,17 +40,13 @@ export function settingsFrom(options) {
 function resolve(options, variables) {
   // A file of variables that was saved on Windows leaves a CR at the end.
   const env = Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, value?.trim()]));
-  const prefix = env.HOLDFAST_ACCESS_KEY_ID ? "HOLDFAST" : "AWS";
   const {
     endpoint = env.HOLDFAST_ENDPOINT || env.AWS_ENDPOINT_URL_SQS || "http://127.0.0.1:4100",
-    accessKeyId = env[`${prefix}_ACCESS_KEY_ID`],
-    secretAccessKey = env[`${prefix}_SECRET_ACCESS_KEY`],
     region = env.HOLDFAST_REGION || env.AWS_REGION || env.AWS_DEFAULT_REGION || "us-east-1",
     basic = false,
     retrySeconds = 30,
     tracing = true,
   } = options;
   if (!/^https?:\/\/[^@]+$/.test(endpoint)) throw new TypeError("the endpoint must be a URL without credentials, such as http://127.0.0.1:4100");
-  if (!accessKeyId !== !secretAccessKey) throw new TypeError("the access key is incomplete: set both its id and its secret");
-  return { endpoint: endpoint.replace(/\/+$/, ""), accessKeyId, secretAccessKey, region, basic, retrySeconds, tracing };
+  return { endpoint: endpoint.replace(/\/+$/, ""), ...credentialsFrom(options, env, endpoint), region, basic, retrySeconds, tracing };
 }

@@ -5,7 +5,7 @@ import https from "node:https";
 import { clearTimeout, setTimeout } from "node:timers";
 
 /** @typedef {{ method: string, headers: Record<string, string>, body?: string, timeoutMillis: number, signal?: AbortSignal }} Request */
-/** @typedef {{ status: number, text: string, retryAfter: number }} Response */
+/** @typedef {{ status: number, text: string, retryAfter: number, date?: string | null }} Response */
 
 /** Where undici, which implements `fetch`, keeps what `setGlobalDispatcher` was given. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
@@ -38,7 +38,7 @@ function directly(url, { method, headers, body, timeoutMillis, signal }) {
       response.setEncoding("utf8");
       response.on("data", (chunk) => (text += chunk));
       response.on("error", reject);
-      response.on("end", () => resolve({ status: response.statusCode ?? 0, text, retryAfter: Number(response.headers["retry-after"]) || 0 }));
+      response.on("end", () => resolve({ status: response.statusCode ?? 0, text, retryAfter: Number(response.headers["retry-after"]) || 0, date: response.headers.date }));
     });
     const timer = setTimeout(() => request.destroy(new Error(`no answer in ${timeoutMillis} ms`)), timeoutMillis);
     request.on("close", () => clearTimeout(timer));
@@ -56,7 +56,7 @@ async function byFetch(url, { method, headers, body, timeoutMillis, signal }) {
   signal?.addEventListener("abort", abort);
   try {
     const response = await fetch(url, { method, headers, body, redirect: "manual", signal: controller.signal });
-    return { status: response.status, text: await response.text(), retryAfter: Number(response.headers.get("retry-after")) || 0 };
+    return { status: response.status, text: await response.text(), retryAfter: Number(response.headers.get("retry-after")) || 0, date: response.headers.get("date") };
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);

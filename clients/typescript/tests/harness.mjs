@@ -61,7 +61,8 @@ export async function behindProxy(answer = (call, forward) => forward()) {
   const server = createServer(async (incoming, response) => {
     const { method, url: path, headers } = incoming;
     const body = await text(incoming);
-    const call = { method, path, fields: body ? JSON.parse(body) : {} };
+    const isForm = headers["content-type"] === "application/x-www-form-urlencoded";
+    const call = { method, path, fields: isForm ? Object.fromEntries(new URLSearchParams(body)) : JSON.parse(body || "{}") };
     calls.push(call);
     const forward = async () => {
       const [reply] = await once(request(process.env.HOLDFAST_ENDPOINT + path, { method, headers, agent: false }).end(body), "response");
@@ -71,7 +72,8 @@ export async function behindProxy(answer = (call, forward) => forward()) {
     response.writeHead(status, { connection: "close" }).end(page);
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
-  return { calls, client: new Client({ endpoint: `http://127.0.0.1:${server.address().port}` }) };
+  const endpoint = `http://127.0.0.1:${server.address().port}`;
+  return { calls, endpoint, client: new Client({ endpoint }) };
 }
 
 export const refusal = (status, code, message) => [status, JSON.stringify({ error: { code, message, hint: "none" } })];

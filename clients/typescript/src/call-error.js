@@ -1,0 +1,32 @@
+// The error of a failed call.
+
+/** Failures without an answer that a repetition does not mend. */
+const LASTING = ["untrusted_certificate", "invalid_token_file"];
+
+export class HoldfastError extends Error {
+  name = "HoldfastError";
+
+  /**
+   * @param {number} status
+   * @param {string} code
+   * @param {string} message
+   */
+  constructor(status, code, message, retryAfter = 0, outage = false) {
+    super(message);
+    this.status = status;
+    this.code = code;
+    this.retryAfter = retryAfter;
+    this.retryable = outage || (!LASTING.includes(code) && ([0, 408, 429].includes(status) || status >= 500));
+  }
+}
+
+/**
+ * Returns the error for a connection that failed.
+ * @param {URL} url
+ * @param {any} error
+ */
+export function noAnswer(url, error) {
+  const cause = error.cause ?? error;
+  if (/CERT|UNABLE_TO_VERIFY/.test(cause.code)) return new HoldfastError(0, "untrusted_certificate", `${cause.message} (try: set NODE_EXTRA_CA_CERTS)`);
+  return new HoldfastError(0, "no_answer", `${url.host}: ${cause.message || cause.code} (try: check that the server is running)`);
+}

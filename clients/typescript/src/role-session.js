@@ -1,0 +1,120 @@
+// The session of a role, and its renewals. No call waits for one while the session is valid.
+// The lease thread has a session of its own, because a handler may block the main thread for longer than a session lasts.
+
+import { clearTimeout, setTimeout } from "node:timers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { HoldfastError } from "./call-error.js";
+import { assumeRole } from "./sts.js";
+
+/** @typedef {import("./credentials.js").Key} Key */
+/** @typedef {import("./credentials.js").Role} Role */
+
+/** A session is renewed this long before its end, or a third of its life if that is less. */
+const MARGIN_MILLIS = 300_000;
+const INTERVAL_MILLIS_MIN = 1000;
+const PAUSE_MILLIS_MAX = 30_000;
+
+/** @type {Map<string, RoleSession>} */
+const sessions = new Map();
+
+/**
+ * Returns the session that all clients of this thread share, so that a client for each web request costs no call of STS.
+ * @param {string} endpoint
+ * @param {Role} role
+ */
+export function sessionOf(endpoint, role) {
+  const name = [endpoint, role.arn, role.tokenFile, role.sessionName].join("\n");
+  let session = sessions.get(name);
+  if (!session) sessions.set(name, (session = new RoleSession(endpoint, role)));
+  return session;
+}
+
+class RoleSession {
+  /** @type {(line: string) => void} Hears of failed renewals that no call waits for. */
+  log = () => {};
+  #endpoint;
+  #role;
+  /** @type {{ key: Key, renewAt: number, expiresAt: number } | undefined} By the time of day, which goes on while the machine is suspended. */
+  #grant;
+  /** @type {Promise<Key> | undefined} */
+  #renewal;
+  #hasOpened = false;
+  #failures = 0;
+  /** The earliest start of any renewal, by the monotonic clock. */
+  #allowedAt = -Infinity;
+  /** The same for one that no call waits for. */
+  #retryAt = -Infinity;
+
+  /**
+   * @param {string} endpoint
+   * @param {Role} role
+   */
+  constructor(endpoint, role) {
+    this.#endpoint = endpoint;
+    this.#role = role;
+  }
+
+  /**
+   * Returns a valid key, and starts a renewal if one is due. Only without such a key does it wait.
+   * @param {number} timeoutMillis
+   * @param {AbortSignal} [signal]
+   * @returns {Promise<Key>}
+   */
+  async key(timeoutMillis, signal) {
+    signal?.throwIfAborted();
+    const grant = this.#validGrant();
+    if (!grant) return within((this.#renewal ??= this.#renew()), timeoutMillis, signal);
+    if (!this.#renewal && Date.now() >= grant.renewAt && performance.now() >= this.#retryAt) (this.#renewal = this.#renew()).catch(() => {});
+    return grant.key;
+  }
+
+  /**
+   * Forgets a key that the server has refused, unless a renewal has replaced it.
+   * @param {Key} key
+   */
+  drop(key) {
+    if (this.#grant?.key === key) this.#grant = undefined;
+  }
+
+  #validGrant() {
+    return this.#grant && Date.now() < this.#grant.expiresAt ? this.#grant : undefined;
+  }
+
+  async #renew() {
+    // It always waits, so that the caller has stored the promise before `finally` clears it.
+    await sleep(Math.max(0, this.#allowedAt - performance.now()));
+    this.#allowedAt = performance.now() + INTERVAL_MILLIS_MIN;
+    const askedAt = Date.now();
+    try {
+      const { key, lifeMillis } = await assumeRole(this.#endpoint, this.#role, this.#hasOpened);
+      this.#grant = { key, renewAt: askedAt + lifeMillis - Math.min(MARGIN_MILLIS, lifeMillis / 3), expiresAt: askedAt + lifeMillis };
+      [this.#hasOpened, this.#failures, this.#retryAt] = [true, 0, -Infinity];
+      return key;
+    } catch (error) {
+      this.#retryAt = performance.now() + Math.min(1000 * 2 ** this.#failures++, PAUSE_MILLIS_MAX);
+      if (this.#validGrant()) this.log(`cannot renew the role session, will retry: ${error instanceof HoldfastError ? `${error.code}: ${error.message}` : error}`);
+      throw error;
+    } finally {
+      this.#renewal = undefined;
+    }
+  }
+}
+
+/**
+ * Waits for a renewal, which goes on for other calls if this one gives up.
+ * @param {Promise<Key>} renewal
+ * @param {number} timeoutMillis
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Key>}
+ */
+function within(renewal, timeoutMillis, signal) {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal?.reason);
+    const timer = setTimeout(() => reject(new HoldfastError(0, "no_answer", `no role session in ${timeoutMillis} ms (try: check that the server is running)`)), timeoutMillis);
+    signal?.addEventListener("abort", abort);
+    renewal.then(resolve, reject).finally(() => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+    });
+  });
+}
