@@ -6,3 +6,4 @@ pub(crate) mod endpoints;
 pub(crate) mod keys;
 mod labels;
 pub(crate) mod operators;
+pub(crate) mod scopes;

@@ -73,17 +73,20 @@ fn least_role(method: &str, path: &str) -> Option<&'static str> {
     let is_below = |roots: &[&str]| roots.iter().any(|root| path.starts_with(root));
     let is_account = matches!(path, "/tenants" | "/tenants/{tenant}" | "/tenants/{tenant}/keys");
     Some(match (method, path) {
-        ("POST", "/session" | "/api/cluster/join") => return None,
+        ("POST", "/session" | "/session/sign-in" | "/session/sign-in/finish" | "/api/cluster/join")
+        | ("GET", "/session/issuers") => return None,
         ("DELETE", "/session") => "viewer",
         _ if is_below(&[
             "/backup",
             "/config",
             "/definitions",
+            "/issuers",
             "/keys",
             "/operators",
             "/partitions/rebalance",
             "/redis",
             "/seal",
+            "/tenants/{tenant}/roles",
         ]) =>
         {
             "admin"

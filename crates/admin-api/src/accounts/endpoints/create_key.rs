@@ -1,16 +1,15 @@
 //! `POST /api/v1/tenants/{tenant}/keys`.
 
-use auth::Scope;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::accounts::account::AccountPath;
 use crate::accounts::keys::{NewKey, NewKeyQuery};
+use crate::accounts::scopes::checked_scopes;
 use crate::protocol::refusals::invalid;
 use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Runs, StatusCode};
 
-/// Most scopes of a key.
-const SCOPES_MAX: usize = 100;
+const REFUSED: &str = "the key cannot be created";
 
 pub(crate) struct CreateKey;
 
@@ -44,40 +43,16 @@ impl Endpoint for CreateKey {
             label,
         } = call.body;
         let label = api.checked_label(label.as_deref())?;
-        let impossible = |cause: String, hint: &str| invalid("the key cannot be created", cause, hint);
-        if scopes.len() > SCOPES_MAX {
-            return Err(impossible(
-                format!("{} scopes are more than {SCOPES_MAX}", scopes.len()),
-                r#"match queues by the start of their names: "send:orders-*""#,
-            ));
-        }
-        let mut checked = Vec::with_capacity(scopes.len());
-        for scope in scopes {
-            if let Some(right) = respelled(&scope) {
-                let cause = "the characters . : and / of a REST name are stored as hyphens";
-                return Err(impossible(cause.to_owned(), &format!("use the scope {right}")));
-            }
-            let scope = scope.parse::<Scope>();
-            let scope =
-                scope.map_err(|error| impossible(error.to_string(), r#""scopes": ["send:orders"]"#))?;
-            checked.push(scope.to_string().into());
-        }
+        let scopes = checked_scopes(&scopes, REFUSED)?;
         if expires_in_seconds == Some(0) {
-            return Err(impossible(
-                "a key must be valid for at least 1 second".to_owned(),
+            return Err(invalid(
+                REFUSED,
+                "a key must be valid for at least 1 second",
                 "leave out the time for a key that never expires",
             ));
         }
         let expires = api.after(expires_in_seconds)?;
-        api.make_key(&call.actor, tenant, checked, expires, label, &call.query.host)
+        api.make_key(&call.actor, tenant, scopes, expires, label, &call.query.host)
             .await
     }
-}
-
-/// Returns the scope that is meant by one with a REST name, such as `send:user.created`, which would match nothing.
-fn respelled(scope: &str) -> Option<Scope> {
-    let (kind, name) = scope.split_once(':')?;
-    let stem = name.trim_end_matches('*').trim_end_matches(".fifo");
-    let stored = stem.replace(['.', ':', '/'], "-") + &name[stem.len()..];
-    format!("{kind}:{stored}").parse().ok().filter(|_| stored != name)
 }

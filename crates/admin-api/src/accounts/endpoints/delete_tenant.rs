@@ -23,7 +23,7 @@ impl Endpoint for DeleteTenant {
     const METHOD: Method = Method::DELETE;
     const PATH: &'static str = "/api/v1/tenants/{tenant}";
     const SUMMARY: &'static str =
-        "Stops managing an account that has no queues or topics, and deletes its keys";
+        "Stops managing an account that has no queues or topics, and deletes its keys and roles";
     const RUNS: Runs = Runs::Here;
     type Path = AccountPath;
     type Query = Nothing;

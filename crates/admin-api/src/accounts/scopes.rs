@@ -1,0 +1,46 @@
+//! Checks the scopes of access keys and roles.
+
+use auth::Scope;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::invalid;
+
+/// Most scopes of a key or a role.
+const SCOPES_MAX: usize = 100;
+
+/// Returns scopes as they are stored. `message` is that of a refusal.
+pub(crate) fn checked_scopes(
+    scopes: &[impl AsRef<str>],
+    message: &str,
+) -> Result<Vec<Box<str>>, AdminAnswer> {
+    if scopes.len() > SCOPES_MAX {
+        return Err(invalid(
+            message,
+            format!("{} scopes are more than {SCOPES_MAX}", scopes.len()),
+            r#"match queues by the start of their names: "send:orders-*""#,
+        ));
+    }
+    let check = |scope: &str| {
+        if let Some(right) = respelled(scope) {
+            let cause = "the characters . : and / of a REST name are stored as hyphens";
+            return Err(invalid(message, cause, format!("use the scope {right}")));
+        }
+        match scope.parse::<Scope>() {
+            Ok(scope) => Ok(scope.to_string().into()),
+            Err(error) => Err(invalid(
+                message,
+                error.to_string(),
+                r#""scopes": ["send:orders"]"#,
+            )),
+        }
+    };
+    scopes.iter().map(|scope| check(scope.as_ref())).collect()
+}
+
+/// Returns the scope that is meant by one with a REST name, such as `send:user.created`, which would match nothing.
+fn respelled(scope: &str) -> Option<Scope> {
+    let (kind, name) = scope.split_once(':')?;
+    let stem = name.trim_end_matches('*').trim_end_matches(".fifo");
+    let stored = stem.replace(['.', ':', '/'], "-") + &name[stem.len()..];
+    format!("{kind}:{stored}").parse().ok().filter(|_| stored != name)
+}

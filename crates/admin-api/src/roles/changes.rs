@@ -1,0 +1,155 @@
+//! Stores roles. What the write would refuse can be checked first, so that a dry run finds it, and an import stops before it has begun.
+
+use broker::BrokerError;
+use queue_core::{IDENTITY_LEVEL, Operations, OperatorChange, QueueError, ROLES_MAX, Role};
+use types::TenantId;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{conflict, invalid, refused};
+use crate::state::api::{AdminApi, Said};
+
+impl AdminApi {
+    /// Refuses an issuer whose tokens this node does not take from workloads.
+    pub(crate) fn require_workload_issuer(&self, name: &str, message: &str) -> Result<(), AdminAnswer> {
+        let cause = match self.issuers().get(name) {
+            Some(issuer) if issuer.takes_workloads() => return Ok(()),
+            Some(_) => format!("issuer {name:?} has no audience, so it only signs people in"),
+            None => format!("there is no issuer {name:?} in auth.issuers"),
+        };
+        let usable = self.issuers().iter().filter(|issuer| issuer.takes_workloads());
+        let usable = Vec::from_iter(usable.map(|issuer| issuer.name())).join(", ");
+        let remedy = "configure it with an audience in [[auth.issuers]], and restart each node";
+        Err(match usable.is_empty() {
+            true => invalid(message, cause, remedy),
+            false => invalid(message, cause, format!("use one of {usable}; or {remedy}")),
+        })
+    }
+
+    /// Refuses to give an account so many more roles, if that is too many or the cluster cannot store roles yet.
+    pub(crate) fn require_room_for_roles(
+        &self,
+        tenant: TenantId,
+        more: usize,
+        message: &str,
+    ) -> Result<(), AdminAnswer> {
+        let level = self.broker.require_level(IDENTITY_LEVEL);
+        level.map_err(|error| refused_role(message, tenant, &error))?;
+        let roles = self.directory.said().roles;
+        match roles.get(&tenant).map_or(0, |roles| roles.len()) + more > ROLES_MAX {
+            true => Err(refused_role(message, tenant, &QueueError::TooManyKeys.into())),
+            false => Ok(()),
+        }
+    }
+
+    /// Stores a role, in place of `old` if there is one, and notes it. The sessions of `old` go on if both have one id.
+    pub(crate) async fn put_role(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        role: &Role,
+        old: Option<&Role>,
+    ) -> Result<(), AdminAnswer> {
+        let change = OperatorChange::PutRole {
+            tenant,
+            name: name.into(),
+            role: Box::new(role.clone()),
+            replaces: old.map(|old| old.id),
+        };
+        let stored = self.broker.operate(change.clone()).await;
+        stored.map_err(|error| refused_role(&format!("cannot store role {name}"), tenant, &error))?;
+        self.directory.heard(&change).await;
+        let action = match old {
+            None => "role.create",
+            Some(old) if old.id == role.id => "role.change",
+            Some(_) => "role.replace",
+        };
+        let said = Said {
+            action,
+            target: &target(tenant, name),
+            detail: &detail(role),
+        };
+        self.note(&self.caller.actor, said).await
+    }
+
+    /// Deletes a role, and notes it.
+    pub(crate) async fn remove_role(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        role: &Role,
+    ) -> Result<(), AdminAnswer> {
+        let said = Said {
+            action: "role.delete",
+            target: &target(tenant, name),
+            detail: &detail(role),
+        };
+        let change = OperatorChange::RemoveRole {
+            tenant,
+            name: name.into(),
+        };
+        self.change(&self.caller.actor, said, change).await
+    }
+}
+
+/// Whether the audit log says that a role was deleted or replaced. Notes from before its creation are about an earlier role of its name.
+pub(crate) fn has_ended(said: &Operations, tenant: TenantId, name: &str, role: &Role) -> bool {
+    let target = target(tenant, name);
+    let notes = said.notes.iter();
+    let mut notes = notes.filter(|note| *note.target == *target && note.at >= role.created);
+    notes.any(|note| match &*note.action {
+        "role.delete" => true,
+        // The role may itself be a replacement, whose note describes it.
+        "role.replace" => !note.detail.starts_with(&id_text(role)),
+        _ => false,
+    })
+}
+
+/// Says why a role is not stored. The state machine has the same errors for roles as for access keys.
+pub(crate) fn refused_role(message: &str, tenant: TenantId, error: &BrokerError) -> AdminAnswer {
+    let is = |refusal: QueueError| *error == BrokerError::Queue(refusal);
+    let (cause, hint) = if is(QueueError::KeyExists) {
+        (
+            format!("account {tenant} has a role with this name"),
+            "choose another name, or delete that role first",
+        )
+    } else if is(QueueError::NoSuchKey) {
+        (
+            "the role was deleted or replaced at the same time".to_owned(),
+            "try again",
+        )
+    } else if is(QueueError::TooManyKeys) {
+        (
+            format!("account {tenant} would have more than {ROLES_MAX} roles"),
+            "delete unused roles, or give one role several subjects",
+        )
+    } else if is(QueueError::LevelTooLow) {
+        (
+            format!(
+                "roles need feature level {IDENTITY_LEVEL}, and not every node of the cluster has this version yet"
+            ),
+            "upgrade all nodes; the feature level of the cluster rises a moment later",
+        )
+    } else {
+        return refused(error);
+    };
+    conflict("conflict", message.to_owned(), cause, hint)
+}
+
+fn target(tenant: TenantId, name: &str) -> String {
+    format!("{tenant}/{name}")
+}
+
+fn id_text(role: &Role) -> String {
+    format!("id={:016x}", role.id)
+}
+
+fn detail(role: &Role) -> String {
+    format!(
+        "{} issuer={} subjects={:?} scopes={:?} max_session_seconds={}",
+        id_text(role),
+        role.issuer,
+        role.subjects,
+        role.scopes,
+        role.session_seconds_max
+    )
+}
