@@ -18,7 +18,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Accounts and access",
-        &["tenant", "key", "operator", "seal", "audit"],
+        &["tenant", "key", "role", "operator", "seal", "audit"],
     ),
     (
         "Monitoring",

@@ -32,6 +32,7 @@ const PHRASES: &[(&str, &[&str])] = &[
     ("jobs work", &["worker", "jobs worker"]),
     ("queue pause", &["jobs pause", "jobs quiet"]),
     ("definitions import", &["apply"]),
+    ("role issuers", &["issuer", "issuers"]),
     ("cluster status", &["cluster list", "cluster show"]),
     ("context add", &["login", "configure", "config set-context"]),
     ("context use", &["config use-context"]),

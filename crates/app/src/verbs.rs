@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
-use cli::accounts::{audit, operator_tokens, seal, tenant};
+use cli::accounts::{audit, operator_tokens, role, seal, tenant};
 use cli::connection::{context, environment};
 use cli::definitions::command as definitions;
 use cli::diagnosis::{check, doctor, health, status, top};
@@ -87,6 +87,7 @@ static VERBS: &[Verb] = &[
         ["tenant list", "tenant show"]
     ),
     verb!(tenant::key_command, tenant::run_key, ["key list"]),
+    verb!(role::command, role::run, ["role list", "role issuers"]),
     verb!(seal::command, seal::run, ["seal status"]),
     verb!(operator_tokens::command, operator_tokens::run, ["operator list"]),
     verb!(peek::command, peek::run, ["peek"]),

@@ -1,8 +1,9 @@
-//! Commands that manage accounts, access keys and operators.
+//! Commands that manage accounts, access keys, roles and operators.
 
 pub(crate) mod activity;
 pub mod audit;
 mod new_key;
 pub mod operator_tokens;
+pub mod role;
 pub mod seal;
 pub mod tenant;

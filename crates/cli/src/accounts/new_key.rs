@@ -8,12 +8,7 @@ use crate::invocation::failure::{Failure, Kind};
 
 /// Creates or rotates a key.
 pub(super) fn request(operator: &Operator, path: &str, body: Map<String, Value>) -> Result<Value, Failure> {
-    // A server that listens on all addresses does not know by which name it is reached.
-    let path = match operator.control.to_string().split('/').nth(2) {
-        Some(host) if !is_dry_run() => format!("{path}?host={}", part(host)),
-        Some(_) | None => path.to_owned(),
-    };
-    let made = operator.post(&path, body.into())?;
+    let made = operator.post(&with_host(operator, path), body.into())?;
     if !made["secret_access_key"].is_string() {
         return Err(Failure::new(
             Kind::Failed,
@@ -23,6 +18,14 @@ pub(super) fn request(operator: &Operator, path: &str, body: Map<String, Value>)
         ));
     }
     Ok(made)
+}
+
+/// Adds the host to a path whose answer names the endpoint: a server that listens on all addresses does not know by which name it is reached.
+pub(super) fn with_host(operator: &Operator, path: &str) -> String {
+    match operator.control.to_string().split('/').nth(2) {
+        Some(host) if !is_dry_run() => format!("{path}?host={}", part(host)),
+        Some(_) | None => path.to_owned(),
+    }
 }
 
 pub(super) fn summary(made: &Value) -> String {

@@ -1,4 +1,4 @@
-//! `holdfast operator`: people with a personal token, a role and accounts.
+//! `holdfast operator`: people with a role and accounts, who have a personal token or sign in with an issuer.
 
 use std::process::ExitCode;
 
@@ -9,18 +9,23 @@ use serde_json::{Value, json};
 use crate::connection::operator::{Operator, OperatorOptions, items, part, text, with_schema};
 use crate::connection::session::confirm;
 use crate::display::table::Table;
+use crate::display::terminal::escape;
 use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
 Roles: a viewer sees its accounts; an operator also sends, pauses, moves, replays, purges, deletes and changes queues; an admin
 also manages accounts, keys, operators, the cluster and definitions. The role backup allows only `holdfast backup create`.
 
+Examples:
+  holdfast operator create alice --role viewer --tenant shop
+  holdfast operator create on-call --role operator --tenant shop --issuer corp --claim groups=sre
+
 Exit codes: 0 done, 2 invalid argument, 4 no such operator or account, 5 not possible in the current state or not confirmed,
 6 token not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Creates an operator. The token is shown only once.
+    /// Creates an operator. The token is shown only once; with --issuer there is none.
     Create {
         /// Name of the operator, for the audit log.
         name: String,
@@ -33,6 +38,12 @@ enum Verb {
         /// Lets the operator read bodies, attributes, and the inputs and results of jobs.
         #[arg(long)]
         reads_bodies: bool,
+        /// Issuer with which people sign in to the console as this operator: its name in auth.issuers.
+        #[arg(long, requires = "claim", value_name = "NAME")]
+        issuer: Option<String>,
+        /// Claim that those people have, such as groups=sre.
+        #[arg(long, requires = "issuer", value_name = "NAME=VALUE")]
+        claim: Option<String>,
     },
     /// Lists the operators.
     List,
@@ -57,7 +68,7 @@ struct Arguments {
 /// Returns the command `operator` with its verbs.
 pub fn command() -> Command {
     Arguments::augment_args(Command::new("operator"))
-        .about("Manages operators and their personal tokens")
+        .about("Manages operators, their personal tokens and their sign-in")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -80,21 +91,17 @@ fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failur
             role,
             tenants,
             reads_bodies,
+            issuer,
+            claim,
         } => {
-            let body =
+            let mut body =
                 json!({ "name": name, "role": role, "tenants": tenants, "reads_bodies": reads_bodies });
+            // Servers of earlier versions refuse these fields.
+            if let Some((issuer, claim)) = issuer.zip(claim) {
+                (body["issuer"], body["claim"]) = (issuer.into(), claim.into());
+            }
             let made = api.post("/operators", body)?;
-            let shown = format!(
-                "operator  {name}\nrole      {role}{}\naccounts  {}\ntoken     {}    (shown only once)\n",
-                if made["reads_bodies"] == true {
-                    ", reads bodies"
-                } else {
-                    ""
-                },
-                accounts(&made),
-                text(&made, "token"),
-            );
-            ("operator", shown, made)
+            ("operator", summary(&made), made)
         }
         Verb::List => {
             let document = api.get("/operators")?;
@@ -114,6 +121,33 @@ fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failur
     } else {
         shown
     })
+}
+
+fn summary(made: &Value) -> String {
+    let bodies = if made["reads_bodies"] == true {
+        ", reads bodies"
+    } else {
+        ""
+    };
+    let proof = match sign_in(made) {
+        Some(rule) => format!("sign-in   {}", escape(&rule)),
+        None => format!("token     {}    (shown only once)", text(made, "token")),
+    };
+    format!(
+        "operator  {}\nrole      {}{bodies}\naccounts  {}\n{proof}\n",
+        text(made, "name"),
+        text(made, "role"),
+        accounts(made),
+    )
+}
+
+/// Returns the issuer and the claim of an operator without a token.
+fn sign_in(operator: &Value) -> Option<String> {
+    Some(format!(
+        "{}: {}",
+        operator["issuer"].as_str()?,
+        text(operator, "claim")
+    ))
 }
 
 fn accounts(operator: &Value) -> String {
@@ -139,12 +173,23 @@ fn table(document: &Value) -> String {
             accounts(operator),
             text(operator, "created"),
             text(operator, "last_seen"),
+            sign_in(operator).unwrap_or_else(|| "token".to_owned()),
         ]
     };
     let rows = Vec::from_iter(items(document, "operators").map(row));
     let table = Table::new(
-        ["OPERATOR", "ROLE", "BODIES", "ACCOUNTS", "CREATED", "LAST SEEN"],
+        [
+            "OPERATOR",
+            "ROLE",
+            "BODIES",
+            "ACCOUNTS",
+            "CREATED",
+            "LAST SEEN",
+            "SIGN-IN",
+        ],
         &rows,
     );
+    let all_have_tokens = items(document, "operators").all(|operator| operator["issuer"].is_null());
+    let table = table.unused(all_have_tokens.then_some("SIGN-IN"));
     table.optional(&["LAST SEEN", "CREATED"]).text()
 }

@@ -76,7 +76,7 @@ enum TenantVerb {
         /// The account.
         tenant: String,
     },
-    /// Deletes an account that has no queues or topics, with its keys.
+    /// Deletes an account that has no queues or topics, with its keys and roles.
     Delete {
         /// The account.
         tenant: String,
@@ -328,8 +328,8 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
         TenantVerb::Resume { tenant } => patch(&tenant, json!({ "suspended": false }))?,
         TenantVerb::Delete { tenant, yes } => {
             let question = format!(
-                "This will delete account {tenant} and its keys, with any second copy of it, and end its limits and any suspension. Its \
-                 keys in the configuration file stay valid"
+                "This will delete account {tenant} and its keys and roles, with any second copy of it, and end its limits and any \
+                 suspension. Its keys in the configuration file stay valid"
             );
             confirm(&question, yes)?;
             let document = operator.call(Method::Delete, &of(&tenant))?;
@@ -470,16 +470,20 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
     })
 }
 
+/// Returns the scopes of a key or a role.
+pub(super) fn scopes(holder: &Value) -> String {
+    let scopes = Vec::from_iter(items(holder, "scopes").filter_map(Value::as_str));
+    match scopes.is_empty() {
+        true => "everything".to_owned(),
+        false => scopes.join(","),
+    }
+}
+
 fn keys(document: &Value) -> String {
     let row = |key: &Value| {
-        let scopes: Vec<_> = items(key, "scopes").filter_map(Value::as_str).collect();
         [
             text(key, "access_key_id"),
-            if scopes.is_empty() {
-                "everything".to_owned()
-            } else {
-                scopes.join(",")
-            },
+            scopes(key),
             text(key, "created"),
             text(key, "expires"),
             match (key["expired"] == true, key["readable"] == false) {

@@ -270,6 +270,18 @@ fn state(shell: &Shell) -> Result<String> {
     ))
 }
 
+/// Starts a development server with an issuer for roles. Its keys come from a file, so nothing is fetched.
+fn with_issuer(folder: &Path) -> Result<Server> {
+    let (keys, config) = (folder.join("jwks.json"), folder.join("server.toml"));
+    fs::write(&keys, r#"{"keys":[]}"#)?;
+    let issuer = "name = \"k8s\"\nurl = \"https://issuer.invalid\"\naudience = \"holdfast\"";
+    fs::write(
+        &config,
+        format!("[[auth.issuers]]\n{issuer}\njwks_file = {keys:?}\n"),
+    )?;
+    Server::start(Launch::dev().variable("HOLDFAST_CONFIG", &config.to_string_lossy()))
+}
+
 /// Returns the verbs that have a dry run.
 fn with_dry_run() -> impl Iterator<Item = &'static str> {
     let reference = include_str!("../../../../docs/reference/cli.md");
@@ -285,8 +297,8 @@ fn with_dry_run() -> impl Iterator<Item = &'static str> {
 
 #[test]
 fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
-    let server = Server::dev()?;
     let home = Scratch::new("home")?;
+    let server = with_issuer(home.path())?;
     let mut shell = Shell::of(&server);
     let folder = home.path().display().to_string();
     shell.variables.push(("XDG_CONFIG_HOME", folder.clone()));
@@ -305,6 +317,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "group create news old",
         "tenant create acme --account 200000000001 --max-queues 2",
         "operator create old --role admin",
+        "role create old --tenant acme --issuer k8s --subject worker",
         &format!("context add prod --endpoint {url}"),
         &format!("context add other --endpoint {url}"),
         &format!("backup create --to {backups} --endpoint {}", server.sqs_url()),
@@ -341,6 +354,8 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "messages release held 1",
         "operator create new --role admin",
         "operator remove old",
+        "role create new --tenant acme --issuer k8s --subject worker",
+        "role delete old --tenant acme",
         "seal rotate",
         "topic create new",
         "topic publish news m",
