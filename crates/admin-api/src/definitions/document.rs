@@ -1,5 +1,5 @@
-//! Definitions: accounts with their limits, queues, topics and schedules with their settings, as one document to keep, compare and
-//! apply. No messages, no keys.
+//! Definitions: accounts with their limits and roles, queues, topics and schedules with their settings, as one document to keep,
+//! compare and apply. No messages, no keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use types::limits::{QUEUE_NAME_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
 use types::{PartitionId, QueueKey, TenantId, TopicKey};
 
 use crate::accounts::account::{AccountQuotas, account_number};
+use crate::definitions::defined_roles::DefinedRole;
 use crate::definitions::defined_schedules::DefinedSchedule;
 use crate::definitions::defined_topics::{DefinedTopic, export_warning};
 use crate::protocol::answer::AdminAnswer;
@@ -35,6 +36,8 @@ pub(crate) struct Definitions {
     pub(crate) topics: Vec<DefinedTopic>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) schedules: Vec<DefinedSchedule>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) roles: Vec<DefinedRole>,
     /// What an export leaves out; an import ignores this
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
@@ -81,6 +84,7 @@ impl Definitions {
             queues: Vec::new(),
             topics: Vec::new(),
             schedules: Vec::new(),
+            roles: Vec::new(),
             warnings: Vec::new(),
         }
     }

@@ -1,4 +1,4 @@
-//! `holdfast definitions`: exports, compares and imports accounts, queues and topics.
+//! `holdfast definitions`: exports, compares and imports accounts, roles, queues and topics.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -23,7 +23,7 @@ const DEFINITIONS_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Subcommand)]
 enum DefinitionsVerb {
-    /// Prints accounts, limits, queues and topics with their settings; no messages, no keys. Also reads AWS and other servers of SQS.
+    /// Prints accounts, limits, roles, queues and topics with their settings; no messages, no keys. Also reads AWS and other servers of SQS.
     Export(ExportOptions),
     /// Creates what is missing and changes what differs. Deletes no queue; a shorter retention deletes older messages.
     Import {
@@ -55,7 +55,7 @@ struct Definitions {
 /// Describes the command.
 pub fn command() -> Command {
     Definitions::augment_args(Command::new("definitions"))
-        .about("Exports, compares and imports accounts, queues and topics")
+        .about("Exports, compares and imports accounts, roles, queues and topics")
         .long_about(None)
         .after_help(AFTER_HELP)
 }

@@ -25,12 +25,13 @@ pub(crate) fn import(operator: &Operator, mut document: Value, is_dry: bool) -> 
     if !document.is_object() || bytes(&document) <= PART_BYTES {
         return post(operator, document, is_dry);
     }
-    let [tenants, queues, topics, schedules] =
-        ["tenants", "queues", "topics", "schedules"].map(|list| take_list(&mut document, list));
+    let [tenants, roles, queues, topics, schedules] =
+        ["tenants", "roles", "queues", "topics", "schedules"].map(|list| take_list(&mut document, list));
     let topics = Vec::from_iter(topics.into_iter().flat_map(split_topic));
     // A comparison comes first in any case, so that nothing of a malformed file is imported.
     let lists: &[(_, &[_])] = &[
         ("tenants", &tenants),
+        ("roles", &roles),
         ("queues", &queues),
         ("topics", &topics),
         ("schedules", &schedules),
@@ -62,6 +63,7 @@ pub(crate) fn import(operator: &Operator, mut document: Value, is_dry: bool) -> 
     );
     let lists: &[(_, &[_])] = &[
         ("tenants", &unlimited),
+        ("roles", &roles),
         ("queues", &unlinked),
         ("queues", &linked),
         ("topics", &topics),
@@ -136,6 +138,7 @@ fn post_all(
     let mut answers = Answers::default();
     let queues = lists.iter().find(|(name, _)| is_dry && *name == "queues");
     let defined = queues.map_or_else(Names::new, |(_, list)| names(list));
+    let tenants = lists.iter().find(|(name, _)| is_dry && *name == "tenants");
     for (name, list) in lists {
         for part in parts(list) {
             let mut document = rest.clone();
@@ -145,6 +148,9 @@ fn post_all(
             }
             if *name == "schedules" {
                 document["queues"] = queues_of_schedules(part, &defined).into();
+            }
+            if let Some((_, tenants)) = tenants.filter(|_| *name == "roles" && !part.is_empty()) {
+                document["tenants"] = accounts_of_roles(part, tenants).into();
             }
             if let [only] = part
                 && bytes(&document) > REQUEST_BYTES_MAX
@@ -193,6 +199,15 @@ fn queues_of_schedules(part: &[Value], defined: &Names) -> Vec<Value> {
     );
     let bare = |(account, name): &(String, String)| json!({ "account": account, "name": name });
     named.intersection(defined).map(bare).collect()
+}
+
+/// Returns the accounts that a part's roles name, for the same reason.
+fn accounts_of_roles(part: &[Value], tenants: &[Value]) -> Vec<Value> {
+    let named = BTreeSet::from_iter(part.iter().map(|role| text(role, "account")));
+    let own = tenants
+        .iter()
+        .filter(|tenant| named.contains(&text(tenant, "account")));
+    own.cloned().collect()
 }
 
 fn names(queues: &[Value]) -> Names {

@@ -8,12 +8,14 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use futures_util::stream::{self, poll_fn};
 use http::header;
+use queue_core::Roles;
 use schemars::{Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tracing::warn;
 use types::TenantId;
 
+use crate::definitions::defined_roles::DefinedRole;
 use crate::definitions::defined_schedules::DefinedSchedule;
 use crate::definitions::defined_topics::DefinedTopic;
 use crate::definitions::document::{Definitions, SCHEMA};
@@ -22,7 +24,8 @@ use crate::protocol::answer::{JSON, encode};
 use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
 
 /// The lists of the document after its accounts. Empty ones but the first are left out, so that older versions can read it.
-const LISTS: [&str; 4] = ["queues", "topics", "schedules", "warnings"];
+/// Instances name a list to each other by its place, so a new one goes last.
+const LISTS: [&str; 5] = ["queues", "topics", "schedules", "warnings", "roles"];
 /// The length of what a line is sorted by: the number of its list, and its account.
 const KEY_BYTES: usize = 13;
 
@@ -38,7 +41,7 @@ pub(crate) struct DefinitionsStream(mpsc::Receiver<io::Result<String>>);
 impl Endpoint for ExportDefinitions {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/definitions";
-    const SUMMARY: &'static str = "Exports accounts, limits, queues, topics and schedules with their settings, without messages and keys";
+    const SUMMARY: &'static str = "Exports accounts, limits, roles, queues, topics and schedules with their settings, without messages and keys";
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;
@@ -47,11 +50,9 @@ impl Endpoint for ExportDefinitions {
     async fn run(api: &AdminApi, _: Call<Self>) -> Result<DefinitionsStream, AdminAnswer> {
         let gathered = api.gather(&ExportQuestion {}, None).await?.require_all()?;
         let tenants = encode(&api.defined_accounts());
-        let mut parts = vec![Lines(
-            stream::iter(warning_lines(api.account_warnings()))
-                .map(Ok)
-                .boxed(),
-        )];
+        let mut own = warning_lines(api.account_warnings());
+        own.extend(role_lines(&api.directory.said().roles));
+        let mut parts = vec![Lines(stream::iter(own).map(Ok).boxed())];
         parts.extend(gathered.parts.into_iter().map(|(_, lines)| lines));
         let (to, from) = mpsc::channel(1);
         tokio::spawn(async move {
@@ -109,6 +110,15 @@ fn warning_lines(warnings: Vec<String>) -> Vec<String> {
         .into_iter()
         .map(|warning| line(3, TenantId::DEV, &warning))
         .collect()
+}
+
+fn role_lines(roles: &Roles) -> impl Iterator<Item = String> {
+    roles.iter().flat_map(|(tenant, roles)| {
+        let defined = roles
+            .iter()
+            .map(|(name, role)| DefinedRole::of(*tenant, name, role));
+        defined.map(|role| line(4, *tenant, &role))
+    })
 }
 
 /// Merges the parts, so that the document is the same wherever the accounts live.

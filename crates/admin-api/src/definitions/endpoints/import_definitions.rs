@@ -11,6 +11,7 @@ use sqs_api::ImportMode;
 use types::QueueKey;
 
 use crate::accounts::account::account_number;
+use crate::definitions::defined_roles::RoleDifference;
 use crate::definitions::document::{Definitions, Keys, SCHEMA};
 use crate::parts::{Encoded, Question, encoded};
 use crate::protocol::refusals::{invalid, refused, refused_action};
@@ -37,7 +38,7 @@ pub(crate) struct Differences {
     dry_run: bool,
     #[schemars(with = "Vec<Difference>")]
     differences: Vec<Encoded>,
-    /// What was imported although the SQS API refuses it, and changes that delete messages
+    /// What was imported although the SQS API refuses it, and changes that delete messages or end sessions
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
     /// In a dry run: what an import would refuse. An account's quotas are not checked
@@ -49,7 +50,7 @@ pub(crate) struct Differences {
 #[derive(Debug, Serialize, JsonSchema)]
 struct Difference {
     action: &'static str,
-    /// The account, ACCOUNT/QUEUE, ACCOUNT/TOPIC or ACCOUNT/QUEUE/SCHEDULE
+    /// The account, ACCOUNT/ROLE, ACCOUNT/QUEUE, ACCOUNT/TOPIC or ACCOUNT/QUEUE/SCHEDULE
     target: String,
     /// New values by name
     #[serde(skip_serializing_if = "Map::is_empty")]
@@ -97,8 +98,11 @@ impl Endpoint for ImportDefinitions {
         let mut there = Definitions::empty();
         there.tenants = api.defined_accounts();
         check_names(&wanted, &there)?;
+        let accounts = BTreeSet::from_iter(wanted.tenants.iter().map(|tenant| &*tenant.account));
+        let roles = api.role_differences(&wanted.roles, &accounts)?;
         let mut import = Import::new(api, dry_run);
         import.tenants(&wanted, &there).await?;
+        import.roles(&roles).await?;
         import.quotas(&wanted, &there, false).await?;
         import.parts(&mut wanted, &keys).await?;
         // Last for a new account: it can have more than its limits allow, if they were lowered.
@@ -282,6 +286,26 @@ impl<'i> Import<'i> {
                     self.api.change(self.actor, said, change).await?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    async fn roles(&mut self, differences: &[RoleDifference]) -> Result<(), AdminAnswer> {
+        for difference in differences {
+            let (tenant, name) = (difference.tenant, &difference.name);
+            let target = format!("{tenant}/{name}");
+            let put = self
+                .api
+                .put_role(tenant, name, &difference.role, difference.old.as_ref());
+            if !self.is_dry && !self.note(&target, put.await)? {
+                continue;
+            }
+            if difference.ends_sessions() {
+                self.warnings.push(format!(
+                    "role {target} gets another issuer or loses a subject, which ends its sessions"
+                ));
+            }
+            self.differs(difference.action(), &target, difference.changes());
         }
         Ok(())
     }

@@ -1,0 +1,148 @@
+//! Roles in definitions, and the changes that make a role match its definition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use queue_core::Role;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use types::TenantId;
+
+use crate::accounts::account::account_number;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::invalid;
+use crate::roles::request::RoleRequest;
+use crate::state::api::AdminApi;
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefinedRole {
+    /// The number of a managed account, or of one in `tenants`
+    account: String,
+    name: String,
+    /// The name of an issuer in `auth.issuers`
+    issuer: Box<str>,
+    subjects: Vec<Box<str>>,
+    /// Permissions; if empty, everything is allowed
+    #[serde(default)]
+    scopes: Vec<Box<str>>,
+    /// By default 43200
+    max_session_seconds: Option<u64>,
+}
+
+/// How a role differs from its definition.
+pub(crate) struct RoleDifference {
+    pub(crate) tenant: TenantId,
+    pub(crate) name: String,
+    /// It has the id of `old`, unless it admits fewer tokens.
+    pub(crate) role: Role,
+    pub(crate) old: Option<Role>,
+}
+
+impl DefinedRole {
+    pub(crate) fn of(tenant: TenantId, name: &str, role: &Role) -> Self {
+        Self {
+            account: tenant.to_string(),
+            name: name.to_owned(),
+            issuer: role.issuer.clone(),
+            subjects: role.subjects.clone(),
+            scopes: role.scopes.clone(),
+            max_session_seconds: Some(role.session_seconds_max.into()),
+        }
+    }
+
+    fn request(&self) -> RoleRequest {
+        RoleRequest {
+            name: self.name.clone(),
+            issuer: self.issuer.clone(),
+            subjects: self.subjects.clone(),
+            scopes: self.scopes.clone(),
+            max_session_seconds: self.max_session_seconds,
+        }
+    }
+}
+
+impl RoleDifference {
+    /// Returns none if the stored role is as wanted.
+    fn between(tenant: TenantId, name: &str, mut role: Role, old: Option<&Role>) -> Option<Self> {
+        // A session does not outlive the trust that it was opened under.
+        let is_still_trusted = |old: &&Role| {
+            old.issuer == role.issuer && old.subjects.iter().all(|subject| role.subjects.contains(subject))
+        };
+        if let Some(old) = old.filter(is_still_trusted) {
+            role.id = old.id;
+        }
+        let difference = Self {
+            tenant,
+            name: name.to_owned(),
+            role,
+            old: old.cloned(),
+        };
+        (old.is_none() || !difference.changes().is_empty()).then_some(difference)
+    }
+
+    pub(crate) fn action(&self) -> &'static str {
+        match self.old {
+            None => "create_role",
+            Some(_) if self.ends_sessions() => "replace_role",
+            Some(_) => "set_role",
+        }
+    }
+
+    pub(crate) fn ends_sessions(&self) -> bool {
+        self.old.as_ref().is_some_and(|old| old.id != self.role.id)
+    }
+
+    /// Returns the new values of the settings that differ; all of them for a new role, since they grant access.
+    pub(crate) fn changes(&self) -> Map<String, Value> {
+        let (old, mut new) = (self.old.as_ref().map(settings), settings(&self.role));
+        new.retain(|name, value| old.as_ref().is_none_or(|old| old.get(name) != Some(value)));
+        new
+    }
+}
+
+/// The order of subjects and of scopes means nothing.
+fn settings(role: &Role) -> Map<String, Value> {
+    let settings = [
+        ("issuer", json!(role.issuer)),
+        ("subjects", json!(BTreeSet::from_iter(&role.subjects))),
+        ("scopes", json!(BTreeSet::from_iter(&role.scopes))),
+        ("max_session_seconds", json!(role.session_seconds_max)),
+    ];
+    Map::from_iter(settings.map(|(name, value)| (name.to_owned(), value)))
+}
+
+impl AdminApi {
+    /// Compares roles with those of the server. One that cannot be stored refuses them all. `accounts` are those that the import defines.
+    pub(crate) fn role_differences(
+        &self,
+        wanted: &[DefinedRole],
+        accounts: &BTreeSet<&str>,
+    ) -> Result<Vec<RoleDifference>, AdminAnswer> {
+        let (said, now) = (self.directory.said(), self.broker.wall_now());
+        let (mut differences, mut seen, mut added) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+        for defined in wanted {
+            let (tenant, name) = (account_number(&defined.account)?, &defined.name);
+            let message = &format!("nothing was imported, because of role {name:?} of account {tenant}");
+            let role = defined.request().checked(message, now)?;
+            self.require_workload_issuer(&role.issuer, message)?;
+            if !seen.insert((tenant, name)) {
+                return Err(invalid(
+                    message,
+                    "it is defined twice",
+                    "remove one from the file",
+                ));
+            }
+            if !said.tenants.contains_key(&tenant) && !accounts.contains(&*defined.account) {
+                let hint = "add the account to the `tenants` of the file";
+                return Err(invalid(message, "its account is not managed", hint));
+            }
+            let old = said.role(tenant, name);
+            let more = added.entry(tenant).or_insert(0);
+            *more += usize::from(old.is_none());
+            self.require_room_for_roles(tenant, *more, message)?;
+            differences.extend(RoleDifference::between(tenant, name, role, old));
+        }
+        Ok(differences)
+    }
+}
