@@ -59,6 +59,9 @@ fn find<'a>(
                 record["labels"][&**id] = json!(label);
             }
         }
+        if let Some(roles) = operations.roles.get(&account).filter(|roles| !roles.is_empty()) {
+            record["roles"] = json!(roles);
+        }
         record
     });
     let mut saved = SavedAccount {

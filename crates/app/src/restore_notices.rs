@@ -26,6 +26,7 @@ pub(crate) struct Notices {
     schedules: Vec<(QueueKey, String)>,
     access_keys: u64,
     operators: u64,
+    roles: u64,
     has_data_keys: bool,
 }
 
@@ -46,6 +47,11 @@ impl Notices {
             .map(|tenant| tenant.keys.len() as u64)
             .sum::<u64>();
         self.operators += operations.operators.len() as u64;
+        self.roles += operations
+            .roles
+            .values()
+            .map(|roles| roles.len() as u64)
+            .sum::<u64>();
         self.has_data_keys |= !operations.sealing.data_keys.is_empty();
         self.prepare_accounts(state, &|_| true)
     }
@@ -187,6 +193,13 @@ impl Notices {
                  policies are undone. Check `holdfast key list --tenant ACCOUNT` and `holdfast operator list` before clients connect",
                 count(self.access_keys, "access key"),
                 count(self.operators, "operator"),
+            ));
+        }
+        if self.roles > 0 {
+            warnings.push(format!(
+                "the backup has {}. Any that were deleted after it work again, and so do their sessions until they expire. Check \
+                 `holdfast role list --tenant ACCOUNT` before clients connect",
+                count(self.roles, "role"),
             ));
         }
         if self.has_data_keys {

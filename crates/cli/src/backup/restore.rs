@@ -37,7 +37,7 @@ pub struct SavedAccount<'a> {
     pub stored: &'a Stored,
     /// The account.
     pub account: TenantId,
-    /// Its name, quotas and keys, if it was managed.
+    /// Its name, quotas, keys and roles, if it was managed.
     pub record: Option<Value>,
     /// None if only the record is to be restored.
     pub queues: Option<SavedQueues<'a>>,
@@ -68,7 +68,7 @@ pub struct SavedQueues<'a> {
 
 #[derive(Debug, Args)]
 struct Options {
-    /// With --account: also restores its access keys if its record was lost. Some may have been revoked since the backup.
+    /// With --account: also restores its access keys and roles if its record was lost. Some may have been revoked or deleted since the backup.
     #[arg(long)]
     with_keys: bool,
     #[command(flatten)]
@@ -91,9 +91,10 @@ pub fn account_arguments(command: Command, others: [&'static str; 3]) -> Command
 /// Restores an account, says what came of it, and returns the exit code.
 pub fn restore_account(matches: &ArgMatches, saved: &SavedAccount<'_>, as_json: bool) -> ExitCode {
     let options = Options::from_arg_matches(matches).expect("the matches are those of this command");
+    let with_keys = options.with_keys;
     let done = restore(options, saved, as_json).map(|restored| match as_json {
         true => with_schema("restore.account", restored),
-        false => restored_text(saved, &restored),
+        false => restored_text(saved, &restored) + &roles_text(saved, &restored["record"], with_keys),
     });
     finish(done, as_json)
 }
@@ -103,7 +104,7 @@ fn restore(options: Options, saved: &SavedAccount<'_>, is_silent: bool) -> Resul
     let (account, backup) = (saved.account.to_string(), &saved.stored.manifest().id);
     let record = saved.record.clone().map(|mut record| {
         if !options.with_keys {
-            record["keys"] = json!({});
+            (record["keys"], record["roles"]) = (json!({}), json!({}));
         }
         json!({ "backup": backup, "record": record })
     });
@@ -328,6 +329,36 @@ fn restored_text(saved: &SavedAccount<'_>, restored: &Value) -> String {
         );
     } else if record["created"] == true && saved["keys"] != json!({}) {
         lines += "  it has no keys: create new ones, or run this with --record-only --with-keys\n";
+    }
+    lines
+}
+
+/// Says what became of the roles in the backup, if it has any.
+fn roles_text(saved: &SavedAccount<'_>, record: &Value, with_keys: bool) -> String {
+    let saved = saved.record.as_ref().and_then(|saved| saved["roles"].as_object());
+    let Some(saved) = saved else {
+        return String::new();
+    };
+    let is_back = |name: &&str| items(record, "roles").any(|restored| restored == *name);
+    let (back, others): (Vec<_>, Vec<_>) = saved.keys().map(String::as_str).partition(is_back);
+    let mut lines = String::new();
+    if !back.is_empty() {
+        lines += &format!(
+            "  these roles are back; delete any that were deleted after the backup: {}\n",
+            back.join(" ")
+        );
+    }
+    if with_keys && !others.is_empty() {
+        let cause = match record["roles"].is_null() {
+            true => "the server is of an earlier version",
+            false => "they exist or were deleted",
+        };
+        lines += &format!(
+            "  these roles were not restored, because {cause}: {}\n",
+            others.join(" ")
+        );
+    } else if !with_keys && record["created"] == true {
+        lines += "  it has no roles: create them again, or run this with --record-only --with-keys\n";
     }
     lines
 }

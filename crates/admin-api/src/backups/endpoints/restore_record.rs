@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use queue_core::{DIAGNOSIS_LEVEL, Note, Operations, OperatorChange, Tenant};
+use queue_core::{DIAGNOSIS_LEVEL, Note, Operations, OperatorChange, Role, Tenant};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,7 +12,12 @@ use crate::accounts::account::AccountPath;
 use crate::accounts::endpoints::create_tenant::check_name;
 use crate::backups::restores::REFUSED;
 use crate::protocol::refusals::{conflict, refused};
+use crate::roles::changes::has_ended;
+use crate::roles::request::RoleRequest;
 use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs, Said};
+
+/// The roles of one account, by name.
+type Roles = BTreeMap<Box<str>, Role>;
 
 pub(crate) struct RestoreRecord;
 
@@ -21,18 +26,20 @@ pub(crate) struct RestoreRecord;
 pub(crate) struct SavedRecord {
     /// Id of the backup, for the audit log
     backup: String,
-    /// The account's record as the backup stores it, with the keys that are to come back
+    /// The account's record as the backup stores it, with the keys and roles that are to come back
     #[schemars(with = "Value")]
     record: LabelledRecord,
 }
 
-// The labels are inside the record, where earlier versions ignore an unknown field.
+// The labels and roles are inside the record, where earlier versions ignore an unknown field.
 #[derive(Debug, Deserialize)]
 struct LabelledRecord {
     #[serde(flatten)]
     record: Tenant,
     #[serde(default)]
     labels: BTreeMap<Box<str>, String>,
+    #[serde(default)]
+    roles: Roles,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -43,12 +50,16 @@ pub(crate) struct RestoredRecord {
     created: bool,
     /// Ids of the keys that came back
     keys: Vec<String>,
+    /// Names of the roles that came back. Their earlier sessions do not
+    #[serde(default)]
+    roles: Vec<String>,
 }
 
 impl Endpoint for RestoreRecord {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/tenants/{tenant}/record";
-    const SUMMARY: &'static str = "Restores the name, quotas and keys of an account that has lost them";
+    const SUMMARY: &'static str =
+        "Restores the name, quotas, keys and roles of an account that has lost them";
     const RUNS: Runs = Runs::Here;
     type Path = AccountPath;
     type Query = Nothing;
@@ -60,10 +71,11 @@ impl Endpoint for RestoreRecord {
         let LabelledRecord {
             mut record,
             mut labels,
+            mut roles,
         } = record;
         let tenant = api.restorable(&call.path.tenant, &backup)?;
         check_name(&record.name)?;
-        if !record.keys.is_empty() {
+        if !record.keys.is_empty() || !roles.is_empty() {
             call.caller.require_bodies()?;
         }
         api.broker
@@ -76,6 +88,10 @@ impl Endpoint for RestoreRecord {
         let was_lost = present.is_none_or(|present| present.created != record.created);
         record.keys.retain(|id, _| was_lost && may_return(&now, id));
         check(api, &now, tenant, &record)?;
+        roles.retain(|name, role| {
+            was_lost && now.role(tenant, name).is_none() && !has_ended(&now, tenant, name, role)
+        });
+        let roles = renewed(api, tenant, roles)?;
         // A cluster that cannot store labels yet still gets its keys back.
         labels.retain(|id, _| record.keys.contains_key(id) && api.broker.feature_level() >= DIAGNOSIS_LEVEL);
         for label in labels.values() {
@@ -85,38 +101,66 @@ impl Endpoint for RestoreRecord {
             name: present.unwrap_or(&record).name.to_string(),
             created: present.is_none(),
             keys: record.keys.keys().map(ToString::to_string).collect(),
+            roles: roles.keys().map(ToString::to_string).collect(),
         };
         let said = Said {
             action: "tenant.restore-record",
             target: &tenant.to_string(),
             detail: &format!("backup {backup}, keys: {}", restored.keys.len()),
         };
-        if restored.created {
-            record.created = api.broker.wall_now();
-            let record = Box::new(record);
-            api.change(
-                &call.actor,
-                said,
-                OperatorChange::RestoreTenant { tenant, record },
-            )
-            .await?;
-        } else {
-            for (id, key) in record.keys {
-                let add = OperatorChange::AddKey {
-                    tenant,
-                    id,
-                    secret: key.secret,
-                    scopes: key.scopes,
-                    expires: key.expires,
-                };
-                api.change(&call.actor, said, add).await?;
-            }
-        }
+        store(api, said, tenant, record, restored.created).await?;
         for (id, label) in &labels {
             api.label_key(&call.actor, tenant, id, Some(label)).await?;
         }
+        for (name, role) in &roles {
+            api.put_role(tenant, name, role, None).await?;
+        }
         Ok(restored)
     }
+}
+
+/// Stores the record of a new account, and otherwise only its keys.
+async fn store(
+    api: &AdminApi,
+    said: Said<'_>,
+    tenant: TenantId,
+    mut record: Tenant,
+    is_new: bool,
+) -> Result<(), AdminAnswer> {
+    let actor = &api.caller.actor;
+    if is_new {
+        record.created = api.broker.wall_now();
+        let record = Box::new(record);
+        return api
+            .change(actor, said, OperatorChange::RestoreTenant { tenant, record })
+            .await;
+    }
+    for (id, key) in record.keys {
+        let add = OperatorChange::AddKey {
+            tenant,
+            id,
+            secret: key.secret,
+            scopes: key.scopes,
+            expires: key.expires,
+        };
+        api.change(actor, said, add).await?;
+    }
+    Ok(())
+}
+
+/// Checks roles, and gives them new ids, so that sessions which ended with the record stay ended.
+///
+/// A role comes back even if its issuer is not configured, as in a whole restore. A finding reports that.
+fn renewed(api: &AdminApi, tenant: TenantId, roles: Roles) -> Result<Roles, AdminAnswer> {
+    if !roles.is_empty() {
+        api.require_room_for_roles(tenant, roles.len(), REFUSED)?;
+    }
+    let renew = |(name, role): (Box<str>, Role)| {
+        let message = format!("{REFUSED}, because of role {name:?}");
+        let role = RoleRequest::like(&name, role).checked(&message, api.broker.wall_now())?;
+        Ok((name, role))
+    };
+    roles.into_iter().map(renew).collect()
 }
 
 /// Whether no account has a key, and the audit log does not say that it was revoked or given an end.
