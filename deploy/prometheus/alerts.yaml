@@ -164,6 +164,38 @@ groups:
           description: "The server cannot read {{ $value }} access keys, so their clients get 403. Usually its auth.seal_key has changed."
           runbook: docs/operations/runbooks.md#keys-rejected
 
+      # Every node exports the findings of all nodes, hence max by job.
+      - alert: HoldfastSessionsRefused
+        expr: max by (job) (holdfast_findings{code="sessions_refused"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes of {{ $labels.job }} refuse each other's role sessions"
+          description: "Their seal keys differ, so workloads get 403 from some nodes. `holdfast seal status` shows the key of each."
+          runbook: docs/operations/runbooks.md#role-sessions-refused
+
+      # HoldfastFinding reports these two while they are warnings.
+      - alert: HoldfastIssuerMissing
+        expr: max by (job) (holdfast_findings{code="issuer_missing", level="critical"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A node of {{ $labels.job }} lacks the issuer of some roles"
+          description: "Workloads cannot assume those roles there. `holdfast status` names the node and the issuer."
+          runbook: docs/operations/runbooks.md#issuer-missing
+
+      - alert: HoldfastIssuerFailing
+        expr: max by (job) (holdfast_findings{code="issuer_failing", level="critical"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A node of {{ $labels.job }} cannot fetch the keys of an issuer"
+          description: "It has none of them, so it refuses every token of that issuer. `holdfast status` names the node and the issuer."
+          runbook: docs/operations/runbooks.md#issuer-failing
+
       - alert: HoldfastClockSkew
         expr: sum by (job, instance) (rate(holdfast_requests_total{code="RequestExpired"}[5m])) > 0
         for: 5m

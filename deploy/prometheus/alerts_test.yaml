@@ -185,6 +185,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastKeysRejected"}', value: 1}
 
+  - name: an issuer fails, another is missing, and a node has another seal key
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="issuer_failing", level="critical", alert="HoldfastIssuerFailing"}', values: '1x30'}
+      - {series: 'holdfast_findings{job="other", instance="b", code="issuer_failing", level="warning", alert="HoldfastIssuerFailing"}', values: '1x30'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="issuer_missing", level="critical", alert="HoldfastIssuerMissing"}', values: '1x30'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="sessions_refused", level="critical", alert="HoldfastSessionsRefused"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HoldfastFinding", severity="warning"}', value: 1}
+          - {labels: '{alertname="HoldfastIssuerFailing", severity="critical"}', value: 1}
+          - {labels: '{alertname="HoldfastIssuerMissing", severity="critical"}', value: 1}
+          - {labels: '{alertname="HoldfastSessionsRefused", severity="critical"}', value: 1}
+
   - name: one of three nodes is lost, then the second
     interval: 15s
     input_series:

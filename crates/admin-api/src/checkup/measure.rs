@@ -8,7 +8,7 @@ use broker::{Broker, Writable};
 use instances::Instance;
 
 use crate::findings::certificate_status::CertificateStatus;
-use crate::findings::{FailingTopic, Reading, Symptoms, Vitals, WebhookCause, account};
+use crate::findings::{FailingTopic, IssuerReport, Reading, Symptoms, Vitals, WebhookCause, account};
 use crate::state::api::AdminApi;
 
 /// A webhook is failing after so many failed requests in a row.
@@ -58,6 +58,7 @@ impl AdminApi {
             certificate_seconds_left: certificate.and_then(|status| status.seconds_left(now)),
             certificate_lifetime_seconds: certificate.map_or(0, CertificateStatus::lifetime_seconds),
             seal: self.seal_report(),
+            issuers: Some(self.issuer_reports()),
             last_backup_age_seconds: self.watch.backup_age().map(|age| age.as_secs()),
             throttled: self.throttled(),
             refusals,
@@ -111,6 +112,20 @@ impl AdminApi {
                 elections: node.map_or(0, |node| node.view().term),
             },
         }
+    }
+
+    fn issuer_reports(&self) -> Vec<IssuerReport> {
+        let reports = self.issuers().iter().map(|issuer| {
+            let status = issuer.status();
+            IssuerReport {
+                name: issuer.name().to_owned(),
+                takes_workloads: issuer.takes_workloads(),
+                takes_people: issuer.takes_people(),
+                keys: status.keys as u64,
+                is_failing: status.failure.is_some(),
+            }
+        });
+        reports.collect()
     }
 
     fn throttled(&self) -> Vec<(u64, u64)> {

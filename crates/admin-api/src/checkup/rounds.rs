@@ -10,8 +10,9 @@ use turns::aside;
 
 use super::export::export;
 use crate::findings::{
-    NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_overdue_backup, of_partition,
-    of_settings, of_shards, of_single_voter, of_suspended, of_symptoms, of_traffic, of_unread_queues,
+    NodeStatus, QueueFindings, Survey, of_instances, of_issuers, of_nodes, of_orphans, of_overdue_backup,
+    of_partition, of_settings, of_shards, of_single_voter, of_suspended, of_symptoms, of_traffic,
+    of_unread_queues,
 };
 use crate::state::api::AdminApi;
 
@@ -92,6 +93,7 @@ impl AdminApi {
         findings.extend(of_traffic(&nodes, &tenants, now));
         findings.extend(of_symptoms(&nodes, now));
         findings.extend(of_settings(&nodes, now));
+        findings.extend(of_issuers(&nodes, &self.directory.said(), now));
         findings.extend(of_suspended(&tenants, now));
         if let Some(instance) = &self.instance {
             let shards = instance.shards();

@@ -17,7 +17,7 @@ use crate::state::api::AdminApi;
 const COMPARE_EVERY: Duration = Duration::from_millis(500);
 /// For so many comparisons, a starting node that rejects keys waits for nodes that do not report. They may be down, or older.
 const WAITS_MAX: u32 = 10;
-/// How old a survey may be that allows a new access key.
+/// How old a survey may be that allows a new access key, or decides whether this node is outvoted.
 const SURVEY_AGE_SECONDS: u32 = 5;
 
 impl AdminApi {
@@ -33,6 +33,12 @@ impl AdminApi {
             used: census.opened.keys().copied().collect(),
             opened: census.opened.values().sum(),
             rejected: census.unreadable.len() as u64,
+            has_roles: self
+                .directory
+                .said()
+                .roles
+                .values()
+                .any(|roles| !roles.is_empty()),
             is_locked_out: self.broker.lacks_data_keys()
                 || (self.has_peers() && self.directory.is_locked_out()),
         })
@@ -63,6 +69,8 @@ impl AdminApi {
                 .or(verdict)
                 .or_else(|| waits.next().is_none().then_some(false));
             self.directory.yields.store(verdict != Some(false), Relaxed);
+            let is_outvoted = self.is_outvoted(&own).await;
+            self.directory.refuses_sessions.store(is_outvoted, Relaxed);
             if self.has_peers() && self.broker.awaits_data_key() {
                 let nodes = self.ask_nodes().await;
                 let found = own.is_shared_by(nodes.iter().map(|node| node.vitals.seal.as_ref()));
@@ -80,6 +88,17 @@ impl AdminApi {
         let reports = || nodes.iter().map(|node| node.vitals.seal.as_ref());
         let yields = reports().flatten().any(|other| own.yields_to(other));
         (yields || reports().all(|report| report.is_some())).then_some(yields)
+    }
+
+    /// Whether roles exist, and this node shares no sessions with most others. Sessions are not stored, so only a majority can tell which key is right.
+    async fn is_outvoted(&self, own: &SealReport) -> bool {
+        if !own.has_roles || !self.has_peers() {
+            return false;
+        }
+        let survey = self.survey(Some(SURVEY_AGE_SECONDS)).await;
+        own.is_outvoted_by(&Vec::from_iter(
+            survey.nodes.iter().map(|node| node.vitals.seal.as_ref()),
+        ))
     }
 
     /// Refuses to seal a secret that a node in service could not open.

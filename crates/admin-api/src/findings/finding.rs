@@ -39,7 +39,7 @@ pub(crate) struct FindingSubject {
 #[derive(Debug, Default)]
 pub(crate) struct FirstSeen(BTreeMap<Identity, WallTime>);
 
-/// What tells one finding from another: code, subject, limit and resource.
+/// What tells one finding from another: code, subject, limit, and resource or issuer.
 type Identity = (FindingCode, FindingSubject, Option<FindingLimit>, Option<String>);
 
 impl Finding {
@@ -156,8 +156,9 @@ impl FirstSeen {
     pub(crate) fn date(&mut self, findings: &mut [Finding]) {
         let before = std::mem::take(&mut self.0);
         for finding in findings {
-            let (limit, resource) = (finding.numbers.limit, finding.numbers.resource.clone());
-            let key = (finding.code, finding.subject.clone(), limit, resource);
+            let numbers = &finding.numbers;
+            let name = numbers.resource.clone().or_else(|| numbers.issuer.clone());
+            let key = (finding.code, finding.subject.clone(), numbers.limit, name);
             finding.since = before.get(&key).copied().unwrap_or(finding.since);
             self.0.insert(key, finding.since);
         }
@@ -168,11 +169,12 @@ impl FirstSeen {
 pub(crate) fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> Vec<Finding> {
     let mut findings = Vec::from_iter(findings);
     findings.sort_by_key(|finding| (finding.level, finding.since, finding.code));
-    // Each resource and each cause of loss keeps its own line, so that a frequent one cannot hide another.
+    // Each resource, issuer and cause of loss keeps its own line, so that a frequent one cannot hide another.
     let kind = |finding: &Finding| {
         (
             finding.code,
             finding.numbers.resource.clone(),
+            finding.numbers.issuer.clone(),
             finding.numbers.loss.clone(),
         )
     };

@@ -10,6 +10,7 @@ use types::{PartitionId, WallTime};
 use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 use super::nodes::{Node, NodeRole};
+use super::seal_report::SealReport;
 use super::vitals::{NodeStatus, Vitals, account};
 use crate::findings::certificate_status::due_seconds;
 
@@ -222,6 +223,10 @@ fn certificate(vitals: &Vitals) -> Found {
 fn seal_key(vitals: &Vitals, nodes: &[Node]) -> Found {
     let own = vitals.seal.as_ref()?;
     let mut all = nodes.iter().filter_map(|node| node.vitals.seal.as_ref());
+    let disagrees = |other: &SealReport| !other.is_locked_out && !own.shares_sessions_with(other);
+    if own.has_roles && own.rejected == 0 && all.clone().any(disagrees) {
+        return Some(((FindingCode::SessionsRefused, Critical), Numbers::default()));
+    }
     let level = match own.is_locked_out || own.rejected > 0 {
         // That is reported as `keys_rejected`.
         true if !own.is_locked_out && vitals.rejected_keys > 0 => return None,

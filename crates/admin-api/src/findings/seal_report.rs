@@ -20,6 +20,8 @@ pub(crate) struct SealReport {
     /// How many sealed access keys it can open, and how many it cannot.
     pub(crate) opened: u64,
     pub(crate) rejected: u64,
+    /// Whether roles exist, whose sessions it signs with `sealing`.
+    pub(crate) has_roles: bool,
     /// Whether it is not ready because it lacks a seal key.
     pub(crate) is_locked_out: bool,
 }
@@ -28,6 +30,21 @@ impl SealReport {
     /// Whether this node can open what the other one seals.
     pub(crate) fn can_open_for(&self, other: &Self) -> bool {
         other.sealing.is_none_or(|key| self.held.contains(&key))
+    }
+
+    /// Whether each of two nodes accepts the role sessions of the other.
+    pub(crate) fn shares_sessions_with(&self, other: &Self) -> bool {
+        self.can_open_for(other) && other.can_open_for(self)
+    }
+
+    /// Whether more than half of all nodes are in service, sign with one key, and share no sessions with this node.
+    /// Two such majorities would overlap, so fewer than half of the nodes are ever outvoted.
+    pub(crate) fn is_outvoted_by(&self, nodes: &[Option<&Self>]) -> bool {
+        let in_service = nodes.iter().flatten().filter(|other| !other.is_locked_out);
+        let opposed = in_service.filter(|other| !self.shares_sessions_with(other));
+        let keys = Vec::from_iter(opposed.filter_map(|other| other.sealing));
+        let votes = |key| keys.iter().filter(|other| *other == key).count();
+        keys.iter().any(|key| votes(key) * 2 > nodes.len())
     }
 
     /// Whether most nodes in service can open what this one seals. Returns none if too few report, and all of those can.
@@ -60,6 +77,32 @@ mod tests {
             rejected: (stored.len() - opened.len()) as u64,
             used: opened.into_iter().map(id).collect(),
             ..SealReport::default()
+        }
+    }
+
+    #[test]
+    fn only_a_majority_outvotes_a_node() {
+        // Each node has these keys, and signs with the first. `-` does not report, and `!` is not ready.
+        for (nodes, expected) in [
+            (&["a", "a", "b"][..], &[2][..]),
+            (&["a", "a", ""], &[2]),
+            (&["a", "a", "ba"], &[2]),
+            (&["ab", "ab", "ba"], &[]),
+            (&["a", "b"], &[]),
+            (&["a", "b", "c"], &[]),
+            (&["a", "-", "b"], &[]),
+            (&["a!", "a!", "b"], &[]),
+        ] {
+            let reports = Vec::from_iter(nodes.iter().map(|held| {
+                (*held != "-").then(|| SealReport {
+                    sealing: held.bytes().next().map(|letter| KeyId([letter; 8])),
+                    is_locked_out: held.ends_with('!'),
+                    ..report(held, "")
+                })
+            }));
+            let all = Vec::from_iter(reports.iter().map(Option::as_ref));
+            let outvoted = (0..all.len()).filter(|at| all[*at].is_some_and(|own| own.is_outvoted_by(&all)));
+            assert_eq!(Vec::from_iter(outvoted), expected, "{nodes:?}");
         }
     }
 

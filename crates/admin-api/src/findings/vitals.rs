@@ -72,6 +72,8 @@ pub(crate) struct Vitals {
     /// The setting of the most urgent certificate, which the three fields above describe.
     pub(crate) certificate_option: Option<String>,
     pub(crate) seal: Option<crate::findings::seal_report::SealReport>,
+    /// None from a node that does not report, or whose version has no issuers.
+    pub(crate) issuers: Option<Vec<IssuerReport>>,
     pub(crate) last_backup_age_seconds: Option<u64>,
     /// Accounts, and how many of their requests are throttled each second.
     pub(crate) throttled: Vec<(u64, u64)>,
@@ -95,6 +97,19 @@ pub(crate) struct Vitals {
     pub(crate) unwatched_queues: u64,
     /// Set by the node that asked, if this one sent no vitals.
     pub(crate) is_unreported: bool,
+}
+
+/// An issuer in the settings of a node.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct IssuerReport {
+    pub(crate) name: String,
+    pub(crate) takes_workloads: bool,
+    pub(crate) takes_people: bool,
+    /// How many of its keys the node has.
+    pub(crate) keys: u64,
+    /// Whether the last fetch of its keys failed.
+    pub(crate) is_failing: bool,
 }
 
 /// A topic, with the one of its webhooks that has failed most often.

@@ -74,6 +74,15 @@ pub struct Numbers {
     /// How long finished jobs are remembered
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remembered_seconds: Option<u64>,
+    /// The name of an issuer of tokens
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// How many roles name that issuer, and cannot be assumed on the node
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub roles: Option<u64>,
+    /// How many operators name it, and cannot sign in there
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operators: Option<u64>,
 }
 
 /// A limit on what an account holds

@@ -117,6 +117,10 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::BackupOverdue => "a backup is overdue: none has been reported".into(),
         Code::SealKey => "lacks a seal key that is in use".into(),
         Code::KeysRejected => format!("rejects {} that it cannot read; restart it with the original HOLDFAST_SEAL_KEY", count("access key")?),
+        Code::SessionsRefused => "its seal key differs from another node's, so role sessions do not work on every node".into(),
+        Code::IssuerMissing => format!("is not configured for issuer {}, which is named by {}", numbers.issuer.as_ref()?, dependents(numbers)),
+        Code::IssuerFailing if numbers.count? == 0 => format!("cannot fetch the keys of issuer {}, so it refuses its tokens", numbers.issuer.as_ref()?),
+        Code::IssuerFailing => format!("cannot fetch the keys of issuer {}, and still uses the last ones", numbers.issuer.as_ref()?),
         Code::KeysUnencrypted => format!("{} stored unencrypted", count("access key")?),
         Code::Certificate => certificate(numbers),
         Code::LinksInsecure => "traffic between nodes is neither authenticated nor encrypted; set cluster.secret".into(),
@@ -142,6 +146,12 @@ fn amount(number: Option<u64>, noun: &str) -> Option<String> {
 
 fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
     value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
+}
+
+fn dependents(numbers: &Numbers) -> String {
+    let kinds = [(numbers.roles, "role"), (numbers.operators, "operator")].into_iter();
+    let amounts = kinds.filter_map(|(count, noun)| amount(count.filter(|count| *count > 0), noun));
+    Vec::from_iter(amounts).join(" and ")
 }
 
 fn obstacle(numbers: &Numbers) -> Option<&str> {

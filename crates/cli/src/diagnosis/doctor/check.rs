@@ -10,7 +10,7 @@ use crate::display::output::counted;
 use crate::invocation::failure::Failure;
 
 /// The names of the checks that findings appear under. Other codes are named by their subject.
-const NAMES: [(&str, &[Code]); 11] = [
+const NAMES: [(&str, &[Code]); 12] = [
     ("webhooks", &[Code::WebhookFailing]),
     (
         "jobs",
@@ -38,7 +38,11 @@ const NAMES: [(&str, &[Code]); 11] = [
         &[Code::EntriesDropped, Code::WeakDurability, Code::WritesLost],
     ),
     ("backups", &[Code::BackupOverdue]),
-    ("keys", &[Code::SealKey, Code::KeysRejected]),
+    (
+        "keys",
+        &[Code::SealKey, Code::KeysRejected, Code::SessionsRefused],
+    ),
+    ("issuers", &[Code::IssuerMissing, Code::IssuerFailing]),
     ("secrets", &[Code::KeysUnencrypted]),
     ("clock", &[Code::ClockSkew, Code::ExpiredSignatures]),
     ("certificate", &[Code::Certificate]),

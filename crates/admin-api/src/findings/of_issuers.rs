@@ -1,0 +1,127 @@
+//! The findings about issuers: a node lacks their keys, or lacks an issuer that roles or operators name.
+
+use std::collections::BTreeMap;
+
+use admin_model::findings::FindingCode;
+use queue_core::Operations;
+use types::WallTime;
+
+use super::finding::FindingLevel::{Critical, Warning};
+use super::finding::{Finding, FindingSubject, Numbers};
+use super::nodes::Node;
+use super::of_nodes::Found;
+use super::vitals::IssuerReport;
+
+/// How many roles and operators name an issuer.
+#[derive(Debug, Clone, Copy, Default)]
+struct Dependents {
+    roles: u64,
+    operators: u64,
+}
+
+/// Returns what keeps the nodes from accepting tokens.
+pub(crate) fn of_issuers(nodes: &[Node], said: &Operations, now: WallTime) -> Vec<Finding> {
+    let mut named = BTreeMap::<&str, Dependents>::new();
+    for role in said.roles.values().flat_map(BTreeMap::values) {
+        named.entry(&role.issuer).or_default().roles += 1;
+    }
+    for rule in said.claim_rules.values() {
+        named.entry(&rule.issuer).or_default().operators += 1;
+    }
+    let mut findings = Vec::new();
+    for node in nodes {
+        let Some(issuers) = &node.vitals.issuers else {
+            continue;
+        };
+        let subject = FindingSubject {
+            node: node.name.clone(),
+            ..FindingSubject::default()
+        };
+        let missing = named
+            .iter()
+            .map(|(name, dependents)| missing(name, *dependents, issuers));
+        let found = issuers.iter().map(failing).chain(missing).flatten();
+        findings.extend(found.map(|(kind, numbers)| Finding::new(kind, subject.clone(), now, numbers)));
+    }
+    findings
+}
+
+fn failing(issuer: &IssuerReport) -> Found {
+    let level = if issuer.keys == 0 { Critical } else { Warning };
+    issuer.is_failing.then(|| {
+        let numbers = Numbers {
+            issuer: Some(issuer.name.clone()),
+            count: Some(issuer.keys),
+            ..Numbers::default()
+        };
+        ((FindingCode::IssuerFailing, level), numbers)
+    })
+}
+
+/// An issuer without an audience is missing for roles, and one without a client id for operators.
+fn missing(name: &str, dependents: Dependents, issuers: &[IssuerReport]) -> Found {
+    let issuer = issuers.iter().find(|issuer| issuer.name == name);
+    let unless = |takes: fn(&IssuerReport) -> bool, count| if issuer.is_some_and(takes) { 0 } else { count };
+    let roles = unless(|issuer| issuer.takes_workloads, dependents.roles);
+    let operators = unless(|issuer| issuer.takes_people, dependents.operators);
+    // People can still sign in with a token.
+    let level = if roles > 0 { Critical } else { Warning };
+    (roles + operators > 0).then(|| {
+        let numbers = Numbers {
+            issuer: Some(name.to_owned()),
+            roles: Some(roles),
+            operators: Some(operators),
+            ..Numbers::default()
+        };
+        ((FindingCode::IssuerMissing, level), numbers)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use queue_core::Role;
+    use serde_json::{from_value, json};
+    use types::TenantId;
+
+    use super::FindingCode::{IssuerFailing, IssuerMissing};
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_reports_its_issuers_is_judged() {
+        let role = Role {
+            id: 1,
+            issuer: "k8s".into(),
+            subjects: vec!["worker".into()],
+            scopes: Vec::new(),
+            session_seconds_max: 900,
+            created: WallTime::default(),
+        };
+        let said = Operations {
+            roles: Arc::new([(TenantId::DEV, [("worker".into(), role)].into())].into()),
+            ..Operations::default()
+        };
+        let k8s = |keys: u64, is_failing: bool| json!({ "issuers": [{ "name": "k8s", "takes_workloads": true, "keys": keys, "is_failing": is_failing }] });
+        for (vitals, expected) in [
+            (json!({}), None),
+            (json!({ "issuers": [] }), Some((IssuerMissing, Critical))),
+            (
+                json!({ "issuers": [{ "name": "k8s", "takes_people": true, "of_a_later_version": 1 }] }),
+                Some((IssuerMissing, Critical)),
+            ),
+            // The first fetch is still under way.
+            (k8s(0, false), None),
+            (k8s(0, true), Some((IssuerFailing, Critical))),
+            (k8s(2, true), Some((IssuerFailing, Warning))),
+        ] {
+            let node = Node {
+                vitals: from_value(vitals.clone()).unwrap(),
+                ..Node::default()
+            };
+            let found = of_issuers(&[node], &said, WallTime::default());
+            let found = Vec::from_iter(found.iter().map(|one| (one.code, one.level)));
+            assert_eq!(found, Vec::from_iter(expected), "{vitals}");
+        }
+    }
+}
