@@ -18,8 +18,14 @@ pub(crate) struct SealStatus {
     key: Option<String>,
     /// Id of its `auth.seal_key_previous`
     previous_key: Option<String>,
-    /// Whether a stored secret or a node may still depend on the previous key. Backups from before the rotation always do
+    /// Whether a stored secret, a role session or a node may still depend on the previous key. Backups from before the rotation always do
     previous_key_needed: bool,
+    /// Set if only role sessions may still need the previous key: when the last of them expires
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous_sessions_expire: Option<String>,
+    /// How many roles there are. The seal key signs their sessions, and the previous key still verifies those that it signed
+    #[serde(default)]
+    roles: usize,
     /// Since when new message bodies are encrypted; null if they are not
     encrypted_since: Option<String>,
     nodes: Vec<NodeSealKeys>,
@@ -89,6 +95,14 @@ impl AdminApi {
             key: text(keys.current),
             previous_key: text(keys.previous),
             previous_key_needed: false,
+            previous_sessions_expire: None,
+            roles: self
+                .directory
+                .said()
+                .roles
+                .values()
+                .map(|roles| roles.len())
+                .sum(),
             encrypted_since: self
                 .directory
                 .said()
@@ -109,7 +123,24 @@ impl AdminApi {
             .all(|node| node.key == status.key && node.seals_with == status.key);
         let is_certain = have_switched && status.missing_partitions.is_empty();
         status.previous_key_needed = status.total().previous > 0 || (is_rotating && !is_certain);
+        if is_rotating && !status.previous_key_needed && status.roles > 0 {
+            status.previous_sessions_expire = self.previous_sessions_expire().map(WallTime::to_rfc3339);
+            status.previous_key_needed = status.previous_sessions_expire.is_some();
+        }
         Ok(status)
+    }
+
+    /// Returns when the last session from before the rotation expires, unless that has passed.
+    fn previous_sessions_expire(&self) -> Option<WallTime> {
+        let (key, notes) = (text(self.directory.secrets.current)?, self.directory.said().notes);
+        // A rotation can be repeated, and the first run switched the key. If the audit log has dropped it, it is older than every note.
+        let rotations = notes.iter().rev().filter(|note| &*note.action == "seal.rotate");
+        let first = rotations.take_while(|note| *note.target == *key).last();
+        let rotated = first.or(notes.front())?.at;
+        // The present maximum of the roles does not count: it may have been lowered since.
+        let end =
+            WallTime::from_millis(rotated.as_millis() + 1_000 * u64::from(*auth::SESSION_SECONDS.end()));
+        (end > self.broker.wall_now()).then_some(end)
     }
 }
 

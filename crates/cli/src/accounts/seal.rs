@@ -11,7 +11,7 @@ use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
 To replace the key, restart each node with the new one in HOLDFAST_SEAL_KEY and the old one in HOLDFAST_SEAL_KEY_PREVIOUS,
-run `holdfast seal rotate`, and then restart each without the old one. See `holdfast docs secrets`.
+run `holdfast seal rotate`, and restart each without the old one when `holdfast seal status` allows it. See `holdfast docs secrets`.
 
 Exit codes: 0 done, 2 invalid argument, 5 a node lacks the new key or does not answer, 6 token not accepted,
 7 the server is unavailable or throttling.";
@@ -69,8 +69,12 @@ fn carry_out(arguments: &Arguments) -> Result<String, Failure> {
         Some(time) => format!("Message bodies are encrypted since {time}."),
         None => "New message bodies are not encrypted.".to_owned(),
     };
+    let sessions = match status["roles"].as_u64() {
+        Some(1..) => "The seal key also signs role sessions, and the previous key verifies older ones.\n",
+        Some(0) | None => "",
+    };
     Ok(format!(
-        "{}\n{}\n{bodies}\n{}\n",
+        "{}\n{}\n{bodies}\n{sessions}{}\n",
         nodes(&status),
         secrets(&status),
         advice(&status)
@@ -105,14 +109,15 @@ fn secrets(status: &Value) -> String {
 }
 
 /// Returns the next step.
-fn advice(status: &Value) -> &'static str {
+fn advice(status: &Value) -> String {
     let has = |field: &str| KINDS.iter().any(|kind| status[kind][field].as_u64() > Some(0));
     let nodes = || items(status, "nodes");
-    if nodes().any(|node| node["reports"] != true) {
+    let sessions_expire = status["previous_sessions_expire"].as_str();
+    let advice = if nodes().any(|node| node["reports"] != true) {
         "A node is down, starting or of an older version. Keep all keys until it reports."
     } else if nodes().any(|node| node["key"] != status["key"]) {
         "The nodes have different keys. Give each the new key in auth.seal_key, and the\nold one in auth.seal_key_previous."
-    } else if status["previous_key_needed"] == true {
+    } else if status["previous_key_needed"] == true && sessions_expire.is_none() {
         "The previous key is still needed. Run `holdfast seal rotate`."
     } else if has("unreadable") {
         "Some secrets need a key that this node lacks. Keep your old keys: put the right\none in auth.seal_key_previous, and run `holdfast seal rotate`."
@@ -120,9 +125,14 @@ fn advice(status: &Value) -> &'static str {
         "There is no seal key. Set auth.seal_key, and run `holdfast seal rotate`."
     } else if has("plain") {
         "Some secrets are not encrypted. Run `holdfast seal rotate`."
+    } else if let Some(time) = sessions_expire {
+        return format!(
+            "Keep the previous key until {time}, when its last role session\nexpires. After a leak, remove it now."
+        );
     } else if nodes().any(|node| node["previous_key"].is_string()) {
         "The previous key can be removed from the nodes. Older backups still need it."
     } else {
         "All secrets are encrypted with the current key."
-    }
+    };
+    advice.to_owned()
 }
