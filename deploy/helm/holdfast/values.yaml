@@ -49,12 +49,33 @@ existingSecret: ""
 queues: []
 topics: []
 
+# Lets pods of this cluster assume roles with the tokens of their service accounts: docs/operations/identity.md. The servers get a
+# service account without rights, with which they read the API server's public keys. On EKS, GKE and AKS, use `issuers` instead.
+serviceAccountIssuer:
+  enabled: false
+  # What `holdfast role create --issuer` takes.
+  name: k8s
+  # The `issuer` that `kubectl get --raw /.well-known/openid-configuration` prints. It must lead to the API server.
+  url: https://kubernetes.default.svc.cluster.local
+  audience: holdfast
+
+# Other issuers, for workloads or for signing in. They have the fields of [[auth.issuers]], except that files and secrets come from
+# Secrets of yours: `existingSecret` with the key client-secret, `caSecret` with ca.crt, and `jwksSecret` with jwks.json.
+#   issuers:
+#     - { name: ci, url: https://ci.example.org, audience: holdfast }
+#     - name: corp
+#       url: https://login.example.org
+#       client_id: holdfast
+#       redirect_url: https://queues.example.org:4101/console/
+#       existingSecret: holdfast-sign-in
+issuers: []
+
 # The rest of holdfast.toml, by section:
 #   config:
 #     server: { region: eu-west-1 }
 #     log: { format: json }
 config: {}
-# A Secret of yours with a whole holdfast.toml, instead of `config`, `queues` and `topics`. Its files appear in /etc/holdfast.
+# A Secret of yours with a whole holdfast.toml, instead of `config`, `queues`, `topics` and the issuers. Its files appear in /etc/holdfast.
 existingConfigSecret: ""
 # More variables for the server, as in a pod. `config` can name a secret among them as "env:NAME".
 extraEnv: []

@@ -74,6 +74,7 @@ It counts seeds, because `kubectl scale` changes the replicas but not the cluste
   "server.tls_cert" "use `tlsSecret`" "server.tls_key" "use `tlsSecret`"
   "server.tls_client_ca" "the probes of Kubernetes have no client certificate"
   "redis.url" "use `redis.url`, outside `config`"
+  "auth.issuers" "use `issuers`"
 -}}
 {{- range $section, $options := .Values.config -}}
   {{- if has $section (list "queue" "topic") -}}

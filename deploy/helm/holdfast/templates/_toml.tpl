@@ -17,6 +17,9 @@
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- range (include "holdfast.issuers" . | fromJson).tables -}}
+  {{- printf "[[auth.issuers]]\n%s\n" (include "holdfast.tomlLines" .) -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "holdfast.tomlLines" -}}

@@ -1,4 +1,5 @@
 {{- include "holdfast.checkConfig" . }}
+{{- include "holdfast.checkIssuers" . }}
 {{- if not .Values.existingConfigSecret }}
 apiVersion: v1
 # Not a ConfigMap, because the file can contain access keys.

@@ -1,6 +1,7 @@
 {{- include "holdfast.checkNodes" . }}
 {{- $name := include "holdfast.name" . }}
 {{- $secret := include "holdfast.secretName" . | quote }}
+{{- $issuerFiles := (include "holdfast.issuers" . | fromJson).sources }}
 {{- $scheme := .Values.tlsSecret | empty | ternary "" ", scheme: HTTPS" -}}
 apiVersion: apps/v1
 kind: {{ include "holdfast.kind" . }}
@@ -46,6 +47,9 @@ spec:
       # They would set HOLDFAST_PORT, to the address of the Service.
       enableServiceLinks: false
       automountServiceAccountToken: false
+      {{- if (.Values.serviceAccountIssuer).enabled }}
+      serviceAccountName: {{ $name }}
+      {{- end }}
       {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
       {{- with get $.Values $field }}
       {{- dict $field . | toYaml | nindent 6 }}
@@ -169,6 +173,9 @@ spec:
             {{- if .Values.redis.caSecret }}
             - { name: redis-ca, mountPath: /etc/holdfast-redis, readOnly: true }
             {{- end }}
+            {{- if $issuerFiles }}
+            - { name: issuers, mountPath: /etc/holdfast-issuers, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           # Readable for the server's group, which is that of the volumes.
@@ -180,6 +187,13 @@ spec:
         {{- with .Values.redis.caSecret }}
         - name: redis-ca
           secret: { secretName: {{ quote . }}, defaultMode: 0440, items: [{ key: ca.crt, path: ca.crt }] }
+        {{- end }}
+        {{- with $issuerFiles }}
+        - name: issuers
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- toYaml . | nindent 14 }}
         {{- end }}
   {{- if or .Values.dev .Values.redis.url }}
         - name: data

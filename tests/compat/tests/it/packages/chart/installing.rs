@@ -122,6 +122,8 @@ fn a_development_server_installs_beside_it(helm: &Helm) -> Result<()> {
         "dev": true, "tlsSecret": "tls", "podAntiAffinity": "preferred", "imagePullSecrets": [{ "name": "registry" }],
         "service": { "type": "LoadBalancer" }, "nodeSelector": { "disk": "ssd" }, "tolerations": [{ "operator": "Exists" }],
         "backup": { "schedule": "7 * * * *", "to": "s3://backups/try", "existingSecret": "backup" },
+        "serviceAccountIssuer": { "enabled": true },
+        "issuers": [{ "name": "ci", "url": "https://ci.example.org", "audience": "holdfast", "caSecret": "ci" }],
         "podLabels": { "app": "other", "team": "007" }, "extraEnv": [{ "name": "HOLDFAST_LOG", "value": "debug" }],
     });
     helm.write("dev.json", &values.to_string())?;

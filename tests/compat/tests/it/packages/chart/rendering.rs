@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::{env, fs};
 
-use anyhow::{Context, Result};
-use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Server, Signer, skip};
+use anyhow::{Context, Result, ensure};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Port, Server, Signer, skip};
 use serde_json::{Value, json};
 
-use super::helm::{CHART, Helm, NEEDS, blocks, items, of_kind, secret_value};
+use super::helm::{CHART, Helm, NEEDS, blocks, items, of_kind, secret_value, text};
 use crate::documents::repository;
+use crate::operators;
+use crate::redis::fleet::eventually;
+use crate::tls::Authority;
 
 const MANIFEST_HEADER: &str = r#"# Three nodes of one cluster. Make the secrets first, only once, and save the seal key elsewhere too:
 #
@@ -159,6 +162,105 @@ fn bad_values_are_refused_by_name() -> Result<()> {
         refused.context(values)?;
     }
     Ok(())
+}
+
+#[test]
+fn bad_issuers_are_refused_by_name() -> Result<()> {
+    let Some(helm) = Helm::new()? else {
+        return skip(NEEDS);
+    };
+    let issuer =
+        |fields: &str| format!("issuers: [{{ name: k8s, url: https://login.example.org, {fields} }}]");
+    let own = "serviceAccountIssuer: { enabled: true }";
+    for (values, cause) in [
+        (issuer(""), "needs `audience`"),
+        (issuer("client_id: holdfast"), "needs `redirect_url`"),
+        (issuer("audience: a, existingSecret: s"), "needs `client_id`"),
+        (
+            issuer("client_id: a, redirect_url: https://a.example.org"),
+            "/issuers/0/redirect_url",
+        ),
+        (issuer("audience: a, client_secret: s"), "client_secret"),
+        (
+            format!("{own}\n{}", issuer("audience: a")),
+            "two issuers have the name k8s",
+        ),
+        (format!("{own}\nexistingConfigSecret: own"), "replaces `issuers`"),
+        (
+            own.replace('}', ", url: http://kubernetes }"),
+            "/serviceAccountIssuer/url",
+        ),
+        (own.replace('}', ", audience: null }"), "audience"),
+        ("config: { auth: { issuers: [] } }".to_owned(), "use `issuers`"),
+    ] {
+        helm.write("bad.yaml", &values)?;
+        let refused = helm.refused(&format!("helm template holdfast {CHART} -f bad.yaml"), cause);
+        refused.context(values)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_secrets_of_issuers_are_files_that_the_server_finds() -> Result<()> {
+    let Some(helm) = Helm::new()? else {
+        return skip(NEEDS);
+    };
+    // Nothing listens there.
+    let port = Port::reserve()?;
+    let url = format!("https://{}", port.address());
+    let values = json!({ "config": { "auth": { "api_key": "a key beside the issuers" } }, "issuers": [
+        { "name": "..", "url": url, "audience": "a \"b\" # {{ fail 1 }}", "jwksSecret": "123" },
+        {
+            "name": "corp", "url": url, "client_id": "007", "redirect_url": "https://queues.example.org/console/",
+            "scope": "openid groups", "existingSecret": "sign-in", "caSecret": "authority",
+        },
+    ] });
+    helm.write("issuers.json", &values.to_string())?;
+    let objects = helm.render("-f issuers.json")?;
+    assert!(of_kind(&objects, "ServiceAccount").is_err());
+    let pod = &of_kind(&objects, "StatefulSet")?["spec"]["template"]["spec"];
+    let named = |list: &Value| items(list).iter().find(|item| item["name"] == "issuers").cloned();
+    let volume = named(&pod["volumes"]).context("no volume")?;
+    let mount = named(&pod["containers"][0]["volumeMounts"]).context("no mount")?;
+
+    let point = "axfR8uEsQkf4vOblY6RA8ncDfYEt6zOg9KE5RdiYwpY T-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU";
+    let (x, y) = point.split_once(' ').context("no coordinates")?;
+    let keys = json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": "base point", "x": x, "y": y }] });
+    let secrets = json!({
+        "123": { "jwks.json": keys.to_string() },
+        "sign-in": { "client-secret": "the client's secret\n" },
+        "authority": { "ca.crt": Authority::new()?.pem() },
+    });
+    let sources = items(&volume["projected"]["sources"]);
+    assert_eq!(sources.len(), 3);
+    for secret in sources.iter().map(|source| &source["secret"]) {
+        let item = &secret["items"][0];
+        helm.write(
+            text(&item["path"])?,
+            text(&secrets[text(&secret["name"])?][text(&item["key"])?])?,
+        )?;
+    }
+    let settings = secret_value(of_kind(&objects, "Secret")?, "holdfast.toml")?;
+    assert_eq!(
+        settings.matches(text(&mount["mountPath"])?).count(),
+        3,
+        "{settings}"
+    );
+    let folder = helm.path(".").display().to_string();
+    helm.write(
+        "holdfast.toml",
+        &settings.replace(text(&mount["mountPath"])?, &folder),
+    )?;
+    let launch = operators::launch().variable("HOLDFAST_SEAL_KEY", "the seal key of the chart");
+    let server = Server::start(launch.variable("HOLDFAST_CONFIG", &format!("{folder}/holdfast.toml")))?;
+    eventually(|| {
+        let issuers = operators::done(&server, "GET", "/issuers", Value::Null)?["issuers"].take();
+        ensure!(
+            issuers[0]["keys"] == 1 && issuers[1]["sign_in"] == true,
+            "{issuers}"
+        );
+        Ok(())
+    })
 }
 
 #[test]
