@@ -44,7 +44,7 @@ pub(super) const DEFERRED: [(Tier, &str, &str); 20] = [
 ];
 
 /// The tests of `compat` that use an SDK, Python or Node.js, as patterns for the beginning of their names.
-const CLIENTS: [&str; 15] = [
+const CLIENTS: [&str; 16] = [
     "(awslocal|clients|console|documents|emulation|go_sdk|job_clients|leaving_aws|manifests)::",
     "(node_library|python_library|rust_sdk|signatures|sns|workers)::",
     "(django|other_services|localstack|released_libraries|worker_contract)::",
@@ -52,6 +52,7 @@ const CLIENTS: [&str; 15] = [
     "addresses::d29_sdks",
     "contexts::the_aws_cli",
     "elasticmq::serverless::",
+    "identity::(kubernetes::|libraries::|sessions::boto3_)",
     "imports::f18",
     "preset_start::init_scripts",
     "redis::(guide|shared_sqs)::",

@@ -30,7 +30,7 @@ const TOOLS: &[Tool] = &[
     ("Chromium", &[Clients], browser::install),
     ("Celery, Dramatiq and moto", &[Clients], || named("HOLDFAST_TEST_PYTHON_WORKERS", python("-workers"))),
     ("Serverless", &[Clients], serverless::install),
-    ("Helm and Kubernetes", &[Packages], chart::install),
+    ("Helm and Kubernetes", &[Clients, Packages], chart::install),
     ("containers", &[Packages], image_tools::install),
     ("Spring", &[Packages], spring::install),
     ("Django 6", &[Clients, Packages], || named("HOLDFAST_TEST_PYTHON_DJANGO", clients::django())),

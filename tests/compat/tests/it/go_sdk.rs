@@ -10,11 +10,11 @@ use harness::{
 use crate::documents::{follow_with, repository};
 
 const PAGE: &str = "docs/languages/go.md";
-const NEEDS: &str = "needs Go 1.24 or later";
+pub(crate) const NEEDS: &str = "needs Go 1.24 or later";
 const PRINTED: [&str; 2] = ["received: order 1", "received: order 2"];
 
 /// Returns commands that make `examples` appear in the current folder, and have Go use what `cargo xtask test` fetched and built.
-fn prelude() -> Option<String> {
+pub(crate) fn prelude() -> Option<String> {
     let (go, caches) = (tool("HOLDFAST_TEST_GO")?, tool("HOLDFAST_TEST_GO_CACHES")?);
     let (programs, caches) = (go.parent()?.display(), caches.display());
     let examples = repository().join("examples");

@@ -15,14 +15,14 @@ const START_LIMIT: Duration = Duration::from_secs(90);
 
 /// Both processes are killed when this value is dropped.
 #[derive(Debug)]
-pub(super) struct ApiServer {
+pub(crate) struct ApiServer {
     processes: Vec<Child>,
     ports: [Port; 3],
 }
 
 impl ApiServer {
     /// Starts a server, and points the `helm` and `kubectl` of this folder at it.
-    pub(super) fn start(helm: &Helm) -> Result<Self> {
+    pub(crate) fn start(helm: &Helm) -> Result<Self> {
         let mut server = Self {
             processes: Vec::new(),
             ports: [Port::reserve()?, Port::reserve()?, Port::reserve()?],
@@ -49,12 +49,13 @@ impl ApiServer {
              --listen-peer-urls={peer} --initial-advertise-peer-urls={peer} --initial-cluster=default={peer}"
         );
         server.spawn(helm, "HOLDFAST_TEST_ETCD", &options)?;
+        let issuer = server.issuer();
         // No controller creates the service account that a pod needs, or removes the finalizer of a volume claim.
         let options = format!(
             "--etcd-servers={store} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port={api} \
              --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16 \
              --tls-cert-file=api.crt --tls-private-key-file=api.key --token-auth-file=tokens.csv \
-             --authorization-mode=RBAC --service-account-issuer=test --service-account-key-file=api.crt \
+             --authorization-mode=RBAC --service-account-issuer={issuer} --service-account-key-file=api.crt \
              --service-account-signing-key-file=api.key \
              --disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection"
         );
@@ -62,6 +63,11 @@ impl ApiServer {
         let log = || fs::read_to_string(helm.path("api.log")).unwrap_or_default();
         server.wait_until_ready(helm).with_context(log)?;
         Ok(server)
+    }
+
+    /// Returns the issuer of its tokens. As in real clusters, discovery names the keys at another host: the server's address.
+    pub(crate) fn issuer(&self) -> String {
+        format!("https://localhost:{}", self.ports[0].number())
     }
 
     fn spawn(&mut self, helm: &Helm, variable: &str, options: &str) -> Result<()> {

@@ -17,18 +17,18 @@ use crate::documents::{repository, section_of};
 
 /// The packed chart, as seen from the folder.
 pub(super) const CHART: &str = concat!("target/packages/holdfast-", env!("CARGO_PKG_VERSION"), ".tgz");
-pub(super) const NEEDS: &str = "needs micromamba, which installs Helm and Kubernetes";
+pub(crate) const NEEDS: &str = "needs micromamba, which installs Helm and Kubernetes";
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A folder that looks like a clone after `cargo xtask package`, with the `values.yaml` of the page.
 #[derive(Debug)]
-pub(super) struct Helm {
+pub(crate) struct Helm {
     home: Scratch,
 }
 
 impl Helm {
     /// Returns nothing if the programs are not installed.
-    pub(super) fn new() -> Result<Option<Self>> {
+    pub(crate) fn new() -> Result<Option<Self>> {
         let (Some(helm), Some(kubectl)) = (tool("HOLDFAST_TEST_HELM"), tool("HOLDFAST_TEST_KUBECTL")) else {
             return Ok(None);
         };
@@ -45,16 +45,16 @@ impl Helm {
         Ok(Some(this))
     }
 
-    pub(super) fn path(&self, name: impl AsRef<Path>) -> PathBuf {
+    pub(crate) fn path(&self, name: impl AsRef<Path>) -> PathBuf {
         self.home.path().join(name)
     }
 
-    pub(super) fn write(&self, name: &str, text: &str) -> Result<()> {
+    pub(crate) fn write(&self, name: &str, text: &str) -> Result<()> {
         Ok(fs::write(self.path(name), text)?)
     }
 
     /// Runs shell commands that must succeed, and returns what they printed.
-    pub(super) fn run(&self, script: &str) -> Result<String> {
+    pub(crate) fn run(&self, script: &str) -> Result<String> {
         let output = self.output(script)?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{script}\nfailed:\n{errors}");
@@ -71,7 +71,7 @@ impl Helm {
     }
 
     /// Returns an object of the API server, such as `secret holdfast`.
-    pub(super) fn get(&self, object: &str) -> Result<Value> {
+    pub(crate) fn get(&self, object: &str) -> Result<Value> {
         let printed = self.run(&format!("kubectl get {object} -o json"))?;
         Ok(serde_json::from_str(&printed)?)
     }
@@ -85,7 +85,7 @@ impl Helm {
     }
 
     /// Returns the objects of a YAML file.
-    pub(super) fn read(&self, file: &str) -> Result<Vec<Value>> {
+    pub(crate) fn read(&self, file: &str) -> Result<Vec<Value>> {
         let printed = self.run(&format!(
             "kubectl patch --local -f {file} --type merge -p {{}} -o json"
         ))?;
@@ -108,7 +108,12 @@ impl Helm {
 
 /// Returns the code blocks of one kind in a section of the page.
 pub(super) fn blocks(section: &str, kind: &str) -> Result<Vec<String>> {
-    let page = fs::read_to_string(repository().join("docs/operations/kubernetes.md"))?;
+    blocks_of("docs/operations/kubernetes.md", section, kind)
+}
+
+/// Does the same for any page.
+pub(crate) fn blocks_of(page: &str, section: &str, kind: &str) -> Result<Vec<String>> {
+    let page = fs::read_to_string(repository().join(page))?;
     let text = section_of(&page, section).with_context(|| format!("the page has no section {section}"))?;
     let blocks = text.split("\n```").skip(1).step_by(2);
     let wanted = blocks.filter_map(|block| block.strip_prefix(kind)?.strip_prefix('\n'));
@@ -122,15 +127,15 @@ pub(super) fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value>
 }
 
 /// Returns the elements of a list, or none if it is missing.
-pub(super) fn items(list: &Value) -> &[Value] {
+pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub(super) fn text(value: &Value) -> Result<&str> {
+pub(crate) fn text(value: &Value) -> Result<&str> {
     value.as_str().with_context(|| format!("{value} is no string"))
 }
 
 /// Returns one value of a Secret.
-pub(super) fn secret_value(secret: &Value, key: &str) -> Result<String> {
+pub(crate) fn secret_value(secret: &Value, key: &str) -> Result<String> {
     Ok(String::from_utf8(STANDARD.decode(text(&secret["data"][key])?)?)?)
 }

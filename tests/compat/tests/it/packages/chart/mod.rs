@@ -1,7 +1,7 @@
 //! The Helm chart: what it renders, what a real API server makes of it, and its pods as containers.
 
-mod api_server;
-mod helm;
+pub(crate) mod api_server;
+pub(crate) mod helm;
 mod installing;
 mod kubelet;
 mod pods;
