@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server};
+use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::Value;
 
 /// What is asked of a server. Bodies have 100 bytes unless a scenario says otherwise.
@@ -52,6 +52,7 @@ impl Scenario {
 #[derive(Debug)]
 pub(crate) struct Load {
     program: PathBuf,
+    key: Signer,
 }
 
 /// What one run measured.
@@ -66,7 +67,14 @@ pub(crate) struct Figures {
 
 impl Load {
     pub(crate) fn new(program: PathBuf) -> Self {
-        Self { program }
+        let key = Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY);
+        Self { program, key }
+    }
+
+    /// Returns a load that signs with another key, or with a session.
+    pub(crate) fn signing(&self, key: Signer) -> Self {
+        let program = self.program.clone();
+        Self { program, key }
     }
 
     /// Loads our server.
@@ -81,8 +89,10 @@ impl Load {
             .arg("bench")
             .args(scenario.arguments())
             .args(["--json", "--endpoint", url, "--server-pid", &pid.to_string()])
-            .env("AWS_ACCESS_KEY_ID", ACCESS_KEY_ID)
-            .env("AWS_SECRET_ACCESS_KEY", SECRET_ACCESS_KEY)
+            .env("AWS_ACCESS_KEY_ID", &self.key.id)
+            .env("AWS_SECRET_ACCESS_KEY", &self.key.secret)
+            .env_remove("AWS_SESSION_TOKEN")
+            .envs(self.key.token.iter().map(|token| ("AWS_SESSION_TOKEN", token)))
             .stdin(Stdio::null());
         let output = command.output().context("cannot start holdfast bench")?;
         let line = String::from_utf8_lossy(&output.stdout);

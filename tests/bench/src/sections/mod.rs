@@ -21,6 +21,7 @@ mod recovery;
 mod rivals;
 mod schedules;
 mod sends;
+mod sessions;
 mod signing;
 mod snapshots;
 mod start;
@@ -39,7 +40,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 51] = [
+pub(crate) const SECTIONS: [(&str, Section); 53] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -58,6 +59,8 @@ pub(crate) const SECTIONS: [(&str, Section); 51] = [
     ("durability", durability::run),
     ("encryption", encryption::run),
     ("signing", signing::run),
+    ("sessions, sends", sessions::sends),
+    ("sessions, memory", sessions::memory),
     ("depth waiting", depth::waiting),
     ("depth in flight", depth::in_flight),
     ("idle queues", idle_queues::run),
