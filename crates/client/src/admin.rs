@@ -9,9 +9,9 @@ use serde_json::Value;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use crate::client::full_text;
 use crate::connection::Connection;
 use crate::endpoint::Endpoint;
+use crate::error::full_text;
 
 /// What is done at a path, with the document that is sent.
 #[derive(Debug, Clone)]

@@ -1,26 +1,26 @@
 //! Calls, one after the other, over a connection that is opened when it is needed.
 
 use std::fmt;
-use std::io::ErrorKind;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderName};
 use http::request::Builder;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
-use types::Reason;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::action::Action;
 use crate::connection::Connection;
 use crate::credentials::{Credentials, SessionToken};
 use crate::endpoint::Endpoint;
+use crate::error::{CallError, full_text, output};
 use crate::refusal;
-use crate::sentence::reason_of;
-use crate::signer::Signer;
+use crate::role::{Role, TokenSource};
+use crate::signer::{Signer, unix_seconds};
+use crate::sts::RoleSession;
 
 const JSON: &str = "application/x-amz-json-1.0";
 const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
@@ -28,58 +28,16 @@ const AMZ_TARGET: HeaderName = HeaderName::from_static("x-amz-target");
 
 /// Longer than the longest wait of a receive.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Response<Bytes>, CallError>> + Send + 'a>>;
-
-/// Why a call gave no output.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
-    /// The server refused it.
-    #[error("{code}: {message} (HTTP {status})")]
-    Refused {
-        status: u16,
-        code: String,
-        message: String,
-        /// The cause, if the code has several.
-        reason: Option<Reason>,
-    },
-    /// There was no answer, so that the call may have happened or not.
-    #[error("{reason}")]
-    NoAnswer {
-        code: &'static str,
-        reason: String,
-        /// Whether the host refused the connection because nothing listens on the port.
-        is_port_closed: bool,
-    },
-    /// The answer is none of the API.
-    #[error("the answer cannot be read: {0}")]
-    Unreadable(String),
-}
-
-impl CallError {
-    /// A short word to count it by.
-    pub fn code(&self) -> &str {
-        match self {
-            Self::Refused { code, .. } => code,
-            Self::NoAnswer { code, .. } => code,
-            Self::Unreadable(_) => "unreadable",
-        }
-    }
-
-    fn no_answer(code: &'static str, reason: impl ToString) -> Self {
-        Self::NoAnswer {
-            code,
-            reason: reason.to_string(),
-            is_port_closed: false,
-        }
-    }
-}
 
 /// A client with one connection.
 pub struct Client {
     endpoint: Arc<Endpoint>,
     signer: Signer,
+    role: Option<Role>,
+    /// The session of the role that the signer has the key of.
+    session: Option<Arc<RoleSession>>,
     connection: Option<Connection>,
     limit: AnswerLimit,
 }
@@ -97,6 +55,8 @@ impl Client {
         Self {
             signer: Signer::new(credentials, &endpoint, JSON),
             endpoint,
+            role: None,
+            session: None,
             connection: None,
             limit: AnswerLimit::new(),
         }
@@ -109,22 +69,42 @@ impl Client {
         self
     }
 
+    /// Signs with a session token, or with the sessions of a role. These replace the key; the region stays.
+    #[must_use]
+    pub fn with_token_source(mut self, source: Option<TokenSource>) -> Self {
+        match source {
+            Some(TokenSource::Fixed(token)) => self.signer.set_session_token(Some(token)),
+            Some(TokenSource::Role(role)) => (self.role, self.session) = (Some(role), None),
+            None => {}
+        }
+        self
+    }
+
+    /// Returns the session that signed the latest call, if the client has a role.
+    pub fn session(&self) -> Option<&Arc<RoleSession>> {
+        self.session.as_ref()
+    }
+
     /// Calls an action with its JSON input and returns its JSON output.
     pub async fn call(&mut self, action: Action, input: Bytes) -> Result<Bytes, CallError> {
-        let signature = self.signer.sign(unix_seconds(), action, &input);
-        let request = Request::post(self.endpoint.path.as_str())
-            .header(HOST, &self.endpoint.host)
-            .header(CONTENT_TYPE, HeaderValue::from_static(JSON))
-            .header(AMZ_TARGET, action.header());
-        let request = signature.add_to(request).body(Full::new(input));
-        output(self.exchange(request.expect("all parts were checked")).await?)
+        let sign = move |client: &mut Self, input: Bytes| {
+            let signature = client.signer.sign(unix_seconds(), action, &input);
+            let request = Request::post(client.endpoint.path.as_str())
+                .header(HOST, &client.endpoint.host)
+                .header(CONTENT_TYPE, HeaderValue::from_static(JSON))
+                .header(AMZ_TARGET, action.header());
+            signature.add_to(request).body(Full::new(input))
+        };
+        output(self.exchange_signed(input, sign).await?)
     }
 
     /// Posts a form of the Query protocol to `sns` or `sts`. Returns the result as JSON, which a Holdfast server sends on request.
     pub async fn query(&mut self, service: &'static str, form: Bytes) -> Result<Bytes, CallError> {
-        let request = self.post(service, None, &form).header(ACCEPT, "application/json");
-        let request = request.body(Full::new(form));
-        output(self.exchange(request.expect("all parts were checked")).await?)
+        let sign = move |client: &mut Self, form: Bytes| {
+            let request = client.post(service, None, &form);
+            request.header(ACCEPT, "application/json").body(Full::new(form))
+        };
+        output(self.exchange_signed(form, sign).await?)
     }
 
     /// Calls any action as the SDKs of AWS do: in JSON if it has a `target`, and else with a form, which is answered in XML.
@@ -136,8 +116,8 @@ impl Client {
         target: Option<&str>,
         body: Bytes,
     ) -> Result<Bytes, CallError> {
-        let request = self.post(service, target, &body).body(Full::new(body));
-        let answer = self.exchange(request.map_err(unsendable)?).await?;
+        let sign = |client: &mut Self, body: Bytes| client.post(service, target, &body).body(Full::new(body));
+        let answer = self.exchange_signed(body, sign).await?;
         let header = answer.headers().get(QUERY_ERROR);
         let named = header.and_then(|value| Some(value.to_str().ok()?.split_once(';')?.0.to_owned()));
         output(answer).map_err(|mut error| {
@@ -178,17 +158,27 @@ impl Client {
         path_and_query: &str,
         body: Bytes,
     ) -> Result<Response<Bytes>, CallError> {
-        let request = self.rest_request(method, path_and_query, body)?;
-        self.exchange(request).await
+        let sign = |client: &mut Self, body: Bytes| client.sign_rest(method.clone(), path_and_query, body);
+        self.exchange_signed(body, sign).await
     }
 
-    /// Returns the signed request of such a call, for a caller that sends it itself.
-    pub fn rest_request(
+    /// Returns the signed request of such a call, for a caller that sends it itself, and shows a refusal to [`Client::renew_after`].
+    pub async fn rest_request(
         &mut self,
         method: Method,
         path_and_query: &str,
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>, CallError> {
+        self.keep_session().await?;
+        self.sign_rest(method, path_and_query, body).map_err(unsendable)
+    }
+
+    fn sign_rest(
+        &mut self,
+        method: Method,
+        path_and_query: &str,
+        body: Bytes,
+    ) -> http::Result<Request<Full<Bytes>>> {
         let target = self.endpoint.below(path_and_query.trim_start_matches('/'));
         let signature = self
             .signer
@@ -198,10 +188,7 @@ impl Client {
             .uri(target)
             .header(HOST, &self.endpoint.host)
             .header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        signature
-            .add_to(request)
-            .body(Full::new(body))
-            .map_err(unsendable)
+        signature.add_to(request).body(Full::new(body))
     }
 
     /// Asks for a page below the endpoint, unsigned.
@@ -212,6 +199,60 @@ impl Client {
         self.exchange(request.expect("all parts were checked"))
             .await
             .map(parts)
+    }
+
+    /// Renews the session of the role if this answer refuses it, and says whether it has. The call can then be repeated safely.
+    pub async fn renew_after(&mut self, status: StatusCode, body: &[u8]) -> Result<bool, CallError> {
+        if self.session.is_none() || !refusal::is_about_session(status, body) {
+            return Ok(false);
+        }
+        let refused = self.session.take();
+        self.take_session(refused).await?;
+        Ok(true)
+    }
+
+    /// Makes sure that the signer has a session, if there is a role. Until a renewal is due, that takes no lock.
+    async fn keep_session(&mut self) -> Result<(), CallError> {
+        match &self.session {
+            Some(session) if !session.is_due(unix_seconds()) => Ok(()),
+            Some(_) | None => self.take_session(None).await,
+        }
+    }
+
+    async fn take_session(&mut self, refused: Option<Arc<RoleSession>>) -> Result<(), CallError> {
+        let Some(role) = &self.role else {
+            return Ok(());
+        };
+        let session = Box::pin(role.session_except(&self.endpoint, refused)).await?;
+        if self
+            .session
+            .as_ref()
+            .is_none_or(|own| !Arc::ptr_eq(own, &session))
+        {
+            self.signer
+                .set_key(&session.access_key_id, &session.secret_access_key);
+            self.signer.set_session_token(Some(session.token.clone()));
+            self.session = Some(session);
+        }
+        Ok(())
+    }
+
+    /// Sends the request that `sign` makes of a body; with a role, a second time if the session was refused.
+    async fn exchange_signed(
+        &mut self,
+        body: Bytes,
+        sign: impl Fn(&mut Self, Bytes) -> http::Result<Request<Full<Bytes>>>,
+    ) -> Result<Response<Bytes>, CallError> {
+        if self.role.is_some() {
+            self.keep_session().await?;
+            let request = sign(self, body.clone()).map_err(unsendable)?;
+            let answer = self.exchange(request).await?;
+            if !self.renew_after(answer.status(), answer.body()).await? {
+                return Ok(answer);
+            }
+        }
+        let request = sign(self, body).map_err(unsendable)?;
+        self.exchange(request).await
     }
 
     /// Boxed, so that the HTTP client is compiled and optimized once, here, and not in each crate that awaits a call.
@@ -227,7 +268,7 @@ impl Client {
         };
         let mut connection = match kept {
             Some(connection) => connection,
-            None => self.connect().await?,
+            None => Connection::connect(&self.endpoint).await?,
         };
         let until = Instant::now() + ANSWER_LIMIT;
         let answer = tokio::select! {
@@ -241,19 +282,6 @@ impl Client {
         let answer = answer.map_err(|error| CallError::no_answer("connection", full_text(&error)))?;
         self.connection = Some(connection);
         Ok(answer)
-    }
-
-    async fn connect(&self) -> Result<Connection, CallError> {
-        let unreachable = |reason: &dyn fmt::Display, is_port_closed| CallError::NoAnswer {
-            code: "connect",
-            reason: format!("cannot connect: {reason}"),
-            is_port_closed,
-        };
-        match timeout(CONNECT_LIMIT, Connection::open(&self.endpoint)).await {
-            Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(error)) => Err(unreachable(&error, error.kind() == ErrorKind::ConnectionRefused)),
-            Err(elapsed) => Err(unreachable(&elapsed, false)),
-        }
     }
 }
 
@@ -277,43 +305,12 @@ impl AnswerLimit {
     }
 }
 
-fn unix_seconds() -> u64 {
-    SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs())
-}
-
-fn output(answer: Response<Bytes>) -> Result<Bytes, CallError> {
-    let status = answer.status();
-    if status == StatusCode::OK {
-        return Ok(answer.into_body());
-    }
-    let (code, message) = refusal::read(status, answer.body());
-    Err(CallError::Refused {
-        status: status.as_u16(),
-        reason: reason_of(Some(answer.headers()), &code, &message),
-        code,
-        message,
-    })
-}
-
 fn parts(answer: Response<Bytes>) -> (StatusCode, Bytes) {
     (answer.status(), answer.into_body())
 }
 
 fn unsendable(error: http::Error) -> CallError {
     CallError::no_answer("path", format!("cannot send the request: {error}"))
-}
-
-/// Returns an error with its causes: the top one of hyper says little.
-pub fn full_text(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text += &format!(": {error}");
-        cause = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

@@ -1,21 +1,26 @@
 //! One keep-alive connection.
 
+use std::fmt;
 use std::future::{Future, poll_fn};
-use std::io;
+use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use tokio::time::timeout;
 
 use crate::endpoint::Endpoint;
+use crate::error::CallError;
 use crate::stream::Stream;
 
 /// What a port with certificates answers to plain HTTP.
 const SPEAKS_HTTPS: &[u8] = b"This port speaks HTTPS";
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 type Driver = http1::Connection<TokioIo<Stream>, Full<Bytes>>;
 
@@ -38,6 +43,20 @@ impl Connection {
             sender,
             driver: Some(Box::pin(driver)),
         })
+    }
+
+    /// Opens a connection for a call, within a time limit.
+    pub(crate) async fn connect(endpoint: &Endpoint) -> Result<Self, CallError> {
+        let unreachable = |reason: &dyn fmt::Display, is_port_closed| CallError::NoAnswer {
+            code: "connect",
+            reason: format!("cannot connect: {reason}"),
+            is_port_closed,
+        };
+        match timeout(CONNECT_LIMIT, Self::open(endpoint)).await {
+            Ok(Ok(connection)) => Ok(connection),
+            Ok(Err(error)) => Err(unreachable(&error, error.kind() == ErrorKind::ConnectionRefused)),
+            Err(elapsed) => Err(unreachable(&elapsed, false)),
+        }
     }
 
     /// Returns the connection if a further request can be sent, as far as is known: nothing is read while no request

@@ -5,8 +5,10 @@ use std::fmt;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
-use crate::client::{CallError, Client};
+use crate::client::Client;
+use crate::error::CallError;
 use crate::finite::Finite;
+pub use crate::percent::encode;
 use crate::sentence::reason_of;
 
 /// Most jobs in one batch.
@@ -165,18 +167,6 @@ pub async fn submit_objects(
             "expected one result for each job".to_owned(),
         )),
     }
-}
-
-/// Percent-encodes a path segment or a query value the way SigV4 expects.
-pub fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            true => encoded.push(char::from(byte)),
-            false => encoded += &format!("%{byte:02X}"),
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

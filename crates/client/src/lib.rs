@@ -1,7 +1,8 @@
 //! A client of a server: the actions of SQS and the calls of its control port, over HTTP/1.1.
 //!
 //! [`Client`] costs little per call: one connection, the JSON protocol, SigV4 with a cached signing key. It never retries and
-//! never hides an answer, because load generators and workers count them. [`ask`] makes one call and waits for it.
+//! never hides an answer, because load generators and workers count them. The exception is a call whose session of a [`Role`] has ended:
+//! that is repeated once, with a new one. [`ask`] makes one call and waits for it.
 
 #![forbid(unsafe_code)]
 
@@ -11,23 +12,32 @@ mod client;
 mod connection;
 mod credentials;
 mod endpoint;
+mod error;
 mod finite;
 pub mod jobs;
+mod percent;
 mod refusal;
+mod role;
 mod sentence;
 mod signer;
 mod stream;
+mod sts;
 mod tls;
+mod web_identity;
 mod xml;
 
 pub use action::Action;
 pub use admin::{Method, ask, request};
-pub use client::{CallError, Client, full_text};
+pub use client::Client;
 pub use connection::Connection;
 pub use credentials::{Credentials, SessionToken};
 pub use endpoint::Endpoint;
+pub use error::{CallError, full_text};
 pub use finite::Finite;
+pub use role::{Role, TokenSource};
 pub use sentence::{bare_code, parameter_of, reason_of};
 pub use stream::Stream;
+pub use sts::{RoleSession, UNUSABLE_TOKEN_FILE, role_code, role_hint};
 pub use tls::{ClientTls, named_authorities, system_authorities};
+pub use web_identity::WebIdentity;
 pub use xml::Element;

@@ -3,6 +3,7 @@
 use http::StatusCode;
 use serde_json::Value;
 
+use crate::sentence::refuses_session;
 use crate::xml::Element;
 
 /// Most characters that are quoted of an answer without a code.
@@ -15,6 +16,19 @@ pub(crate) fn read(status: StatusCode, body: &[u8]) -> (String, String) {
         let quoted = text.trim_end().chars().take(QUOTED_CHARACTERS_MAX);
         (format!("HTTP {}", status.as_u16()), quoted.collect())
     })
+}
+
+/// Whether an answer says that the session which signed the call has ended.
+pub(crate) fn is_about_session(status: StatusCode, body: &[u8]) -> bool {
+    let read = || of_json(body).or_else(|| of_xml(body)).or_else(|| of_rest(body));
+    status == StatusCode::FORBIDDEN && read().is_some_and(|(code, message)| refuses_session(&code, &message))
+}
+
+/// Reads an error of the plain HTTP API.
+fn of_rest(body: &[u8]) -> Option<(String, String)> {
+    let document: Value = serde_json::from_slice(body).ok()?;
+    let text = |name: &str| Some(document["error"][name].as_str()?.to_owned());
+    text("code").zip(text("message"))
 }
 
 /// Reads an error of the JSON protocol, or one of the Query protocol that was asked for as JSON.
@@ -43,6 +57,29 @@ fn of_xml(body: &[u8]) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ended_session_is_told_from_a_missing_permission() {
+        let rest = |message: &str| format!(r#"{{"error":{{"code":"access_denied","message":"{message}"}}}}"#);
+        for (body, expected) in [
+            (r#"{"__type":"a#ExpiredTokenException"}"#.to_owned(), true),
+            (r#"{"__type":"a#UnrecognizedClientException"}"#.to_owned(), true),
+            ("<E><Code>InvalidClientTokenId</Code></E>".to_owned(), true),
+            (
+                rest("The security token included in the request is expired"),
+                true,
+            ),
+            (rest("The account is suspended."), false),
+            (r#"{"__type":"a#AccessDeniedException"}"#.to_owned(), false),
+        ] {
+            assert_eq!(
+                is_about_session(StatusCode::FORBIDDEN, body.as_bytes()),
+                expected,
+                "{body}"
+            );
+            assert!(!is_about_session(StatusCode::OK, body.as_bytes()), "{body}");
+        }
+    }
 
     #[test]
     fn refusals_have_a_code_to_count_by() {

@@ -42,6 +42,16 @@ pub fn reason_of(headers: Option<&HeaderMap>, code: &str, message: &str) -> Opti
     }
 }
 
+/// Whether an error says that a temporary key has expired, or is no longer known.
+pub(crate) fn refuses_session(code: &str, message: &str) -> bool {
+    match bare_code(code) {
+        "ExpiredToken" | "InvalidClientTokenId" | "UnrecognizedClient" => true,
+        // The plain HTTP API has one code for all that concerns credentials and permissions.
+        "access_denied" => message.starts_with("The security token included in the request is "),
+        _ => false,
+    }
+}
+
 /// Returns a code without the prefix of the Query protocol and the suffix of the JSON protocol.
 pub fn bare_code(code: &str) -> &str {
     let code = code.strip_prefix("AWS.SimpleQueueService.").unwrap_or(code);

@@ -3,6 +3,8 @@
 //! The signing key is derived once a day, and what precedes the body's hash in the canonical request is hashed once a
 //! second and action: between two requests of a load only the body changes.
 
+use std::time::SystemTime;
+
 use hmac::{Hmac, KeyInit, Mac};
 use http::header::{AUTHORIZATION, HeaderName};
 use http::request::Builder;
@@ -46,6 +48,8 @@ impl Signature {
 pub(crate) struct Signer {
     credentials: Credentials,
     session_token: Option<SessionToken>,
+    /// The same as a header, which requests share without a copy.
+    token_value: Option<HeaderValue>,
     host: String,
     path: String,
     content_type: &'static str,
@@ -70,6 +74,7 @@ impl Signer {
         Self {
             credentials,
             session_token: None,
+            token_value: None,
             host: String::from_utf8_lossy(endpoint.host.as_bytes()).into_owned(),
             path: endpoint.path.clone(),
             content_type,
@@ -78,7 +83,19 @@ impl Signer {
         }
     }
 
+    pub(crate) fn set_key(&mut self, access_key_id: &str, secret_access_key: &str) {
+        access_key_id.clone_into(&mut self.credentials.access_key_id);
+        secret_access_key.clone_into(&mut self.credentials.secret_access_key);
+        // The cached signing key was derived from the former secret.
+        self.second = None;
+    }
+
     pub(crate) fn set_session_token(&mut self, token: Option<SessionToken>) {
+        self.token_value = token.as_ref().map(|token| {
+            let mut value = header(token.as_str().as_bytes());
+            value.set_sensitive(true);
+            value
+        });
         // What is cached was hashed with the former token.
         (self.session_token, self.second) = (token, None);
     }
@@ -88,6 +105,7 @@ impl Signer {
         Self {
             service,
             session_token: self.session_token.clone(),
+            token_value: self.token_value.clone(),
             ..Self::new(self.credentials.clone(), endpoint, self.content_type)
         }
     }
@@ -170,10 +188,7 @@ impl Signer {
         let signature = Signature {
             date: header(second.date.as_bytes()),
             authorization: header(&authorization),
-            session_token: self
-                .session_token
-                .as_ref()
-                .map(|token| header(token.as_str().as_bytes())),
+            session_token: self.token_value.clone(),
         };
         self.second = Some(second);
         signature
@@ -249,6 +264,13 @@ fn hex(bytes: &[u8]) -> Vec<u8> {
         .iter()
         .flat_map(|byte| [digit(byte >> 4), digit(*byte)])
         .collect()
+}
+
+/// Returns the time of day, in seconds since 1970.
+pub(crate) fn unix_seconds() -> u64 {
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
 }
 
 /// Returns a time as SigV4 writes it.

@@ -1,0 +1,323 @@
+//! The sessions of a role: one at a time for all connections, renewed before it ends.
+//!
+//! A renewal runs on a thread of its own. So it delays no call while the session is valid, and neither a call that is dropped nor a
+//! runtime that is blocked holds it up for the others, such as the heartbeats of a worker.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use std::{fmt, io, thread};
+
+use tokio::runtime::Builder;
+use tokio::sync::watch;
+
+use crate::credentials::SessionToken;
+use crate::endpoint::Endpoint;
+use crate::error::CallError;
+use crate::signer::unix_seconds;
+use crate::sts::{self, RoleSession};
+use crate::web_identity::WebIdentity;
+
+/// The least time between two renewals.
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// The longest pause after a failed renewal, while the session is still valid.
+const BACKOFF_SECONDS_MAX: u64 = 30;
+
+type Outcome = Result<Arc<RoleSession>, CallError>;
+/// A renewal on its way, which has no outcome until it ends.
+type Renewal = watch::Receiver<Option<Outcome>>;
+
+/// Where the session token of a client comes from.
+#[derive(Debug, Clone)]
+pub enum TokenSource {
+    /// It was given together with the key, and nobody renews it.
+    Fixed(SessionToken),
+    /// It comes from STS, together with a key.
+    Role(Role),
+}
+
+/// A role that clients of one server assume. Clones share their session.
+#[derive(Clone)]
+pub struct Role(Arc<Shared>);
+
+struct Shared {
+    identity: WebIdentity,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    session: Option<Arc<RoleSession>>,
+    /// The endpoint that gave the first session. The token goes to no other one from then on.
+    endpoint: Option<Arc<Endpoint>>,
+    renewal: Option<Renewal>,
+    asked_at: Option<Instant>,
+    /// Failed renewals since the last session.
+    failures: u32,
+    /// Until then, a valid session is not renewed again. In seconds since 1970.
+    retry_at: u64,
+}
+
+impl Role {
+    /// Makes a role without a session. The first call asks for one.
+    pub fn new(identity: WebIdentity) -> Self {
+        Self(Arc::new(Shared {
+            identity,
+            state: Mutex::default(),
+        }))
+    }
+
+    /// Returns its ARN and its token file.
+    pub fn identity(&self) -> &WebIdentity {
+        &self.0.identity
+    }
+
+    /// Returns a valid session, and waits for one from the endpoint if there is none.
+    pub async fn session(&self, endpoint: &Arc<Endpoint>) -> Result<Arc<RoleSession>, CallError> {
+        self.session_except(endpoint, None).await
+    }
+
+    /// Does the same, but gives up a session that the server has refused.
+    pub(crate) async fn session_except(
+        &self,
+        endpoint: &Arc<Endpoint>,
+        refused: Option<Arc<RoleSession>>,
+    ) -> Outcome {
+        let mut renewal = {
+            let (mut state, now) = (self.state(), unix_seconds());
+            let is_refused = |session: &Arc<RoleSession>| {
+                refused
+                    .as_ref()
+                    .is_some_and(|refused| Arc::ptr_eq(refused, session))
+            };
+            state
+                .session
+                .take_if(|session| is_refused(session) || !session.is_valid(now));
+            if let Some(session) = state.session.clone() {
+                if session.is_due(now) && now >= state.retry_at {
+                    // Without a thread, the session goes on as after any failed renewal.
+                    drop(self.renewal(&mut state, endpoint));
+                }
+                return Ok(session);
+            }
+            self.renewal(&mut state, endpoint).map_err(cannot_renew)?
+        };
+        let ended = renewal.wait_for(Option::is_some).await.map_err(cannot_renew)?;
+        ended.clone().expect("the outcome was waited for")
+    }
+
+    /// Returns the renewal that is on its way, or else starts one.
+    fn renewal(&self, state: &mut State, endpoint: &Arc<Endpoint>) -> io::Result<Renewal> {
+        if let Some(renewal) = &state.renewal {
+            return Ok(renewal.clone());
+        }
+        let (role, endpoint) = (
+            self.clone(),
+            Arc::clone(state.endpoint.as_ref().unwrap_or(endpoint)),
+        );
+        let since = state.asked_at.map_or(INTERVAL_MIN, |asked_at| asked_at.elapsed());
+        let (outcome, renewal) = watch::channel(None);
+        thread::Builder::new()
+            .name("role-session".to_owned())
+            .spawn(move || {
+                thread::sleep(INTERVAL_MIN.saturating_sub(since));
+                outcome.send_replace(Some(role.renew(endpoint)));
+            })?;
+        Ok(state.renewal.insert(renewal).clone())
+    }
+
+    fn renew(&self, endpoint: Arc<Endpoint>) -> Outcome {
+        let began = Instant::now();
+        let outcome = self.ask(&endpoint);
+        let mut state = self.state();
+        state.renewal = None;
+        // A closed port was asked nothing, and a command finds a server that is starting as soon as it would with a key.
+        if !matches!(
+            outcome,
+            Err(CallError::NoAnswer {
+                is_port_closed: true,
+                ..
+            })
+        ) {
+            state.asked_at = Some(began);
+        }
+        match &outcome {
+            Ok(session) => {
+                (state.session, state.endpoint) = (Some(Arc::clone(session)), Some(endpoint));
+                (state.failures, state.retry_at) = (0, 0);
+            }
+            Err(_) => {
+                state.retry_at =
+                    unix_seconds() + BACKOFF_SECONDS_MAX.min(2_u64.saturating_pow(state.failures));
+                state.failures = state.failures.saturating_add(1);
+            }
+        }
+        outcome
+    }
+
+    fn ask(&self, endpoint: &Endpoint) -> Outcome {
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(cannot_renew)?;
+        let session = runtime.block_on(sts::assume(endpoint, self.identity()));
+        // A name that is still being resolved must not hold up the outcome.
+        runtime.shutdown_background();
+        session.map(Arc::new)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Role({})", self.identity().role_arn())
+    }
+}
+
+fn cannot_renew(error: impl fmt::Display) -> CallError {
+    CallError::no_answer("session", format!("cannot ask for a session: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+    use std::path::PathBuf;
+    use std::sync::mpsc;
+    use std::{env, fs, process};
+
+    use tokio::task::JoinSet;
+    use types::WallTime;
+
+    use super::*;
+
+    /// An STS that gives the answers which it is handed, one for each connection.
+    struct Sts {
+        endpoint: Arc<Endpoint>,
+        answers: mpsc::Sender<(u16, String)>,
+        requests: mpsc::Receiver<(Instant, String)>,
+        token_file: PathBuf,
+        role: Role,
+    }
+
+    impl Sts {
+        fn start() -> Self {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().unwrap();
+            let ((answers, to_give), (heard, requests)) = (mpsc::channel::<(u16, String)>(), mpsc::channel());
+            thread::spawn(move || {
+                for (status, body) in to_give {
+                    let (mut stream, _) = listener.accept().unwrap();
+                    let mut request = String::new();
+                    while !request.ends_with("-token") {
+                        let mut bytes = [0; 1_024];
+                        let count = stream.read(&mut bytes).unwrap();
+                        request += str::from_utf8(&bytes[..count]).unwrap();
+                    }
+                    heard.send((Instant::now(), request)).unwrap();
+                    write!(
+                        stream,
+                        "HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}",
+                        body.len()
+                    )
+                    .unwrap();
+                }
+            });
+            let token_file =
+                env::temp_dir().join(format!("holdfast-token-{}-{}", process::id(), address.port()));
+            fs::write(&token_file, "first-token").unwrap();
+            Self {
+                endpoint: Arc::new(format!("http://{address}").parse().unwrap()),
+                answers,
+                requests,
+                role: Role::new(WebIdentity::new("arn", &token_file)),
+                token_file,
+            }
+        }
+
+        async fn key(&self) -> String {
+            self.role
+                .session(&self.endpoint)
+                .await
+                .unwrap()
+                .access_key_id
+                .clone()
+        }
+
+        async fn await_renewal(&self) {
+            let renewal = self.role.state().renewal.clone();
+            if let Some(mut renewal) = renewal {
+                renewal.wait_for(Option::is_some).await.unwrap();
+            }
+        }
+    }
+
+    impl Drop for Sts {
+        fn drop(&mut self) {
+            fs::remove_file(&self.token_file).unwrap();
+        }
+    }
+
+    fn answer(key: &str, life_seconds: u64) -> String {
+        let end = WallTime::from_millis((unix_seconds() + life_seconds) * 1_000).to_rfc3339();
+        format!(
+            "<R><Credentials><AccessKeyId>{key}</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
+             <SessionToken>t</SessionToken><Expiration>{end}</Expiration></Credentials></R>"
+        )
+    }
+
+    #[tokio::test]
+    async fn all_callers_share_one_renewal_which_reads_the_file_anew_and_waits_its_turn() {
+        let (sts, began) = (Sts::start(), Instant::now());
+        for key in ["A", "B", "C"] {
+            sts.answers.send((200, answer(key, 3_600))).unwrap();
+        }
+        let first = sts.role.session(&sts.endpoint).await.unwrap();
+        fs::write(&sts.token_file, "\u{feff}second-token\r\n").unwrap();
+        let mut callers = JoinSet::new();
+        for _ in 0..20 {
+            let (role, endpoint, refused) = (sts.role.clone(), sts.endpoint.clone(), first.clone());
+            callers.spawn(async move { role.session_except(&endpoint, Some(refused)).await.unwrap() });
+        }
+        assert!(
+            callers
+                .join_all()
+                .await
+                .iter()
+                .all(|session| session.access_key_id == "B")
+        );
+        // A connection that learns of the refusal later takes the new session too.
+        let late = sts.role.session_except(&sts.endpoint, Some(first)).await.unwrap();
+        assert_eq!(late.access_key_id, "B");
+
+        let [_, (at, request)] = &Vec::from_iter(sts.requests.try_iter())[..] else {
+            panic!("STS was not asked twice");
+        };
+        assert!(request.ends_with("&WebIdentityToken=second-token"), "{request}");
+        assert!(*at >= began + INTERVAL_MIN);
+    }
+
+    #[tokio::test]
+    async fn a_due_session_is_used_until_a_renewal_succeeds() {
+        let sts = Sts::start();
+        let due = RoleSession::read(answer("A", 200).as_bytes(), 0).unwrap();
+        sts.role.state().session = Some(Arc::new(due));
+        // STS has no answer yet, and the call does not wait for one.
+        assert_eq!(sts.key().await, "A");
+        sts.answers.send((503, String::new())).unwrap();
+        sts.await_renewal().await;
+        assert_eq!(sts.role.state().failures, 1);
+
+        sts.role.state().retry_at = u64::MAX;
+        assert_eq!(sts.key().await, "A");
+        assert!(sts.role.state().renewal.is_none());
+
+        sts.role.state().retry_at = 0;
+        assert_eq!(sts.key().await, "A");
+        sts.answers.send((200, answer("B", 3_600))).unwrap();
+        sts.await_renewal().await;
+        assert_eq!(sts.key().await, "B");
+    }
+}

@@ -1,0 +1,182 @@
+//! Which role a client assumes, and where its token is.
+//!
+//! A pod may have a role of AWS in the same variables that its SDKs read for Holdfast. Its token must not reach Holdfast by accident,
+//! so AWS's names count only if they come with an STS endpoint that is the client's own.
+
+use std::path::{Path, PathBuf};
+use std::{fmt, process};
+
+use input::TextError;
+
+use crate::endpoint::Endpoint;
+
+/// The longest token that STS accepts.
+const TOKEN_BYTES_MAX: usize = 20_000;
+/// Leaves room for white space around the longest token.
+const FILE_BYTES_MAX: u64 = 32 * 1_024;
+/// How a JSON Web Token begins: `{"` in base64.
+const TOKEN_START: &str = "eyJ";
+
+/// Returns a setting by its name, unless it is empty.
+type Settings<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// A role, and the file with the OIDC token that may assume it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct WebIdentity {
+    role_arn: String,
+    token_file: PathBuf,
+    session_name: Option<String>,
+}
+
+impl WebIdentity {
+    /// Names a role as `arn:aws:iam::ACCOUNT:role/NAME`. The file is read anew for each session.
+    pub fn new(role_arn: impl Into<String>, token_file: impl Into<PathBuf>) -> Self {
+        Self {
+            role_arn: role_arn.into(),
+            token_file: token_file.into(),
+            session_name: None,
+        }
+    }
+
+    /// Names the sessions in the server's log. The default is `holdfast-` and the process id.
+    #[must_use]
+    pub fn with_session_name(mut self, name: impl Into<String>) -> Self {
+        self.session_name = Some(name.into());
+        self
+    }
+
+    /// Reads `HOLDFAST_ROLE_ARN` and `HOLDFAST_WEB_IDENTITY_TOKEN_FILE`, unless the endpoint is one of AWS. Fails if only one is set.
+    pub fn of_own_variables(
+        endpoint: &Endpoint,
+        variable: Settings<'_>,
+    ) -> Result<Option<Self>, &'static str> {
+        match ["HOLDFAST_ROLE_ARN", "HOLDFAST_WEB_IDENTITY_TOKEN_FILE"].map(variable) {
+            _ if endpoint.aws_region().is_some() => Ok(None),
+            [None, None] => Ok(None),
+            [Some(role_arn), Some(token_file)] => Ok(Some(Self {
+                session_name: variable("AWS_ROLE_SESSION_NAME"),
+                ..Self::new(role_arn, token_file)
+            })),
+            [Some(_), None] | [None, Some(_)] => {
+                Err("only one of HOLDFAST_ROLE_ARN and HOLDFAST_WEB_IDENTITY_TOKEN_FILE is set")
+            }
+        }
+    }
+
+    /// Reads `AWS_ROLE_ARN` and `AWS_WEB_IDENTITY_TOKEN_FILE`, if the variables also send STS to this endpoint.
+    pub fn of_aws_variables(endpoint: &Endpoint, variable: Settings<'_>) -> Option<Self> {
+        let setting = |name: &str| variable(&format!("AWS_{}", name.to_uppercase()));
+        Self::of_aws_profile(endpoint, variable, &setting)
+    }
+
+    /// Reads `role_arn` and `web_identity_token_file`, if the variables, or else the profile, also send STS to this endpoint.
+    pub fn of_aws_profile(
+        endpoint: &Endpoint,
+        variable: Settings<'_>,
+        setting: Settings<'_>,
+    ) -> Option<Self> {
+        let url = variable("AWS_ENDPOINT_URL_STS")
+            .or_else(|| variable("AWS_ENDPOINT_URL"))
+            .or_else(|| setting("endpoint_url"))?;
+        let (host, port) = Endpoint::typed(&url).ok()?.address;
+        let is_own = host.eq_ignore_ascii_case(&endpoint.address.0) && port == endpoint.address.1;
+        if !is_own || endpoint.aws_region().is_some() {
+            return None;
+        }
+        Some(Self {
+            session_name: setting("role_session_name"),
+            ..Self::new(setting("role_arn")?, setting("web_identity_token_file")?)
+        })
+    }
+
+    /// Returns the ARN of the role.
+    pub fn role_arn(&self) -> &str {
+        &self.role_arn
+    }
+
+    /// Returns the path of the token.
+    pub fn token_file(&self) -> &Path {
+        &self.token_file
+    }
+
+    pub(crate) fn session_name(&self) -> String {
+        let by_default = || format!("holdfast-{}", process::id());
+        self.session_name.clone().unwrap_or_else(by_default)
+    }
+
+    /// Returns the token that the file has now, or why it has none.
+    pub(crate) fn read_token(&self) -> Result<String, String> {
+        let path = self.token_file.display().to_string();
+        let too_long = || format!("the token in {path} is longer than the limit of {TOKEN_BYTES_MAX} bytes");
+        let text = input::read_file(&self.token_file, FILE_BYTES_MAX).map_err(|error| match error {
+            TextError::Io(_) if path.starts_with(TOKEN_START) => {
+                "a token was given in place of the path of its file".to_owned()
+            }
+            TextError::TooLong { .. } => too_long(),
+            error @ (TextError::Io(_) | TextError::Encoding { .. } | TextError::LineTooLong { .. }) => {
+                format!("cannot read the token file {path}: {error}")
+            }
+        })?;
+        match text.trim() {
+            "" => Err(format!("the token file {path} is empty")),
+            token if token.len() > TOKEN_BYTES_MAX => Err(too_long()),
+            token => Ok(token.to_owned()),
+        }
+    }
+}
+
+impl fmt::Debug for WebIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "WebIdentity({})", self.role_arn)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings<'a>(set: &'a [(&str, &str)]) -> impl Fn(&str) -> Option<String> + 'a {
+        move |name| Some(set.iter().find(|pair| pair.0 == name)?.1.to_owned())
+    }
+
+    #[test]
+    fn the_names_of_aws_count_only_where_sts_is_the_own_endpoint() {
+        let endpoint: Endpoint = "https://queues.example".parse().unwrap();
+        let (sts, all) = ("AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL");
+        let (own, aws) = ("https://Queues.example:443/", "https://sts.amazonaws.com");
+        let role = [("AWS_ROLE_ARN", "arn"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "file")];
+        for (urls, counts) in [
+            (&[][..], false),
+            (&[(sts, own)], true),
+            (&[(all, own)], true),
+            (&[(sts, own), (all, aws)], true),
+            (&[(sts, aws), (all, own)], false),
+            (&[(sts, "https://queues.example:4100")], false),
+            (&[(sts, "no URL")], false),
+            (&[("AWS_ENDPOINT_URL_SQS", own)], false),
+        ] {
+            let found = WebIdentity::of_aws_variables(&endpoint, &settings(&[urls, &role].concat()));
+            assert_eq!(found, counts.then(|| WebIdentity::new("arn", "file")), "{urls:?}");
+        }
+    }
+
+    #[test]
+    fn the_own_names_are_never_completed_by_those_of_aws_nor_used_at_aws() {
+        let found = |url: &str, set: &[(&str, &str)]| {
+            WebIdentity::of_own_variables(&url.parse().unwrap(), &settings(set))
+        };
+        let (arn, file) = (
+            ("HOLDFAST_ROLE_ARN", "arn"),
+            ("HOLDFAST_WEB_IDENTITY_TOKEN_FILE", "file"),
+        );
+        assert_eq!(
+            found("http://h:1", &[arn, file]),
+            Ok(Some(WebIdentity::new("arn", "file")))
+        );
+        assert!(found("http://h:1", &[arn, ("AWS_WEB_IDENTITY_TOKEN_FILE", "file")]).is_err());
+        assert_eq!(
+            found("https://sqs.eu-west-1.amazonaws.com", &[arn, file]),
+            Ok(None)
+        );
+    }
+}
