@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::{env, fmt};
 
 use ::client::jobs::Submission;
-use ::client::{Credentials, Endpoint};
+use ::client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
 
 use crate::error::Error;
 use crate::job_handle::JobHandle;
@@ -35,6 +35,10 @@ impl Client {
 
     /// Reads `HOLDFAST_ENDPOINT`, `HOLDFAST_ACCESS_KEY_ID`, `HOLDFAST_SECRET_ACCESS_KEY` and `HOLDFAST_REGION`, or else the `AWS_*`
     /// variables that `holdfast env` prints. The defaults suit `holdfast serve --dev`.
+    ///
+    /// The first of these signs: the key of `HOLDFAST_*`; the [role](Self::with_web_identity) of `HOLDFAST_ROLE_ARN` and
+    /// `HOLDFAST_WEB_IDENTITY_TOKEN_FILE`; the key of `AWS_*`, with `AWS_SESSION_TOKEN`; the role of `AWS_ROLE_ARN` and
+    /// `AWS_WEB_IDENTITY_TOKEN_FILE`. The last counts only if `AWS_ENDPOINT_URL_STS`, or else `AWS_ENDPOINT_URL`, names this server.
     pub fn from_env() -> Result<Self, Error> {
         Self::from_variables(|name| env::var(name).ok())
     }
@@ -47,17 +51,59 @@ impl Client {
             .unwrap_or(("the default endpoint", Endpoint::DEFAULT.to_owned()));
         let endpoint =
             Endpoint::typed(&url).map_err(|error| Error::Setup(format!("cannot use {name}: {error}")))?;
-        let key = match ["HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_SECRET_ACCESS_KEY"].map(variable) {
-            [Some(id), Some(secret)] => Some((id, secret)),
-            [None, None] => variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")),
+        let region = first(["HOLDFAST_REGION", "AWS_REGION", "AWS_DEFAULT_REGION"]);
+        let with_key = |key| {
+            let region = region.clone().map(|(_, region)| region);
+            Self::new(endpoint.clone(), Credentials::new(key, region))
+        };
+        match ["HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_SECRET_ACCESS_KEY"].map(variable) {
+            [Some(id), Some(secret)] => return with_key(Some((id, secret))),
+            [None, None] => {}
             _ => {
                 let text =
                     "only one of HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY is set; set both";
                 return Err(Error::Setup(text.to_owned()));
             }
+        }
+        let own_role = WebIdentity::of_own_variables(&endpoint, &variable);
+        let own_role = own_role.map_err(|cause| Error::Setup(format!("{cause}; set both")))?;
+        let aws_key = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY"));
+        let aws_role = || WebIdentity::of_aws_variables(&endpoint, &variable).filter(|_| aws_key.is_none());
+        if let Some(identity) = own_role.or_else(aws_role) {
+            return Ok(with_key(None)?.with_web_identity(identity));
+        }
+        match variable("AWS_SESSION_TOKEN").filter(|_| aws_key.is_some()) {
+            Some(token) => with_key(aws_key)?.with_session_token(&token),
+            None => with_key(aws_key),
+        }
+    }
+
+    /// Signs with sessions of a role, in place of the key. The client gets them from its server, and renews them before they expire.
+    ///
+    /// ```
+    /// # use holdfast_worker::{Client, Credentials, WebIdentity};
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let identity = WebIdentity::new("arn:aws:iam::123456789012:role/worker", "/var/run/secrets/holdfast/token");
+    /// let client = Client::new("https://queues.example.com".parse()?, Credentials::new(None, None))?.with_web_identity(identity);
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_web_identity(mut self, identity: WebIdentity) -> Self {
+        self.transport = self
+            .transport
+            .with_token_source(TokenSource::Role(Role::new(identity)));
+        self
+    }
+
+    /// Sends the session token of a temporary key with every call. Nobody renews it: calls are refused once it has expired.
+    pub fn with_session_token(mut self, token: &str) -> Result<Self, Error> {
+        let Some(token) = SessionToken::new(token.to_owned()) else {
+            let text = "the session token is empty or not printable ASCII; remove spaces and line breaks";
+            return Err(Error::Setup(text.to_owned()));
         };
-        let region = first(["HOLDFAST_REGION", "AWS_REGION", "AWS_DEFAULT_REGION"]);
-        Self::new(endpoint, Credentials::new(key, region.map(|(_, region)| region)))
+        self.transport = self.transport.with_token_source(TokenSource::Fixed(token));
+        Ok(self)
     }
 
     /// Creates a queue with default settings, unless it exists. A name that ends in `.fifo` makes a FIFO queue.
@@ -143,8 +189,34 @@ mod tests {
     }
 
     #[test]
+    fn a_key_goes_before_a_role_and_holdfast_before_aws() {
+        let places = [
+            [
+                ("HOLDFAST_ACCESS_KEY_ID", "own-key"),
+                ("HOLDFAST_SECRET_ACCESS_KEY", "s"),
+            ],
+            [
+                ("HOLDFAST_ROLE_ARN", "own-role"),
+                ("HOLDFAST_WEB_IDENTITY_TOKEN_FILE", "f"),
+            ],
+            [("AWS_ACCESS_KEY_ID", "aws-key"), ("AWS_SECRET_ACCESS_KEY", "s")],
+            [("AWS_ROLE_ARN", "aws-role"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "f")],
+            [("AWS_ENDPOINT_URL", "http://h:1"), ("AWS_SESSION_TOKEN", "t")],
+        ];
+        for (at, expected) in ["own-key", "own-role", "aws-key", "aws-role"]
+            .into_iter()
+            .enumerate()
+        {
+            let shown = format!("{:?}", from(places[at..].as_flattened()).unwrap().transport);
+            assert!(shown.contains(expected), "{shown}");
+            assert_eq!(shown.contains("Role("), expected.ends_with("role"), "{shown}");
+            assert_eq!(shown.contains("SessionToken"), expected == "aws-key", "{shown}");
+        }
+    }
+
+    #[test]
     fn a_wrong_variable_is_named() {
-        for name in ["AWS_ENDPOINT_URL", "HOLDFAST_ACCESS_KEY_ID"] {
+        for name in ["AWS_ENDPOINT_URL", "HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_ROLE_ARN"] {
             assert!(from(&[(name, "x")]).unwrap_err().to_string().contains(name));
         }
     }

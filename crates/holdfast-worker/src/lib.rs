@@ -88,7 +88,7 @@ mod workflow;
 mod workflow_test;
 
 pub use ::client::jobs::{Refusal, Submission};
-pub use ::client::{Credentials, Endpoint};
+pub use ::client::{Credentials, Endpoint, WebIdentity};
 #[cfg(feature = "sqlite")]
 pub use rusqlite;
 #[cfg(feature = "postgres")]

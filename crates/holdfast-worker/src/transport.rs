@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::client::jobs::Refusal;
-use ::client::{Action, CallError, Credentials, Endpoint};
+use ::client::{
+    Action, CallError, Credentials, Endpoint, TokenSource, UNUSABLE_TOKEN_FILE, role_code, role_hint,
+};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde::Serialize;
@@ -28,6 +30,7 @@ const IDLE_CONNECTIONS_MAX: usize = 64;
 pub(crate) struct Transport {
     pub(crate) endpoint: Arc<Endpoint>,
     credentials: Credentials,
+    token_source: Option<TokenSource>,
     /// A connection works only on the runtime that opened it.
     idle: Arc<Mutex<Vec<(runtime::Id, ::client::Client)>>>,
     /// Whether Holdfast has answered at this endpoint, so that an answer from anything else is an outage and not a wrong URL.
@@ -41,9 +44,19 @@ impl Transport {
         Self {
             endpoint: Arc::new(endpoint),
             credentials,
+            token_source: None,
             idle: Arc::default(),
             was_served: false,
             reaches_server: Arc::default(),
+        }
+    }
+
+    /// Returns a transport that signs differently, and so has connections of its own.
+    pub(crate) fn with_token_source(self, source: TokenSource) -> Self {
+        Self {
+            token_source: Some(source),
+            idle: Arc::default(),
+            ..self
         }
     }
 
@@ -105,6 +118,7 @@ impl Transport {
                 let seconds = output["Attributes"]["VisibilityTimeout"].as_str();
                 Ok(seconds.and_then(|text| text.parse().ok()))
             }
+            Err(error) if is_about_role(&error) => Err(self.failed(&error)),
             // The claim that follows reports a missing queue or a wrong key.
             Err(CallError::Refused { status: ..500, .. }) => Ok(None),
             Err(error) => Err(self.unavailable(&error)),
@@ -122,6 +136,7 @@ impl Transport {
             let created = Box::pin(self.connect().call(Action::CreateQueue, input.to_string().into())).await;
             match created {
                 Ok(_) => return Ok(()),
+                Err(error) if role_code(error.code()).is_some() => return Err(self.failed(&error)),
                 Err(error) if is_final(&error) => {
                     return Err(Error::Setup(format!(
                         "cannot create the queue {queue}: {error}; check its name, and that the key may create queues"
@@ -190,7 +205,7 @@ impl Transport {
         drop(idle);
 
         let answer = connection.rest(method, path, body).await;
-        let (status, body) = answer.map_err(|error| self.unavailable(&error))?;
+        let (status, body) = answer.map_err(|error| self.failed(&error))?;
 
         let mut idle = self.idle.lock().await;
         if idle.len() == IDLE_CONNECTIONS_MAX {
@@ -202,6 +217,26 @@ impl Transport {
 
     fn connect(&self) -> ::client::Client {
         ::client::Client::new(Arc::clone(&self.endpoint), self.credentials.clone())
+            .with_token_source(self.token_source.clone())
+    }
+
+    /// Returns the error of a call that has no answer: its role was refused, or else the server is unavailable.
+    fn failed(&self, error: &CallError) -> Error {
+        let (CallError::Refused { message, .. }, Some(code)) = (error, role_code(error.code())) else {
+            return self.unavailable(error);
+        };
+        let hint = role_hint(code);
+        match code {
+            UNUSABLE_TOKEN_FILE => Error::Setup(format!("{message}; {hint}")),
+            _ if self.was_served && code.starts_with("HTTP ") => self.unavailable(error),
+            _ => Error::Refused(Box::new(Refusal {
+                code: code.to_owned(),
+                message: message.clone(),
+                cause: "the server gives no session for this role and token".to_owned(),
+                hint: hint.to_owned(),
+                ..Refusal::default()
+            })),
+        }
     }
 
     fn unavailable(&self, error: &CallError) -> Error {
@@ -210,8 +245,13 @@ impl Transport {
     }
 }
 
+/// Whether a call was not made for lack of a session. STS reports an issuer that is down with status 400.
+fn is_about_role(error: &CallError) -> bool {
+    role_code(error.code()).is_some() || error.code() == "IDPCommunicationError"
+}
+
 /// Whether repeating an SQS action cannot help.
 fn is_final(error: &CallError) -> bool {
     let passes = |code: &str| code.contains("Throttl") || code.ends_with("QueueDeletedRecently");
-    matches!(error, CallError::Refused { status: ..500, code, .. } if !passes(code))
+    matches!(error, CallError::Refused { status: ..500, code, .. } if !passes(code)) && !is_about_role(error)
 }
