@@ -34,6 +34,9 @@ The URL of the server, for commands that call one.
 The access key that signs requests.
 Without them, the key of the context is used, then AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 .TP
+.BR HOLDFAST_ROLE_ARN ", " HOLDFAST_WEB_IDENTITY_TOKEN_FILE
+A role, and the file with the token that may assume it. Its sessions sign requests in place of an access key.
+.TP
 .B HOLDFAST_ADMIN_TOKEN
 The operator token, for the server and for operator commands.
 .PP

@@ -48,6 +48,13 @@ work with the queues of any account. A server with `--dev` accepts any credentia
 `HOLDFAST_CA_FILE`: [TLS](../operations/tls.md). `AWS_SESSION_TOKEN` is sent with the key of the AWS variables, and only with it. Requests to
 an endpoint of AWS are signed for the region in its name.
 
+**Roles.** With `HOLDFAST_ROLE_ARN` and `HOLDFAST_WEB_IDENTITY_TOKEN_FILE`, a command needs no key: it gets
+[sessions of that role](../operations/identity.md#holdfasts-own-clients) from its server, and renews them. This role yields to
+`HOLDFAST_ACCESS_KEY_ID` and to the key of a context in `--context` or `HOLDFAST_CONTEXT`, and goes before other keys. `AWS_ROLE_ARN` with
+`AWS_WEB_IDENTITY_TOKEN_FILE` counts only if there is no key, and `AWS_ENDPOINT_URL_STS`, or else `AWS_ENDPOINT_URL`, has the host and port
+of the server. `AWS_ROLE_SESSION_NAME` names the sessions of both. Neither role is used for SQS at AWS. Backups to S3 read only the `AWS_`
+names, so use the `HOLDFAST_` names where both are needed. The commands that `jobs work` runs inherit the variables, not its session.
+
 **Changes.** Every command that changes something has `--dry-run`, which shows the first change and exits with 0, or is refused as the
 command would be: the server runs the real call up to its first write. A dry run cannot tell whether a quota, a waiting time, an expired
 lease, the state of a job or of a cluster, or a later step would stop the command, and `cluster join --dry-run` does not check the token.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::jobs::{Accepted, submit_objects};
-use client::{CallError, Client};
+use client::{CallError, Client, role_code};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -275,6 +275,10 @@ impl Dispatcher {
         };
         let results = match timeout(CALL_LIMIT, submit_objects(&mut self.client, &queue, &jobs)).await {
             Ok(Ok(results)) => results,
+            // The rows were not sent, so the status is not about them.
+            Ok(Err(error)) if role_code(error.code()).is_some() => {
+                return self.pause(round, queue, error.code(), error.to_string());
+            }
             // A proxy's body limit or the account's quota may still have room for fewer rows.
             Ok(Err(CallError::Refused {
                 status: 413 | 429, ..

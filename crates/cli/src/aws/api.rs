@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use client::{CallError, Client, Credentials, Element, Endpoint, SessionToken};
+use client::{CallError, Client, Credentials, Element, Endpoint, TokenSource};
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
@@ -35,14 +35,14 @@ impl Api {
         service: &'static Service,
         endpoint: Endpoint,
         credentials: Credentials,
-        session_token: Option<SessionToken>,
+        session_token: Option<TokenSource>,
         patience: Duration,
     ) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let endpoint = Arc::new(endpoint);
         let client = {
             let _in_runtime = runtime.enter();
-            Client::new(Arc::clone(&endpoint), credentials).with_session_token(session_token)
+            Client::new(Arc::clone(&endpoint), credentials).with_token_source(session_token)
         };
         Ok(Self {
             endpoint,

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use client::{CallError, Endpoint};
+use client::{CallError, Endpoint, role_code};
 
 use super::api::Api;
 use super::arguments::{GLOBALS, Options};
@@ -190,6 +190,9 @@ fn call(
 fn failure(error: &CallError, action: &str, endpoint: &Endpoint) -> Exit {
     Exit::failed(match error {
         CallError::Refused { code, message, .. } => {
+            let (code, action) = role_code(code).map_or((code.as_str(), action), |code| {
+                (code, "AssumeRoleWithWebIdentity")
+            });
             format!("An error occurred ({code}) when calling the {action} operation: {message}")
         }
         CallError::NoAnswer {

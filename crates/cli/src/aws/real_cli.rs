@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, path};
 
+use client::TokenSource;
+
 use super::arguments::Options;
 use super::exit::Exit;
 use super::profile::Variables;
@@ -82,7 +84,7 @@ impl RealCli {
             .env("AWS_DEFAULT_REGION", key.region)
             .env("AWS_ACCESS_KEY_ID", key.access_key_id)
             .env("AWS_SECRET_ACCESS_KEY", key.secret_access_key);
-        if let Some(token) = settings.session_token {
+        if let Some(TokenSource::Fixed(token)) = settings.session_token {
             command.env("AWS_SESSION_TOKEN", token.as_str());
         }
         Ok(command)

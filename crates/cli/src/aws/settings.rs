@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use client::{Credentials, Endpoint, SessionToken};
+use client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
 
 use super::arguments::Options;
 use super::exit::Exit;
@@ -22,7 +22,8 @@ const FALLBACK_REGIONS: [&str; 3] = [
 pub(super) struct Settings {
     pub(super) endpoint: Endpoint,
     pub(super) credentials: Credentials,
-    pub(super) session_token: Option<SessionToken>,
+    /// The token of a temporary key, or the role that replaces the key.
+    pub(super) session_token: Option<TokenSource>,
     pub(super) output: Option<String>,
     /// Whether binary values are given in base64, as version 2 of the AWS CLI expects them.
     pub(super) is_base64: bool,
@@ -42,6 +43,11 @@ impl Settings {
             .unwrap_or_else(|| local_url(variable));
         let mut endpoint = Endpoint::typed(&url)
             .map_err(|cause| Exit::failed(format!("Invalid endpoint: {url}: {cause}")))?;
+        let in_profile = |name: &str| profile.setting(name).filter(|value| !value.is_empty());
+        let (role_of_variables, role_of_profile) = (
+            WebIdentity::of_aws_variables(&endpoint, variable),
+            WebIdentity::of_aws_profile(&endpoint, variable, &in_profile),
+        );
         // These names stand for this machine, but only a public name server says so.
         if format!(".{}", endpoint.address.0).ends_with(".localhost.localstack.cloud") {
             "127.0.0.1".clone_into(&mut endpoint.address.0);
@@ -51,11 +57,13 @@ impl Settings {
             key(&|name| variable(&name.to_uppercase())),
             key(&|name| profile.setting(name)),
         );
-        let found = if globals.has("profile") {
-            of_profile.or(of_variables)
+        let (found, role) = if globals.has("profile") {
+            let of_variables = of_variables.filter(|_| role_of_profile.is_none());
+            (of_profile.or(of_variables), role_of_profile.or(role_of_variables))
         } else {
-            of_variables.or(of_profile)
+            (of_variables.or(of_profile), role_of_variables.or(role_of_profile))
         };
+        let role = role.filter(|_| found.is_none()).map(Role::new);
         let (id, secret, token) = found.unwrap_or_else(|| (KEY.to_owned(), KEY.to_owned(), None));
         let region = setting("region", &["AWS_REGION", "AWS_DEFAULT_REGION"])
             .or_else(|| FALLBACK_REGIONS.into_iter().find_map(variable));
@@ -71,7 +79,9 @@ impl Settings {
         Ok(Self {
             endpoint,
             credentials,
-            session_token: token.flatten(),
+            session_token: role
+                .map(TokenSource::Role)
+                .or(token.flatten().map(TokenSource::Fixed)),
             output: setting("output", &["AWS_DEFAULT_OUTPUT"]),
             is_base64: setting("cli-binary-format", &[]).is_some_and(|format| format == "base64"),
         })

@@ -1,12 +1,13 @@
 //! The queue of a run: made for it and deleted after it, or one that the user named, which must be empty.
 
 use bytes::Bytes;
-use client::{Action, CallError, Client};
+use client::{Action, CallError, Client, bare_code, role_code};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::answer;
 use super::target::Target;
+use crate::connection::refusal::failure_of;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::QueueArg;
 
@@ -137,7 +138,16 @@ async fn call<T: for<'a> Deserialize<'a>>(
 
 /// Says why a run could not begin.
 fn refused(what: &str, target: &Target, error: &CallError) -> Failure {
+    let what = format!("{what} on {}", target.endpoint);
     let (kind, hint) = match error {
+        CallError::Refused {
+            code,
+            message,
+            reason,
+            ..
+        } if is_about_session(code) => {
+            return failure_of(&what, code, *reason, message, &Value::Null);
+        }
         CallError::Refused {
             status: 401 | 403, ..
         } => (
@@ -155,8 +165,11 @@ fn refused(what: &str, target: &Target, error: &CallError) -> Failure {
             (Kind::Failed, "check that --endpoint is the URL of an SQS API")
         }
     };
-    let what = format!("{what} on {}", target.endpoint);
     Failure::new(kind, what, error.to_string(), hint)
+}
+
+fn is_about_session(code: &str) -> bool {
+    role_code(code).is_some() || matches!(bare_code(code), "ExpiredToken" | "IDPCommunicationError")
 }
 
 fn is_missing_queue(code: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use client::{Client, Credentials, Endpoint};
+use client::{Client, Credentials, Endpoint, TokenSource};
 
 use super::arguments::Arguments;
 use super::cpu::of_process;
@@ -14,6 +14,7 @@ use crate::invocation::failure::{Failure, Kind};
 pub(crate) struct Target {
     pub(crate) endpoint: Arc<Endpoint>,
     pub(crate) credentials: Credentials,
+    pub(crate) token_source: Option<TokenSource>,
     /// None for a queue of the run's own.
     pub(crate) queue: Option<String>,
     /// The process of the server, if it is on this machine and its processor time is wanted.
@@ -38,6 +39,7 @@ impl Target {
         Ok(Self {
             endpoint: Arc::new(access.endpoint),
             credentials: access.credentials,
+            token_source: access.session_token,
             queue: arguments.queue.clone(),
             pid: arguments.server_pid,
         })
@@ -45,5 +47,6 @@ impl Target {
 
     pub(crate) fn client(&self) -> Client {
         Client::new(Arc::clone(&self.endpoint), self.credentials.clone())
+            .with_token_source(self.token_source.clone())
     }
 }

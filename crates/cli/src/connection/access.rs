@@ -4,9 +4,10 @@
 //! variables of other programs, the current context, and what a development server takes.
 
 use std::env;
+use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
-use client::{Credentials, Endpoint, SessionToken};
+use client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
 
 use crate::connection::context::{Context, Contexts, path};
 use crate::invocation::failure::{Failure, Kind};
@@ -42,11 +43,14 @@ pub(crate) struct Access {
     pub(crate) origin: String,
     /// Whether nothing named it.
     pub(crate) is_default: bool,
+    /// With a role, only the region is used for signing, and the role's ARN stands for the key id in messages.
     pub(crate) credentials: Credentials,
-    /// The token that was named together with the key, if that is a temporary one.
-    pub(crate) session_token: Option<SessionToken>,
-    /// Whether somebody named a key, and not only what a development server takes.
+    /// The token that was named together with a temporary key, or the role that brings both.
+    pub(crate) session_token: Option<TokenSource>,
+    /// Whether somebody named a key or a role, and not only what a development server takes.
     pub(crate) has_key: bool,
+    /// Whether the only credentials are a role that is meant for another STS.
+    pub(crate) ignores_role: bool,
     /// What operators prove themselves with.
     pub(crate) admin_token: Option<String>,
 }
@@ -93,13 +97,15 @@ impl Access {
         let ours = places.iter().filter(|place| place.is_ours);
         let by_nearness = || ours.clone().chain(named.map(|(place, _)| place)).chain(&places);
         let with_key = by_nearness().find(|place| place.key.is_some());
+        let role = role(with_key, &endpoint, &variable)?;
+        let with_key = with_key.filter(|_| role.is_none());
         let key = with_key.and_then(|place| place.key.clone());
         let token = with_key
             .and_then(|place| place.session_token.clone())
             .map(SessionToken::new);
-        let has_key = key.is_some();
+        let has_key = key.is_some() || role.is_some();
         let region = by_nearness().find_map(|place| place.region.clone());
-        let credentials = Credentials::new(key, endpoint.aws_region().map(str::to_owned).or(region));
+        let mut credentials = Credentials::new(key, endpoint.aws_region().map(str::to_owned).or(region));
         if !credentials.is_usable() || token == Some(None) {
             return Err(Failure::new(
                 Kind::Usage,
@@ -107,6 +113,11 @@ impl Access {
                 "an access key id, a session token and a region can only have printable ASCII characters, without spaces",
                 "remove spaces and line breaks from them",
             ));
+        }
+        if let Some(role) = &role {
+            role.identity()
+                .role_arn()
+                .clone_into(&mut credentials.access_key_id);
         }
         let admin_token = places.iter().find_map(|place| {
             // Nobody named this context now: its token is not for other machines.
@@ -128,10 +139,60 @@ impl Access {
             is_default: origin.is_none(),
             origin: origin.unwrap_or_else(|| "the default".to_owned()),
             credentials,
-            session_token: token.flatten(),
+            session_token: role
+                .map(TokenSource::Role)
+                .or(token.flatten().map(TokenSource::Fixed)),
             has_key,
+            ignores_role: !has_key && variable("AWS_ROLE_ARN").is_some(),
         })
     }
+
+    /// Returns the role whose sessions sign.
+    pub(crate) const fn role(&self) -> Option<&Role> {
+        match &self.session_token {
+            Some(TokenSource::Role(role)) => Some(role),
+            Some(TokenSource::Fixed(_)) | None => None,
+        }
+    }
+}
+
+/// Returns the role that signs in place of the nearest key. That of `HOLDFAST_*` yields to a key that is meant for Holdfast now, and
+/// that of `AWS_*` to any key.
+fn role(
+    with_key: Option<&Place>,
+    endpoint: &Endpoint,
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<Option<Role>, Failure> {
+    if with_key.is_some_and(|place| place.is_ours) {
+        return Ok(None);
+    }
+    let own = WebIdentity::of_own_variables(endpoint, variable).map_err(|cause| {
+        Failure::new(
+            Kind::Usage,
+            "the role is incomplete",
+            cause,
+            "set both, or unset both",
+        )
+    })?;
+    let of_aws = || WebIdentity::of_aws_variables(endpoint, variable).filter(|_| with_key.is_none());
+    Ok(own
+        .or_else(of_aws)
+        .map(|identity| shared_role(endpoint, identity)))
+}
+
+/// A verb looks up its access for each connection. All that go to one server share one session.
+fn shared_role(endpoint: &Endpoint, identity: WebIdentity) -> Role {
+    static ROLES: Mutex<Vec<(Endpoint, Role)>> = Mutex::new(Vec::new());
+    let mut roles = ROLES.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, role)) = roles
+        .iter()
+        .find(|(at, role)| at == endpoint && *role.identity() == identity)
+    {
+        return role.clone();
+    }
+    let role = Role::new(identity);
+    roles.push((endpoint.clone(), role.clone()));
+    role
 }
 
 /// The addresses of [`Access`].
@@ -446,6 +507,40 @@ mod tests {
             &[("HOLDFAST_ENDPOINT", ""), aws],
             "",
             ["http://aws:1", "holdfast", "us-east-1", ""],
+        );
+    }
+
+    #[test]
+    fn a_role_has_its_place_among_the_keys() {
+        let own = [
+            ("HOLDFAST_ROLE_ARN", "own-role"),
+            ("HOLDFAST_WEB_IDENTITY_TOKEN_FILE", "f"),
+        ];
+        let own_key = [
+            ("HOLDFAST_ACCESS_KEY_ID", "k"),
+            ("HOLDFAST_SECRET_ACCESS_KEY", "s"),
+        ];
+        let aws = [("AWS_ROLE_ARN", "aws-role"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "f")];
+        let aws_key = [("AWS_ACCESS_KEY_ID", "k-aws"), ("AWS_SECRET_ACCESS_KEY", "s")];
+        let check = |flags, set: &[[(&str, &str); 2]], current, expected: &str| {
+            let set = [set.as_flattened(), &[("AWS_ENDPOINT_URL_STS", Endpoint::DEFAULT)]].concat();
+            assert_eq!(
+                found(flags, &set, current).unwrap()[1],
+                expected,
+                "{flags:?} {set:?}"
+            );
+        };
+        check(["", ""], &[own_key, own], "", "k");
+        check(["", "one"], &[own], "", "k-one");
+        check(["", ""], &[own, aws_key, aws], "one", "own-role");
+        check(["", ""], &[aws_key, aws], "", "k-aws");
+        check(["", ""], &[aws], "", "aws-role");
+        check(["http://f:1", ""], &[aws], "", "holdfast");
+        check(
+            ["https://sqs.eu-west-1.amazonaws.com", ""],
+            &[own, aws_key],
+            "",
+            "k-aws",
         );
     }
 

@@ -4,14 +4,18 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::os::unix::process::CommandExt;
 use std::process::{self, ExitCode};
+use std::sync::Arc;
 use std::time::Duration;
+use std::{env, path};
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
-use client::named_authorities;
+use client::{CallError, TokenSource, named_authorities};
 use serde_json::{Map, Value, json};
+use tokio::runtime::Builder;
 
 use crate::connection::access::{Access, Target};
-use crate::connection::ports;
+use crate::connection::refusal::failure_of;
+use crate::connection::{control, ports};
 use crate::display::output::{complain, print};
 use crate::display::shell::Shell;
 use crate::invocation::failure::{Failure, Kind, finish};
@@ -24,7 +28,8 @@ Examples:
   holdfast env --shell dotenv > .env
 
 The output contains the secret of the key. Without --all-services, only SQS and SNS clients are redirected. Version 1 of the
-AWS CLI ignores these variables: see `holdfast aws --help`.
+AWS CLI ignores these variables: see `holdfast aws --help`. With a role, the output names the role and its token file in place of a
+key, and redirects STS too.
 
 Exit codes: 0 done, 2 invalid argument or setting, 4 no such context, 5 or 7 the server's data port cannot be found.";
 
@@ -136,7 +141,7 @@ fn assignment(shell: Shell, name: &str, value: &str) -> Result<String, Failure> 
 pub fn run_aws(matches: &ArgMatches) -> ExitCode {
     let Aws { target, arguments } =
         Aws::from_arg_matches(matches).expect("the matches are those of this command");
-    let access = match found(&target) {
+    let access = match found(&target).and_then(with_session) {
         Ok(access) => access,
         Err(failure) => return failure.report(false),
     };
@@ -167,6 +172,44 @@ fn found(target: &Target) -> Result<Access, Failure> {
     Ok(access)
 }
 
+/// Replaces a role by one of its sessions. An older AWS CLI would take the role's token to the STS of AWS.
+fn with_session(mut access: Access) -> Result<Access, Failure> {
+    let Some(role) = access.role() else {
+        return Ok(access);
+    };
+    let what = "cannot get a session";
+    let runtime = Builder::new_current_thread().build().map_err(|error| {
+        Failure::new(
+            Kind::Failed,
+            what,
+            error.to_string(),
+            "check the limits of this shell: ulimit -a",
+        )
+    })?;
+    let session = runtime.block_on(role.session(&Arc::new(access.endpoint.clone())));
+    let session = session.map_err(|error| match error {
+        CallError::Refused {
+            code,
+            message,
+            reason,
+            ..
+        } => failure_of(what, &code, reason, &message, &Value::Null),
+        error @ (CallError::NoAnswer { .. } | CallError::Unreadable(_)) => {
+            control::unavailable(&access.endpoint, error.to_string())
+        }
+    })?;
+    access
+        .credentials
+        .access_key_id
+        .clone_from(&session.access_key_id);
+    access
+        .credentials
+        .secret_access_key
+        .clone_from(&session.secret_access_key);
+    access.session_token = Some(TokenSource::Fixed(session.token.clone()));
+    Ok(access)
+}
+
 /// Returns what the SDKs of AWS read.
 fn variables(access: &Access) -> Vec<(&'static str, String)> {
     let (endpoint, credentials) = (access.endpoint.to_string(), &access.credentials);
@@ -177,14 +220,40 @@ fn variables(access: &Access) -> Vec<(&'static str, String)> {
         ("AWS_ENDPOINT_URL_SNS", endpoint),
         ("AWS_REGION", credentials.region.clone()),
         ("AWS_DEFAULT_REGION", credentials.region.clone()),
-        ("AWS_ACCESS_KEY_ID", credentials.access_key_id.clone()),
-        ("AWS_SECRET_ACCESS_KEY", credentials.secret_access_key.clone()),
     ];
-    let token = access.session_token.as_ref();
-    variables.extend(token.map(|token| ("AWS_SESSION_TOKEN", token.as_str().to_owned())));
+    variables.extend(credential_variables(access));
     // Node.js has a variable of its own.
     for name in ["AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"] {
         variables.extend(authorities.clone().map(|file| (name, file)));
+    }
+    variables
+}
+
+fn credential_variables(access: &Access) -> Vec<(&'static str, String)> {
+    let mut variables = vec![
+        ("AWS_ACCESS_KEY_ID", access.credentials.access_key_id.clone()),
+        (
+            "AWS_SECRET_ACCESS_KEY",
+            access.credentials.secret_access_key.clone(),
+        ),
+    ];
+    match &access.session_token {
+        Some(TokenSource::Fixed(token)) => variables.push(("AWS_SESSION_TOKEN", token.as_str().to_owned())),
+        Some(TokenSource::Role(role)) => {
+            // A key in the environment would go before the role. SDKs skip an empty one.
+            variables.retain_mut(|(name, value)| {
+                value.clear();
+                env::var_os(*name).is_some()
+            });
+            let file = role.identity().token_file();
+            let file = path::absolute(file).unwrap_or_else(|_| file.to_owned());
+            variables.extend([
+                ("AWS_ENDPOINT_URL_STS", access.endpoint.to_string()),
+                ("AWS_ROLE_ARN", role.identity().role_arn().to_owned()),
+                ("AWS_WEB_IDENTITY_TOKEN_FILE", file.display().to_string()),
+            ]);
+        }
+        None => {}
     }
     variables
 }

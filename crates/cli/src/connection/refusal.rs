@@ -1,9 +1,10 @@
 //! What a refusal of SQS or SNS means to the one who asked: how the verb ends, and what to try.
 
-use client::{bare_code, parameter_of};
+use client::{bare_code, parameter_of, role_code, role_hint};
 use serde_json::Value;
 use types::Reason;
 
+use crate::connection::access::Access;
 use crate::connection::valid_values;
 use crate::display::shell::quote;
 use crate::invocation::failure::{Failure, Kind};
@@ -11,8 +12,10 @@ use crate::invocation::failure::{Failure, Kind};
 /// What to try when a server does not know a REST call.
 pub(crate) const NO_JOBS_OR_TOPICS: &str =
     "upgrade the server if its version has no jobs and topics; behind a proxy, check that all paths reach it";
+/// How the key ids of role sessions begin.
+const SESSION_KEY_PREFIX: &str = "HFSA";
 
-/// Returns the failure for an error of SQS or SNS. `input` is that of the call.
+/// Returns the failure for an error of SQS, SNS or STS. `input` is that of the call.
 pub(crate) fn failure_of(
     what: &str,
     code: &str,
@@ -20,6 +23,10 @@ pub(crate) fn failure_of(
     message: &str,
     input: &Value,
 ) -> Failure {
+    if let Some(of_sts) = role_code(code) {
+        let cause = format!("{of_sts}: {message}");
+        return Failure::new(Kind::Auth, what, cause, role_hint(of_sts)).with_code(code, None);
+    }
     let kind = match reason {
         Some(Reason::AlreadyExists | Reason::TaskRunning) => Kind::Precondition,
         Some(_) | None => kind_of(code),
@@ -29,6 +36,32 @@ pub(crate) fn failure_of(
         None => hint_of_code(bare_code(code), parameter_of(code, message), input),
     };
     Failure::new(kind, what, format!("{code}: {message}"), hint).with_code(code, reason)
+}
+
+/// Returns what to try about a refusal, if that differs for the sessions of roles.
+pub(crate) fn session_hint(failure: &Failure, access: &Access) -> Option<&'static str> {
+    let has_role = access.role().is_some();
+    let is_session = has_role || access.credentials.access_key_id.starts_with(SESSION_KEY_PREFIX);
+    Some(match failure.code() {
+        _ if failure.reason().is_some() => return None,
+        "AccessDenied" | "AuthorizationError" if is_session => {
+            "use a role that has this permission; operators can see the scopes with `holdfast role list --tenant ACCOUNT`"
+        }
+        "ExpiredToken" | "InvalidClientTokenId" | "UnrecognizedClient" if has_role => {
+            "the server refuses a session that it has just given: check that all nodes have the same time and auth.seal_key"
+        }
+        "SignatureDoesNotMatch" | "InvalidSignature" if has_role => {
+            "set HOLDFAST_REGION to the server's region, and check the clock: holdfast doctor"
+        }
+        "InvalidClientTokenId" | "UnrecognizedClient" if is_session => {
+            "give this temporary key as AWS_ACCESS_KEY_ID, with its own AWS_SESSION_TOKEN; if its role was deleted, get a new session"
+        }
+        "InvalidClientTokenId" | "UnrecognizedClient" if access.ignores_role => {
+            "AWS_ROLE_ARN counts only with AWS_WEB_IDENTITY_TOKEN_FILE, and if AWS_ENDPOINT_URL_STS names this server; or set \
+             HOLDFAST_ROLE_ARN and HOLDFAST_WEB_IDENTITY_TOKEN_FILE, or an access key of this server"
+        }
+        _ => return None,
+    })
 }
 
 /// Returns how a command ends that was refused with this code.
@@ -56,6 +89,8 @@ pub(crate) fn kind_of(code: &str) -> Kind {
         | "IncompleteSignature" => Kind::Auth,
         "ServiceUnavailable" | "Throttling" | "RequestThrottled" | "InternalFailure" | "Throttled"
         | "InternalError" => Kind::Unavailable,
+        // The server has no keys of the issuer yet.
+        "IDPCommunicationError" => Kind::Unavailable,
         // Codes of AWS and other servers, and the answers of a proxy whose server is away.
         "KmsThrottled"
         | "KMS.Throttling"
@@ -107,7 +142,13 @@ fn hint_of_reason(reason: Reason, input: &Value) -> String {
 fn hint_of_code(code: &str, parameter: Option<&str>, input: &Value) -> String {
     let queue = queue_in(input);
     let hint = match code {
-        "ExpiredToken" => "renew the temporary key and its session token, then try again",
+        "ExpiredToken" => {
+            "renew the temporary key and its session token, then try again; at a Holdfast server, HOLDFAST_ROLE_ARN with \
+             HOLDFAST_WEB_IDENTITY_TOKEN_FILE does that by itself"
+        }
+        "IDPCommunicationError" => {
+            "try again in a moment; operators can see why the issuer's keys are missing: holdfast role issuers"
+        }
         "RequestExpired" => "synchronize the clocks of this machine and the server with NTP: holdfast doctor",
         "QueueNameExists" | "QueueAlreadyExists" => {
             return format!(

@@ -8,7 +8,9 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use client::{Action, CallError, Client, Credentials, Endpoint, Method};
+use client::{
+    Action, CallError, Client, Credentials, Endpoint, Method, TokenSource, UNUSABLE_TOKEN_FILE, role_code,
+};
 use serde_json::{Map, Value, json};
 use tokio::runtime::{Builder, Runtime};
 use types::Reason;
@@ -19,7 +21,7 @@ use crate::connection::operator::{Operator, OperatorOptions, items, part};
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe;
-use crate::connection::refusal::{NO_JOBS_OR_TOPICS, failure_of};
+use crate::connection::refusal::{NO_JOBS_OR_TOPICS, failure_of, session_hint};
 use crate::display::suggestion::suggestion;
 use crate::display::terminal::escape;
 use crate::invocation::dry_run;
@@ -116,6 +118,22 @@ impl Account {
             true => sole_account(&operator, &format!("cannot look up queue {queue}")),
             false => Ok(DEFAULT_ACCOUNT.to_owned()),
         }
+    }
+}
+
+/// The data port and who signs there, for a verb that has clients of its own.
+#[derive(Debug, Clone)]
+pub(crate) struct SqsAccess {
+    pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) credentials: Credentials,
+    pub(crate) token_source: Option<TokenSource>,
+}
+
+impl SqsAccess {
+    /// Makes a client. Must be called inside a runtime.
+    pub(crate) fn client(&self) -> Client {
+        Client::new(Arc::clone(&self.endpoint), self.credentials.clone())
+            .with_token_source(self.token_source.clone())
     }
 }
 
@@ -329,7 +347,12 @@ impl Session {
         let answer = self
             .runtime
             .block_on(self.client.rest_response(name, path, body.into()));
-        let response = answer.map_err(|error| control::unavailable(&self.endpoint, error.to_string()))?;
+        let response = answer.map_err(|error| match error {
+            CallError::Refused { .. } => self.refused("cannot get a session", &error, &Value::Null),
+            CallError::NoAnswer { .. } | CallError::Unreadable(_) => {
+                control::unavailable(&self.endpoint, error.to_string())
+            }
+        })?;
         control::read_response(&self.endpoint, &response)
     }
 
@@ -341,7 +364,7 @@ impl Session {
         queue: &str,
     ) -> Result<bool, Failure> {
         let says_so = |failure: &Failure| is_unknown_key(failure.code());
-        if says_so(failure) || failure.kind != Kind::Auth {
+        if says_so(failure) || failure.kind != Kind::Auth || self.access.role().is_some() {
             return Ok(says_so(failure));
         }
         // The server checks the region before the key, and a key of AWS often comes with another region.
@@ -367,12 +390,22 @@ impl Session {
     }
 
     /// Returns the SQS port and the key, for a verb with its own client. If the server is down, the endpoint stays as given.
-    pub(crate) fn sqs_access(mut self) -> Result<(Arc<Endpoint>, Credentials), Failure> {
+    pub(crate) fn sqs_access(mut self) -> Result<SqsAccess, Failure> {
         let probe = self.client.call(Action::ListQueues, r#"{"MaxResults":1}"#.into());
-        if is_no_api(&self.runtime.block_on(probe)) {
+        let answer = self.runtime.block_on(probe);
+        if let Err(error) = &answer
+            && role_code(error.code()) == Some(UNUSABLE_TOKEN_FILE)
+        {
+            return Err(self.refused("cannot get a session", error, &Value::Null));
+        }
+        if is_no_api(&answer) {
             self.find_api()?;
         }
-        Ok((self.endpoint, self.credentials))
+        Ok(SqsAccess {
+            endpoint: self.endpoint,
+            credentials: self.credentials,
+            token_source: self.access.session_token,
+        })
     }
 
     /// Remembers the account in a URL or ARN, in case nothing else chooses one.
@@ -472,10 +505,12 @@ impl Session {
                     failure.hint = self.near(wanted, input);
                 } else if failure.kind == Kind::Auth && self.endpoint.aws_region().is_some() {
                     AWS_KEY_HINT.clone_into(&mut failure.hint);
+                } else if let Some(hint) = session_hint(&failure, &self.access) {
+                    hint.clone_into(&mut failure.hint);
                 } else if is_unknown_key(code) && self.access.admin_token.is_some() {
                     KEY_OR_TOKEN_HINT.clone_into(&mut failure.hint);
                 }
-                if failure.kind == Kind::Auth && !failure.is_denied() {
+                if failure.kind == Kind::Auth && !failure.is_denied() && role_code(code).is_none() {
                     "the server does not accept the key".clone_into(&mut failure.what);
                 }
                 failure
@@ -578,7 +613,7 @@ fn with_reachable_urls(mut output: Value, named: &Endpoint, control: &Endpoint) 
 /// Makes a client, whose timers are those of the runtime.
 fn client(runtime: &Runtime, endpoint: &Arc<Endpoint>, credentials: &Credentials, access: &Access) -> Client {
     let _in_time = runtime.enter();
-    Client::new(Arc::clone(endpoint), credentials.clone()).with_session_token(access.session_token.clone())
+    Client::new(Arc::clone(endpoint), credentials.clone()).with_token_source(access.session_token.clone())
 }
 
 /// Whether a server on this machine does not listen yet, or is not ready. It has not carried out the call then.
@@ -594,7 +629,7 @@ fn may_be_starting(endpoint: &Endpoint, result: &Result<bytes::Bytes, CallError>
 
 /// Whether a control port has answered, and not the API.
 fn is_no_api(result: &Result<bytes::Bytes, CallError>) -> bool {
-    matches!(result, Err(CallError::Refused { status: 404 | 405, code, .. }) if code.starts_with("HTTP "))
+    matches!(result, Err(CallError::Refused { status: 404 | 405, code, .. }) if role_code(code).unwrap_or(code).starts_with("HTTP "))
 }
 
 /// Whether nobody has the key that signed: an operator may have none.

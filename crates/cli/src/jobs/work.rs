@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, value_parser};
-use client::Method;
+use client::{Method, TokenSource};
 use holdfast_worker::{Client, Error, Event, Handler, Worker, stop_signal};
 use serde_json::json;
 use tokio::runtime::Builder;
@@ -143,9 +143,14 @@ fn connect(arguments: &Arguments, common: &Common) -> Result<(Client, Vec<String
     {
         return Err(failure);
     }
-    let (endpoint, credentials) = session.sqs_access()?;
-    let client = Client::new(endpoint.as_ref().clone(), credentials).map_err(cannot_work)?;
-    Ok((client, queues))
+    let access = session.sqs_access()?;
+    let client = Client::new(access.endpoint.as_ref().clone(), access.credentials);
+    let client = client.and_then(|client| match access.token_source {
+        Some(TokenSource::Fixed(token)) => client.with_session_token(token.as_str()),
+        Some(TokenSource::Role(role)) => Ok(client.with_web_identity(role.identity().clone())),
+        None => Ok(client),
+    });
+    Ok((client.map_err(cannot_work)?, queues))
 }
 
 async fn work(
@@ -282,6 +287,8 @@ fn cannot_work(error: Error) -> Failure {
     let kind = match refusal.code.as_str() {
         "not_found" => Kind::NotFound,
         "access_denied" => Kind::Auth,
+        // Only the codes of STS begin with a capital letter.
+        code if code.starts_with(char::is_uppercase) => Kind::Auth,
         _ => Kind::Failed,
     };
     Failure::new(kind, what, refusal.to_string(), refusal.hint)

@@ -60,10 +60,9 @@ impl Dispatch {
             account: Account::default(),
             json: as_json,
         };
-        let (endpoint, credentials) = Session::open(&common)?.sqs_access()?;
+        let access = Session::open(&common)?.sqs_access()?;
         runtime.block_on(async {
-            let client = Client::new(Arc::clone(&endpoint), credentials);
-            self.dispatch(client, &endpoint.to_string(), database, as_json)
+            self.dispatch(access.client(), &access.endpoint.to_string(), database, as_json)
                 .await
         })
     }

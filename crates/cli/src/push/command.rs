@@ -90,8 +90,7 @@ fn push(arguments: &Arguments) -> Result<(), Failure> {
     let function = Function::new(&arguments.url, &arguments.header, arguments.timeout)?;
     let mut session = Session::open(&arguments.common)?;
     let queue = Arc::new(Queue::find(&mut session, &arguments.queue)?);
-    let token = session.access.session_token.clone();
-    let (endpoint, credentials) = session.sqs_access()?;
+    let access = session.sqs_access()?;
     let shared = Arc::new(Shared {
         function,
         batch: arguments.batch,
@@ -108,8 +107,7 @@ fn push(arguments: &Arguments) -> Result<(), Failure> {
         let signal = stop_signal().map_err(cannot_start)?;
         let mut lanes = JoinSet::new();
         for number in 0..arguments.concurrency {
-            let client = client::Client::new(endpoint.clone(), credentials.clone());
-            let consumer = Consumer::new(client.with_session_token(token.clone()), queue.clone());
+            let consumer = Consumer::new(access.client(), queue.clone());
             lanes.spawn(Lane::new(number, consumer, shared.clone()).run());
         }
         let ended = tokio::select! {

@@ -1,16 +1,16 @@
-//! REST calls with TinyMQ's token, or else with an access key.
+//! REST calls with TinyMQ's token, or else with an access key or a role.
 
 use std::error::Error;
+use std::mem;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use client::{Client, Endpoint, Stream, full_text};
+use client::{CallError, Client, Credentials, Endpoint, Stream, full_text};
 use http::header::AUTHORIZATION;
-use http::{HeaderValue, Method, Request};
-use http_body_util::{BodyExt, Full};
+use http::{HeaderValue, Method, Response};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use crate::connection::access::{Access, Target, trimmed};
 use crate::connection::control;
+use crate::connection::refusal::failure_of;
 use crate::invocation::failure::{Failure, Kind};
 
 /// Longer than a consume waits, and than a stream stays quiet.
@@ -47,8 +48,13 @@ impl Server {
             )
         })?;
         let endpoint = Arc::new(access.endpoint);
+        let client = match token {
+            // The token replaces the signature, so no key or session is needed.
+            Some(_) => Client::new(endpoint.clone(), Credentials::new(None, None)),
+            None => Client::new(endpoint.clone(), access.credentials).with_token_source(access.session_token),
+        };
         Ok(Self {
-            client: Client::new(endpoint.clone(), access.credentials),
+            client,
             endpoint,
             token,
         })
@@ -67,16 +73,18 @@ impl Server {
         path: &str,
         show: impl Fn(&Value) -> ControlFlow<ExitCode>,
     ) -> Result<ExitCode, Failure> {
-        let (mut body, mut pending) = (self.begin(Method::GET, path, String::new()).await?, Vec::new());
-        while let Some(frame) = self.wait(async { body.frame().await.transpose() }).await? {
-            pending.extend(frame.into_data().unwrap_or_default());
-            while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
-                let line = Vec::from_iter(pending.drain(..=end));
-                if let Some(Ok(event)) = line.strip_prefix(b"data: ").map(serde_json::from_slice)
-                    && let ControlFlow::Break(code) = show(&event)
-                {
-                    return Ok(code);
-                }
+        let mut body = self.begin(Method::GET, path, String::new()).await?;
+        loop {
+            if let ControlFlow::Break(code) = self.read_events(body, &show).await? {
+                return Ok(code);
+            }
+            // A stream ends with the session of its role. If there is a new session by now, that was the cause.
+            let Some(ended) = self.client.session().cloned() else {
+                break;
+            };
+            body = self.begin(Method::GET, path, String::new()).await?;
+            if self.client.session().is_some_and(|now| Arc::ptr_eq(now, &ended)) {
+                break;
             }
         }
         let cause = "the server is stopping, the topic was deleted, or the key has lost access";
@@ -88,12 +96,57 @@ impl Server {
         ))
     }
 
+    async fn read_events(
+        &self,
+        mut body: Incoming,
+        show: &impl Fn(&Value) -> ControlFlow<ExitCode>,
+    ) -> Result<ControlFlow<ExitCode>, Failure> {
+        let mut pending = Vec::new();
+        while let Some(frame) = self.wait(async { body.frame().await.transpose() }).await? {
+            pending.extend(frame.into_data().unwrap_or_default());
+            while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
+                let line = Vec::from_iter(pending.drain(..=end));
+                if let Some(Ok(event)) = line.strip_prefix(b"data: ").map(serde_json::from_slice)
+                    && let ControlFlow::Break(code) = show(&event)
+                {
+                    return Ok(ControlFlow::Break(code));
+                }
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
     /// Sends a request, and returns the unread body of an answer that is no refusal.
     async fn begin(&mut self, method: Method, path: &str, body: String) -> Result<Incoming, Failure> {
-        let mut request: Request<Full<Bytes>> = self
-            .client
-            .rest_request(method, path, body.into())
-            .map_err(|error| self.unavailable(&error))?;
+        let mut may_renew = true;
+        loop {
+            let (head, answer) = self.send(method.clone(), path, body.clone()).await?.into_parts();
+            if head.status.is_success() {
+                return Ok(answer);
+            }
+            let answer = self.wait(answer.collect()).await?.to_bytes();
+            if mem::take(&mut may_renew) {
+                let is_renewed = self.client.renew_after(head.status, &answer).await;
+                if is_renewed.map_err(|error| self.unsigned(&error))? {
+                    continue;
+                }
+            }
+            return Err(control::refusal(
+                &self.endpoint,
+                head.status,
+                &serde_json::from_slice(&answer).unwrap_or_default(),
+            ));
+        }
+    }
+
+    async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Response<Incoming>, Failure> {
+        let request = self.client.rest_request(method, path, body.into()).await;
+        let mut request = request.map_err(|error| self.unsigned(&error))?;
         request
             .headers_mut()
             .extend(self.token.clone().map(|token| (Some(AUTHORIZATION), token)));
@@ -101,16 +154,20 @@ impl Server {
         let (mut sender, connection) = self.wait(http1::handshake(TokioIo::new(stream))).await?;
         // Its errors also reach the request.
         tokio::spawn(connection);
-        let (head, body) = self.wait(sender.send_request(request)).await?.into_parts();
-        if head.status.is_success() {
-            return Ok(body);
+        self.wait(sender.send_request(request)).await
+    }
+
+    /// Says why a request could not be signed.
+    fn unsigned(&self, error: &CallError) -> Failure {
+        match error {
+            CallError::Refused {
+                code,
+                message,
+                reason,
+                ..
+            } => failure_of("cannot get a session", code, *reason, message, &Value::Null),
+            CallError::NoAnswer { .. } | CallError::Unreadable(_) => self.unavailable(error),
         }
-        let body = self.wait(body.collect()).await?.to_bytes();
-        Err(control::refusal(
-            &self.endpoint,
-            head.status,
-            &serde_json::from_slice(&body).unwrap_or_default(),
-        ))
     }
 
     async fn wait<T>(&self, step: impl Future<Output = Result<T, impl Error>>) -> Result<T, Failure> {
