@@ -25,6 +25,10 @@ pub(crate) static PAGES: &[Page] = &[
         text: include_str!("../../../docs/operations/encryption.md"),
     },
     Page {
+        name: "identity",
+        text: include_str!("../../../docs/operations/identity.md"),
+    },
+    Page {
         name: "jobs",
         text: include_str!("../../../docs/reference/jobs.md"),
     },

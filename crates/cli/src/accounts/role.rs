@@ -17,6 +17,7 @@ use crate::invocation::failure::{Failure, Kind};
 
 const AFTER_HELP: &str = "\
 A workload assumes a role with a token of an issuer in auth.issuers, such as Kubernetes, and needs no access key.
+See `holdfast docs identity`.
 
 Examples:
   holdfast role issuers
