@@ -184,7 +184,13 @@ fn no_call_of_the_admin_api_is_answered_without_the_token() -> Result<()> {
             // Neither nobody nor a client of SQS.
             for token in [None, Some(owner.secret.as_str())] {
                 let (status, document) = call_as(&server, token, &method, &path, &json!({}))?;
-                ensure!(status == 401, "{method} {path}: {status} {document}");
+                // People have no token before they sign in. They learn only the issuers' names, and these bodies are incomplete.
+                let is_expected = match (&*method, &*path) {
+                    ("GET", "/session/issuers") => status == 200 && document == json!({ "issuers": [] }),
+                    ("POST", "/session/sign-in" | "/session/sign-in/finish") => status == 400,
+                    _ => status == 401,
+                };
+                ensure!(is_expected, "{method} {path}: {status} {document}");
                 // Whoever guesses is answered the more slowly the more often, until somebody is right.
                 done(&server, "GET", "/audit", Value::Null)?;
             }
