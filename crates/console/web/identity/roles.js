@@ -77,8 +77,7 @@ function showVariables({ arn, endpoint, region }) {
   const variables = [
     `AWS_ROLE_ARN=${arn}`,
     "AWS_WEB_IDENTITY_TOKEN_FILE=/var/run/secrets/holdfast/token",
-    `AWS_ENDPOINT_URL_STS=${endpoint}`,
-    `AWS_ENDPOINT_URL=${endpoint}`,
+    ...["STS", "SQS", "SNS"].map((service) => `AWS_ENDPOINT_URL_${service}=${endpoint}`),
     `AWS_REGION=${region}`,
     // boto3 reads only this one.
     `AWS_DEFAULT_REGION=${region}`,

@@ -289,11 +289,11 @@ fn nobody_signs_in_with_a_wrong_state_cookie_or_proof() -> Result<()> {
             &|it| it.cookie = it.cookie.replacen('=', "=1", 1),
             "cookie",
         ),
-        ("another proof", &|it| it.proof = "another text", "cookie"),
+        ("another proof", &|it| it.proof = "another text", "proof"),
         (
             "another's answer",
             &|it| it.answer["iss"] = json!("https://other.example"),
-            "issuer",
+            "not come from the issuer",
         ),
     ];
     for (name, change, cause) in cases {
@@ -318,7 +318,8 @@ fn nobody_signs_in_with_a_reused_state_or_nonce() -> Result<()> {
     // The issuer answers the new code with the right nonce, so only the server can refuse it.
     let mut again = first.clone();
     again.answer["code"] = json!(new_code());
-    site.ensure_refused(&again, "state").context("a reused state")?;
+    site.ensure_refused(&again, "used before")
+        .context("a reused state")?;
 
     let mut later = site.begin()?;
     later.claims["nonce"] = json!(first.request["nonce"]);
@@ -337,9 +338,9 @@ fn nobody_signs_in_with_a_wrong_id_token() -> Result<()> {
         (json!({ "aud": AUDIENCE }), "audience"),
         (
             json!({ "aud": [CLIENT, "another-client"], "azp": "another-client" }),
-            "azp",
+            "another client",
         ),
-        (json!({ "iss": "https://other.example" }), "issuer"),
+        (json!({ "iss": "https://other.example" }), "token's issuer"),
         (
             json!({ "iat": now - 900, "nbf": null, "exp": now - 300 }),
             "expired",
@@ -355,7 +356,7 @@ fn nobody_signs_in_with_a_wrong_id_token() -> Result<()> {
     site.ensure_refused(&forged, "signature")?;
     let mut unsigned = site.begin()?;
     unsigned.id_token = Some(signing_input(&json!({ "alg": "none" }), &unsigned.claims) + ".");
-    site.ensure_refused(&unsigned, "alg")
+    site.ensure_refused(&unsigned, "algorithm")
 }
 
 #[test]
