@@ -23,6 +23,7 @@ mod operations;
 mod parts;
 mod protocol;
 mod queues;
+mod roles;
 mod routing;
 mod samples;
 mod schedules;

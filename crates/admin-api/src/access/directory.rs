@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use auth::{AccountRules, Key, ManagedKey, Secret, Verifier};
+use auth::{AccountRules, Key, ManagedKey, Role, Scope, Secret, SessionKey, Verifier};
+use broker::Broker;
 use queue_core::{AccessKey, Operations, OperatorChange, SealChange};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
@@ -29,6 +30,8 @@ pub struct Directory {
     census: watch::Sender<Arc<KeyCensus>>,
     /// Whether another node opens access keys that this one cannot. That is assumed until the nodes have been compared.
     pub(crate) yields: AtomicBool,
+    /// Whether there are roles, and most nodes have another seal key than this one.
+    pub(crate) refuses_sessions: AtomicBool,
     /// When this node last noted each actor, action and target that is noted once a minute.
     pub(crate) readings: Mutex<HashMap<[String; 3], u64>>,
     pub(crate) last_seen: LastSeen,
@@ -54,11 +57,26 @@ impl Directory {
             secrets: Arc::new(secrets),
             census: watch::Sender::default(),
             yields: AtomicBool::new(true),
+            refuses_sessions: AtomicBool::new(false),
             readings: Mutex::default(),
             last_seen: LastSeen::default(),
             said: watch::Sender::default(),
             owes_warning: AtomicBool::new(is_dev),
         }
+    }
+
+    /// Lets the verifier make and accept role sessions. Their key takes both the journal and a seal key: the one tells deployments apart,
+    /// and the other keeps a backup from being enough to make a session. Only a development server does without a seal key.
+    pub fn open_sessions_with(&self, broker: &Broker, is_dev: bool) {
+        let (broker, secrets) = (broker.clone(), Arc::clone(&self.secrets));
+        self.verifier.open_sessions_with(Box::new(move || {
+            let parts = secrets
+                .session_parts()
+                .into_iter()
+                .chain(is_dev.then_some(&[][..]));
+            let derive = |part: &[u8]| broker.derived_key(&[b"role sessions ", part].concat()).ok();
+            parts.filter_map(derive).map(SessionKey::new).collect()
+        }));
     }
 
     /// Returns what operators have said, as far as this node has heard.
@@ -70,9 +88,10 @@ impl Directory {
         Arc::clone(&self.census.borrow())
     }
 
-    /// Whether this node rejects access keys that another node opens, or may open.
+    /// Whether this node rejects access keys that another node opens or may open, or the role sessions of most nodes.
     pub fn is_locked_out(&self) -> bool {
-        self.yields.load(Relaxed) && !self.census.borrow().unreadable.is_empty()
+        (self.yields.load(Relaxed) && !self.census.borrow().unreadable.is_empty())
+            || self.refuses_sessions.load(Relaxed)
     }
 
     /// Takes over what operators have said from now on. If accounts have changed, returns how many of their keys this node
@@ -108,6 +127,14 @@ impl Directory {
                 );
             }
         }
+        if !Arc::ptr_eq(&self.said.borrow().roles, &operations.roles) {
+            let roles = operations.roles.iter().flat_map(|(tenant, roles)| {
+                roles
+                    .iter()
+                    .filter_map(|(name, stored)| role(*tenant, name, stored))
+            });
+            self.verifier.direct_roles(roles);
+        }
         if !Arc::ptr_eq(&self.said.borrow().operators, &operations.operators) {
             self.last_seen.keep(&operations.operators);
         }
@@ -124,24 +151,16 @@ impl Directory {
             *census.opened.entry(seal_key).or_default() += 1;
         }
         let secret = String::from_utf8(secret).ok()?;
-        let mut scopes = Vec::new();
-        for scope in &key.scopes {
-            match scope.parse() {
-                Ok(scope) => scopes.push(scope),
-                Err(reason) => {
-                    // Without it the key could do more than was meant.
-                    warn!(key = id, %reason, "an access key has a scope of a newer version and is rejected");
-                    return None;
-                }
-            }
-        }
+        let scopes = scopes(&key.scopes).inspect_err(|reason| {
+            warn!(key = id, %reason, "an access key has a scope of a newer version and is rejected");
+        });
         Some(ManagedKey {
             key: Key {
                 tenant,
                 access_key_id: id.to_owned(),
                 secret: Secret::new(secret),
             },
-            scopes,
+            scopes: scopes.ok()?,
             expires: key.expires,
         })
     }
@@ -171,6 +190,27 @@ impl Directory {
     }
 }
 
+/// Fails for a scope of a newer version: without it, a key or a role could do more than was meant.
+fn scopes(stored: &[Box<str>]) -> Result<Vec<Scope>, auth::ScopeError> {
+    stored.iter().map(|scope| scope.parse()).collect()
+}
+
+fn role(tenant: TenantId, name: &str, stored: &queue_core::Role) -> Option<Role> {
+    let scopes = scopes(&stored.scopes).inspect_err(|reason| {
+        warn!(account = %tenant, role = name, %reason, "a role has a scope of a newer version and is rejected");
+    });
+    let scopes = scopes.ok()?;
+    Some(Role {
+        tenant,
+        name: name.into(),
+        id: stored.id,
+        issuer: stored.issuer.clone(),
+        subjects: stored.subjects.clone(),
+        scopes: (!scopes.is_empty()).then(|| scopes.into()),
+        session_seconds_max: stored.session_seconds_max,
+    })
+}
+
 /// Whether a change shows in what operators have said.
 fn is_said(said: &Operations, change: &OperatorChange) -> bool {
     let managed = |tenant: &TenantId| said.tenants.get(tenant);
@@ -191,7 +231,19 @@ fn is_said(said: &Operations, change: &OperatorChange) -> bool {
             key(tenant, id).is_none_or(|key| key.expires == *expires)
         }
         OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
-        OperatorChange::AddOperator { name, .. } => said.operators.contains_key(name),
+        OperatorChange::PutRole {
+            tenant, name, role, ..
+        } => said.role(*tenant, name).is_some_and(|stored| {
+            *stored
+                == queue_core::Role {
+                    created: stored.created,
+                    ..(**role).clone()
+                }
+        }),
+        OperatorChange::RemoveRole { tenant, name } => said.role(*tenant, name).is_none(),
+        OperatorChange::AddOperator { name, .. } | OperatorChange::AddClaimOperator { name, .. } => {
+            said.operators.contains_key(name)
+        }
         OperatorChange::RemoveOperator { name } => !said.operators.contains_key(name),
         OperatorChange::Bulk(id, _) => said.bulks.iter().any(|bulk| bulk.id == *id),
         OperatorChange::ReportBackup { id } => said.last_backup.as_ref().is_some_and(|last| last.id == *id),

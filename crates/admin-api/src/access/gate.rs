@@ -44,7 +44,7 @@ pub struct Gate {
     refused: Arc<AtomicU32>,
     /// Where operators and the key of sessions come from.
     state: Option<(Arc<Directory>, Broker)>,
-    /// The cookies of sessions that were closed on this node, with their ends.
+    /// The cookies of sessions that were closed on this node, and of sign-ins that were finished, with their ends.
     closed: Arc<Mutex<HashMap<String, WallTime>>>,
 }
 
@@ -122,13 +122,26 @@ impl Gate {
     ) -> Result<(Caller, Option<String>), AdminAnswer> {
         let found = self.by_token(Some(token.trim()));
         self.pace(&found).await;
-        let mut caller = found?;
+        self.start_session(found?, browser)
+    }
+
+    /// Returns a caller with the end of a new session and, without `--dev`, the value of its cookie.
+    pub(crate) fn start_session(
+        &self,
+        mut caller: Caller,
+        browser: &Browser,
+    ) -> Result<(Caller, Option<String>), AdminAnswer> {
         let Some((_, broker)) = self.state.as_ref().filter(|_| !self.is_dev) else {
             return Ok((caller, None));
         };
         let expires = WallTime::from_millis(broker.wall_now().as_millis() + 1_000 * LIFE_SECONDS);
         let key = session_key(broker, self.token.as_ref(), &caller)?;
-        let cookie = key.sign(&caller.name, expires, browser.proof.as_deref());
+        let cookie = key.sign(
+            &caller.name,
+            caller.person.as_deref(),
+            expires,
+            browser.proof.as_deref(),
+        );
         caller.expires = Some(expires);
         Ok((caller, Some(cookie)))
     }
@@ -138,12 +151,25 @@ impl Gate {
         if let (Some(cookie), Some((_, broker))) = (&browser.cookie, &self.state)
             && let Ok(Some(expires)) = self.by_cookie(cookie, browser).map(|caller| caller.expires)
         {
-            let (mut closed, now) = (self.closed(), broker.wall_now());
-            closed.retain(|_, expires| *expires > now);
-            if closed.len() < CLOSED_MAX {
-                closed.insert(cookie.clone(), expires);
-            }
+            self.retire(cookie, expires, broker.wall_now());
         }
+    }
+
+    /// Remembers a cookie of a session or a sign-in until its end. Returns false if it is remembered already.
+    pub(crate) fn retire(&self, cookie: &str, expires: WallTime, now: WallTime) -> bool {
+        let mut closed = self.closed();
+        closed.retain(|_, expires| *expires > now);
+        let is_new = !closed.contains_key(cookie);
+        if closed.len() < CLOSED_MAX {
+            closed.insert(cookie.to_owned(), expires);
+        }
+        is_new
+    }
+
+    /// Returns the key for the cookies of sign-ins. They prove nothing without the provider, so it need not change with `admin.token`.
+    pub(crate) fn sign_in_key(broker: &Broker) -> Result<SessionKey, AdminAnswer> {
+        let key = broker.derived_key(b"sign-ins").map_err(|error| refused(&error))?;
+        Ok(SessionKey::new(&key, &[]))
     }
 
     async fn pace(&self, found: &Result<Caller, AdminAnswer>) {
@@ -229,7 +255,10 @@ impl Gate {
             directory.last_seen.set(operator, now);
         }
         (caller.is_person, caller.expires) = (true, Some(cookie.expires));
-        Ok(caller)
+        Ok(match cookie.person() {
+            Some(person) => caller.signed_in_as(&person),
+            None => caller,
+        })
     }
 
     /// Returns the key that has signed a cookie, if it is one of this caller's.

@@ -22,6 +22,8 @@ const SEALED: u8 = 1;
 /// Opens secrets with any of its keys. It seals with the previous key, which all nodes have, until the journal names the current one.
 pub struct SecretBox {
     keys: Vec<(KeyId, LessSafeKey)>,
+    /// What each of the two keys adds to the key of role sessions.
+    session_parts: Vec<(KeyId, hmac::Tag)>,
     pub(crate) current: Option<KeyId>,
     pub(crate) previous: Option<KeyId>,
     is_rotated: AtomicBool,
@@ -56,10 +58,13 @@ impl SecretBox {
     #[must_use]
     pub fn new(current: Option<&SealKey>, previous: Option<&SealKey>) -> Self {
         let given = current.into_iter().chain(previous);
+        let session_part = |key: &SealKey| (derive(key.expose()).0, tag(key.expose(), b"role sessions"));
+        let session_parts = given.clone().map(session_part).collect();
         let texts = given.flat_map(|key| [Some(key.expose()), key.expose_untrimmed()]);
         let id = |key: &SealKey| derive(key.expose()).0;
         Self {
             keys: texts.flatten().map(derive).collect(),
+            session_parts,
             current: current.map(id),
             previous: previous.map(id),
             is_rotated: AtomicBool::new(false),
@@ -81,6 +86,13 @@ impl SecretBox {
     pub(crate) fn sealing(&self) -> Option<KeyId> {
         let is_rotated = self.is_rotated.load(Ordering::SeqCst);
         self.previous.filter(|_| !is_rotated).or(self.current)
+    }
+
+    /// Returns a secret of each seal key for role sessions; first that of the key which seals, since all nodes have it.
+    pub(crate) fn session_parts(&self) -> Vec<&[u8]> {
+        let (mut parts, sealing) = (Vec::from_iter(&self.session_parts), self.sealing());
+        parts.sort_by_key(|(id, _)| Some(*id) != sealing);
+        parts.into_iter().map(|(_, part)| part.as_ref()).collect()
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = KeyId> {
@@ -138,9 +150,15 @@ impl SecretBox {
     }
 }
 
+fn tag(text: &[u8], purpose: &[u8]) -> hmac::Tag {
+    hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, digest(&SHA256, text).as_ref()),
+        purpose,
+    )
+}
+
 fn derive(text: &[u8]) -> (KeyId, LessSafeKey) {
-    let hash = digest(&SHA256, text);
-    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, hash.as_ref()), b"seal key id");
+    let (hash, tag) = (digest(&SHA256, text), tag(text, b"seal key id"));
     let id = tag.as_ref().first_chunk().expect("a tag is longer than an id");
     let key = UnboundKey::new(&AES_256_GCM, hash.as_ref()).expect("a hash has the length of a key");
     (KeyId(*id), LessSafeKey::new(key))
@@ -188,6 +206,7 @@ mod tests {
         for (chosen, opener) in [(None, &old), (old.current, &old), (new.current, &new)] {
             both.follow(chosen);
             assert!(opener.open("a", &both.seal("a", "hunter2")).is_some());
+            assert_eq!(both.session_parts()[..1], opener.session_parts());
         }
         let resealed = both.reseal("a", &old.seal("a", "hunter2")).unwrap();
         assert_eq!(new.open("a", &resealed).as_deref(), Some("hunter2"));

@@ -1,7 +1,7 @@
 //! The cookie of a signed-in operator, and what a request says about the page that sent it.
 //!
 //! ```text
-//! name . end (Unix milliseconds) . HMAC of the proof, or nothing . HMAC of all that and of the operator's token
+//! name [~ person in base64] . end (Unix milliseconds) . HMAC of the proof, or nothing . HMAC of all that and of the operator's token
 //! ```
 //!
 //! Nothing is stored: every node derives the same key from the journaled seals. Browsers send a cookie with the requests of pages on
@@ -10,6 +10,8 @@
 
 use std::fmt::Write;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::{Extensions, HeaderMap, header};
 use ring::hmac;
 use types::WallTime;
@@ -36,14 +38,17 @@ impl OwnAddress {
         named.unwrap_or((&self.host, if self.is_https { 443 } else { 80 }))
     }
 
-    fn is(&self, origin: &str) -> bool {
-        let scheme = if self.is_https { "https://" } else { "http://" };
-        let Some(host) = origin.strip_prefix(scheme) else {
-            return false;
-        };
-        let other = Self {
+    fn of_origin(origin: &str) -> Option<Self> {
+        let (scheme, host) = origin.split_once("://")?;
+        ["http", "https"].contains(&scheme).then(|| Self {
             host: host.to_owned(),
-            is_https: self.is_https,
+            is_https: scheme == "https",
+        })
+    }
+
+    fn is(&self, origin: &str) -> bool {
+        let Some(other) = Self::of_origin(origin).filter(|other| other.is_https == self.is_https) else {
+            return false;
         };
         let [(name, port), (other_name, other_port)] = [self.split(), other.split()];
         name.eq_ignore_ascii_case(other_name) && port == other_port
@@ -51,6 +56,10 @@ impl OwnAddress {
 
     fn cookie_name(&self) -> String {
         format!("holdfast_{}", self.split().1)
+    }
+
+    fn sign_in_cookie_name(&self) -> String {
+        self.cookie_name() + "_sign_in"
     }
 }
 
@@ -66,8 +75,11 @@ pub(crate) enum Site {
 /// What a request says about its session.
 pub(crate) struct Browser {
     address: OwnAddress,
+    /// What the header `Origin` says.
+    origin: Option<OwnAddress>,
     pub(crate) site: Site,
     pub(crate) cookie: Option<String>,
+    pub(crate) sign_in_cookie: Option<String>,
     pub(crate) proof: Option<Box<[u8]>>,
 }
 
@@ -80,36 +92,59 @@ impl Browser {
             (None, None) => Site::Unknown,
             _ => Site::Other,
         };
-        let start = address.cookie_name() + "=";
-        // Read as bytes: other servers of the host set cookies too, and not only in ASCII.
-        let pairs = headers.get_all(header::COOKIE).iter();
-        let pairs = pairs.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-        // The cookie with the shortest path comes last, and this one's is `/`.
-        let mut values = pairs.filter_map(|pair| pair.trim_ascii().strip_prefix(start.as_bytes()));
-        let cookie = values.next_back().filter(|value| !value.is_empty());
         Self {
-            cookie: cookie.map(|value| String::from_utf8_lossy(value).into_owned()),
+            cookie: cookie_in(headers, address.cookie_name()),
+            sign_in_cookie: cookie_in(headers, address.sign_in_cookie_name()),
             proof: headers.get(PROOF).map(|proof| proof.as_bytes().into()),
+            origin: headers
+                .get(header::ORIGIN)
+                .and_then(|origin| OwnAddress::of_origin(origin.to_str().ok()?)),
             address,
             site,
         }
     }
 
-    /// Returns the header `Set-Cookie` that stores a cookie, or deletes it.
+    /// Whether a URL has the origin at which the browser has reached this port. Its own word counts first: a proxy may hide the scheme.
+    pub(crate) fn is_at(&self, url: &str) -> bool {
+        let origin = url.match_indices('/').nth(2).map_or(url, |(end, _)| &url[..end]);
+        self.origin.as_ref().unwrap_or(&self.address).is(origin)
+    }
+
+    /// Returns the header `Set-Cookie` that stores the cookie of a session, or deletes it.
     pub(crate) fn set_cookie(&self, cookie: Option<&str>) -> String {
+        self.header(&self.address.cookie_name(), cookie, LIFE_SECONDS, "Strict")
+    }
+
+    /// Does the same for the cookie of a sign-in, with which the browser comes back from another site.
+    pub(crate) fn set_sign_in_cookie(&self, cookie: Option<&str>, seconds: u32) -> String {
+        self.header(&self.address.sign_in_cookie_name(), cookie, seconds.into(), "Lax")
+    }
+
+    fn header(&self, name: &str, cookie: Option<&str>, seconds: u64, same_site: &str) -> String {
         format!(
-            "{}={}; Path=/; Max-Age={}; HttpOnly; SameSite=Strict{}",
-            self.address.cookie_name(),
+            "{name}={}; Path=/; Max-Age={}; HttpOnly; SameSite={same_site}{}",
             cookie.unwrap_or_default(),
-            if cookie.is_some() { LIFE_SECONDS } else { 0 },
+            if cookie.is_some() { seconds } else { 0 },
             if self.address.is_https { "; Secure" } else { "" },
         )
     }
 }
 
+fn cookie_in(headers: &HeaderMap, name: String) -> Option<String> {
+    let start = name + "=";
+    // Read as bytes: other servers of the host set cookies too, and not only in ASCII.
+    let pairs = headers.get_all(header::COOKIE).iter();
+    let pairs = pairs.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    // The cookie with the shortest path comes last, and this one's is `/`.
+    let mut values = pairs.filter_map(|pair| pair.trim_ascii().strip_prefix(start.as_bytes()));
+    let cookie = values.next_back().filter(|value| !value.is_empty());
+    cookie.map(|value| String::from_utf8_lossy(value).into_owned())
+}
+
 /// What a cookie claims.
 pub(crate) struct Cookie<'a> {
     pub(crate) name: &'a str,
+    person: Option<&'a str>,
     pub(crate) expires: WallTime,
     proof_tag: &'a str,
     signed: &'a str,
@@ -120,14 +155,21 @@ impl<'a> Cookie<'a> {
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let (signed, signature) = text.rsplit_once('.')?;
         let (rest, proof_tag) = signed.rsplit_once('.')?;
-        let (name, expires) = rest.rsplit_once('.')?;
+        let (names, expires) = rest.rsplit_once('.')?;
+        let (name, person) = names.split_once('~').unzip();
         Some(Self {
-            name,
+            name: name.unwrap_or(names),
+            person,
             expires: WallTime::from_millis(expires.parse().ok()?),
             proof_tag,
             signed,
             signature,
         })
+    }
+
+    /// Returns who has signed in with an issuer.
+    pub(crate) fn person(&self) -> Option<String> {
+        String::from_utf8(URL_SAFE_NO_PAD.decode(self.person?).ok()?).ok()
     }
 
     /// Whether its session was opened with a proof.
@@ -147,9 +189,18 @@ impl SessionKey {
     }
 
     /// Returns the value of a new cookie.
-    pub(crate) fn sign(&self, name: &str, expires: WallTime, proof: Option<&[u8]>) -> String {
+    pub(crate) fn sign(
+        &self,
+        name: &str,
+        person: Option<&str>,
+        expires: WallTime,
+        proof: Option<&[u8]>,
+    ) -> String {
         let proof_tag = proof.map(|proof| self.tag(b"proof ", proof)).unwrap_or_default();
-        let signed = format!("{name}.{}.{proof_tag}", expires.as_millis());
+        let person = person
+            .map(|person| format!("~{}", URL_SAFE_NO_PAD.encode(person)))
+            .unwrap_or_default();
+        let signed = format!("{name}{person}.{}.{proof_tag}", expires.as_millis());
         format!("{signed}.{}", self.tag(b"cookie ", signed.as_bytes()))
     }
 
@@ -161,7 +212,7 @@ impl SessionKey {
         self.is_tag(cookie.proof_tag, b"proof ", proof)
     }
 
-    fn tag(&self, purpose: &[u8], text: &[u8]) -> String {
+    pub(super) fn tag(&self, purpose: &[u8], text: &[u8]) -> String {
         let tag = hmac::sign(&self.0, &[purpose, text].concat());
         tag.as_ref().iter().fold(String::new(), |mut hex, byte| {
             write!(hex, "{byte:02x}").expect("a string takes any text");
@@ -170,7 +221,7 @@ impl SessionKey {
     }
 
     /// Compares in constant time: `ring` does so only for tags, so both texts are signed once more.
-    fn is_tag(&self, given: &str, purpose: &[u8], text: &[u8]) -> bool {
+    pub(super) fn is_tag(&self, given: &str, purpose: &[u8], text: &[u8]) -> bool {
         let expected = hmac::sign(&self.0, self.tag(purpose, text).as_bytes());
         hmac::verify(&self.0, given.as_bytes(), expected.as_ref()).is_ok()
     }
@@ -200,9 +251,10 @@ mod tests {
     #[test]
     fn a_cookie_counts_only_unchanged_and_with_its_token() {
         let key = SessionKey::new(&[1; 32], &[2; 32]);
-        let text = key.sign("ana.m@x", WallTime::from_millis(77), Some(b"p"));
+        let text = key.sign("ana.m@x", Some("é~.;"), WallTime::from_millis(77), Some(b"p"));
         let cookie = Cookie::parse(&text).unwrap();
         assert_eq!((cookie.name, cookie.expires.as_millis()), ("ana.m@x", 77));
+        assert_eq!(cookie.person().as_deref(), Some("é~.;"));
         assert!(key.has_signed(&cookie) && key.is_proof(&cookie, b"p") && !key.is_proof(&cookie, b"q"));
         assert!(!SessionKey::new(&[1; 32], &[3; 32]).has_signed(&cookie));
         for at in 0..text.len() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 pub(crate) mod activity;
+pub(crate) mod claim_rule;
 pub(crate) mod endpoints;
 pub(crate) mod keys;
 mod labels;

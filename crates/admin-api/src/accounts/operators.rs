@@ -1,4 +1,4 @@
-//! Operators with personal tokens, as the API shows them.
+//! Operators, as the API shows them.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -16,6 +16,10 @@ pub(crate) struct Operator {
     reads_bodies: bool,
     /// Account numbers; null for the roles admin and backup, which cover all
     accounts: Option<Vec<String>>,
+    /// The issuer with which people sign in as this operator; null if it has a token
+    issuer: Option<String>,
+    /// The claim that they need, as NAME=VALUE
+    claim: Option<String>,
     created: String,
     /// The last request to this node since it started
     last_seen: Option<String>,
@@ -25,12 +29,16 @@ impl AdminApi {
     pub(crate) fn operator(&self, name: &str, stored: &queue_core::Operator) -> Operator {
         let role = Role::from(stored.role);
         let last_seen = self.directory.last_seen.get(stored);
+        let rules = self.directory.said().claim_rules;
+        let rule = rules.get(name);
         Operator {
             name: name.to_owned(),
             role,
             reads_bodies: stored.reads_bodies,
             accounts: matches!(role, Role::Viewer | Role::Operator)
                 .then(|| stored.accounts.iter().map(ToString::to_string).collect()),
+            issuer: rule.map(|rule| rule.issuer.to_string()),
+            claim: rule.map(|rule| format!("{}={}", rule.claim, rule.value)),
             created: stored.created.to_rfc3339(),
             last_seen: last_seen.map(WallTime::to_rfc3339),
         }

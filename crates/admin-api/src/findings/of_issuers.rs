@@ -98,10 +98,8 @@ mod tests {
             session_seconds_max: 900,
             created: WallTime::default(),
         };
-        let said = Operations {
-            roles: Arc::new([(TenantId::DEV, [("worker".into(), role)].into())].into()),
-            ..Operations::default()
-        };
+        let mut said = Operations::default();
+        said.roles = Arc::new([(TenantId::DEV, [("worker".into(), role)].into())].into());
         let k8s = |keys: u64, is_failing: bool| json!({ "issuers": [{ "name": "k8s", "takes_workloads": true, "keys": keys, "is_failing": is_failing }] });
         for (vitals, expected) in [
             (json!({}), None),

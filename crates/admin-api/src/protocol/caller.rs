@@ -27,6 +27,8 @@ pub struct Caller {
     pub(crate) accounts: Accounts,
     /// What the audit log calls the caller.
     pub(crate) actor: String,
+    /// Who has signed in as the operator, according to an issuer.
+    pub(crate) person: Option<String>,
     /// Whether the caller has a personal token or a session. Programs use `admin.token` too.
     pub(crate) is_person: bool,
     /// The hash of the caller's personal token.
@@ -74,9 +76,19 @@ impl Caller {
                 }
             },
             actor: name.to_owned(),
+            person: None,
             is_person: true,
             token_hash: Some(operator.token_hash),
             expires: None,
+        }
+    }
+
+    /// Returns the operator as one of the people who sign in with its claim.
+    pub(crate) fn signed_in_as(self, person: &str) -> Self {
+        Self {
+            actor: format!("{person} ({})", self.name),
+            person: Some(person.to_owned()),
+            ..self
         }
     }
 

@@ -42,6 +42,8 @@ pub(crate) trait Endpoint: Sized + 'static {
     const STATUS: StatusCode = StatusCode::OK;
     /// The least role that may call it.
     const ACCESS: Access = Access::Admin;
+    /// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
+    const STRANGER_BYTES_MAX: usize = 512;
     /// Whether a `GET` shows queues, accounts or other stored state. A node that has not loaded it yet must not answer that there is none.
     const SHOWS_STATE: bool = true;
     /// Where it runs if there are several partitions.
@@ -246,7 +248,8 @@ async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, 
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
     let browser = Browser::of(&parts.headers, &parts.extensions);
     let is_resumed = parts.headers.contains_key("last-event-id");
-    let mut body = read_body(Request::from_parts(parts, body), E::ACCESS).await?;
+    let bytes_max = (E::ACCESS == Access::Anyone).then_some(E::STRANGER_BYTES_MAX);
+    let mut body = read_body(Request::from_parts(parts, body), bytes_max).await?;
     if TypeId::of::<E::Body>() == TypeId::of::<Nothing>() {
         // An endpoint that takes no document ignores whatever is sent.
         body.clear();
@@ -264,12 +267,9 @@ async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, 
     Ok(E::run(api, call).await?.respond(E::STATUS))
 }
 
-/// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
-const STRANGER_BYTES_MAX: usize = 512;
-
-async fn read_body(mut request: Request, access: Access) -> Result<Bytes, AdminAnswer> {
-    if access == Access::Anyone {
-        DefaultBodyLimit::max(STRANGER_BYTES_MAX).apply(&mut request);
+async fn read_body(mut request: Request, bytes_max: Option<usize>) -> Result<Bytes, AdminAnswer> {
+    if let Some(bytes_max) = bytes_max {
+        DefaultBodyLimit::max(bytes_max).apply(&mut request);
     }
     let body = Bytes::from_request(request, &()).await;
     body.map_err(|refused| too_large(refused.status(), refused.body_text()))

@@ -2,3 +2,4 @@
 
 pub(crate) mod endpoints;
 pub(crate) mod signed_in;
+pub(crate) mod single_sign_on;

@@ -23,6 +23,8 @@ const TENANTS_MAX: usize = 1_000;
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Session {
     name: String,
+    /// Who has signed in as this operator with an issuer; null for a token
+    person: Option<String>,
     role: Role,
     /// Whether the caller may read bodies, attributes, and the inputs and results of jobs
     reads_bodies: bool,
@@ -60,7 +62,7 @@ impl<T: Reply> Reply for WithCookie<T> {
     fn respond(self, status: StatusCode) -> Response {
         let mut response = self.0.respond(status);
         if let Some(cookie) = self.1.and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
-            response.headers_mut().insert(header::SET_COOKIE, cookie);
+            response.headers_mut().append(header::SET_COOKIE, cookie);
         }
         response
     }
@@ -81,6 +83,7 @@ impl AdminApi {
         });
         Session {
             name: caller.name.to_string(),
+            person: caller.person.clone(),
             role: caller.role,
             reads_bodies: caller.reads_bodies,
             accounts: (caller.accounts()).map(|own| own.iter().map(ToString::to_string).collect()),

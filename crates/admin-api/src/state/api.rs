@@ -7,6 +7,7 @@ use std::time::Duration;
 use api_router::Api;
 use broker::Broker;
 use cluster::Cluster;
+use identity::Issuers;
 use instances::Instance;
 use queue_core::{Note, Operations, OperatorChange};
 use serde_json::{Map, Value};
@@ -77,6 +78,11 @@ pub(crate) struct Said<'a> {
 }
 
 impl AdminApi {
+    /// Returns the issuers of this node's configuration.
+    pub fn issuers(&self) -> &Issuers {
+        self.apis.sns.issuers()
+    }
+
     /// Makes a change, waits until it is in force here, and notes who asked for it.
     pub(crate) async fn change(
         &self,

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use broker::BrokerError;
-use queue_core::{CONSOLE_LEVEL, KEYS_LEVEL, OPERATORS_MAX, OperatorChange, QueueError};
+use queue_core::{CONSOLE_LEVEL, IDENTITY_LEVEL, KEYS_LEVEL, OPERATORS_MAX, OperatorChange, QueueError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TenantId;
 
 use crate::access::tokens::{TOKEN_PREFIX, token_hash};
+use crate::accounts::claim_rule;
 use crate::accounts::keys::{SECRET_CHARACTERS, random_text};
 use crate::accounts::operators::Operator;
 use crate::protocol::caller::{ADMIN, DEV, Role};
@@ -36,6 +37,10 @@ pub(crate) struct OperatorRequest {
     /// Whether the operator may read bodies, attributes, and the inputs and results of jobs
     #[serde(default)]
     reads_bodies: bool,
+    /// With claim: the issuer with which people sign in as this operator, which then has no token
+    issuer: Option<String>,
+    /// What these people must have, as NAME=VALUE, such as groups=sre
+    claim: Option<String>,
 }
 
 /// A new operator; only this response contains the token
@@ -43,7 +48,9 @@ pub(crate) struct OperatorRequest {
 pub(crate) struct NewOperator {
     #[serde(flatten)]
     operator: Operator,
-    token: String,
+    /// Absent for an operator with a claim
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
 }
 
 impl Endpoint for CreateOperator {
@@ -62,14 +69,23 @@ impl Endpoint for CreateOperator {
             role,
             tenants,
             reads_bodies,
+            issuer,
+            claim,
         } = call.body;
         check_name(&name)?;
+        let rule = claim_rule::checked(api, role, issuer.as_deref(), claim.as_deref())?;
+        let level = match role {
+            _ if rule.is_some() => ("operators with a claim", IDENTITY_LEVEL),
+            Role::Backup => ("operators with the role backup", KEYS_LEVEL),
+            Role::Viewer | Role::Operator | Role::Admin => ("operators", CONSOLE_LEVEL),
+        };
         let reads_bodies = reads_bodies || role == Role::Backup;
         let accounts = accounts(api, role, &tenants)?;
         // A dry run ends before the write that would find this out.
         if api.directory.said().operators.contains_key(&*name) {
-            return Err(refusal(&name, role, &QueueError::KeyExists.into()));
+            return Err(refusal(&name, level, &QueueError::KeyExists.into()));
         }
+        // With a claim it is shown to nobody: its hash only tells this operator from a later one of the same name.
         let token = format!("{TOKEN_PREFIX}{}", random_text(SECRET_CHARACTERS));
         let stored = queue_core::Operator {
             role: role.into(),
@@ -78,19 +94,17 @@ impl Endpoint for CreateOperator {
             token_hash: token_hash(&token),
             created: api.broker.wall_now(),
         };
-        let change = OperatorChange::AddOperator {
-            name: name.as_str().into(),
-            role: stored.role,
-            reads_bodies,
-            accounts: stored.accounts.clone(),
-            token_hash: stored.token_hash,
-        };
+        let change = addition(&name, &stored, rule.clone());
         let added = api.broker.operate(change.clone()).await;
-        added.map_err(|error| refusal(&name, role, &error))?;
+        added.map_err(|error| refusal(&name, level, &error))?;
         api.directory.heard(&change).await;
         let mut detail = vec![role.to_string()];
         detail.extend(reads_bodies.then(|| "reads-bodies".to_owned()));
         detail.extend(stored.accounts.iter().map(ToString::to_string));
+        detail.extend(
+            rule.iter()
+                .map(|rule| format!("{} {}={}", rule.issuer, rule.claim, rule.value)),
+        );
         let said = Said {
             action: "operator.create",
             target: &name,
@@ -99,7 +113,29 @@ impl Endpoint for CreateOperator {
         api.note(&call.actor, said).await?;
         let operators = api.directory.said().operators;
         let operator = api.operator(&name, operators.get(&*name).unwrap_or(&stored));
+        let token = rule.is_none().then_some(token);
         Ok(NewOperator { operator, token })
+    }
+}
+
+fn addition(
+    name: &str,
+    stored: &queue_core::Operator,
+    rule: Option<queue_core::ClaimRule>,
+) -> OperatorChange {
+    match rule {
+        Some(rule) => OperatorChange::AddClaimOperator {
+            name: name.into(),
+            operator: Box::new(stored.clone()),
+            rule,
+        },
+        None => OperatorChange::AddOperator {
+            name: name.into(),
+            role: stored.role,
+            reads_bodies: stored.reads_bodies,
+            accounts: stored.accounts.clone(),
+            token_hash: stored.token_hash,
+        },
     }
 }
 
@@ -146,7 +182,7 @@ fn accounts(api: &AdminApi, role: Role, tenants: &[String]) -> Result<BTreeSet<T
     }
 }
 
-fn refusal(name: &str, role: Role, error: &BrokerError) -> AdminAnswer {
+fn refusal(name: &str, (which, level): (&str, u32), error: &BrokerError) -> AdminAnswer {
     let (cause, hint) = if *error == QueueError::KeyExists.into() {
         (
             "an operator with this name exists".to_owned(),
@@ -158,10 +194,6 @@ fn refusal(name: &str, role: Role, error: &BrokerError) -> AdminAnswer {
             "remove unused operators",
         )
     } else if *error == QueueError::LevelTooLow.into() {
-        let (which, level) = match role == Role::Backup {
-            true => ("operators with the role backup", KEYS_LEVEL),
-            false => ("operators", CONSOLE_LEVEL),
-        };
         (
             format!(
                 "{which} need feature level {level}, and not every node of the cluster has this version yet"

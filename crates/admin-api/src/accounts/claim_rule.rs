@@ -1,0 +1,70 @@
+//! The claim of an operator who has no token, as a request gives it.
+
+use queue_core::ClaimRule;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::caller::Role;
+use crate::protocol::refusals::invalid;
+use crate::state::api::AdminApi;
+
+/// Longest claim with its value.
+const CLAIM_BYTES_MAX: usize = 512;
+
+/// Returns the rule of an issuer and a claim such as `groups=sre`; `None` if neither is given.
+pub(crate) fn checked(
+    api: &AdminApi,
+    role: Role,
+    issuer: Option<&str>,
+    claim: Option<&str>,
+) -> Result<Option<ClaimRule>, AdminAnswer> {
+    let impossible = |cause: &str, hint: &str| invalid("the operator cannot be created", cause, hint);
+    let (issuer, claim) = match (issuer, claim) {
+        (None, None) => return Ok(None),
+        (Some(issuer), Some(claim)) => (issuer, claim),
+        _ => {
+            return Err(impossible(
+                "an issuer and a claim belong together",
+                "give both, or neither for a personal token",
+            ));
+        }
+    };
+    if role == Role::Backup {
+        return Err(impossible(
+            "the role backup cannot sign in",
+            "leave out issuer and claim, and use its token",
+        ));
+    }
+    let issuers = api.issuers().iter().filter(|issuer| issuer.takes_people());
+    let known = Vec::from_iter(issuers.map(identity::Issuer::name));
+    if !known.contains(&issuer) {
+        let hint = match known.is_empty() {
+            true => {
+                "add [[auth.issuers]] with client_id and redirect_url to the configuration file, and restart"
+                    .to_owned()
+            }
+            false => format!("use one of these: {}", known.join(", ")),
+        };
+        return Err(impossible(
+            &format!(
+                "no issuer with a client_id has the name {}",
+                identity::quoted(issuer)
+            ),
+            &hint,
+        ));
+    }
+    let is_line = claim.len() <= CLAIM_BYTES_MAX && !claim.contains(char::is_control);
+    match claim
+        .split_once('=')
+        .map(|(name, value)| (name.trim(), value.trim()))
+    {
+        Some((name, value)) if is_line && !name.is_empty() && !value.is_empty() => Ok(Some(ClaimRule {
+            issuer: issuer.into(),
+            claim: name.into(),
+            value: value.into(),
+        })),
+        _ => Err(impossible(
+            &format!("a claim is NAME=VALUE, on one line of at most {CLAIM_BYTES_MAX} bytes"),
+            "write it like groups=sre",
+        )),
+    }
+}

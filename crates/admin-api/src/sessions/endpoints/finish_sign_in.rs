@@ -1,0 +1,118 @@
+//! `POST /api/v1/session/sign-in/finish`.
+
+use std::cmp::Reverse;
+
+use identity::{Claims, SignInError, quoted};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::access::gate::Gate;
+use crate::access::pending_sign_in::PendingSignIn;
+use crate::protocol::caller::{Caller, Role};
+use crate::routing::endpoint::{
+    Access, AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, StatusCode,
+};
+use crate::sessions::signed_in::{Session, WithCookie};
+use crate::sessions::single_sign_on::{failed, log_refusal};
+
+pub(crate) struct FinishSignIn;
+
+/// The parameters with which the provider has sent the browser back
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ProviderAnswer {
+    code: String,
+    state: String,
+    iss: Option<String>,
+}
+
+impl Endpoint for FinishSignIn {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/session/sign-in/finish";
+    const SUMMARY: &'static str =
+        "Finishes a sign-in with the provider's code, and sets a cookie for 12 hours";
+    const ACCESS: Access = Access::Anyone;
+    // The codes of some providers have kilobytes.
+    const STRANGER_BYTES_MAX: usize = 8_192;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = ProviderAnswer;
+    type Reply = WithCookie<WithCookie<Session>>;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Self::Reply, AdminAnswer> {
+        let browser = &call.browser;
+        api.check_site(browser)?;
+        let (issuer, claims) = redeem(api, &call).await?;
+        let caller = operator_for(api, issuer, &claims)?;
+        tracing::info!(
+            issuer,
+            subject = claims.subject(),
+            actor = caller.actor,
+            "signed in"
+        );
+        let (caller, cookie) = api.gate.start_session(caller, browser)?;
+        let session = WithCookie(
+            api.session(&caller),
+            cookie.map(|cookie| browser.set_cookie(Some(&cookie))),
+        );
+        Ok(WithCookie(session, Some(browser.set_sign_in_cookie(None, 0))))
+    }
+}
+
+/// Returns the name of the issuer at which this browser has begun to sign in, and what that says about the person.
+async fn redeem<'a>(api: &'a AdminApi, call: &Call<FinishSignIn>) -> Result<(&'a str, Claims), AdminAnswer> {
+    let (key, now) = (Gate::sign_in_key(&api.broker)?, api.broker.wall_now());
+    let refuse = |issuer: &str, cause: &str| failed(issuer, &SignInError::Refused(cause.to_owned()));
+    let cookie = call.browser.sign_in_cookie.as_deref();
+    let cookie = cookie.ok_or_else(|| refuse("", "the browser has no cookie of a sign-in"))?;
+    let pending = PendingSignIn::open(cookie, &key, call.browser.proof.as_deref().unwrap_or_default());
+    let pending = pending.ok_or_else(|| {
+        refuse(
+            "",
+            "the cookie of the sign-in was changed, or is that of another browser's proof",
+        )
+    })?;
+    let refuse = |cause| refuse(pending.issuer, cause);
+    if !pending.has_state(&key, &call.body.state) {
+        return Err(refuse("the state is not that of this browser's last sign-in"));
+    }
+    if pending.expires <= now {
+        return Err(refuse("the sign-in has expired"));
+    }
+    let issuer = api
+        .sign_in_issuers()
+        .find(|issuer| issuer.name() == pending.issuer);
+    let issuer = issuer.ok_or_else(|| refuse("this node does not have the issuer"))?;
+    let (challenge, named) = (pending.challenge(&key), call.body.iss.as_deref());
+    let claims = issuer.redeem(&call.body.code, named, &challenge, now).await;
+    let claims = claims.map_err(|error| failed(pending.issuer, &error))?;
+    // Only now, so that strangers cannot fill the list. On another node, the provider refuses the used code.
+    if !api.gate.retire(cookie, pending.expires, now) {
+        return Err(refuse("the state was used before"));
+    }
+    Ok((issuer.name(), claims))
+}
+
+/// Returns the person as the operator with the highest role, and then the first name, whose claim they have.
+fn operator_for(api: &AdminApi, issuer: &str, claims: &Claims) -> Result<Caller, AdminAnswer> {
+    let person = claims.person();
+    let found = api.look_up(|said| {
+        let rules = said.claim_rules.iter();
+        let rules = rules.filter(|(_, rule)| *rule.issuer == *issuer && claims.has(&rule.claim, &rule.value));
+        let operators = rules.filter_map(|(name, _)| Some((name, said.operators.get(name)?)));
+        let (name, operator) = operators.min_by_key(|(_, operator)| Reverse(Role::from(operator.role)))?;
+        Some(Caller::operator(name, operator).signed_in_as(&person))
+    })?;
+    found.ok_or_else(|| {
+        let cause = format!("no operator has a claim of {}", quoted(&person));
+        log_refusal(issuer, &format!("{cause}, whose claims are named {}", quoted(&claims.names().join(" "))));
+        let error = AdminError {
+            code: "forbidden",
+            message: format!("{person} has no role on this server"),
+            cause,
+            hint: format!("ask an admin to run: holdfast operator create NAME --issuer {issuer} --claim groups=GROUP --role ROLE"),
+            retryable: false,
+        };
+        AdminAnswer::refused(StatusCode::FORBIDDEN, &error)
+    })
+}

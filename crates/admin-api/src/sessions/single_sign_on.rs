@@ -1,0 +1,50 @@
+//! What the two steps of a sign-in with an issuer share: finding the issuer, and the refusals.
+
+use api_core::may_log_refusal;
+use http::StatusCode;
+use identity::{Issuer, SignInError};
+
+use crate::protocol::answer::{AdminAnswer, AdminError};
+use crate::state::api::AdminApi;
+
+impl AdminApi {
+    /// Returns the issuers with which people can sign in. Under `--dev`, nobody signs in.
+    pub(crate) fn sign_in_issuers(&self) -> impl Iterator<Item = &Issuer> {
+        self.issuers()
+            .iter()
+            .filter(|issuer| issuer.takes_people() && !self.gate.is_dev)
+    }
+}
+
+/// Logs why a sign-in has failed, and returns the answer. Its cause names no address behind the server, because anybody can ask.
+pub(crate) fn failed(issuer: &str, error: &SignInError) -> AdminAnswer {
+    log_refusal(issuer, &error.to_string());
+    let (status, code, cause, hint) = match error {
+        SignInError::Unavailable(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "the server cannot reach the identity provider; its log has the cause",
+            "try again later, or sign in with a token",
+        ),
+        SignInError::Refused(_) => (
+            StatusCode::UNAUTHORIZED,
+            "unauthorized",
+            "the sign-in has expired, was used before, or could not be verified; the server's log has the cause",
+            "sign in again",
+        ),
+    };
+    let error = AdminError {
+        code,
+        message: "the sign-in failed".to_owned(),
+        cause: cause.to_owned(),
+        hint: hint.to_owned(),
+        retryable: status == StatusCode::SERVICE_UNAVAILABLE,
+    };
+    AdminAnswer::refused(status, &error)
+}
+
+pub(crate) fn log_refusal(issuer: &str, cause: &str) {
+    if may_log_refusal() {
+        tracing::warn!(issuer, %cause, "refused a sign-in");
+    }
+}
