@@ -174,7 +174,7 @@ fn seconds_of(text: &str) -> Option<u64> {
     let numbers = whole
         .split(['-', 'T', ':'])
         .map(|part| part.parse::<u16>().ok().map(u64::from));
-    let [year @ 1970.., month @ 1..=12, day @ 1..=31, hour, minute, second] =
+    let [year @ (1970..), month @ 1..=12, day @ 1..=31, hour, minute, second] =
         numbers.collect::<Option<Vec<_>>>()?[..]
     else {
         return None;

@@ -53,6 +53,8 @@ mod go_sdk;
 mod hash_groups;
 mod hot_tenant;
 mod http_rules;
+#[cfg(test)]
+mod identity;
 mod imports;
 mod job_actions;
 mod job_api;
