@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use harness::cluster::Trio;
 use harness::{Connection, Launch, Reply, Server};
 use serde_json::{Value, json};
@@ -93,9 +94,10 @@ impl Site {
 
     /// Has the issuer answer the attempt's code, and returns to a node with it.
     fn finish(&self, node: &Server, attempt: &Attempt) -> Result<Reply> {
-        let signed = || self.issuer.sign(&attempt.claims);
-        let id_token = attempt.id_token.clone().unwrap_or_else(signed);
-        self.issuer.answer_code_with(attempt.code(), id_token);
+        match attempt.id_token.clone() {
+            Some(id_token) => self.issuer.answer_code_with(attempt.code(), id_token),
+            None => self.issuer.answer_code(attempt.code(), attempt.claims.clone()),
+        }
         let headers = [("x-holdfast-proof", attempt.proof), ("cookie", &attempt.cookie)];
         ask(node, "POST", "/session/sign-in/finish", &headers, &attempt.answer)
     }
@@ -254,6 +256,8 @@ fn a_sign_in_asks_for_a_code_and_redeems_it_with_pkce() -> Result<()> {
         "{session}"
     );
     let redeemed = site.issuer.requests().pop().context("no request")?;
+    let client = BASE64_STANDARD.encode(format!("{CLIENT}:{CLIENT_SECRET}"));
+    ensure!(redeemed.headers["authorization"] == format!("Basic {client}"));
     let verifier = &redeemed.form["code_verifier"];
     ensure!(encode(Sha256::digest(verifier)) == request["code_challenge"]);
     ensure!(request.values().all(|value| !value.contains(verifier)));
