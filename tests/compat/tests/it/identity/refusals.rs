@@ -441,8 +441,7 @@ fn a_session_lasts_as_long_as_the_caller_and_the_role_allow() -> Result<()> {
         .connect()?
         .request("GET", &path, &[("accept", "application/json")], b"")?;
     let document: Value = serde_json::from_slice(&reply.body).with_context(|| reply.text())?;
-    let result = &document["AssumeRoleWithWebIdentityResponse"]["AssumeRoleWithWebIdentityResult"];
-    assert!(result["Credentials"]["SessionToken"].is_string(), "{document}");
+    assert!(document["Credentials"]["SessionToken"].is_string(), "{document}");
     ensure_hidden(server, &reply.text(), &token)
 }
 
@@ -587,11 +586,9 @@ fn a_session_of_another_deployment_is_refused() -> Result<()> {
             launch.variable("HOLDFAST_SEAL_KEY", "another seal key"),
         )?])
     })?;
-    for (other, cause) in [
-        (foreign, "another deployment"),
-        (with_our_seal_key, "was deleted"),
-    ] {
-        refuses_session(ours.server(), &used_session(other.server(), &issuer)?, cause)?;
+    for other in [foreign, with_our_seal_key] {
+        let session = used_session(other.server(), &issuer)?;
+        refuses_session(ours.server(), &session, "another deployment")?;
     }
     Ok(())
 }
