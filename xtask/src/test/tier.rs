@@ -52,7 +52,7 @@ const CLIENTS: [&str; 16] = [
     "addresses::d29_sdks",
     "contexts::the_aws_cli",
     "elasticmq::serverless::",
-    "identity::(kubernetes::|libraries::|sessions::boto3_)",
+    "identity::(browser::|kubernetes::|libraries::|sessions::boto3_)",
     "imports::f18",
     "preset_start::init_scripts",
     "redis::(guide|shared_sqs)::",
