@@ -202,6 +202,11 @@ export type ChildCounts = {
   waiting: number;
 };
 
+export type ChosenIssuer = {
+  /** The name of an issuer */
+  issuer: string;
+};
+
 /** A job in the hands of a worker. A message that is no job has only the required fields, and its payload. */
 export type ClaimedJob = {
   attempt: number;
@@ -350,6 +355,19 @@ export type DefinedQueue = {
   tags?: { [key: string]: string };
 };
 
+export type DefinedRole = {
+  /** The number of a managed account, or of one in `tenants` */
+  account: string;
+  /** The name of an issuer in `auth.issuers` */
+  issuer: string;
+  /** By default 43200 */
+  max_session_seconds?: number | null;
+  name: string;
+  /** Permissions; if empty, everything is allowed */
+  scopes?: string[];
+  subjects: string[];
+};
+
 export type DefinedSchedule = {
   account: string;
   name: string;
@@ -377,6 +395,7 @@ export type DefinedTopic = {
 
 export type Definitions = {
   queues?: DefinedQueue[];
+  roles?: DefinedRole[];
   schedules?: DefinedSchedule[];
   /** holdfast.definitions/v1 */
   schema: string;
@@ -446,7 +465,7 @@ export type Difference = {
   action: string;
   /** New values by name */
   changes: { [key: string]: unknown };
-  /** The account, ACCOUNT/QUEUE, ACCOUNT/TOPIC or ACCOUNT/QUEUE/SCHEDULE */
+  /** The account, ACCOUNT/ROLE, ACCOUNT/QUEUE, ACCOUNT/TOPIC or ACCOUNT/QUEUE/SCHEDULE */
   target: string;
 };
 
@@ -455,7 +474,7 @@ export type Differences = {
   dry_run: boolean;
   /** In a dry run: what an import would refuse. An account's quotas are not checked */
   refusals?: string[];
-  /** What was imported although the SQS API refuses it, and changes that delete messages */
+  /** What was imported although the SQS API refuses it, and changes that delete messages or end sessions */
   warnings?: string[];
 };
 
@@ -521,11 +540,15 @@ export type Finding = {
   /** The blocked message group */
   group?: string | null;
   in_flight?: number | null;
+  /** The name of an issuer of tokens */
+  issuer?: string | null;
   level: FindingLevel;
   limit?: FindingLimit | null;
   /** Why messages were or will be lost, as in docs/guarantees.md */
   loss?: string | null;
   max?: number | null;
+  /** How many operators name it, and cannot sign in there */
+  operators?: number | null;
   /** The option that raises its capacity, or that names the certificate */
   option?: string | null;
   /** Growth of the visible messages */
@@ -538,6 +561,8 @@ export type Finding = {
   remembered_seconds?: number | null;
   /** A shared resource, as in docs/reference/resources.md */
   resource?: string | null;
+  /** How many roles name that issuer, and cannot be assumed on the node */
+  roles?: number | null;
   /** Anchor in docs/operations/runbooks.md */
   runbook: string;
   /** Until the disk is full at this pace, or the certificate expires */
@@ -560,7 +585,7 @@ export type Finding = {
 };
 
 /** What was found; later versions add codes */
-export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "keys_rejected" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "group_blocked" | "expiring" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "keys_unencrypted" | "weak_durability" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
+export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "keys_rejected" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "group_blocked" | "expiring" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "keys_unencrypted" | "weak_durability" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
 
 /** critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
@@ -671,6 +696,27 @@ export type Invitation = {
   /** The secret of the cluster, encrypted for the holder of the token */
   sealed: string;
   seeds: string[];
+};
+
+/** An issuer in `auth.issuers`, as the answering node sees it */
+export type Issuer = {
+  /** Why the last fetch failed; null if it did not */
+  failure?: string | null;
+  /** Since they were fetched; null if they never were */
+  fetched_seconds_ago?: number | null;
+  /** How many of its keys this node has */
+  keys: number;
+  name: string;
+  /** Whether people can sign in with it */
+  sign_in: boolean;
+  /** The `iss` of its tokens */
+  url: string;
+  /** Whether roles can name it */
+  workloads: boolean;
+};
+
+export type IssuerList = {
+  issuers: Issuer[];
 };
 
 /** A job with what its state says. */
@@ -1431,14 +1477,19 @@ export type NewKey = {
 export type NewOperator = {
   /** Account numbers; null for the roles admin and backup, which cover all */
   accounts?: string[] | null;
+  /** The claim that they need, as NAME=VALUE */
+  claim?: string | null;
   created: string;
+  /** The issuer with which people sign in as this operator; null if it has a token */
+  issuer?: string | null;
   /** The last request to this node since it started */
   last_seen?: string | null;
   name: string;
   /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
   reads_bodies: boolean;
   role: Role;
-  token: string;
+  /** Absent for an operator with a claim */
+  token?: string | null;
 };
 
 export type NewPartitions = {
@@ -1457,6 +1508,28 @@ export type NewRestore = {
   contents: number;
   /** The sealed data keys as the backup stores them, if it has encrypted bodies */
   data_keys?: unknown[];
+};
+
+/** A new role, with what a workload needs to assume it */
+export type NewRole = {
+  /** Account number, 12 digits */
+  account: string;
+  /** The value for AWS_ROLE_ARN */
+  arn: string;
+  created: string;
+  /** The URL of the data port, which also serves STS */
+  endpoint: string;
+  /** The name of an issuer in `auth.issuers` */
+  issuer: string;
+  /** The longest session that a workload can ask for */
+  max_session_seconds: number;
+  name: string;
+  /** The region to sign requests for */
+  region: string;
+  /** Permissions; if empty, everything is allowed */
+  scopes: string[];
+  /** Patterns, of which a token's subject must match one; `*` and `?` are wildcards */
+  subjects: string[];
 };
 
 export type Node = {
@@ -1567,7 +1640,11 @@ export type OperationState = "running" | "completed" | "cancelled" | "failed";
 export type Operator = {
   /** Account numbers; null for the roles admin and backup, which cover all */
   accounts?: string[] | null;
+  /** The claim that they need, as NAME=VALUE */
+  claim?: string | null;
   created: string;
+  /** The issuer with which people sign in as this operator; null if it has a token */
+  issuer?: string | null;
   /** The last request to this node since it started */
   last_seen?: string | null;
   name: string;
@@ -1577,6 +1654,10 @@ export type Operator = {
 };
 
 export type OperatorRequest = {
+  /** What these people must have, as NAME=VALUE, such as groups=sre */
+  claim?: string | null;
+  /** With claim: the issuer with which people sign in as this operator, which then has no token */
+  issuer?: string | null;
   /** Letters, digits and `.`, `_`, `-`, `@`, at most 64; the first is a letter or digit */
   name: string;
   /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
@@ -1720,6 +1801,18 @@ export type ProposedMoves = {
   /** Partitions that are unavailable, and so are not covered */
   missing_partitions?: number[];
   moves: ProposedMove[];
+};
+
+/** The parameters with which the provider has sent the browser back */
+export type ProviderAnswer = {
+  code: string;
+  iss?: string | null;
+  state: string;
+};
+
+export type ProviderPage = {
+  /** Where the browser goes next */
+  url: string;
 };
 
 /** The latest publishes to a topic through this node */
@@ -2161,6 +2254,8 @@ export type RestoredRecord = {
   keys: string[];
   /** The name that the account has now */
   name: string;
+  /** Names of the roles that came back. Their earlier sessions do not */
+  roles?: string[];
 };
 
 export type RevokedKey = {
@@ -2170,6 +2265,23 @@ export type RevokedKey = {
 
 /** What an operator may do; an operator has the rights of a viewer, and an admin those of all roles */
 export type Role = "backup" | "viewer" | "operator" | "admin";
+
+export type RoleList = {
+  roles: WorkloadRole[];
+};
+
+export type RoleRequest = {
+  /** The name of an issuer in `auth.issuers` that has an audience */
+  issuer: string;
+  /** The longest session that a workload can ask for: 900 to 43200, which is the default */
+  max_session_seconds?: number | null;
+  /** Letters, digits and `_+=,.@-`, at most 64; the first is a letter or digit */
+  name: string;
+  /** Permissions, as for an access key; if empty, everything is allowed */
+  scopes?: string[];
+  /** 1 to 20 patterns, of which a token's subject must match one; `*` and `?` are wildcards */
+  subjects: string[];
+};
 
 export type Rotation = {
   /** How long the new key is valid; by default, it expires when the old one would have */
@@ -2181,7 +2293,7 @@ export type Rotation = {
 export type SavedRecord = {
   /** Id of the backup, for the audit log */
   backup: string;
-  /** The account's record as the backup stores it, with the keys that are to come back */
+  /** The account's record as the backup stores it, with the keys and roles that are to come back */
   record: unknown;
 };
 
@@ -2375,8 +2487,12 @@ export type SealStatus = {
   nodes: NodeSealKeys[];
   /** Id of its `auth.seal_key_previous` */
   previous_key?: string | null;
-  /** Whether a stored secret or a node may still depend on the previous key. Backups from before the rotation always do */
+  /** Whether a stored secret, a role session or a node may still depend on the previous key. Backups from before the rotation always do */
   previous_key_needed: boolean;
+  /** Set if only role sessions may still need the previous key: when the last of them expires */
+  previous_sessions_expire?: string | null;
+  /** How many roles there are. The seal key signs their sessions, and the previous key still verifies those that it signed */
+  roles?: number;
   /** The keys that sign SNS messages */
   signing_keys: SecretCounts;
   webhook_secrets: SecretCounts;
@@ -2464,6 +2580,8 @@ export type Session = {
   expires_in_seconds?: number | null;
   name: string;
   node: NodeFreshness;
+  /** Who has signed in as this operator with an issuer; null for a token */
+  person?: string | null;
   /** Whether the caller may read bodies, attributes, and the inputs and results of jobs */
   reads_bodies: boolean;
   role: Role;
@@ -2481,6 +2599,11 @@ export type Setting = {
 export type SignIn = {
   /** admin.token or a personal token */
   token?: string;
+};
+
+export type SignInIssuers = {
+  /** Their names; none with --dev */
+  issuers: string[];
 };
 
 export type SignedOut = { [key: string]: unknown };
@@ -2692,3 +2815,21 @@ export type WaitingFor = {
 
 /** Why the last request to a webhook failed */
 export type WebhookCause = "rejected" | "timeout" | "blocked" | "failed";
+
+/** A role, which workloads assume with a token of its issuer */
+export type WorkloadRole = {
+  /** Account number, 12 digits */
+  account: string;
+  /** The value for AWS_ROLE_ARN */
+  arn: string;
+  created: string;
+  /** The name of an issuer in `auth.issuers` */
+  issuer: string;
+  /** The longest session that a workload can ask for */
+  max_session_seconds: number;
+  name: string;
+  /** Permissions; if empty, everything is allowed */
+  scopes: string[];
+  /** Patterns, of which a token's subject must match one; `*` and `?` are wildcards */
+  subjects: string[];
+};
