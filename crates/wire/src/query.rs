@@ -99,6 +99,14 @@ impl<'a> Parameters<'a> {
         self.root.child(name)?.value.as_deref()
     }
 
+    /// Whether such a parameter says anything: it has a value that is not empty, or members.
+    pub fn has(&self, name: &str) -> bool {
+        let node = self.root.child(name);
+        node.is_some_and(|node| {
+            !node.children.is_empty() || node.value.as_ref().is_some_and(|value| !value.is_empty())
+        })
+    }
+
     /// Replaces the value of such a parameter, if it is there.
     pub fn replace(&mut self, name: &str, value: String) {
         if let Some((_, node)) = self.root.children.iter_mut().find(|(given, _)| given == name) {

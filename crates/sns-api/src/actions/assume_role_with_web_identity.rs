@@ -18,7 +18,7 @@ use crate::error::{Code, SnsError};
 /// How long a session lasts unless its role allows less.
 const DEFAULT_SECONDS: u32 = 3_600;
 /// To ignore one of these would give more than was asked for, or accept another kind of token.
-const UNSUPPORTED: [&str; 3] = ["Policy", "PolicyArns.member.1.arn", "ProviderId"];
+const UNSUPPORTED: [&str; 3] = ["Policy", "PolicyArns", "ProviderId"];
 
 pub(crate) struct AssumeRoleWithWebIdentity;
 
@@ -167,7 +167,7 @@ impl<'a> Request<'a> {
                 "have 2 to 64 letters, digits and _+=,.@-",
             ));
         }
-        if let Some(name) = UNSUPPORTED.into_iter().find(|name| !get(name).is_empty()) {
+        if let Some(name) = UNSUPPORTED.into_iter().find(|name| context.parameters.has(name)) {
             return Err(wrong(
                 name,
                 "be left out, because this server does not support it",
