@@ -13,7 +13,7 @@ use crate::server::Readings;
 const BODY_BYTES: usize = 100;
 const BAR: Bar = Bar::bound(128.0, "B");
 /// What the payload cache holds, where a server has one.
-const CACHE: &str = "holdfast_payload_cache_bytes";
+pub(super) const CACHE: &str = "holdfast_payload_cache_bytes";
 
 /// Weighs backlogs of messages of 100 bytes.
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {

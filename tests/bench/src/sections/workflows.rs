@@ -14,12 +14,14 @@ use xtask::install::{home, python_packages};
 use xtask::tools::root;
 
 use super::job_libraries::{CONCURRENCY, figures, median_of, on_server, program, programs};
+use super::memory::CACHE;
 use super::start::settled_bytes;
 use crate::Bench;
 use crate::bar::Bar;
 use crate::client::Client;
 use crate::peers::postgres::Postgres;
 use crate::report::{Report, grouped};
+use crate::server::Readings;
 
 const BESIDE_DBOS: Bar = Bar::at_least(1.5, 3.0, "");
 const LARGE_GATHER: Bar = Bar::at_most(1.2, 1.0, "");
@@ -132,7 +134,11 @@ pub(super) fn sleepers(bench: &Bench, report: &mut Report) -> Result<()> {
         let slots = asleep["running"].as_f64().context("no count of running jobs")?;
         report.bar(&format!("worker slots, {name}"), slots.to_string(), slots, &SLOTS);
         let each = grown / f64::from(count);
-        let figure = format!("{each:.0} B; {:.0} MB in all", grown / 1e6);
+        let cached = server.metrics()?.sum(CACHE)? / f64::from(count);
+        let figure = format!(
+            "{each:.0} B, of which {cached:.0} B in the payload cache; {:.0} MB in all",
+            grown / 1e6
+        );
         report.bar(
             &format!("resident memory of each, {name}"),
             figure,
