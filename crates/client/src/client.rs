@@ -203,27 +203,27 @@ impl Client {
 
     /// Renews the session of the role if this answer refuses it, and says whether it has. The call can then be repeated safely.
     pub async fn renew_after(&mut self, status: StatusCode, body: &[u8]) -> Result<bool, CallError> {
-        if self.session.is_none() || !refusal::is_about_session(status, body) {
-            return Ok(false);
+        match &self.session {
+            Some(session) if refusal::is_about_session(status, body) => session.give_up(),
+            Some(_) | None => return Ok(false),
         }
-        let refused = self.session.take();
-        self.take_session(refused).await?;
+        self.keep_session().await?;
         Ok(true)
     }
 
     /// Makes sure that the signer has a session, if there is a role. Until a renewal is due, that takes no lock.
     async fn keep_session(&mut self) -> Result<(), CallError> {
-        match &self.session {
-            Some(session) if !session.is_due(unix_seconds()) => Ok(()),
-            Some(_) | None => self.take_session(None).await,
+        if self
+            .session
+            .as_ref()
+            .is_some_and(|session| !session.is_due(unix_seconds()))
+        {
+            return Ok(());
         }
-    }
-
-    async fn take_session(&mut self, refused: Option<Arc<RoleSession>>) -> Result<(), CallError> {
         let Some(role) = &self.role else {
             return Ok(());
         };
-        let session = Box::pin(role.session_except(&self.endpoint, refused)).await?;
+        let session = Box::pin(role.session(&self.endpoint)).await?;
         if self
             .session
             .as_ref()

@@ -73,25 +73,9 @@ impl Role {
 
     /// Returns a valid session, and waits for one from the endpoint if there is none.
     pub async fn session(&self, endpoint: &Arc<Endpoint>) -> Result<Arc<RoleSession>, CallError> {
-        self.session_except(endpoint, None).await
-    }
-
-    /// Does the same, but gives up a session that the server has refused.
-    pub(crate) async fn session_except(
-        &self,
-        endpoint: &Arc<Endpoint>,
-        refused: Option<Arc<RoleSession>>,
-    ) -> Outcome {
         let mut renewal = {
             let (mut state, now) = (self.state(), unix_seconds());
-            let is_refused = |session: &Arc<RoleSession>| {
-                refused
-                    .as_ref()
-                    .is_some_and(|refused| Arc::ptr_eq(refused, session))
-            };
-            state
-                .session
-                .take_if(|session| is_refused(session) || !session.is_valid(now));
+            state.session.take_if(|session| !session.is_valid(now));
             if let Some(session) = state.session.clone() {
                 if session.is_due(now) && now >= state.retry_at {
                     // Without a thread, the session goes on as after any failed renewal.
@@ -276,10 +260,11 @@ mod tests {
         }
         let first = sts.role.session(&sts.endpoint).await.unwrap();
         fs::write(&sts.token_file, "\u{feff}second-token\r\n").unwrap();
+        first.give_up();
         let mut callers = JoinSet::new();
         for _ in 0..20 {
-            let (role, endpoint, refused) = (sts.role.clone(), sts.endpoint.clone(), first.clone());
-            callers.spawn(async move { role.session_except(&endpoint, Some(refused)).await.unwrap() });
+            let (role, endpoint) = (sts.role.clone(), sts.endpoint.clone());
+            callers.spawn(async move { role.session(&endpoint).await.unwrap() });
         }
         assert!(
             callers
@@ -289,8 +274,8 @@ mod tests {
                 .all(|session| session.access_key_id == "B")
         );
         // A connection that learns of the refusal later takes the new session too.
-        let late = sts.role.session_except(&sts.endpoint, Some(first)).await.unwrap();
-        assert_eq!(late.access_key_id, "B");
+        first.give_up();
+        assert_eq!(sts.key().await, "B");
 
         let [_, (at, request)] = &Vec::from_iter(sts.requests.try_iter())[..] else {
             panic!("STS was not asked twice");

@@ -1,6 +1,7 @@
 //! One call of `AssumeRoleWithWebIdentity`, and what its refusals mean. [`crate::Role`] decides when to make it.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +36,8 @@ pub struct RoleSession {
     /// In seconds since 1970. A monotonic clock would stand still while the machine is suspended.
     expires_at: u64,
     due_at: u64,
+    /// Tells idle connections too, so that they do not spend their one repetition on it.
+    is_refused: AtomicBool,
 }
 
 impl RoleSession {
@@ -50,16 +53,22 @@ impl RoleSession {
             token: SessionToken::new(text("SessionToken")?)?,
             expires_at,
             due_at: expires_at - MARGIN_SECONDS_MAX.min(expires_at.saturating_sub(now) / 3),
+            is_refused: AtomicBool::new(false),
         })
     }
 
     /// Whether it is time to ask for the next one.
-    pub(crate) const fn is_due(&self, now: u64) -> bool {
-        now >= self.due_at
+    pub(crate) fn is_due(&self, now: u64) -> bool {
+        now >= self.due_at || !self.is_valid(now)
     }
 
-    pub(crate) const fn is_valid(&self, now: u64) -> bool {
-        now < self.expires_at
+    pub(crate) fn is_valid(&self, now: u64) -> bool {
+        now < self.expires_at && !self.is_refused.load(Ordering::Relaxed)
+    }
+
+    /// Ends it for all connections, because the server has refused it.
+    pub(crate) fn give_up(&self) {
+        self.is_refused.store(true, Ordering::Relaxed);
     }
 }
 
@@ -174,8 +183,14 @@ fn seconds_of(text: &str) -> Option<u64> {
     let numbers = whole
         .split(['-', 'T', ':'])
         .map(|part| part.parse::<u16>().ok().map(u64::from));
-    let [year @ (1970..), month @ 1..=12, day @ 1..=31, hour, minute, second] =
-        numbers.collect::<Option<Vec<_>>>()?[..]
+    let [
+        year @ (1970..),
+        month @ 1..=12,
+        day @ 1..=31,
+        hour,
+        minute,
+        second,
+    ] = numbers.collect::<Option<Vec<_>>>()?[..]
     else {
         return None;
     };

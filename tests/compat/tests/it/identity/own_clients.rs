@@ -487,6 +487,16 @@ async fn the_library_renews_once_for_all_its_connections_with_the_token_of_the_m
     );
     assert_eq!(logged(server, &token, OPENED)?, 2);
 
+    // Creating a queue takes a connection of its own, so the idle ones miss a session.
+    for is_idle in [true, false] {
+        delete_role(server, ROLE)?;
+        create_role(server, ROLE, json!({ "subjects": [subject] }))?;
+        match is_idle {
+            true => client.create_queue("archive").await?,
+            false => assert!(submit("g").await?),
+        }
+    }
+
     delete_role(server, ROLE)?;
     let error = client.create_queue("more").await.unwrap_err();
     assert_eq!((error.code(), error.is_retryable()), ("AccessDenied", false));
