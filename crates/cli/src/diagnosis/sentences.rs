@@ -98,8 +98,7 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::ExpiredSignatures => format!("{} rejected in the last minute: client and server clocks differ", count("request")?),
         Code::DiskFull if *level == FindingLevel::Critical => "storage is full, and sends are rejected".into(),
         Code::DiskFull => "the disk is full; the other nodes still accept sends".into(),
-        Code::DiskLow if let Some(left) = numbers.seconds_left => format!("storage is low: {} free, full in {} at this rate", size(numbers.free_bytes?), duration(left)),
-        Code::DiskLow => format!("storage is low: {} free, and an account's sends are rejected", size(numbers.free_bytes?)),
+        Code::DiskLow => disk_low(numbers)?,
         Code::SlowDisk if let Some(millis) = numbers.sync_millis => format!("slow writes, {millis:.0} ms on average"),
         Code::SlowDisk => "a write has been stalled for 3 s or more".into(),
         Code::ContentsDamaged => format!("{} of message bodies failed the checksum in the last hour", count("read")?),
@@ -113,14 +112,12 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::NoVote => "has no vote, so the cluster tolerates fewer failures".into(),
         Code::Incomplete => "did not answer every check, so findings may be missing".into(),
         Code::QueuesUnwatched => format!("{} missing from the metrics; scrape /metrics?queues=N", count("queue")?),
-        Code::BackupOverdue if let Some(last) = numbers.backup_age_seconds => format!("a backup is overdue: the last one was {} ago", duration(last)),
-        Code::BackupOverdue => "a backup is overdue: none has been reported".into(),
+        Code::BackupOverdue => backup_overdue(numbers),
         Code::SealKey => "lacks a seal key that is in use".into(),
         Code::KeysRejected => format!("rejects {} that it cannot read; restart it with the original HOLDFAST_SEAL_KEY", count("access key")?),
         Code::SessionsRefused => "its seal key differs from another node's, so role sessions do not work on every node".into(),
         Code::IssuerMissing => format!("is not configured for issuer {}, which is named by {}", numbers.issuer.as_ref()?, dependents(numbers)),
-        Code::IssuerFailing if numbers.count? == 0 => format!("cannot fetch the keys of issuer {}, so it refuses its tokens", numbers.issuer.as_ref()?),
-        Code::IssuerFailing => format!("cannot fetch the keys of issuer {}, and still uses the last ones", numbers.issuer.as_ref()?),
+        Code::IssuerFailing => issuer_failing(numbers)?,
         Code::KeysUnencrypted => format!("{} stored unencrypted", count("access key")?),
         Code::Certificate => certificate(numbers),
         Code::LinksInsecure => "traffic between nodes is neither authenticated nor encrypted; set cluster.secret".into(),
@@ -146,6 +143,33 @@ fn amount(number: Option<u64>, noun: &str) -> Option<String> {
 
 fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
     value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
+}
+
+fn disk_low(numbers: &Numbers) -> Option<String> {
+    let outlook = match numbers.seconds_left {
+        Some(left) => format!("full in {} at this rate", duration(left)),
+        None => "and an account's sends are rejected".to_owned(),
+    };
+    Some(format!(
+        "storage is low: {} free, {outlook}",
+        size(numbers.free_bytes?)
+    ))
+}
+
+fn backup_overdue(numbers: &Numbers) -> String {
+    match numbers.backup_age_seconds {
+        Some(last) => format!("a backup is overdue: the last one was {} ago", duration(last)),
+        None => "a backup is overdue: none has been reported".to_owned(),
+    }
+}
+
+fn issuer_failing(numbers: &Numbers) -> Option<String> {
+    let effect = match numbers.count? {
+        0 => "so it refuses its tokens",
+        _ => "and still uses the last ones",
+    };
+    let issuer = numbers.issuer.as_ref()?;
+    Some(format!("cannot fetch the keys of issuer {issuer}, {effect}"))
 }
 
 fn dependents(numbers: &Numbers) -> String {
