@@ -23,7 +23,7 @@ const NO_STORE: &str = "no-store";
 /// The one page of all screens.
 const PAGE: &str = "index.html";
 /// The folder of the modules that the page imports only if the server has an issuer.
-const ON_DEMAND: &str = "identity/";
+const ON_DEMAND: &str = "parts/identity/";
 /// Most folders above a screen. Each makes every link of the page longer.
 const DEPTH_MAX: usize = 16;
 /// How many entries of `Accept-Language` are read.

@@ -9,7 +9,7 @@ mod words;
 
 pub(crate) use squeeze::{squeeze_script, squeeze_style};
 pub(crate) use strip::strip;
-pub(crate) use words::join_words;
+pub(crate) use words::{ShortKeys, join_words};
 
 #[test]
 fn comments_and_indentation_go_and_every_line_keeps_its_number() {
@@ -84,5 +84,19 @@ fn the_subjects_of_a_language_become_one_object() {
     assert_eq!(
         join_words(squeezed),
         "export default{a:\"{n} day\",b:{c:\"one\\ntwo\"},d:[\"B\"]}\n"
+    );
+}
+
+#[test]
+fn only_the_outermost_keys_with_a_capital_get_short_names() {
+    let words = "{\n  newKey: \"newKey\",\n  run: 1,\n  newKeys: {\n    newKey: 2,\n  },\n}";
+    let keys = ShortKeys::new(&[words.to_owned()]);
+    assert_eq!(
+        keys.in_words(words),
+        "{\n  Aa: \"newKey\",\n  run: 1,\n  Ab: {\n    newKey: 2,\n  },\n}"
+    );
+    assert_eq!(
+        keys.in_script("newKey(w.newKey, row.newKey, w.run, { ...w.newKeys }, w.newKeys.newKey)"),
+        "newKey(w.Aa, row.newKey, w.run, { ...w.Ab }, w.Ab.newKey)"
     );
 }

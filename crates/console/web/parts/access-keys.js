@@ -6,36 +6,45 @@ import { ask, field, tell } from "./dialog.js";
 import { table, unseen } from "./table.js";
 import { say, text, time, w } from "./words.js";
 
-/** @type {(title: string, secret: string) => void} */
-export function showOnce(title, secret) {
-  tell(title, html`<p>${w.shownOnce}</p><pre>${secret}</pre><p>${button(w.copy, () => copy(secret))}</p>`);
+/** @type {(title: string, value: string, advice?: string) => void} */
+export function showToCopy(title, value, advice = w.shownOnce) {
+  tell(title, html`<p>${advice}</p><pre>${value}</pre><p>${button(w.copy, () => copy(value))}</p>`);
+}
+
+/** boto3 reads only the second of these. @type {(variables: string[], region: string) => string} */
+export function withRegion(variables, region) {
+  return [...variables, `AWS_REGION=${region}`, `AWS_DEFAULT_REGION=${region}`].join("\n");
+}
+
+export function scopesField() {
+  return html`${field(w.scopes, "scopes")}<p class="faint">${w.scopesHint}</p>`;
+}
+
+/** @param {string} typed */
+export function parseScopes(typed) {
+  return typed.match(/[^\s,]+/g) ?? [];
 }
 
 /** Creates or rotates a key, and shows the variables that an SDK needs. @type {(to: string, request: object) => Promise<void>} */
 async function requestKey(to, request) {
   /** @type {Api.NewKey} */
   const key = await call("POST", withQuery(to, { host: location.host }), request);
-  showOnce(w.newKey, [
+  showToCopy(w.newKey, withRegion([
     `AWS_ACCESS_KEY_ID=${key.access_key_id}`,
     `AWS_SECRET_ACCESS_KEY=${key.secret_access_key}`,
     `AWS_ENDPOINT_URL=${key.endpoint}`,
-    `AWS_REGION=${key.region}`,
-    // boto3 reads only this one.
-    `AWS_DEFAULT_REGION=${key.region}`,
-  ].join("\n"));
+  ], key.region));
 }
 
 /** @param {Api.NamedAccount} account */
 export function newKey({ account, name }) {
   ask({
     title: `${w.newKey}: ${name}`,
-    body: () => html`${field(w.keyLabel, "label")}
-      ${field(w.scopes, "scopes")}<p class="faint">${w.scopesHint}</p>
-      ${field(w.validDays, "days", { min: 1, max: 3650 })}`,
+    body: () => html`${field(w.keyLabel, "label")}${scopesField()}${field(w.validDays, "days", { min: 1, max: 3650 })}`,
     submit: w.create,
     run: ({ label, scopes, days }) => requestKey(path`/tenants/${account}/keys`, {
       label,
-      scopes: scopes.match(/[^\s,]+/g) ?? [],
+      scopes: parseScopes(scopes),
       expires_in_seconds: +days * 86400 || null,
     }),
   });
@@ -85,9 +94,9 @@ function expiry(key) {
   return key.expires ? say(w.within, { seconds: key.expires_in_seconds }) : "–";
 }
 
-/** @param {Api.Key} key */
-function scopesOf(key) {
-  return key.scopes.join(", ") || w.everything;
+/** @param {Api.Key | Api.WorkloadRole} holder */
+export function scopesOf({ scopes }) {
+  return scopes.join(", ") || w.everything;
 }
 
 /** On a phone, this cell also holds what the hidden columns say. @param {Api.Key} key */

@@ -95,7 +95,7 @@ const destroy = (verb, queue, incarnation) => {
   const at = path`/queues/${queue.account}/${queue.name}`;
   let accepted = total(queue);
   ask({
-    title: say(w[`${verb}Queue`], { name: queue.name, n: accepted }),
+    title: say(verb == "purge" ? w.purgeQueue : w.deleteQueue, { name: queue.name, n: accepted }),
     body: () => html`<p>${w.purgeHint}</p>`,
     confirm: queue.name,
     submit: w[verb],

@@ -1,6 +1,6 @@
 import { html } from "../lit/lit-html.js";
 import { call, link, may, path, post } from "../page.js";
-import { keyTable, newKey, showOnce } from "../parts/access-keys.js";
+import { keyTable, newKey, showToCopy } from "../parts/access-keys.js";
 import { action, empty, flagged, menu } from "../parts/controls.js";
 import { accountField, ask, check, field, select } from "../parts/dialog.js";
 import { FIRST_ACCOUNT } from "../parts/first-steps.js";
@@ -36,7 +36,7 @@ const newOperator = (identity) => ask({
   submit: w.create,
   run: async ({ name, role, account, reads, issuer, claim }) => {
     const { token } = await post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads, ...(issuer && { issuer, claim: claim.trim() }) });
-    if (token) showOnce(w.token, token);
+    if (token) showToCopy(w.token, token);
   },
 });
 
@@ -65,7 +65,7 @@ const usage = ({ usage, per_second, quotas, near_limits }) => html`<dl class="su
 /** Without an issuer, the code for roles is not loaded. @type {(get: Get, list: Promise<Api.Accounts>) => Promise<IdentityViews | undefined>} */
 async function loadIdentity(get, list) {
   const { issuers } = await /** @type {Promise<Api.IssuerList>} */ (get("/issuers"));
-  if (issuers.length) return (await import("../identity/roles.js")).load(get, issuers, (await list).tenants);
+  if (issuers.length) return (await import("../parts/identity/roles.js")).load(get, issuers, (await list).tenants);
 }
 
 /** @type {ScreenOf<{ list: Api.Accounts, identity?: IdentityViews }>} */

@@ -7,7 +7,7 @@ let refusal = "";
 /** The issuers that people sign in with. It is unset until the server is asked. @type {string[] | undefined} */
 let issuers;
 
-const provider = () => import("../identity/provider.js");
+const provider = () => import("../parts/identity/provider.js");
 
 /** @type {(event: SubmitEvent & On<HTMLFormElement>) => Promise<void>} */
 const submit = async (event) => {

@@ -6,7 +6,7 @@ const { api, eventually, visit } = require("../harness.cjs");
 const { NARROW, WIDE, assertAccessible, assertFits, assertGoodDialog, assertTouchable } = require("../looks.cjs");
 const { startProvider } = require("../provider.cjs");
 
-/* global location, sessionStorage */
+/* global location */
 
 const CONSOLE = `${api.controlUrl}/console`;
 const ORDERS = "/queues/shop/orders?for=4h";

@@ -1,6 +1,6 @@
 // The way to an identity provider and back. The server checks the state, the nonce and the ID token.
-import { post, root } from "../page.js";
-import { reason, w } from "../parts/words.js";
+import { post, root } from "../../page.js";
+import { reason, w } from "../words.js";
 
 /** The key in `sessionStorage` for the sign-in that this tab has begun. */
 const BEGUN = "holdfast.sign-in";

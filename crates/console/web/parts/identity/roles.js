@@ -1,11 +1,11 @@
 // What issuers add to the accounts screen: the roles that workloads assume, and operators who sign in with a claim.
-import { html } from "../lit/lit-html.js";
-import { call, page, path, post, set, withQuery } from "../page.js";
-import { addresses } from "../parts/address.js";
-import { action, button, copy } from "../parts/controls.js";
-import { area, ask, field, select, tell } from "../parts/dialog.js";
-import { table, unseen } from "../parts/table.js";
-import { count, reason, text, w } from "../parts/words.js";
+import { html } from "../../lit/lit-html.js";
+import { call, page, path, post, set, withQuery } from "../../page.js";
+import { parseScopes, scopesField, scopesOf, showToCopy, withRegion } from "../access-keys.js";
+import { action, button } from "../controls.js";
+import { area, ask, field, select } from "../dialog.js";
+import { table, unseen } from "../table.js";
+import { count, reason, text, w } from "../words.js";
 
 /** Each account's roles take a call. With more accounts than this, only those of the account in the address are loaded. */
 const ACCOUNTS_LOADED_MAX = 10;
@@ -39,7 +39,6 @@ function note(line) {
 
 /** @param {Api.WorkloadRole[]} roles */
 function roleTable(roles) {
-  const scopesOf = (/** @type {Api.WorkloadRole} */ role) => role.scopes.join(", ") || w.everything;
   const subjectsOf = (/** @type {Api.WorkloadRole} */ role) => role.subjects.map((subject) => html`<p>${role.issuer}: ${text(subject)}</p>`);
   return table(w.workloadRoles, roles, [
     [w.role, (role) => html`<b>${role.name}</b><p class="mono">${role.arn}</p><div class="narrow soft">${scopesOf(role)}${subjectsOf(role)}</div>`, "wrap third"],
@@ -56,15 +55,14 @@ function newRole({ account, name: tenant }, issuers) {
     title: `${w.newRole}: ${tenant}`,
     body: () => html`${field(w.name, "name", { required: true })}${select(w.issuer, "issuer", issuers)}
       ${area(w.subjects, "subjects", "", true)}<p class="faint">${w.subjectsHint}</p>
-      ${field(w.scopes, "scopes")}<p class="faint">${w.scopesHint}</p>
-      ${field(w.sessionMinutes, "minutes", { value: 720, min: 15, max: 720, required: true })}`,
+      ${scopesField()}${field(w.sessionMinutes, "minutes", { value: 720, min: 15, max: 720, required: true })}`,
     submit: w.create,
     async run({ name, issuer, subjects, scopes, minutes }) {
       showVariables(await post(withQuery(path`/tenants/${account}/roles`, { host: location.host }), {
         name,
         issuer,
         subjects: subjects.split("\n").map((line) => line.trim()).filter(Boolean),
-        scopes: scopes.match(/[^\s,]+/g) ?? [],
+        scopes: parseScopes(scopes),
         max_session_seconds: +minutes * 60,
       }));
       set({ roles: account });
@@ -74,15 +72,11 @@ function newRole({ account, name: tenant }, issuers) {
 
 /** @param {Api.NewRole} role */
 function showVariables({ arn, endpoint, region }) {
-  const variables = [
+  showToCopy(w.newRole, withRegion([
     `AWS_ROLE_ARN=${arn}`,
     "AWS_WEB_IDENTITY_TOKEN_FILE=/var/run/secrets/holdfast/token",
     ...["STS", "SQS", "SNS"].map((service) => `AWS_ENDPOINT_URL_${service}=${endpoint}`),
-    `AWS_REGION=${region}`,
-    // boto3 reads only this one.
-    `AWS_DEFAULT_REGION=${region}`,
-  ].join("\n");
-  tell(w.newRole, html`${addresses([["ARN", arn]])}<p>${w.roleVariables}</p><pre>${variables}</pre><p>${button(w.copy, () => copy(variables))}</p>`);
+  ], region), w.roleVariables);
 }
 
 /** @param {Api.WorkloadRole} role */
