@@ -1,7 +1,5 @@
 //! Roles as operators see them: the verbs, definitions, backups, the rotation of the seal key, and findings.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, bail, ensure};
 use harness::cluster::LIMIT;
 use harness::{Scratch, Server, Signer, wait_for};
@@ -496,16 +494,25 @@ fn the_previous_seal_key_is_needed_until_its_sessions_have_expired() -> Result<(
     )?;
     prints(server, "seal rotate", &["Keep the previous key until"])?;
     ensure!(send(server, &session)? == 200);
-    // Only a development server has a clock that can be turned.
-    server.set_launch(both.argument("--dev"));
+    let ahead = |minutes: u64| {
+        settings.write(
+            "faults.toml",
+            &format!("wall_clock_millis = {}", minutes * 60_000),
+        )
+    };
+    // Only a development server takes faults.
+    let faults = ahead(12 * 60 - 10)?;
+    server.set_launch(
+        both.argument("--dev")
+            .variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
+    );
     restart(server)?;
-    server.advance(Duration::from_secs(12 * 3_600 - 600))?;
     // Repeating the rotation does not begin the wait again.
     let status = operator(server).json(&words("seal rotate"))?;
     ensure!(
         status["previous_key_needed"] == true && status["roles"] == 1,
         "{status}"
     );
-    server.advance(Duration::from_secs(600))?;
-    prints(server, "seal status", &["The previous key can be removed"])
+    ahead(12 * 60)?;
+    eventually(|| prints(server, "seal status", &["The previous key can be removed"]))
 }
