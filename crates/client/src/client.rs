@@ -20,7 +20,7 @@ use crate::error::{CallError, full_text, output};
 use crate::refusal;
 use crate::role::{Role, TokenSource};
 use crate::signer::{Signer, unix_seconds};
-use crate::sts::RoleSession;
+use crate::sts::{RoleSession, unsigned_form};
 
 const JSON: &str = "application/x-amz-json-1.0";
 const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
@@ -105,6 +105,11 @@ impl Client {
             request.header(ACCEPT, "application/json").body(Full::new(form))
         };
         output(self.exchange_signed(form, sign).await?)
+    }
+
+    /// Posts a form without a signature, and returns the XML of the result.
+    pub async fn query_unsigned(&mut self, form: Bytes) -> Result<Bytes, CallError> {
+        output(self.exchange(unsigned_form(&self.endpoint, form)).await?)
     }
 
     /// Calls any action as the SDKs of AWS do: in JSON if it has a `target`, and else with a form, which is answered in XML.

@@ -130,12 +130,8 @@ pub(crate) async fn assume(endpoint: &Endpoint, identity: &WebIdentity) -> Resul
 }
 
 async fn post(endpoint: &Endpoint, form: String) -> Result<Bytes, CallError> {
-    let request = Request::post(endpoint.path.as_str())
-        .header(HOST, &endpoint.host)
-        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-        .body(Full::new(form.into()));
     let mut connection = Connection::connect(endpoint).await?;
-    let exchange = connection.exchange_whole(request.expect("all parts were checked"));
+    let exchange = connection.exchange_whole(unsigned_form(endpoint, form.into()));
     match timeout(ANSWER_LIMIT, exchange).await {
         Ok(Ok(answer)) => output(answer),
         Ok(Err(error)) => Err(CallError::no_answer("connection", full_text(&error))),
@@ -144,6 +140,13 @@ async fn post(endpoint: &Endpoint, form: String) -> Result<Bytes, CallError> {
             Err(CallError::no_answer("timeout", reason))
         }
     }
+}
+
+pub(crate) fn unsigned_form(endpoint: &Endpoint, form: Bytes) -> Request<Full<Bytes>> {
+    let request = Request::post(endpoint.path.as_str())
+        .header(HOST, &endpoint.host)
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    request.body(Full::new(form)).expect("all parts were checked")
 }
 
 /// A proxy or another server may quote the request in its answer.

@@ -10,7 +10,7 @@ use client::{CallError, Client, Credentials, Element, Endpoint, TokenSource};
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
-use super::operations::{Operation, Protocol, Service};
+use super::operations::{ASSUME_ROLE, Operation, Protocol, Service};
 use super::shape::Shape;
 use crate::connection::operator::part;
 use crate::connection::refusal::kind_of;
@@ -59,7 +59,7 @@ impl Api {
         let result = Shape::Structure(operation.output);
         match self.service.protocol {
             Protocol::Json(prefix) => {
-                let answer = self.post(Some(&format!("{prefix}.{action}")), input.to_string())?;
+                let answer = self.post(action, Some(&format!("{prefix}.{action}")), input.to_string())?;
                 let answer = if answer.is_empty() {
                     Bytes::from("{}")
                 } else {
@@ -74,7 +74,7 @@ impl Api {
             Protocol::Query(version) => {
                 let mut form = format!("Action={action}&Version={version}");
                 add_to_form(&mut form, "", input, Shape::Structure(operation.input));
-                let root = Element::parse(&self.post(None, form)?);
+                let root = Element::parse(&self.post(action, None, form)?);
                 let root = root.filter(|root| root.name == format!("{action}Response"));
                 let root =
                     root.ok_or_else(|| CallError::Unreadable(format!("it is not the XML of {action}")))?;
@@ -109,10 +109,19 @@ impl Api {
         found.expect("the action is in the table")
     }
 
-    fn post(&mut self, target: Option<&str>, body: String) -> Result<Bytes, CallError> {
+    fn post(&mut self, action: &str, target: Option<&str>, body: String) -> Result<Bytes, CallError> {
         let (body, began, mut rest) = (Bytes::from(body), Instant::now(), REST_MIN);
         loop {
-            let call = self.client.call_as_sdk(self.service.name, target, body.clone());
+            let call = async {
+                match action == ASSUME_ROLE {
+                    true => self.client.query_unsigned(body.clone()).await,
+                    false => {
+                        self.client
+                            .call_as_sdk(self.service.name, target, body.clone())
+                            .await
+                    }
+                }
+            };
             match self.runtime.block_on(call) {
                 Err(error) if is_temporary(&error) && began.elapsed() < self.patience => thread::sleep(rest),
                 done => return done,

@@ -10,7 +10,7 @@ use client::{CallError, Endpoint, role_code};
 use super::api::Api;
 use super::arguments::{GLOBALS, Options};
 use super::exit::{Exit, USAGE};
-use super::operations::{Operation, SERVICES, Service};
+use super::operations::{ASSUME_ROLE, Operation, SERVICES, Service};
 use super::pages::Range;
 use super::printer::Printer;
 use super::profile::Variables;
@@ -190,9 +190,7 @@ fn call(
 fn failure(error: &CallError, action: &str, endpoint: &Endpoint) -> Exit {
     Exit::failed(match error {
         CallError::Refused { code, message, .. } => {
-            let (code, action) = role_code(code).map_or((code.as_str(), action), |code| {
-                (code, "AssumeRoleWithWebIdentity")
-            });
+            let (code, action) = role_code(code).map_or((code.as_str(), action), |code| (code, ASSUME_ROLE));
             format!("An error occurred ({code}) when calling the {action} operation: {message}")
         }
         CallError::NoAnswer {

@@ -392,16 +392,47 @@ pub(crate) static SNS: Service = Service {
     ],
 };
 
+/// The one action that is not signed.
+pub(super) const ASSUME_ROLE: &str = "AssumeRoleWithWebIdentity";
+const SESSION: Shape = Structure(&[
+    optional("AccessKeyId", Text),
+    optional("SecretAccessKey", Text),
+    optional("SessionToken", Text),
+    optional("Expiration", Text),
+]);
+const ROLE_USER: Shape = Structure(&[optional("AssumedRoleId", Text), optional("Arn", Text)]);
+
 static STS: Service = Service {
     name: "sts",
     protocol: Protocol::Query("2011-06-15"),
-    operations: &[operation(
-        "GetCallerIdentity",
-        &[],
-        &[
-            optional("UserId", Text),
-            optional("Account", Text),
-            optional("Arn", Text),
-        ],
-    )],
+    operations: &[
+        operation(
+            ASSUME_ROLE,
+            &[
+                required("RoleArn", Text),
+                required("RoleSessionName", Text),
+                required("WebIdentityToken", Text),
+                optional("ProviderId", Text),
+                optional("PolicyArns", List(&Structure(&[optional("arn", Text)]))),
+                optional("Policy", Text),
+                optional("DurationSeconds", Integer),
+            ],
+            &[
+                optional("Credentials", SESSION),
+                optional("SubjectFromWebIdentityToken", Text),
+                optional("AssumedRoleUser", ROLE_USER),
+                optional("Provider", Text),
+                optional("Audience", Text),
+            ],
+        ),
+        operation(
+            "GetCallerIdentity",
+            &[],
+            &[
+                optional("UserId", Text),
+                optional("Account", Text),
+                optional("Arn", Text),
+            ],
+        ),
+    ],
 };

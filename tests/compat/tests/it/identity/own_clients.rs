@@ -245,7 +245,7 @@ fn the_names_of_aws_count_only_if_sts_is_this_server() -> Result<()> {
 fn other_programs_get_the_role_from_a_profile_or_from_the_command_line() -> Result<()> {
     let (_issuer, deployment, token) = start()?;
     let (server, url) = (deployment.server(), deployment.server().sqs_url());
-    let pod = Pod::without_role(server, &token)?;
+    let mut pod = Pod::without_role(server, &token)?;
     let (home, file) = (pod.home.path(), pod.token_file());
     fs::create_dir(home.join(".aws"))?;
     let profile = format!(
@@ -258,6 +258,15 @@ fn other_programs_get_the_role_from_a_profile_or_from_the_command_line() -> Resu
         0,
         &["assumed-role/worker/holdfast-"],
     )?;
+
+    pod.set("PATH", pod.home.path().display().to_string());
+    let by_hand = format!(
+        "awslocal sts assume-role-with-web-identity --endpoint-url {url} --role-arn {ROLE_ARN} \
+         --role-session-name by-hand --web-identity-token {token}"
+    );
+    let session: Value = serde_json::from_str(&pod.run(&by_hand, 0)?)?;
+    assert_eq!(session["SubjectFromWebIdentityToken"], SUBJECT);
+    assert!(session["Credentials"]["SessionToken"].is_string());
 
     let mut pod = Pod::new(server, &token)?;
     pod.set("AWS_ACCESS_KEY_ID", "ASIAFORAWS");
