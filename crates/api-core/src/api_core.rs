@@ -11,7 +11,7 @@ use turns::LongWork;
 use types::{PartitionId, TenantId};
 use wire::{Dialect, Protocol, Request};
 
-use crate::authorization::may_log_refusal;
+use crate::log_limits::may_log_refusal;
 use crate::{ApiError, ApiOptions, Entrance, Exchange, forwarded_host};
 
 /// What the APIs of one server share. Clones share the limits, so an account has its quota once, not once in each API.

@@ -3,10 +3,6 @@
 //! An account that may not gets the answer of a missing queue, so that nobody learns which queues others have. What a
 //! policy says of a request is read in `auth`; here is which actions it is asked about.
 
-use std::sync::LazyLock;
-use std::time::{Duration, Instant};
-
-use admission::RateLimit;
 use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Requester, Scope};
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
 use queue_core::{AttributeChange, Via};
@@ -14,6 +10,7 @@ use topics::Recipient;
 use types::{QueueAddress, QueueKey, Reason, TenantId, TopicKey};
 use wire::{LongPoll, Protocol, Text};
 
+use crate::log_limits::may_warn;
 use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
 
 const EXPLICIT_DENY: &str = "with an explicit deny in a resource-based policy";
@@ -325,20 +322,6 @@ impl Context<'_> {
             false => Policy::read(text, &arn, QUEUE_ACTIONS),
         }
     }
-}
-
-/// Whether a warning about a client's settings may be logged now: at most one in ten seconds.
-pub fn may_warn() -> bool {
-    static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
-    static WARNINGS: RateLimit = RateLimit::per(Duration::from_secs(10));
-    WARNINGS.is_due(STARTED.elapsed())
-}
-
-/// Whether the cause of a refused token or session may be logged now. Anybody can provoke those: after 100, one a second is logged.
-pub fn may_log_refusal() -> bool {
-    static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
-    static REFUSALS: RateLimit = RateLimit::per(Duration::from_secs(100));
-    REFUSALS.try_take(STARTED.elapsed(), Duration::from_secs(1))
 }
 
 /// Returns the refusal of what neither the key of an account nor a policy allows.

@@ -1,0 +1,20 @@
+//! How often lines are logged that clients can provoke.
+
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
+
+use admission::RateLimit;
+
+static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// Whether a warning about a client's settings may be logged now: at most one in ten seconds.
+pub fn may_warn() -> bool {
+    static WARNINGS: RateLimit = RateLimit::per(Duration::from_secs(10));
+    WARNINGS.is_due(STARTED.elapsed())
+}
+
+/// Whether the cause of a refused token or session may be logged now: after 100, one a second.
+pub fn may_log_refusal() -> bool {
+    static REFUSALS: RateLimit = RateLimit::per(Duration::from_secs(100));
+    REFUSALS.try_take(STARTED.elapsed(), Duration::from_secs(1))
+}
