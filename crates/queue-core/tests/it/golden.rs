@@ -14,7 +14,7 @@ use queue_core::{
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
 
 use crate::fixture::{fixture, hex};
-use crate::job_calls;
+use crate::later_examples;
 use crate::steps::key;
 
 const AT: Timestamp = Timestamp::from_millis(0x0102_0304_0506);
@@ -22,21 +22,7 @@ const WALL: WallTime = WallTime::from_millis(1_764_000_000_123);
 
 #[test]
 fn every_kind_of_entry_keeps_its_bytes() {
-    let later = crate::personal_tokens::examples().into_iter();
-    let later = later.chain(crate::disposals::examples());
-    let later = later.chain(crate::successes::examples());
-    let later = later.chain(crate::job_limits::examples());
-    let later = later.chain(crate::job_extras::examples());
-    let later = later.chain(crate::job_workers::examples());
-    let later = later.chain(crate::placement::examples());
-    let later = later.chain(crate::bulk_actions::examples());
-    let later = later.chain(crate::marks::examples());
-    let later = later.chain(crate::recovery::examples());
-    let later = later.chain(crate::sealing::examples());
-    let later = later.chain(crate::losses::examples());
-    let later = later.chain(crate::key_details::examples());
-    let later = later.chain(crate::roles::examples());
-    for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
+    for (name, command) in entries().into_iter().chain(later_examples::all()) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
         encoder.push(&command);

@@ -25,6 +25,7 @@ mod job_timing;
 mod job_workers;
 mod jobs;
 mod key_details;
+mod later_examples;
 mod losses;
 mod marks;
 mod memory;
