@@ -272,11 +272,13 @@ fn redis_durability(ready: &Value) -> Check {
 
 /// Whether the server takes the key; none if it takes no call at all.
 fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Check> {
+    let kind = access.role().map_or("key", |_| "role");
+    let accepted = format!(
+        "the server accepts the {kind} {}",
+        access.credentials.access_key_id
+    );
     Some(match called {
-        Ok(()) if access.has_key => {
-            let id = &access.credentials.access_key_id;
-            Check::ok("credentials", format!("the server accepts the key {id}"))
-        }
+        Ok(()) if access.has_key => Check::ok("credentials", accepted),
         Ok(()) if access.admin_token.is_some() => Check::ok(
             "credentials",
             "no key is set, and the server accepts the operator token",
@@ -288,13 +290,10 @@ fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Check> {
         Err(failure) if is_outage(failure) => return None,
         Err(failure) if failure.reason() == Some(Reason::Suspended) => Check::failure("credentials", failure),
         // It is known, and may do less than list queues.
-        Err(failure) if failure.is_denied() => {
-            let id = &access.credentials.access_key_id;
-            Check::ok(
-                "credentials",
-                format!("the server accepts the key {id}, which is limited by its scopes"),
-            )
-        }
+        Err(failure) if failure.is_denied() => Check::ok(
+            "credentials",
+            format!("{accepted}, which is limited by its scopes"),
+        ),
         // Operators need no key.
         Err(failure) if !access.has_key && access.admin_token.is_some() && failure.kind == Kind::Usage => {
             Check::ok(
