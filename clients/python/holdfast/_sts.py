@@ -16,6 +16,8 @@ from ._credentials import VISIBLE_ASCII, Key, Role
 from .errors import HoldfastError
 
 TOKEN_BYTES_MAX = 20_000
+# The first two parts of a JWT are JSON objects in base64. The path is absolute by now.
+_TOKEN_START = re.compile(r"eyJ[\w-]*\.eyJ")
 _FILE_BYTES_MAX = 65_536
 # The life of a session whose end seems to have passed, which only shows that the clocks differ.
 _UNKNOWN_LIFE_SECONDS = 60
@@ -91,6 +93,8 @@ def _read_token(path: str) -> str:
 
 
 def _bad_file(path: str, cause: str) -> NoSession:
+    if _TOKEN_START.search(path):
+        path, cause = "a token", "was given in place of the path of its file"
     return NoSession(0, "invalid_token_file", f"{path} {cause} (try: name the file that holds the workload's token)")
 
 

@@ -57,7 +57,9 @@ export const refusesSession = (error) => error instanceof HoldfastError && error
  * @param {boolean} served
  */
 function readToken(path, served) {
-  const bad = (/** @type {string} */ cause) => new HoldfastError(0, "invalid_token_file", `${path} ${cause} (try: name the file that holds the workload's token)`, 0, served);
+  // The first two parts of a JWT are JSON objects in base64.
+  const named = (/** @type {string} */ cause) => (/eyJ[\w-]*\.eyJ/.test(path) ? "a token was given in place of the path of its file" : `${path} ${cause}`);
+  const bad = (/** @type {string} */ cause) => new HoldfastError(0, "invalid_token_file", `${named(cause)} (try: name the file that holds the workload's token)`, 0, served);
   let data;
   try {
     data = readStart(path);

@@ -167,6 +167,12 @@ describe("roles", { concurrency: true }, () => {
     }
   });
 
+  test("a token in place of its path is not shown", async (t) => {
+    const error = await (await newRole(t)).client({ webIdentityTokenFile: FIRST }).limits(QUEUE).catch((error) => error);
+    assert.match(error.message, /a token was given in place of the path/);
+    assert.ok(!inspect(error).includes(FIRST.slice(0, -20)));
+  });
+
   test("options that do not fit together are refused", () => {
     const key = { accessKeyId: "a", secretAccessKey: "s" };
     assert.throws(() => new Client({ roleArn: "arn" }), /role is incomplete/);

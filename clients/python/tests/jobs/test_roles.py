@@ -239,6 +239,12 @@ def test_a_bad_token_ends_a_worker_with_its_cause(role, content, error):
     assert FIRST[:-20] not in repr(raised.value)
 
 
+def test_a_token_in_place_of_its_path_is_not_shown(role):
+    with pytest.raises(HoldfastError, match="a token was given in place of the path") as raised:
+        role.client(web_identity_token_file=FIRST).limits(QUEUE)
+    assert FIRST[:-20] not in repr(raised.value)
+
+
 @pytest.mark.parametrize("options, error", [
     ({"role_arn": "arn"}, "role is incomplete"),
     ({"web_identity_token_file": "token"}, "role is incomplete"),
