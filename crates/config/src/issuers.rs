@@ -42,7 +42,7 @@ pub(crate) fn check(
             )?)?,
             audience: text("audience"),
             ca_file: text("ca_file"),
-            bearer_file: text("bearer_file"),
+            bearer_file: table.fields.get("bearer_file").map(token_file).transpose()?,
             jwks_file: text("jwks_file"),
             client: client(table, environment, read_file)?,
         };
@@ -114,6 +114,19 @@ fn url(value: &FileValue) -> Result<String, ConfigError> {
         return Ok(url.clone());
     };
     Err(ConfigError::new("the url of an issuer is not valid", cause, hint).at(value.origin.clone()))
+}
+
+/// Paths stand in the log, so a token must not pass for one.
+fn token_file(value: &FileValue) -> Result<String, ConfigError> {
+    if !value.text.trim().starts_with("eyJ") {
+        return Ok(value.text.clone());
+    }
+    let error = ConfigError::new(
+        "the bearer_file of an issuer is a token",
+        "it must be the path of a file",
+        "put the token into a file, and name that",
+    );
+    Err(error.at(value.origin.clone()))
 }
 
 fn client(

@@ -658,7 +658,7 @@ fn warnings(
             server.bind
         ));
     }
-    if !auth.dev && auth.keys.is_empty() && admin.token.is_none() {
+    if !auth.dev && auth.keys.is_empty() && auth.issuers.is_empty() && admin.token.is_none() {
         warnings.push(
             "every request will be refused, because there is no access key: set HOLDFAST_ADMIN_TOKEN and create keys with \
              `holdfast key create --tenant ACCOUNT`, add a [[key]] to the configuration file, or start with --dev"

@@ -45,6 +45,7 @@ fn a_mistake_is_named() {
             "write [[auth.issuers]]",
         ),
         (workloads.replace("issuers", "issuer"), "issuers"),
+        (format!("{workloads}bearer_file = 'eyJhunter2'"), "is a token"),
         (format!("{K8S}client_id = 'a'"), "no redirect_url"),
         (format!("{workloads}client_secret = 'a'"), "no client_id"),
         (
@@ -53,7 +54,10 @@ fn a_mistake_is_named() {
         ),
     ] {
         let error = refusal(&with(&file));
-        assert!(error.contains(expected), "{file}: {error}");
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{file}: {error}"
+        );
     }
 }
 
