@@ -138,6 +138,15 @@ impl AdminApi {
                 return Err(invalid(message, "its account is not managed", hint));
             }
             let old = said.role(tenant, name);
+            // An empty list reads as "nothing", and would give all rights to the sessions that are open.
+            if role.scopes.is_empty() && old.is_some_and(|old| !old.scopes.is_empty()) {
+                let cause = "it has scopes, and without any it could do everything";
+                return Err(invalid(
+                    message,
+                    cause,
+                    r#"list its scopes; for everything, write "scopes": ["admin"]"#,
+                ));
+            }
             let more = added.entry(tenant).or_insert(0);
             *more += usize::from(old.is_none());
             self.require_room_for_roles(tenant, *more, message)?;

@@ -252,6 +252,11 @@ fn an_import_ends_sessions_only_if_it_withdraws_trust() -> Result<()> {
         ensure!(run(server, &line)? == foreseen && export(server)? == definitions);
         ensure!(send(server, &session)? == expected, "{foreseen}");
     }
+    let before = export(server)?;
+    definitions["roles"][0]["scopes"] = json!([]);
+    let widened = run(server, &with_file(&deployment, "import", &definitions)?);
+    ensure!(widened.is_err_and(|error| format!("{error:#}").contains("could do everything")));
+    ensure!(export(server)? == before);
     definitions["roles"] = json!([]);
     run(server, &with_file(&deployment, "import", &definitions)?)?;
     ensure!(role_names(server)? == [ROLE], "an import deletes nothing");
