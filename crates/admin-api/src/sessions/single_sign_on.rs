@@ -23,7 +23,7 @@ pub(crate) fn failed(issuer: &str, error: &SignInError) -> AdminAnswer {
         SignInError::Unavailable(_) => (
             StatusCode::SERVICE_UNAVAILABLE,
             "unavailable",
-            "the server cannot reach the identity provider; its log has the cause",
+            "the server cannot reach or use the identity provider; its log has the cause",
             "try again later, or sign in with a token",
         ),
         SignInError::Refused(_) => (
@@ -35,7 +35,7 @@ pub(crate) fn failed(issuer: &str, error: &SignInError) -> AdminAnswer {
     };
     let error = AdminError {
         code,
-        message: "the sign-in failed".to_owned(),
+        message: "nobody is signed in".to_owned(),
         cause: cause.to_owned(),
         hint: hint.to_owned(),
         retryable: status == StatusCode::SERVICE_UNAVAILABLE,

@@ -104,11 +104,11 @@ fn operator_for(api: &AdminApi, issuer: &str, claims: &Claims) -> Result<Caller,
         Some(Caller::operator(name, operator).signed_in_as(&person))
     })?;
     found.ok_or_else(|| {
-        let cause = format!("no operator has a claim of {}", quoted(&person));
+        let cause = format!("no operator matches the claims of {}", quoted(&person));
         log_refusal(issuer, &format!("{cause}, whose claims are named {}", quoted(&claims.names().join(" "))));
         let error = AdminError {
             code: "forbidden",
-            message: format!("{person} has no role on this server"),
+            message: "this person has no role on this server".to_owned(),
             cause,
             hint: format!("ask an admin to run: holdfast operator create NAME --issuer {issuer} --claim groups=GROUP --role ROLE"),
             retryable: false,
