@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use admission::Resource;
 use api_core::Refusal;
-use auth::Mode;
+use auth::{Mode, Role, SessionCredentials};
 use http::Request;
 use serde_json::{Value, json};
+use types::{TenantId, WallTime};
 
 use crate::flat;
 use crate::world::{Response, World, refuse};
@@ -173,8 +174,26 @@ fn errors_of_protocols(seen: &mut Seen) {
     }
 }
 
+fn ended_session(world: &World) -> SessionCredentials {
+    let role = Role {
+        tenant: TenantId::DEV,
+        name: "worker".into(),
+        id: 1,
+        issuer: "k8s".into(),
+        subjects: Vec::new(),
+        scopes: None,
+        session_seconds_max: 900,
+    };
+    let verifier = world.api.core.verifier();
+    verifier.open_sessions_with(Box::new(|| vec![[1; 32].into()]));
+    verifier
+        .open_session(&role, "pod", WallTime::default(), 0)
+        .unwrap()
+}
+
 fn errors_of_signatures(seen: &mut Seen) {
     let world = World::with(Mode::Keys, None);
+    let ended = ended_session(&world);
     let credential = |key: &str| {
         format!("Credential={key}/20231114/us-east-1/sqs/aws4_request, SignedHeaders=host;x-amz-date")
     };
@@ -189,11 +208,15 @@ fn errors_of_signatures(seen: &mut Seen) {
         (Some(signed("NOBODY")), "20231114T221320Z"),
         (Some(signed("AKIDEXAMPLE")), "20231114T221320Z"),
         (Some(signed("AKIDEXAMPLE")), "20231114T001320Z"),
+        (Some(signed(&ended.access_key_id)), "20231114T221320Z"),
     ] {
         for is_json in [true, false] {
             let mut request = Request::post("/").header("x-amz-date", date);
             if let Some(authorization) = &authorization {
                 request = request.header("authorization", authorization);
+                if authorization.contains(&ended.access_key_id) {
+                    request = request.header("x-amz-security-token", &ended.session_token);
+                }
             }
             if is_json {
                 request = request.header("content-type", "application/x-amz-json-1.0");
