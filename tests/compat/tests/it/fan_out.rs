@@ -5,7 +5,7 @@ use std::thread;
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio, patiently};
 use harness::topic::{Publisher, create_topic, numbers};
-use harness::{Scratch, Server, wait_for};
+use harness::{Scratch, Server, post_json, wait_for};
 use serde_json::json;
 
 use crate::backup::{back_up, restored};
@@ -94,17 +94,23 @@ fn the_disk_holds_a_content_once_for_100_queues() -> Result<()> {
     // 50 MB, spread over 300 MB of log.
     let (mut sqs, body) = (server.sqs(), "x".repeat(250_000));
     sqs.create_queue("elsewhere", json!({}))?;
-    let other = json!({ "QueueUrl": "elsewhere", "MessageBody": body.repeat(4) });
+    // Written once: unoptimized, that takes longer than the server needs for it.
+    let other = json!({ "QueueUrl": "elsewhere", "MessageBody": body.repeat(4) }).to_string();
+    let send_other = || {
+        let reply = post_json(&mut server.connect()?, "SendMessage", other.as_bytes())?;
+        ensure!(reply.status == 200, "{}", reply.text());
+        Ok(())
+    };
     for number in 1..=250 {
         topic.call(&format!("Publish&Message={number}{}", &body[..200_000]))?;
-        sqs.call("SendMessage", other.clone())?;
+        send_other()?;
         sqs.call("PurgeQueue", json!({ "QueueUrl": "elsewhere" }))?;
     }
     for queue in 0..99 {
         sqs.call("PurgeQueue", json!({ "QueueUrl": format!("q{queue}") }))?;
     }
     let used = wait_for("less than 250 MB on the disk", LIMIT, || {
-        sqs.call("SendMessage", other.clone())?;
+        send_other()?;
         sqs.call("PurgeQueue", json!({ "QueueUrl": "elsewhere" }))?;
         let files = std::fs::read_dir(server.data_dir())?.filter_map(|file| file.ok()?.metadata().ok());
         Ok(Some(files.map(|file| file.len()).sum::<u64>())
