@@ -276,8 +276,8 @@ fn a_session_opened_during_a_rolling_change_of_the_seal_key_works_on_the_nodes_t
     first.set_variable("HOLDFAST_SEAL_KEY_PREVIOUS", SEAL_KEY);
     first.restart()?;
     wait_for_keys(first)?;
-    wait_for_role(first, ROLE)?;
-    let session = assume_role(first, ROLE_ARN, &issuer.token(SUBJECT))?;
+    // A node that has restarted answers 503 until it has caught up.
+    let session = eventually(|| assume_role(first, ROLE_ARN, &issuer.token(SUBJECT)))?;
     let send = |node| call(node, &session, "SendMessage", message("midway")).map(drop);
     deployment.nodes.iter().try_for_each(send)
 }
