@@ -43,7 +43,8 @@ fn short(string: &str) -> Vec<u8> {
 
 impl Amqp {
     /// Reads a frame. Returns it if it is a method other than a confirmation or a delivery.
-    async fn step(&mut self, body: &[u8]) -> Option<Vec<u8>> {
+    /// Without a plan, deliveries are dropped.
+    async fn step(&mut self, plan: Option<&Plan>) -> Option<Vec<u8>> {
         let head = self.wire.take(7).await;
         let (kind, length) = (head[0], big_endian(&head[3..]));
         let payload = &self.wire.take(length + 1).await[..length];
@@ -60,10 +61,18 @@ impl Amqp {
                 panic!("{}", String::from_utf8_lossy(payload))
             }
             (1, _) => return Some(payload.to_vec()),
-            (3, _) if !body.is_empty() => {
-                assert!(body[self.arriving.1..].starts_with(payload), "another body");
+            (3, _) => {
+                let plan = plan?;
+                if length == plan.body.len() {
+                    plan.receive(payload);
+                } else {
+                    assert!(
+                        plan.body.as_bytes()[self.arriving.1..].starts_with(payload),
+                        "another body"
+                    );
+                }
                 self.arriving.1 += length;
-                if self.arriving.1 == body.len() {
+                if self.arriving.1 == plan.body.len() {
                     self.delivered.push_back(self.arriving.0);
                 }
             }
@@ -75,7 +84,7 @@ impl Amqp {
     async fn call(&mut self, request: &[u8]) -> Vec<u8> {
         self.wire.write(request).await;
         loop {
-            if let Some(answer) = self.step(&[]).await {
+            if let Some(answer) = self.step(None).await {
                 return answer;
             }
         }
@@ -96,29 +105,10 @@ impl Amqp {
 }
 
 impl Client for Amqp {
-    async fn connect(address: &str, _: usize, plan: &Plan) -> Self {
-        let mut publish = method(2, (60, 40), &[&[0, 0, 0], &short(&plan.queue), &[0]]);
-        // The only property is delivery mode 2, persistent.
-        publish.extend(frame(
-            2,
-            2,
-            &[
-                &[0, 60, 0, 0],
-                &(plan.body.len() as u64).to_be_bytes()[..],
-                &[0x10, 0, 2],
-            ]
-            .concat(),
-        ));
-        publish.extend(
-            plan.body
-                .as_bytes()
-                .chunks(FRAME_BYTES - 8)
-                .flat_map(|part| frame(3, 2, part)),
-        );
-        let (wire, send_request) = (Wire::connect(address), publish.repeat(plan.batch));
+    async fn connect(address: &str, _: usize, _: &Plan) -> Self {
         let mut amqp = Self {
-            wire,
-            send_request,
+            wire: Wire::connect(address),
+            send_request: Vec::new(),
             published: 0,
             unconfirmed: VecDeque::new(),
             delivered: VecDeque::new(),
@@ -148,6 +138,27 @@ impl Client for Amqp {
         amqp
     }
 
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        let mut publish = method(2, (60, 40), &[&[0, 0, 0], &short(&plan.queue), &[0]]);
+        // The only property is delivery mode 2, persistent.
+        publish.extend(frame(
+            2,
+            2,
+            &[
+                &[0, 60, 0, 0],
+                &(body.len() as u64).to_be_bytes()[..],
+                &[0x10, 0, 2],
+            ]
+            .concat(),
+        ));
+        publish.extend(
+            body.as_bytes()
+                .chunks(FRAME_BYTES - 8)
+                .flat_map(|part| frame(3, 2, part)),
+        );
+        self.send_request = publish.repeat(plan.batch);
+    }
+
     fn wire(&mut self) -> &mut Wire {
         &mut self.wire
     }
@@ -157,24 +168,29 @@ impl Client for Amqp {
     }
 
     async fn begin(&mut self, plan: &Plan) {
+        if plan.replicas > 1 {
+            // A node that has not yet heard of the queue would confirm messages and drop them.
+            self.declare(plan).await;
+        }
         self.published = 0;
         self.delivered.clear();
         self.call(&method(2, (20, 10), &[&[0]])).await;
         self.call(&method(2, (85, 10), &[&[0]])).await;
-        if plan.is_cycle {
-            self.call(&method(
-                2,
-                (60, 10),
-                &[&[0; 4], &(plan.batch as u16).to_be_bytes(), &[0]],
-            ))
-            .await;
-            self.call(&method(
-                2,
-                (60, 20),
-                &[&[0, 0], &short(&plan.queue), &short("c"), &[0], &long(b"")],
-            ))
-            .await;
-        }
+    }
+
+    async fn subscribe(&mut self, plan: &Plan) {
+        self.call(&method(
+            2,
+            (60, 10),
+            &[&[0; 4], &(plan.batch as u16).to_be_bytes(), &[0]],
+        ))
+        .await;
+        self.call(&method(
+            2,
+            (60, 20),
+            &[&[0, 0], &short(&plan.queue), &short("c"), &[0], &long(b"")],
+        ))
+        .await;
     }
 
     async fn send(&mut self, plan: &Plan) {
@@ -183,13 +199,13 @@ impl Client for Amqp {
         self.published += plan.batch;
         self.wire.write(&self.send_request).await;
         while !self.unconfirmed.is_empty() {
-            self.step(plan.body.as_bytes()).await;
+            self.step(Some(plan)).await;
         }
     }
 
     async fn consume(&mut self, most: usize, plan: &Plan) -> usize {
         while self.delivered.len() < most {
-            self.step(plan.body.as_bytes()).await;
+            self.step(Some(plan)).await;
         }
         let last = self.delivered.drain(..most).last().unwrap() as u64;
         // AMQP has no confirmation of an acknowledgement.

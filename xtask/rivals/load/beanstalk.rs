@@ -18,19 +18,10 @@ impl Beanstalk {
 }
 
 impl Client for Beanstalk {
-    async fn connect(
-        address: &str,
-        _: usize,
-        Plan {
-            queue, body, batch, ..
-        }: &Plan,
-    ) -> Self {
-        let send_request = format!("put 0 0 60 {}\r\n{body}\r\n", body.len())
-            .repeat(*batch)
-            .into_bytes();
+    async fn connect(address: &str, _: usize, Plan { queue, .. }: &Plan) -> Self {
         let mut client = Self {
             wire: Wire::connect(address),
-            send_request,
+            send_request: Vec::new(),
         };
         client
             .wire
@@ -39,6 +30,12 @@ impl Client for Beanstalk {
         client.expect("USING").await;
         client.expect("WATCHING").await;
         client
+    }
+
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        self.send_request = format!("put 0 0 60 {}\r\n{body}\r\n", body.len())
+            .repeat(plan.batch)
+            .into_bytes();
     }
 
     fn wire(&mut self) -> &mut Wire {
@@ -59,10 +56,7 @@ impl Client for Beanstalk {
         let mut deletes = String::new();
         for _ in 0..most {
             deletes += &format!("delete {}\r\n", number(self.expect("RESERVED").await));
-            assert!(
-                self.wire.block(plan.body.len()).await == plan.body.as_bytes(),
-                "another body"
-            );
+            plan.receive(self.wire.block(plan.body.len()).await);
         }
         self.wire.write(deletes.as_bytes()).await;
         for _ in 0..most {

@@ -1,62 +1,113 @@
 //! One load generator for six wire protocols, so that the client is the same for every broker. Linux, no
 //! dependencies: `rustc --edition 2021 -O main.rs`.
 //!
-//!     load PROTOCOL send|cycle ADDRESS[,ADDRESS..] [conns=1] [batch=1] [size=100] [secs=2] [warm=0.2] [rounds=N]
-//!          [pids=1,2] [thread=NAME] [key=ID:SECRET] [groups=0] [replicas=1] [quotes=0]
+//!     load PROTOCOL send|cycle|wait ADDRESS[,ADDRESS..] [conns=1] [batch=1] [size=100] [secs=2] [warm=0.2] [rounds=N]
+//!          [pids=1,2] [thread=NAME] [key=ID:SECRET] [groups=0] [replicas=1] [quotes=0] [keep=0]
+//!          [backlog=0] [window=SECS] [rate=1000] [consumers=16] [authority=PEM_FILE [libssl=libssl.so.3]]
 //!
 //! PROTOCOL is sqs, nats, amqp, resp, beanstalk or postgres. One thread drives all connections. In a round, a
 //! connection sends `batch` messages and waits for their confirmations; in a cycle it then receives and acknowledges
 //! as many. It ends after `secs`, or after `rounds` if that comes first. A run has a queue of its own, prints one line
 //! of JSON, and exits with 3 if the broker's count of that queue differs from ours.
+//!
+//! `backlog` messages are sent first, and `window` adds the figures of each stretch of so many seconds. `wait` has no
+//! rounds: see `open_loop.rs`. With `authority`, connections use TLS. `keep=1` leaves the queue at the broker.
 
 mod amqp;
+mod arrivals;
 mod beanstalk;
 mod bytes;
 mod client;
-mod measure;
+mod closed_loop;
 mod nats;
+mod open_loop;
+mod options;
 mod postgres;
 mod processes;
 mod resp;
+mod run;
 mod signature;
 mod sqs;
 mod tasks;
+mod timer;
+mod tls;
 mod wire;
 
-use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::amqp::Amqp;
+use crate::arrivals::Arrivals;
 use crate::beanstalk::Beanstalk;
-use crate::bytes::number;
-use crate::client::Plan;
-use crate::measure::measure;
+use crate::client::{Client, Plan};
 use crate::nats::Nats;
+use crate::options::Options;
 use crate::postgres::Postgres;
 use crate::resp::Resp;
+use crate::run::Run;
 use crate::sqs::Sqs;
+use crate::tls::Session;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let (protocol, workload, addresses, options) = match &arguments[..] {
-        [protocol, workload @ ("send" | "cycle"), addresses, options @ ..] => {
-            (*protocol, *workload, *addresses, options)
-        }
-        _ => panic!("usage: see the head of main.rs"),
+    let [
+        protocol,
+        workload @ ("send" | "cycle" | "wait"),
+        addresses,
+        ref options @ ..,
+    ] = arguments[..]
+    else {
+        panic!("usage: see the head of main.rs");
     };
-    let options: HashMap<&str, &str> = options
-        .iter()
-        .map(|option| option.split_once('=').expect("name=value"))
-        .collect();
-    let option = |name: &str, default: f64| {
-        options
-            .get(name)
-            .map_or(default, |value| value.parse().expect("a number"))
+    let options = Options::parse(options);
+    if let Some(authority) = options.text("authority") {
+        Session::require(options.text("libssl").unwrap_or("libssl.so.3"), authority);
+    }
+    let run = Run {
+        addresses: addresses.split(',').collect(),
+        plan: plan(workload, &options),
+        options,
     };
+    match protocol {
+        "sqs" => measure::<Sqs>(&run),
+        "nats" => measure::<Nats>(&run),
+        "amqp" => measure::<Amqp>(&run),
+        "resp" => measure::<Resp>(&run),
+        "beanstalk" => measure::<Beanstalk>(&run),
+        "postgres" => measure::<Postgres>(&run),
+        other => panic!("no such protocol: {other}"),
+    }
+}
+
+fn measure<C: Client>(run: &Run) {
+    match &run.plan.arrivals {
+        Some(arrivals) => open_loop::measure::<C>(run, arrivals),
+        None => closed_loop::measure::<C>(run),
+    }
+}
+
+fn plan(workload: &str, options: &Options) -> Plan {
+    let body = body(options.count("size", 100), options.count("quotes", 0) > 0);
+    Plan {
+        queue: format!(
+            "q{}",
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() % 1_000_000_000
+        ),
+        escaped_body: body.replace('"', "\\\"") + "\"",
+        body,
+        batch: options.count("batch", 1),
+        has_consumers: workload != "send",
+        key: options.text("key").unwrap_or("test:test").into(),
+        groups: options.count("groups", 0),
+        replicas: options.count("replicas", 1),
+        consumers: options.count("consumers", 16),
+        arrivals: (workload == "wait").then(|| Arrivals::new(open_loop::numbers(options).end)),
+    }
+}
+
+/// With quotes, one character in eight is a quote, as in a body that is JSON itself.
+fn body(size: usize, has_quotes: bool) -> String {
     let mut random = 1u64;
-    // With quotes=1, one character in eight is a quote, as in a body that is JSON itself.
-    let has_quotes = option("quotes", 0.0) > 0.0;
     let character = |_| {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         if has_quotes && random >> 61 == 0 {
@@ -65,32 +116,5 @@ fn main() {
             (b'a' + ((random >> 33) % 26) as u8) as char
         }
     };
-    let body: String = (0..option("size", 100.0) as usize).map(character).collect();
-    let plan = Plan {
-        queue: format!(
-            "q{}",
-            SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() % 1_000_000_000
-        ),
-        escaped_body: body.replace('"', "\\\"") + "\"",
-        body,
-        batch: option("batch", 1.0) as usize,
-        is_cycle: workload == "cycle",
-        key: options.get("key").unwrap_or(&"test:test").to_string(),
-        groups: option("groups", 0.0) as usize,
-        replicas: option("replicas", 1.0) as usize,
-    };
-    let addresses: Vec<&str> = addresses.split(',').collect();
-    let pids = options.get("pids").map_or(Vec::new(), |pids| {
-        pids.split(',').map(|pid| number(pid.as_bytes())).collect()
-    });
-    let thread = options.get("thread").copied().filter(|name| !name.is_empty());
-    match protocol {
-        "sqs" => measure::<Sqs>(&addresses, &plan, &option, pids, thread),
-        "nats" => measure::<Nats>(&addresses, &plan, &option, pids, thread),
-        "amqp" => measure::<Amqp>(&addresses, &plan, &option, pids, thread),
-        "resp" => measure::<Resp>(&addresses, &plan, &option, pids, thread),
-        "beanstalk" => measure::<Beanstalk>(&addresses, &plan, &option, pids, thread),
-        "postgres" => measure::<Postgres>(&addresses, &plan, &option, pids, thread),
-        other => panic!("no such protocol: {other}"),
-    }
+    (0..size).map(character).collect()
 }

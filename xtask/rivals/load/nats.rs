@@ -1,5 +1,9 @@
 //! NATS JetStream: a work queue stream, a pull consumer, explicit acknowledgements.
 
+use std::io::{BufRead, BufReader};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
 use crate::bytes::{after, find, number, text};
 use crate::client::{Client, Plan};
 use crate::wire::Wire;
@@ -42,23 +46,43 @@ impl Nats {
         assert!(find(answer, b"\"error\"").is_none(), "{}", text(answer));
         answer
     }
+
+    /// Returns once the stream has its followers, and they have caught up with the leader.
+    async fn await_followers(&mut self, queue: &str, followers: usize) {
+        let began = Instant::now();
+        loop {
+            let info = text(self.api(&format!("STREAM.INFO.{queue}"), "").await);
+            if info.matches("\"current\":true").count() == followers {
+                return;
+            }
+            assert!(began.elapsed().as_secs() < 5, "replicas are missing: {info}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+}
+
+/// The server sends its INFO in the clear, and then waits for the handshake.
+fn skip_info(stream: &mut TcpStream) {
+    BufReader::new(stream)
+        .read_line(&mut String::new())
+        .expect("no INFO");
 }
 
 impl Client for Nats {
     async fn connect(address: &str, id: usize, plan: &Plan) -> Self {
         let mut nats = Self {
-            wire: Wire::connect(address),
+            wire: Wire::connect_with(address, skip_info),
             inbox: format!("_INBOX.{}.{id}", plan.queue),
             send_request: Vec::new(),
         };
         nats.wire
             .write(format!("CONNECT {{\"verbose\":false}}\r\nSUB {} 1\r\n", nats.inbox).as_bytes())
             .await;
-        nats.send_request = nats
-            .publishing(&plan.queue, &plan.body)
-            .repeat(plan.batch)
-            .into_bytes();
         nats
+    }
+
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        self.send_request = self.publishing(&plan.queue, body).repeat(plan.batch).into_bytes();
     }
 
     fn wire(&mut self) -> &mut Wire {
@@ -70,7 +94,7 @@ impl Client for Nats {
         Plan {
             queue,
             replicas,
-            is_cycle,
+            has_consumers,
             ..
         }: &Plan,
     ) {
@@ -78,7 +102,8 @@ impl Client for Nats {
             r#"{{"name":"{queue}","subjects":["{queue}"],"storage":"file","retention":"workqueue","num_replicas":{replicas}}}"#
         );
         self.api(&format!("STREAM.CREATE.{queue}"), &stream).await;
-        if *is_cycle {
+        self.await_followers(queue, replicas - 1).await;
+        if *has_consumers {
             let consumer = format!(
                 r#"{{"stream_name":"{queue}","config":{{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}}}"#
             );
@@ -108,7 +133,7 @@ impl Client for Nats {
         let mut acks = String::new();
         for i in 1..=most {
             let (reply, body) = self.next().await;
-            assert!(body == plan.body.as_bytes(), "{:.300}", text(body));
+            plan.receive(body);
             // Only the last acknowledgement asks for a confirmation.
             acks += &if i < most {
                 format!("PUB {reply} 0\r\n\r\n")

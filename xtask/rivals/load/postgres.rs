@@ -1,13 +1,19 @@
 //! PostgreSQL: a table with leases, taken with SKIP LOCKED, in prepared statements.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use crate::bytes::{big_endian, long, number, text};
 use crate::client::{Client, Plan};
 use crate::wire::Wire;
 
 pub(crate) struct Postgres {
     wire: Wire,
+    id: usize,
     send_request: Vec<u8>,
     is_prepared: bool,
+    /// Whether a notification has come since the last look at the table began.
+    is_notified: bool,
 }
 
 fn packet(kind: &str, parts: &[&[u8]]) -> Vec<u8> {
@@ -36,18 +42,31 @@ fn execution(statement: &str, values: &[&str]) -> Vec<u8> {
     [bind, packet("E", &[&[0; 5]]), packet("S", &[])].concat()
 }
 
+/// Sends an SSLRequest.
+fn ask_for_tls(stream: &mut TcpStream) {
+    let mut answer = [0];
+    stream.write_all(&packet("", &[&[4, 210, 22, 47]])).unwrap();
+    stream.read_exact(&mut answer).unwrap();
+    assert!(answer == *b"S", "the server refuses TLS");
+}
+
 impl Postgres {
+    async fn next_packet(&mut self) -> (u8, &[u8]) {
+        let head = self.wire.take(5).await;
+        let (kind, length) = (head[0], big_endian(&head[1..]) - 4);
+        self.is_notified |= kind == b'A';
+        let payload = self.wire.take(length).await;
+        assert!(kind != b'E', "{}", String::from_utf8_lossy(payload));
+        (kind, payload)
+    }
+
     /// Shows `each` the first column of every row, and what follows it.
     async fn call(&mut self, request: &[u8], mut each: impl FnMut(&[u8], &[u8])) {
         self.wire.write(request).await;
         loop {
-            let head = self.wire.take(5).await;
-            let (kind, length) = (head[0], big_endian(&head[1..]) - 4);
-            let payload = self.wire.take(length).await;
-            match kind {
-                b'Z' => return,
-                b'E' => panic!("{}", String::from_utf8_lossy(payload)),
-                b'D' => {
+            match self.next_packet().await {
+                (b'Z', _) => return,
+                (b'D', payload) => {
                     let (first, rest) = payload[6..].split_at(big_endian(&payload[2..6]));
                     each(first, rest);
                 }
@@ -67,17 +86,22 @@ impl Postgres {
 }
 
 impl Client for Postgres {
-    async fn connect(address: &str, _: usize, plan: &Plan) -> Self {
-        let send_request = execution("put", &vec![plan.body.as_str(); plan.batch]);
+    async fn connect(address: &str, id: usize, _: &Plan) -> Self {
         let mut client = Self {
-            wire: Wire::connect(address),
-            send_request,
+            wire: Wire::connect_with(address, ask_for_tls),
+            id,
+            send_request: Vec::new(),
             is_prepared: false,
+            is_notified: false,
         };
         client
             .call(&packet("", &[&[0, 3, 0, 0], b"user\0postgres\0\0"]), |_, _| {})
             .await;
         client
+    }
+
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        self.send_request = execution("put", &vec![body; plan.batch]);
     }
 
     fn wire(&mut self) -> &mut Wire {
@@ -95,7 +119,12 @@ impl Client for Postgres {
     async fn begin(
         &mut self,
         Plan {
-            queue, batch, body, ..
+            queue,
+            batch,
+            body,
+            consumers,
+            arrivals,
+            ..
         }: &Plan,
     ) {
         if std::mem::replace(&mut self.is_prepared, true) {
@@ -106,18 +135,34 @@ impl Client for Postgres {
                 .await;
         }
         let rows: Vec<String> = (1..=*batch).map(|i| format!("(${i})")).collect();
+        let mut put = format!("INSERT INTO {queue} (body) VALUES {}", rows.join(","));
+        if arrivals.is_some() {
+            // Each consumer has a channel. With one for all, every message would make all of them query the table.
+            let channel = format!("'{queue}_' || id % {consumers}");
+            put = format!("WITH put AS ({put} RETURNING id) SELECT pg_notify({channel}, '') FROM put");
+        }
         let free = format!(
             "SELECT id FROM {queue} WHERE visible <= now() ORDER BY id LIMIT $1 FOR UPDATE SKIP LOCKED"
         );
         let lease = "visible = now() + interval '30 s', receives = receives + 1";
         self.query(&format!(
             "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan;
-             PREPARE put AS INSERT INTO {queue} (body) VALUES {};
+             PREPARE put AS {put};
              PREPARE take AS UPDATE {queue} SET {lease} WHERE id = ANY(ARRAY({free})) RETURNING id, body;
-             PREPARE done AS DELETE FROM {queue} WHERE id = ANY($1::bigint[])",
-            rows.join(",")
+             PREPARE done AS DELETE FROM {queue} WHERE id = ANY($1::bigint[])"
         ))
         .await;
+    }
+
+    async fn subscribe(&mut self, plan: &Plan) {
+        if plan.arrivals.is_some() {
+            let (queue, own) = (&plan.queue, self.id % plan.consumers);
+            self.query(&format!("LISTEN {queue}; LISTEN {queue}_{own}")).await;
+        }
+    }
+
+    async fn wake_consumers(&mut self, plan: &Plan) {
+        self.query(&format!("NOTIFY {}", plan.queue)).await;
     }
 
     async fn send(&mut self, _: &Plan) {
@@ -128,8 +173,9 @@ impl Client for Postgres {
 
     async fn consume(&mut self, most: usize, plan: &Plan) -> usize {
         let mut ids = Vec::new();
+        self.is_notified = false;
         self.call(&execution("take", &[&most.to_string()]), |id, rest| {
-            assert!(&rest[4..] == plan.body.as_bytes(), "another body");
+            plan.receive(&rest[4..]);
             ids.push(text(id).to_owned());
         })
         .await;
@@ -139,6 +185,9 @@ impl Client for Postgres {
                 |_, _| {},
             )
             .await;
+        }
+        while ids.is_empty() && plan.arrivals.is_some() && !self.is_notified {
+            self.next_packet().await;
         }
         ids.len()
     }

@@ -1,5 +1,7 @@
 //! The CPU time and the memory of processes.
 
+use std::collections::HashMap;
+
 use crate::bytes::{after, number};
 
 extern "C" {
@@ -7,8 +9,45 @@ extern "C" {
     fn clock_gettime(clock: i32, time: *mut [i64; 2]) -> i32;
 }
 
+/// Counts the CPU time of the broker's processes and of this one, from its start on.
+pub(crate) struct Meter<'a> {
+    pids: Vec<usize>,
+    before: HashMap<usize, f64>,
+    thread: Option<&'a str>,
+    thread_before: f64,
+}
+
+impl<'a> Meter<'a> {
+    pub(crate) fn start(pids: Vec<usize>, thread: Option<&'a str>) -> Self {
+        let (pids, own) = (family(pids), std::process::id() as usize);
+        Self {
+            before: pids
+                .iter()
+                .chain([&own])
+                .filter_map(|pid| Some((*pid, cpu_micros(*pid)?)))
+                .collect(),
+            thread_before: thread.map_or(0.0, |name| thread_micros(&pids, name)),
+            pids,
+            thread,
+        }
+    }
+
+    /// Returns the CPU time for a message and the memory, as fields of JSON.
+    pub(crate) fn read(&self, messages: usize) -> String {
+        let spent = |pid: &usize| Some(cpu_micros(*pid)? - self.before.get(pid)?);
+        let server = self.pids.iter().filter_map(spent).sum::<f64>().abs();
+        let client = spent(&(std::process::id() as usize)).unwrap();
+        let thread = self.thread.map_or(0.0, |name| thread_micros(&self.pids, name)) - self.thread_before;
+        let [server, client, thread] = [server, client, thread].map(|micros| micros / messages as f64);
+        let resident = resident_mib(&self.pids);
+        format!(
+            r#""server_us":{server:.2},"client_us":{client:.2},"thread_us":{thread:.3},"rss_mib":{resident}"#
+        )
+    }
+}
+
 /// These processes and all their descendants.
-pub(crate) fn family(mut pids: Vec<usize>) -> Vec<usize> {
+fn family(mut pids: Vec<usize>) -> Vec<usize> {
     let parent_of = |entry: std::fs::DirEntry| {
         let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
         Some((
@@ -34,7 +73,7 @@ pub(crate) fn family(mut pids: Vec<usize>) -> Vec<usize> {
     pids
 }
 
-pub(crate) fn cpu_micros(pid: usize) -> Option<f64> {
+fn cpu_micros(pid: usize) -> Option<f64> {
     let (mut clock, mut time) = (0, [0; 2]);
     let is_read =
         unsafe { clock_getcpuclockid(pid as i32, &mut clock) == 0 && clock_gettime(clock, &mut time) == 0 };
@@ -42,7 +81,7 @@ pub(crate) fn cpu_micros(pid: usize) -> Option<f64> {
 }
 
 /// Resident memory, with shared pages counted once.
-pub(crate) fn resident_mib(pids: &[usize]) -> usize {
+fn resident_mib(pids: &[usize]) -> usize {
     let of = |pid| {
         std::fs::read(format!("/proc/{pid}/smaps_rollup"))
             .ok()
@@ -56,7 +95,7 @@ pub(crate) fn resident_mib(pids: &[usize]) -> usize {
 }
 
 /// The CPU time of those threads of the processes that have this name.
-pub(crate) fn thread_micros(pids: &[usize], name: &str) -> f64 {
+fn thread_micros(pids: &[usize], name: &str) -> f64 {
     let nanos = |thread: std::fs::DirEntry| {
         let read = |file| std::fs::read_to_string(thread.path().join(file)).ok();
         (read("comm")?.trim_end() == name).then_some(number(read("schedstat")?.as_bytes()))

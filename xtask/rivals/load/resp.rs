@@ -44,15 +44,18 @@ impl Resp {
 }
 
 impl Client for Resp {
-    async fn connect(address: &str, id: usize, plan: &Plan) -> Self {
-        let send_request = command(&["XADD", &plan.queue, "*", "b", &plan.body])
-            .repeat(plan.batch)
-            .into_bytes();
+    async fn connect(address: &str, id: usize, _: &Plan) -> Self {
         Self {
             wire: Wire::connect(address),
             name: format!("c{id}"),
-            send_request,
+            send_request: Vec::new(),
         }
+    }
+
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        self.send_request = command(&["XADD", &plan.queue, "*", "b", body])
+            .repeat(plan.batch)
+            .into_bytes();
     }
 
     fn wire(&mut self) -> &mut Wire {
@@ -72,24 +75,21 @@ impl Client for Resp {
     }
 
     async fn consume(&mut self, most: usize, plan: &Plan) -> usize {
-        let read = command(&[
-            "XREADGROUP",
-            "GROUP",
-            "g",
-            &self.name,
-            "COUNT",
-            &most.to_string(),
-            "STREAMS",
-            &plan.queue,
-            ">",
-        ]);
+        let most = most.to_string();
+        let block: &[&str] = if plan.arrivals.is_some() {
+            &["BLOCK", "0"]
+        } else {
+            &[]
+        };
+        let group = ["XREADGROUP", "GROUP", "g", &self.name, "COUNT", &most];
+        let read = command(&[&group, block, &["STREAMS", &plan.queue, ">"]].concat());
         self.wire.write(read.as_bytes()).await;
         // The stream's name, then id, field and body of each entry.
         let (mut ids, mut position) = (Vec::new(), 0);
         self.reply(|bytes| {
             match position % 3 {
                 1 => ids.push(text(bytes).to_owned()),
-                0 if position > 0 => assert!(bytes == plan.body.as_bytes(), "another body"),
+                0 if position > 0 => plan.receive(bytes),
                 _ => {}
             }
             position += 1;

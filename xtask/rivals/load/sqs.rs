@@ -1,9 +1,14 @@
 //! SQS: JSON over HTTP/1.1, signed with SigV4.
 
+use std::time::{Duration, Instant};
+
 use crate::bytes::{after, find, number, strings, text};
 use crate::client::{Client, Plan};
 use crate::signature::{hex, hmac, sha256, timestamp};
 use crate::wire::Wire;
+
+/// A server refuses a signature after 15 minutes.
+const SIGNATURE_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// Requests that never change are signed once, so signing costs the server what it always does, and this client little.
 pub(crate) struct Sqs {
@@ -11,6 +16,7 @@ pub(crate) struct Sqs {
     address: String,
     id: usize,
     time: String,
+    dated_at: Instant,
     credential: String,
     signing_key: [u8; 32],
     url: String,
@@ -21,6 +27,35 @@ pub(crate) struct Sqs {
 }
 
 impl Sqs {
+    /// Makes the present the time of the following signatures.
+    fn date(&mut self, plan: &Plan) {
+        let (time, (key_id, secret)) = (timestamp(), plan.key.split_once(':').expect("key=ID:SECRET"));
+        let of_day = hmac(format!("AWS4{secret}").as_bytes(), &time[..8]);
+        self.credential = format!("{key_id}/{}/us-east-1/sqs/aws4_request", &time[..8]);
+        self.signing_key = ["us-east-1", "sqs", "aws4_request"]
+            .iter()
+            .fold(of_day, |key, part| hmac(&key, part));
+        (self.time, self.dated_at) = (time, Instant::now());
+    }
+
+    fn sign_repeated_requests(&mut self, plan: &Plan) {
+        self.send_request = self.sending(&plan.escaped_body, plan);
+        let receiving = |most| {
+            self.about_queue(
+                "ReceiveMessage",
+                &format!(r#","MaxNumberOfMessages":{most},"WaitTimeSeconds":1"#),
+            )
+        };
+        self.receive_requests = (1..=plan.batch).map(receiving).collect();
+    }
+
+    fn renew_signatures(&mut self, plan: &Plan) {
+        if self.dated_at.elapsed() > SIGNATURE_AGE_MAX {
+            self.date(plan);
+            self.sign_repeated_requests(plan);
+        }
+    }
+
     fn request(&self, action: &str, json: &str) -> Vec<u8> {
         let Self {
             address,
@@ -51,12 +86,11 @@ impl Sqs {
         self.request(action, &format!(r#"{{"QueueUrl":"{}"{fields}}}"#, self.url))
     }
 
-    fn sending(&self, plan: &Plan) -> Vec<u8> {
+    fn sending(&self, escaped_body: &str, plan: &Plan) -> Vec<u8> {
         let message = |i: usize| match plan.groups {
-            0 => format!(r#""MessageBody":"{}"#, plan.escaped_body),
+            0 => format!(r#""MessageBody":"{escaped_body}"#),
             groups => format!(
-                r#""MessageBody":"{},"MessageGroupId":"g{}","MessageDeduplicationId":"{}-{}""#,
-                plan.escaped_body,
+                r#""MessageBody":"{escaped_body},"MessageGroupId":"g{}","MessageDeduplicationId":"{}-{}""#,
                 (self.id * plan.batch + self.sent + i) % groups,
                 self.id,
                 self.sent + i
@@ -102,23 +136,22 @@ impl Sqs {
 
 impl Client for Sqs {
     async fn connect(address: &str, id: usize, plan: &Plan) -> Self {
-        let (time, (key_id, secret)) = (timestamp(), plan.key.split_once(':').expect("key=ID:SECRET"));
-        let of_day = hmac(format!("AWS4{secret}").as_bytes(), &time[..8]);
-        Self {
+        let mut sqs = Self {
             wire: Wire::connect(address),
             address: address.into(),
             id,
-            credential: format!("{key_id}/{}/us-east-1/sqs/aws4_request", &time[..8]),
-            time,
-            signing_key: ["us-east-1", "sqs", "aws4_request"]
-                .iter()
-                .fold(of_day, |key, part| hmac(&key, part)),
+            time: String::new(),
+            dated_at: Instant::now(),
+            credential: String::new(),
+            signing_key: [0; 32],
             url: String::new(),
             must_reconnect: false,
             sent: 0,
             send_request: Vec::new(),
             receive_requests: Vec::new(),
-        }
+        };
+        sqs.date(plan);
+        sqs
     }
 
     fn wire(&mut self) -> &mut Wire {
@@ -144,19 +177,20 @@ impl Client for Sqs {
             .await;
         let url = text(strings(answer, "\"QueueUrl\"").next().unwrap()).into();
         self.url = url;
-        self.send_request = self.sending(plan);
-        let receiving = |most| {
-            self.about_queue(
-                "ReceiveMessage",
-                &format!(r#","MaxNumberOfMessages":{most},"WaitTimeSeconds":1"#),
-            )
-        };
-        self.receive_requests = (1..=plan.batch).map(receiving).collect();
+        self.sign_repeated_requests(plan);
+    }
+
+    fn set_body(&mut self, body: &str, plan: &Plan) {
+        self.renew_signatures(plan);
+        self.send_request = self.sending(&format!("{body}\""), plan);
     }
 
     async fn send(&mut self, plan: &Plan) {
+        if plan.arrivals.is_none() {
+            self.renew_signatures(plan);
+        }
         let request = if plan.groups > 0 {
-            self.sending(plan)
+            self.sending(&plan.escaped_body, plan)
         } else {
             std::mem::take(&mut self.send_request)
         };
@@ -170,13 +204,20 @@ impl Client for Sqs {
     }
 
     async fn consume(&mut self, most: usize, plan: &Plan) -> usize {
+        self.renew_signatures(plan);
         let mut answer = self.call(&self.receive_requests[most - 1].clone()).await;
         let mut without_bodies = Vec::new();
         while let Some(at) = find(answer, b"\"Body\"") {
             without_bodies.extend(&answer[..at]);
-            answer = after(&answer[at + 6..], "\"")
-                .strip_prefix(plan.escaped_body.as_bytes())
-                .expect("another body");
+            let rest = after(&answer[at + 6..], "\"");
+            answer = if plan.arrivals.is_some() {
+                let (body, rest) = rest.split_at(find(rest, b"\"").expect("the end of the body"));
+                plan.receive(body);
+                &rest[1..]
+            } else {
+                rest.strip_prefix(plan.escaped_body.as_bytes())
+                    .expect("another body")
+            };
         }
         without_bodies.extend(answer);
         let entry = |(i, handle)| format!(r#"{{"Id":"{i}","ReceiptHandle":"{}"}}"#, text(handle));

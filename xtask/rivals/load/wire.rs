@@ -3,12 +3,16 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::AsRawFd;
+use std::time::{Duration, Instant};
 
 use crate::bytes::find;
 use crate::tasks::{READABLE, WRITABLE, pause, watch};
+use crate::timer::Timer;
+use crate::tls::Session;
 
 pub(crate) struct Wire {
     stream: TcpStream,
+    tls: Option<Session>,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -16,20 +20,27 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    fn new(stream: TcpStream) -> Self {
+    pub(crate) fn connect(address: &str) -> Self {
+        Self::connect_with(address, |_| {})
+    }
+
+    /// `before_tls` is what the protocol exchanges in the clear before a handshake.
+    pub(crate) fn connect_with(address: &str, before_tls: impl FnOnce(&mut TcpStream)) -> Self {
+        let mut stream = TcpStream::connect(address).expect("cannot connect");
         stream.set_nodelay(true).unwrap();
+        let tls = Session::is_required().then(|| {
+            before_tls(&mut stream);
+            Session::open(&stream)
+        });
         stream.set_nonblocking(true).unwrap();
-        Self {
+        let wire = Self {
             stream,
+            tls,
             buffer: vec![0; 1 << 16],
             start: 0,
             end: 0,
             is_closed: false,
-        }
-    }
-
-    pub(crate) fn connect(address: &str) -> Self {
-        let wire = Self::new(TcpStream::connect(address).expect("cannot connect"));
+        };
         wire.adopt();
         wire
     }
@@ -40,6 +51,11 @@ impl Wire {
     }
 
     fn read_what_is_there(&mut self) {
+        while self.read_once() && self.tls.as_ref().is_some_and(Session::has_pending) {}
+    }
+
+    /// Returns whether bytes came.
+    fn read_once(&mut self) -> bool {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
         } else if self.buffer.len() - self.end < 1 << 14 {
@@ -47,11 +63,33 @@ impl Wire {
             (self.start, self.end) = (0, self.end - self.start);
             self.buffer.resize(self.buffer.len().max(2 * self.end), 0);
         }
-        match self.stream.read(&mut self.buffer[self.end..]) {
+        let room = &mut self.buffer[self.end..];
+        let outcome = match &mut self.tls {
+            Some(session) => session.read(room),
+            None => self.stream.read(room),
+        };
+        match &outcome {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Ok(0) | Err(_) => self.is_closed = true,
             Ok(count) => self.end += count,
         }
+        matches!(outcome, Ok(1..))
+    }
+
+    /// Reads meanwhile, because unread bytes would wake the task again and again.
+    pub(crate) async fn idle_until(&mut self, at: Instant, timer: &Timer) {
+        while let Some(rest) = at
+            .checked_duration_since(Instant::now())
+            .filter(|rest| !rest.is_zero())
+        {
+            assert!(!self.is_closed, "the broker closed the connection");
+            timer.set(rest);
+            pause().await;
+            if Instant::now() < at {
+                self.read_what_is_there();
+            }
+        }
+        timer.set(Duration::ZERO);
     }
 
     async fn fill(&mut self) {
@@ -62,7 +100,11 @@ impl Wire {
 
     pub(crate) async fn write(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            match self.stream.write(bytes) {
+            let outcome = match &mut self.tls {
+                Some(session) => session.write(bytes),
+                None => self.stream.write(bytes),
+            };
+            match outcome {
                 Ok(count) => bytes = &bytes[count..],
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     // Reads meanwhile: the broker may not go on before its answers are taken.

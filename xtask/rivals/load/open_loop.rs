@@ -1,0 +1,125 @@
+//! A run in which single messages are sent on a schedule, to consumers that wait for them.
+//!
+//! `conns` connections send `rate` messages a second between them, and `consumers` others each receive and acknowledge
+//! one at a time. A message's time runs from when it was due, not from when it was sent, so a stall counts for every
+//! message that it holds up.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use crate::arrivals::Arrivals;
+use crate::client::{Client, Plan};
+use crate::options::Options;
+use crate::run::{Run, timings};
+use crate::tasks::run_all;
+use crate::timer::Timer;
+
+struct Schedule<'a> {
+    plan: &'a Plan,
+    start: Instant,
+    rate: f64,
+    count: usize,
+    next: Cell<usize>,
+    acknowledged: Cell<usize>,
+}
+
+/// Returns the numbers of the messages that are measured. Those before them are the warm-up.
+pub(crate) fn numbers(options: &Options) -> Range<usize> {
+    let messages = |secs: f64| (secs * rate(options)).ceil() as usize;
+    let first = messages(options.number("warm", 0.2));
+    first..first + messages(options.number("secs", 2.0)).max(1)
+}
+
+fn rate(options: &Options) -> f64 {
+    options.number("rate", 1000.0)
+}
+
+pub(crate) fn measure<C: Client>(run: &Run, arrivals: &Arrivals) {
+    let Run { plan, options, .. } = run;
+    assert!(plan.batch == 1, "messages on a schedule are single");
+    let (senders, consumers) = (options.count("conns", 1), plan.consumers);
+    let mut clients = run.connect::<C>(senders + consumers);
+    run.begin(&mut clients[..senders], false);
+    run.begin(&mut clients[senders..], true);
+
+    let (measured, meter) = (numbers(options), run.meter());
+    let schedule = &Schedule {
+        plan,
+        start: Instant::now(),
+        rate: rate(options),
+        count: measured.end,
+        next: Cell::new(0),
+        acknowledged: Cell::new(0),
+    };
+    run_all(clients.iter_mut().enumerate().map(|(id, client)| async move {
+        client.wire().adopt();
+        if id < senders {
+            schedule.send(client).await;
+        } else {
+            schedule.consume(client).await;
+        }
+        if id == 0 {
+            schedule.close(client).await;
+        }
+        client.end().await;
+    }));
+    let usage = meter.read(measured.end);
+
+    let last = measured
+        .clone()
+        .map(|number| arrivals.time_of(number))
+        .max()
+        .unwrap();
+    let secs = (last - schedule.due(measured.start)).as_secs_f64();
+    let micros = measured.map(|number| (arrivals.time_of(number) - schedule.due(number)).as_micros() as u32);
+    let figures = format!("{},{usage}", timings(micros.collect(), 1, secs));
+    run.finish(&mut clients[0], 0, &figures);
+}
+
+impl Schedule<'_> {
+    fn due(&self, number: usize) -> Instant {
+        self.start + Duration::from_secs_f64(number as f64 / self.rate)
+    }
+
+    /// Takes the next message whenever the connection is free, and builds its request before it is due.
+    async fn send(&self, client: &mut impl Client) {
+        let timer = Timer::new();
+        while self.next.get() < self.count {
+            let number = self.next.replace(self.next.get() + 1);
+            client.set_body(&Arrivals::numbered(&self.plan.body, number), self.plan);
+            client.wire().idle_until(self.due(number), &timer).await;
+            client.send(self.plan).await;
+        }
+    }
+
+    /// Ends after a closing message.
+    async fn consume(&self, client: &mut impl Client) {
+        loop {
+            if client.consume(1, self.plan).await == 0 {
+                continue;
+            }
+            let acknowledged = self.acknowledged.replace(self.acknowledged.get() + 1);
+            if acknowledged >= self.count {
+                return;
+            }
+        }
+    }
+
+    /// Most protocols cannot cancel a wait, so once all is acknowledged, each consumer gets a closing message.
+    async fn close(&self, client: &mut impl Client) {
+        let (timer, began) = (Timer::new(), Instant::now());
+        while self.acknowledged.get() < self.count {
+            assert!(began.elapsed().as_secs() < 60, "confirmed messages do not arrive");
+            client
+                .wire()
+                .idle_until(Instant::now() + Duration::from_millis(10), &timer)
+                .await;
+        }
+        client.set_body(&Arrivals::numbered(&self.plan.body, self.count), self.plan);
+        for _ in 0..self.plan.consumers {
+            client.send(self.plan).await;
+        }
+        client.wake_consumers(self.plan).await;
+    }
+}
