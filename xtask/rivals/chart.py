@@ -19,6 +19,7 @@ LABELS = {
     "nats": "NATS",
     "elasticmq": "ElasticMQ",
     "holdfast-3": "Holdfast, 3 nodes",
+    "rabbitmq-3": "RabbitMQ, 3 nodes",
     "nats-3": "NATS, 3 nodes",
 }
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import platform
 import shutil
 import subprocess
 from functools import cache
@@ -11,6 +12,9 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 HOME = Path(os.environ.get("RIVALS_HOME") or HERE.parents[1] / "target/rivals").resolve()
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or HERE.parents[1] / "target")
+# Where `cargo xtask package` compiles the static binary for this machine.
+PACKAGED = TARGET / f"{platform.machine()}-unknown-linux-musl/dist/holdfast"
 
 
 def program(*names: str) -> str:
@@ -25,11 +29,11 @@ def output(*command: object) -> str:
 
 
 @cache
-def load_generator() -> Path:
-    """Returns the program of `load/`, and compiles it if its source has changed."""
-    source = b"".join(path.read_bytes() for path in sorted(HERE.glob("load/*.rs")))
-    binary = HOME / f"load-{hashlib.sha256(source).hexdigest()[:12]}"
+def compiled(folder: str) -> Path:
+    """Returns the Rust program in a folder beside this file, and compiles it if its source has changed."""
+    source = b"".join(path.read_bytes() for path in sorted(HERE.glob(f"{folder}/*.rs")))
+    binary = HOME / f"{folder}-{hashlib.sha256(source).hexdigest()[:12]}"
     if not binary.exists():
         HOME.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["rustc", "--edition", "2021", "-O", "load/main.rs", "-o", str(binary)], cwd=HERE, check=True)
+        subprocess.run(["rustc", "--edition", "2021", "-O", f"{folder}/main.rs", "-o", str(binary)], cwd=HERE, check=True)
     return binary

@@ -17,6 +17,8 @@ from peer import Peer, Run
 from workloads import KIB, Shape, Workload
 
 STOLEN_PERCENT_MAX = 5
+# A broker that takes its backlog more slowly fails the run.
+BACKLOG_PER_SECOND_MIN = 250
 
 
 def describe(data: Path) -> str:
@@ -62,9 +64,10 @@ def disk_rates(path: Path) -> list[int]:
 def undisturbed(peer: Peer, workload: Workload, shape: Shape, tries: int, secs: float, thread: str = "") -> Run:
     """One run. If the host of this virtual machine took CPU time away meanwhile, it is tried again."""
     runs: list[Run] = []
+    patience = 120 + secs + dict(workload.options).get("backlog", 0) / BACKLOG_PER_SECOND_MIN
     while len(runs) < tries:
         before = host_ticks()
-        run = peer.run(workload, shape, secs=secs, thread=thread)
+        run = peer.run(workload, shape, patience=patience, secs=secs, thread=thread)
         after = host_ticks()
         run["stolen"] = round(100 * (after[0] - before[0]) / max(1, after[1] - before[1]))
         runs.append(run)
@@ -73,8 +76,8 @@ def undisturbed(peer: Peer, workload: Workload, shape: Shape, tries: int, secs: 
             peer.start(peer.folder.parent)
         settle(peer)
         if "error" in run or run["stolen"] <= STOLEN_PERCENT_MAX:
-            return run
-    return min(runs, key=lambda run: run["stolen"])
+            return {**run, "tries": len(runs)}
+    return {**min(runs, key=lambda run: run["stolen"]), "tries": len(runs)}
 
 
 def host_ticks() -> tuple[int, int]:

@@ -12,11 +12,12 @@ import subprocess
 import sys
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from home import HOME, load_generator
+from certificate import Certificate
+from home import HOME, compiled
 from workloads import WORKLOADS, Shape, Workload
 
 KEY = "AKIDRIVALS:0123456789abcdef0123456789abcdef01234567"
@@ -37,12 +38,18 @@ class Peer(ABC):
     # For runtimes that load and compile code at first use.
     warm_seconds = 0
     # A pattern for the workloads that it takes part in.
-    only = "[a-e]"
+    only = "[a-e]|wait|backlog"
+    # Why it cannot serve TLS here.
+    without_tls = ""
     best_shapes: tuple[Shape, ...] = (Shape(8, 500), Shape(32, 100))
 
     def __init__(self, name: str, nodes: int = 1) -> None:
         self.name, self.nodes = name, nodes
         self.processes: list[subprocess.Popen[bytes]] = []
+        # With one, clients connect over TLS.
+        self.certificate: Certificate | None = None
+        # The words before the command of each process.
+        self.launcher: Sequence[str] = ()
 
     @abstractmethod
     def version(self) -> str:
@@ -54,14 +61,23 @@ class Peer(ABC):
 
     def obstacle(self, data: Path) -> str:
         """Returns why the peer cannot run here, or an empty string."""
-        return "" if self.version() else "not installed"
+        if not self.version():
+            return "not installed"
+        return self.without_tls if self.certificate else ""
+
+    def missing_replicas(self) -> str:
+        """Returns an error unless new queues get a replica on every node. For peers whose protocol does not tell."""
+        return ""
+
+    def environment(self, extra: Mapping[str, object]) -> dict[str, str]:
+        variables = {"PATH": f"{HOME}/conda/bin:{os.environ['PATH']}", "HOME": self.folder, "TMPDIR": self.folder, "LANG": "C.UTF-8"}
+        return {name: str(value) for name, value in {**variables, **extra}.items()}
 
     def spawn(self, *command: object, env: Mapping[str, object] | None = None, user: str | None = None) -> None:
-        variables = {"PATH": f"{HOME}/conda/bin:{os.environ['PATH']}", "HOME": self.folder, "TMPDIR": self.folder, "LANG": "C.UTF-8"}
         with open(self.folder / "log", "a") as log:
             process = subprocess.Popen(
-                list(map(str, command)),
-                env={name: str(value) for name, value in {**variables, **(env or {})}.items()},
+                [*self.launcher, *map(str, command)],
+                env=self.environment(env or {}),
                 cwd=self.folder,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -72,16 +88,18 @@ class Peer(ABC):
         self.processes.append(process)
 
     def start(self, data: Path) -> int:
-        """Returns the resident MiB once the peer has taken a message."""
+        """Returns the resident MiB once the peer has taken a message at each node."""
         self.folder, self.ports = data / self.name, [free_port() for _ in range(self.nodes)]
         self.folder.mkdir()
         self.launch(self.ports[0])
         deadline, pause = time.time() + 300, 0.02
-        while "error" in (first := self.run(WORKLOADS["a-1-100"], Shape(1, 1), secs=0, warm=0, patience=10)):
+        while True:
+            first = self.run(WORKLOADS["a-1-100"], Shape(self.nodes, 1), secs=0, warm=0, patience=10)
+            if not (error := first.get("error") or self.missing_replicas()):
+                return int(first["rss_mib"])
             if time.time() > deadline or any(process.poll() is not None for process in self.processes):
-                sys.exit(f"{self.name} does not start: {first['error']}\n{(self.folder / 'log').read_text()[-1500:]}")
+                sys.exit(f"{self.name} does not start: {error}\n{(self.folder / 'log').read_text()[-1500:]}")
             time.sleep(pause := min(2 * pause, 1))
-        return int(first["rss_mib"])
 
     def stop(self) -> None:
         for process in reversed(self.processes):
@@ -92,16 +110,18 @@ class Peer(ABC):
             shutil.rmtree(self.folder, ignore_errors=True)
         self.processes = []
 
-    def run(self, workload: Workload, shape: Shape, *, patience: int = 120, **options: object) -> Run:
+    def run(self, workload: Workload, shape: Shape, *, patience: float = 120, **options: object) -> Run:
+        options.update(workload.options)
+        options.update(self.certificate.client_options() if self.certificate else {})
         options.update(size=workload.size, groups=workload.groups, quotes=int(workload.has_quotes))
         options.update(conns=shape.connections, batch=shape.batch, key=KEY, replicas=self.nodes)
         options.update(pids=",".join(str(process.pid) for process in self.processes))
         addresses = ",".join(f"127.0.0.1:{port}" for port in self.ports)
-        command = [str(load_generator()), self.protocol, workload.kind, addresses, *(f"{name}={value}" for name, value in options.items())]
+        command = [str(compiled("load")), self.protocol, workload.kind, addresses, *(f"{name}={value}" for name, value in options.items())]
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=patience, env={})
         except subprocess.TimeoutExpired:
-            return {"error": f"not done in {patience} s"}
+            return {"error": f"not done in {patience:.0f} s"}
         return dict(json.loads(done.stdout)) if done.returncode == 0 else {"error": (done.stdout + done.stderr).strip()[:500]}
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 import statistics
 import sys
@@ -17,6 +18,7 @@ class Medians(NamedTuple):
     per_s: float
     p50_us: float
     p99_us: float
+    p999_us: float
     server_us: float
     client_us: float
     rss_mib: float
@@ -40,18 +42,19 @@ class Results:
         # A peer that failed once in a workload has no figure in it.
         self.failures = {(line["workload"], line["peer"]): line["error"] for line in lines if "error" in line}
         self.workloads: dict[str, dict[str, Medians]] = {line["workload"]: {} for line in lines if "workload" in line}
+        self.time = next((line for line in lines if "took_secs" in line), None)
+        self.runs = [line for line in lines if "workload" in line and (line["workload"], line["peer"]) not in self.failures]
         runs: dict[tuple[str, str, Shape], list[dict[str, Any]]] = {}
-        for line in lines:
-            if "workload" in line and (line["workload"], line["peer"]) not in self.failures:
-                runs.setdefault((line["workload"], line["peer"], Shape(*line["shape"])), []).append(line)
+        for run in self.runs:
+            runs.setdefault((run["workload"], run["peer"], Shape(*run["shape"])), []).append(run)
         for (workload, peer, shape), same in runs.items():
-            medians = Medians(shape, *(statistics.median(run[field] for run in same) for field in Medians._fields[1:]))
+            medians = Medians(shape, *(statistics.median(run.get(field, math.nan) for run in same) for field in Medians._fields[1:]))
             best = self.workloads[workload]
             if medians.per_s >= best.get(peer, medians).per_s:
                 best[peer] = medians
 
-    def best_rival(self, workload: str) -> str:
-        """Returns the fastest durable single node that is not Holdfast, or an empty string."""
-        rivals = {name for name, peer in self.peers.items() if peer["is_durable"] and peer["nodes"] == 1 and not peer["is_ours"]}
-        rates = [(medians.per_s, name) for name, medians in self.workloads[workload].items() if name in rivals]
-        return max(rates, default=(0, ""))[1]
+    def rivals(self, workload: str, nodes: int) -> list[str]:
+        """Returns the durable peers of so many nodes that are not Holdfast, the fastest first."""
+        rivals = {name for name, peer in self.peers.items() if peer["is_durable"] and peer["nodes"] == nodes and not peer["is_ours"]}
+        best = self.workloads[workload]
+        return sorted(rivals & set(best), key=lambda name: (-best[name].per_s, name))

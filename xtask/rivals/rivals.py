@@ -4,22 +4,34 @@
 from __future__ import annotations
 
 import argparse
+import math
 import shutil
 import signal
 import sys
 from pathlib import Path
 
+from backlog import backlog_table, backlog_workload
 from brokers import brokers
+from certificate import NOTE as TLS_NOTE
+from certificate import generate_certificate
 from chart import chart
-from comparison import Effort, compare
-from home import HOME
+from comparison import Comparison, Effort, compare
+from home import HOME, PACKAGED, compiled
 from install import install
 from instructions import count_instructions
+from latency import latency_table, latency_workload
 from machine import data_folder
+from peer import Peer
 from reactors import compare_reactors
 from results import Results
-from tables import report
+from slow_sync import launcher, probe
+from tables import header, rate_tables
 from workloads import WORKLOADS, chosen
+
+SINGLE_NODES = "holdfast,baseline,valkey,rabbitmq,postgres,beanstalkd,nats"
+# The verbs that compare peers, and the peers that each takes by default; none stands for all.
+PEERS = {"run": "", "tls": SINGLE_NODES, "slow-sync": SINGLE_NODES, "latency": SINGLE_NODES, "backlog": "holdfast"}
+OWN_TABLES = {"latency": latency_table, "backlog": backlog_table}
 
 
 def executable(text: str) -> Path:
@@ -34,43 +46,107 @@ def positive(text: str) -> int:
     return int(text)
 
 
-def parse() -> argparse.Namespace:
-    server, timed, shown = (argparse.ArgumentParser(add_help=False) for _ in range(3))
-    server.add_argument("--holdfast", type=executable, required=True, help="the binary")
-    server.add_argument("--only", default="", help="a pattern for the beginning of " + ", ".join(WORKLOADS))
-    server.add_argument("--data", type=Path, default=HOME, help="a folder on the disk to measure; default: that of the peers")
-    timed.add_argument("--runs", type=positive, default=5)
-    timed.add_argument("--secs", type=float, default=2)
-    timed.add_argument("--tries", type=positive, default=3, help="for a run during which the host takes CPU time away")
-    shown.add_argument("--raw", type=Path, default=HOME / "runs.jsonl", help="every run as a line of JSON; a comparison is appended")
-    shown.add_argument("--chart", type=Path, help="writes the chart to this SVG file")
-    shown.add_argument("--without", help="a pattern for the beginning of peers that tables and chart leave out, such as baseline")
+def seconds(text: str) -> float:
+    if not 0 < float(text) < math.inf:
+        raise argparse.ArgumentTypeError("must be above 0")
+    return float(text)
 
+
+def add_server(verb: argparse.ArgumentParser) -> None:
+    verb.add_argument("--holdfast", type=executable, default=str(PACKAGED), help="default: the static binary of `cargo xtask package`")
+    verb.add_argument("--data", type=Path, default=HOME, help="a folder on the disk to measure; default: that of the peers")
+
+
+def add_choice(verb: argparse.ArgumentParser, default: str = "") -> None:
+    names = ", ".join(WORKLOADS)
+    verb.add_argument("--only", default=default, help=f"a pattern for the beginning of {names}; default: {default or 'all'}")
+
+
+def add_effort(verb: argparse.ArgumentParser, runs: int = 5, secs: float = 2) -> None:
+    verb.add_argument("--runs", type=positive, default=runs)
+    verb.add_argument("--secs", type=seconds, default=secs)
+    verb.add_argument("--tries", type=positive, default=3, help="for a run during which the host takes CPU time away")
+
+
+def add_output(verb: argparse.ArgumentParser, raw: str) -> None:
+    verb.add_argument("--raw", type=Path, default=HOME / raw, help="every run as a line of JSON; a comparison is appended")
+    verb.add_argument("--without", help="a pattern for the beginning of peers that tables and chart leave out, such as baseline")
+
+
+def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    verbs = parser.add_subparsers(dest="verb", required=True)
-    verbs.add_parser("install", help="installs the peers that are missing")
-    run = verbs.add_parser("run", parents=[server, timed, shown], help="compares Holdfast with the peers")
-    run.add_argument("--baseline", type=executable, help="a second Holdfast binary, which takes part as baseline and baseline-3")
-    run.add_argument("--peers", help="names with commas between them; default: all")
-    verbs.add_parser("report", parents=[shown], help="shows the last comparison in a file again")
-    verbs.add_parser("reactors", parents=[server, timed], help="compares --reactors 2 with the default")
-    counting = verbs.add_parser("instructions", parents=[server], help="counts instructions under Valgrind")
+    add = parser.add_subparsers(dest="verb", required=True).add_parser
+    add("install", help="installs the peers that are missing, and compiles the load generator")
+    verbs = {
+        "run": add("run", help="compares Holdfast with the peers"),
+        "tls": add("tls", help="the same over TLS"),
+        "slow-sync": add("slow-sync", help="the same with syncs that take longer"),
+        "latency": add("latency", help="measures the time from a send to a waiting consumer"),
+        "backlog": add("backlog", help="runs cycles over a standing backlog for minutes"),
+    }
+    for name, verb in verbs.items():
+        add_server(verb)
+        add_output(verb, "runs.jsonl" if name == "run" else f"{name}.jsonl")
+        verb.add_argument("--baseline", type=executable, help="a second Holdfast binary, which takes part as baseline and baseline-3")
+        verb.add_argument("--peers", help=f"names with commas between them; default: {PEERS[name] or 'all'}")
+    again = add("report", help="shows the last comparison in a file again")
+    add_output(again, "runs.jsonl")
+    for name, workloads in {"run": "", "tls": "a-(16|64)-100|c-", "slow-sync": "a-.*-100|c-100"}.items():
+        add_choice(verbs[name], workloads)
+        add_effort(verbs[name])
+        verbs[name].add_argument("--brief", action="store_true", help="two runs for a peer that is far behind the fastest")
+    for verb in (verbs["run"], verbs["tls"], verbs["slow-sync"], again):
+        verb.add_argument("--chart", type=Path, help="writes the chart to this SVG file")
+    verbs["slow-sync"].add_argument("--delay-us", type=positive, default=1000, help="what is added to each sync")
+    add_effort(verbs["latency"], runs=3, secs=10)
+    verbs["latency"].add_argument("--rate", type=positive, default=1000, help="messages a second")
+    verbs["latency"].add_argument("--consumers", type=positive, default=16, help="each takes one message at a time")
+    verbs["backlog"].add_argument("--messages", type=positive, default=1_000_000, help="the backlog")
+    verbs["backlog"].add_argument("--windows", type=positive, default=10, help="the length of the run, and the rows of its table")
+    verbs["backlog"].add_argument("--window-secs", type=seconds, default=60)
+
+    reactors = add("reactors", help="compares --reactors 2 with the default")
+    counting = add("instructions", help="counts instructions under Valgrind")
+    add_effort(reactors)
+    for verb in (reactors, counting):
+        add_server(verb)
+        add_choice(verb)
     counting.add_argument("--baseline", type=executable, help="an earlier binary to compare with")
     counting.add_argument("--profiles", type=Path, help="keeps the profile of each workload in this folder, for callgrind_annotate")
+    parser.set_defaults(chart=None, brief=False)
     return parser.parse_args()
 
 
-def run(options: argparse.Namespace) -> None:
+def chosen_peers(options: argparse.Namespace) -> list[Peer]:
     peers = brokers(options.holdfast, options.baseline)
     known = [peer.name for peer in peers]
-    names = options.peers.split(",") if options.peers else known
-    if unknown := set(names) - set(known):
+    if options.peers and (unknown := set(options.peers.split(",")) - set(known)):
         sys.exit(f"no peer is called {', '.join(sorted(unknown))}: they are {', '.join(known)}")
-    workloads, effort = chosen(WORKLOADS, options.only), Effort(options.runs, options.secs, options.tries)
-    options.raw.parent.mkdir(parents=True, exist_ok=True)
-    with data_folder(options.data) as data:
-        compare([peer for peer in peers if peer.name in names], workloads, effort, data, options.raw)
-    show(options)
+    names = options.peers or PEERS[options.verb] or ",".join(known)
+    return [peer for peer in peers if peer.name in names.split(",")]
+
+
+def comparison(options: argparse.Namespace, data: Path) -> Comparison:
+    verb, peers = options.verb, chosen_peers(options)
+    if verb == "backlog":
+        workload = backlog_workload(options.messages, options.window_secs)
+        effort = Effort(runs=1, secs=options.windows * options.window_secs, tries=1)
+        return Comparison(verb, peers, [workload], effort, [f"Workload: {workload.title}."])
+    effort = Effort(options.runs, options.secs, options.tries, options.brief)
+    if verb == "latency":
+        workload = latency_workload(options.rate, options.consumers)
+        return Comparison(verb, peers, [workload], effort, [f"Workload: {workload.title}."])
+    workloads, notes = chosen(WORKLOADS, options.only), []
+    if verb == "tls":
+        certificate = generate_certificate(data)
+        notes.append(TLS_NOTE)
+        for peer in peers:
+            peer.certificate = certificate
+    elif verb == "slow-sync":
+        notes.append(probe(options.delay_us, data))
+        for peer in peers:
+            peer.launcher = launcher(options.delay_us)
+    return Comparison(verb, peers, workloads, effort, notes)
 
 
 def show(options: argparse.Namespace) -> None:
@@ -78,8 +154,11 @@ def show(options: argparse.Namespace) -> None:
     if not options.raw.is_file():
         sys.exit(f"{options.raw} is not there")
     results = Results(options.raw, options.without)
-    print(report(results))
+    verb = results.header.get("verb")
+    print(f"{header(results)}\n\n{OWN_TABLES.get(verb, rate_tables)(results)}")
     if options.chart:
+        if verb in OWN_TABLES:
+            sys.exit(f"{verb} has no chart")
         options.chart.write_text(chart(results))
     if failed := [f"{name} in {workload}" for workload, name in results.failures if name.startswith("holdfast")]:
         sys.exit("failed: " + ", ".join(failed))
@@ -91,8 +170,13 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     if options.verb == "install":
         install()
-    elif options.verb == "run":
-        run(options)
+        compiled("load")
+        compiled("launcher")
+    elif options.verb in PEERS:
+        options.raw.parent.mkdir(parents=True, exist_ok=True)
+        with data_folder(options.data) as data:
+            compare(comparison(options, data), data, options.raw)
+        show(options)
     elif options.verb == "report":
         show(options)
     else:

@@ -24,6 +24,8 @@ class Workload(NamedTuple):
     shape: Shape | None
     groups: int = 0
     has_quotes: bool = False
+    # Further options of the load generator.
+    options: tuple[tuple[str, float], ...] = ()
 
 
 SIZES = {100: "100 B", 4 * KIB: "4 KiB"}
