@@ -3,33 +3,56 @@
 //! That program has its own load generator and prints Markdown. It also runs by hand, with any binary.
 
 use std::env;
-use std::path::{self, PathBuf};
+use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use xtask::install::{apt_install, in_path};
+use xtask::package::compile_for_host;
 use xtask::tools::{root, run, target_dir};
 
 use crate::report::Report;
-use crate::{Bench, PREVIOUS};
+use crate::{Bench, MEASURED, PREVIOUS};
 
 /// A longer run lets the brokers that keep everything in memory grow by gigabytes.
 const SECONDS_MAX: u32 = 2;
+/// A window of the long run lasts as long as so many runs of the effort: a minute, unless it is quick.
+const WINDOW_RUNS: u32 = 20;
 
-/// Compares Holdfast with other brokers, and keeps the runs and a chart.
+/// Compares the static binary with other brokers in every way that `rivals.py` has, and keeps the runs and a chart.
 pub(super) fn compare(bench: &Bench, report: &mut Report) -> Result<()> {
     run(&mut program("install")?)?;
+    let binary = match env::var_os(MEASURED) {
+        Some(_) => bench.binaries.holdfast.clone(),
+        None => compile_for_host()?,
+    };
     let home = home()?;
-    let mut command = timed(bench, "run")?;
-    command.arg("--chart").arg(home.join("rivals.svg"));
-    add_output(&mut command, report)?;
-    eprintln!("    runs.jsonl and rivals.svg are in {}", home.display());
-    Ok(())
+    let mut rates = timed(bench, &binary, "run")?;
+    rates.arg("--chart").arg(home.join("rivals.svg"));
+    let mut backlog = with_binary(&binary, "backlog")?;
+    backlog.arg(format!("--messages={}", bench.effort.deep));
+    backlog.arg(format!("--window-secs={}", WINDOW_RUNS * bench.effort.seconds));
+    let parts = [
+        ("Rates", rates),
+        ("Over TLS", timed(bench, &binary, "tls")?),
+        ("With slow syncs", timed(bench, &binary, "slow-sync")?),
+        ("From a send to a consumer", with_binary(&binary, "latency")?),
+        ("Over a standing backlog", backlog),
+    ];
+    // The later parts are worth having after a failure too.
+    let mut outcome = Ok(());
+    for (title, mut command) in parts {
+        add_baseline(&mut command)?;
+        report.text(&format!("### {title}"));
+        outcome = outcome.and(add_output(&mut command, report));
+    }
+    eprintln!("    the runs and rivals.svg are in {}", home.display());
+    outcome
 }
 
 /// Compares two reactors and the commit thread with the default, and computes the ceiling of that thread.
 pub(super) fn reactors(bench: &Bench, report: &mut Report) -> Result<()> {
-    add_output(&mut timed(bench, "reactors")?, report)
+    add_output(&mut timed(bench, &bench.binaries.holdfast, "reactors")?, report)
 }
 
 /// Counts the instructions that a message takes.
@@ -50,24 +73,29 @@ pub(super) fn plain_jobs(bench: &Bench, report: &mut Report) -> Result<()> {
 
 fn counting(bench: &Bench) -> Result<Command> {
     require("valgrind")?;
-    let mut command = with_binary(bench, "instructions")?;
-    if let Some(previous) = env::var_os(PREVIOUS) {
-        command.arg("--baseline").arg(path::absolute(previous)?);
-    }
+    let mut command = with_binary(&bench.binaries.holdfast, "instructions")?;
+    add_baseline(&mut command)?;
     Ok(command)
 }
 
-fn timed(bench: &Bench, verb: &str) -> Result<Command> {
+fn add_baseline(command: &mut Command) -> Result<()> {
+    if let Some(previous) = env::var_os(PREVIOUS) {
+        command.arg("--baseline").arg(path::absolute(previous)?);
+    }
+    Ok(())
+}
+
+fn timed(bench: &Bench, binary: &Path, verb: &str) -> Result<Command> {
     let runs = bench.effort.runs.to_string();
     let seconds = bench.effort.seconds.min(SECONDS_MAX).to_string();
-    let mut command = with_binary(bench, verb)?;
+    let mut command = with_binary(binary, verb)?;
     command.args(["--runs", runs.as_str(), "--secs", seconds.as_str()]);
     Ok(command)
 }
 
-fn with_binary(bench: &Bench, verb: &str) -> Result<Command> {
+fn with_binary(binary: &Path, verb: &str) -> Result<Command> {
     let mut command = program(verb)?;
-    command.arg("--holdfast").arg(&bench.binaries.holdfast);
+    command.arg("--holdfast").arg(binary);
     Ok(command)
 }
 
