@@ -216,12 +216,7 @@ pub(crate) fn write_hex(out: &mut Vec<u8>, bytes: &[u8; 32]) {
 
 /// Returns a hash in lower-case hexadecimal.
 pub(crate) fn to_hex(bytes: &[u8; 32]) -> [u8; 64] {
-    const HEX: &[u8; 16] = b"0123456789abcdef";
-    let mut text = [0; 64];
-    for (pair, byte) in text.as_chunks_mut::<2>().0.iter_mut().zip(bytes) {
-        *pair = [HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]];
-    }
-    text
+    types::hex::encode(bytes)
 }
 
 /// Reads a hash in lower-case hexadecimal. Upper case is refused: a signature has one spelling.

@@ -93,10 +93,7 @@ impl MessageId {
 
     /// Returns the 36 characters of the UUID.
     pub fn to_text(self) -> [u8; 36] {
-        // Without a table, the compiler computes all digits at once.
-        let digit = |nibble: u8| nibble + if nibble < 10 { b'0' } else { b'a' - 10 };
-        let digits = self.0.map(|byte| [digit(byte >> 4), digit(byte & 15)]);
-        let (digits, mut text) = (digits.as_flattened(), [b'-'; 36]);
+        let (digits, mut text): ([u8; 32], _) = (crate::hex::encode(&self.0), [b'-'; 36]);
         text[..8].copy_from_slice(&digits[..8]);
         text[9..13].copy_from_slice(&digits[8..12]);
         text[14..18].copy_from_slice(&digits[12..16]);

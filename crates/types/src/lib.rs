@@ -8,6 +8,7 @@
 mod account;
 mod arn;
 mod clock;
+pub mod hex;
 mod ids;
 pub mod limits;
 mod queue_address;

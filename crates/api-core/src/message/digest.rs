@@ -1,7 +1,7 @@
 //! Digests and ids as the texts that answers show.
 
 use serde::{Serialize, Serializer};
-use types::MessageId;
+use types::{MessageId, hex};
 
 /// An MD5 digest as 32 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,9 +10,7 @@ pub struct HexDigest([u8; 32]);
 impl HexDigest {
     /// Takes the digest's bytes.
     pub fn of_md5(bytes: &[u8; 16]) -> Self {
-        let mut text = [0; 32];
-        write_hex(bytes, &mut text);
-        Self(text)
+        Self(hex::encode(bytes))
     }
 
     fn as_str(&self) -> &str {
@@ -44,17 +42,7 @@ impl Serialize for UuidText {
 
 /// Returns a SHA-256 digest as 64 hexadecimal digits.
 pub(crate) fn sha256_hex(digest: &[u8; 32]) -> String {
-    let mut text = vec![0; 64];
-    write_hex(digest, &mut text);
-    String::from_utf8(text).expect("hexadecimal digits")
-}
-
-fn write_hex(bytes: &[u8], out: &mut [u8]) {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    for (pair, byte) in out.chunks_exact_mut(2).zip(bytes) {
-        pair[0] = DIGITS[usize::from(byte >> 4)];
-        pair[1] = DIGITS[usize::from(byte & 15)];
-    }
+    String::from_utf8(hex::encode::<32, 64>(digest).into()).expect("hexadecimal digits")
 }
 
 #[cfg(test)]
