@@ -133,55 +133,60 @@ impl Context<'_> {
                 .chain(others)
                 .nth(received.rank())
                 .unwrap_or(key);
-            let messages = &mut received.messages;
-            let (base, bytes) = (
-                self.base_url(),
-                messages.iter().map(|message| message.content.len()).sum(),
-            );
-            let show = || {
-                for ReceivedMessage { delivery, content } in messages {
-                    let is_raw = delivery.claim.as_ref().is_some_and(|claim| claim.job.is_some());
-                    *content = self.options.topics.shown(
-                        content,
-                        delivery.via,
-                        delivery.payload,
-                        Recipient {
-                            queue: &key.name,
-                            base: &base,
-                            is_raw,
-                        },
-                    );
-                }
-            };
-            self.long_work
-                .run(|| Some(self.principal.tenant), bytes, show)
-                .await;
+            self.add_envelopes(key, &mut received.messages).await;
         }
         Ok(received)
     }
 
-    /// Takes messages while the caller may have those of all these queues: its right can end while it waits.
-    pub(crate) async fn receive_stored(
+    /// Shows messages that were published as their subscriptions ask.
+    async fn add_envelopes(&self, key: &QueueKey, messages: &mut [ReceivedMessage]) {
+        let (base, bytes) = (
+            self.base_url(),
+            messages.iter().map(|message| message.content.len()).sum(),
+        );
+        let show = || {
+            for ReceivedMessage { delivery, content } in messages {
+                let is_raw = delivery.claim.as_ref().is_some_and(|claim| claim.job.is_some());
+                *content = self.options.topics.shown(
+                    content,
+                    delivery.via,
+                    delivery.payload,
+                    Recipient {
+                        queue: &key.name,
+                        base: &base,
+                        is_raw,
+                    },
+                );
+            }
+        };
+        self.long_work
+            .run(|| Some(self.principal.tenant), bytes, show)
+            .await;
+    }
+
+    /// Takes messages while the caller may have those of all these queues: its right can end while it waits. An operator's does not.
+    fn receive_stored(
         &self,
         key: &QueueKey,
         others: &[QueueKey],
         mut options: ReceiveOptions,
-    ) -> Result<Result<Received, BrokerError>, ApiError> {
+    ) -> impl Future<Output = Result<Result<Received, BrokerError>, ApiError>> {
         let names = match others {
             [] => Box::default(),
             _ => others.iter().map(|other| other.name.clone()).collect(),
         };
-        let Some(entrance) = self.entrance else {
-            return Ok(self.broker.receive_from(key.clone(), names, options).await);
-        };
-        if entrance.request.relayed.is_some() {
+        let request = self.entrance.map(|entrance| entrance.request);
+        if request.is_some_and(|request| request.relayed.is_some()) {
             options.wait_seconds = match options.wait_seconds {
                 Some(seconds) => Some(self.wait_left(seconds)),
                 // The queue's own wait is not known here. An early empty answer does less harm than a late one.
                 None => (self.wait_left(1) == 0).then_some(0),
             };
         }
-        if let Some(poll) = entrance.request.poll.filter(|_| options.wait_seconds != Some(0)) {
+        if let Some(poll) = request
+            .and_then(|request| request.poll)
+            .filter(|_| options.wait_seconds != Some(0))
+        {
             poll.get_or_init(|| match options.wait_seconds {
                 Some(_) => LongPoll::Requested,
                 None => LongPoll::QueueDefault(key.clone()),
@@ -189,9 +194,14 @@ impl Context<'_> {
         }
         let right = Right {
             account: self.principal.tenant,
-            seen: entrance.rights_seen,
+            seen: self
+                .entrance
+                .map_or_else(|| self.broker.rights_seen(), |entrance| entrance.rights_seen),
             ends: self.principal.expires,
-            check: || {
+            check: move || {
+                let Some(entrance) = self.entrance else {
+                    return Ok(None);
+                };
                 let now = self.broker.wall_now();
                 let principal = entrance.verifier.confirm(&self.principal, now)?;
                 others
@@ -200,9 +210,7 @@ impl Context<'_> {
                 self.check(&principal, key).map(|()| principal.expires)
             },
         };
-        self.broker
-            .receive_while(key.clone(), names, options, right)
-            .await
+        self.broker.receive_while(key.clone(), names, options, right)
     }
 
     /// Says in the log if a policy that is about to be set has statements that cannot be decided: they deny and do not allow.

@@ -57,7 +57,13 @@ impl Entry {
             body_bytes_max: A::BODY_BYTES_MAX,
             access: A::ACCESS,
             doc: A::DOC,
-            call: |context, input, _| Box::pin(async move { A::run(context, input.decode()?).await }),
+            call: |context, input, _| {
+                Box::pin(async move {
+                    // A statement of its own, or the future would keep a second copy of the request.
+                    let run = A::run(context, input.decode()?);
+                    run.await
+                })
+            },
         }
     }
 }

@@ -31,11 +31,19 @@ impl SqsApi {
     }
 
     /// Answers a request in AWS JSON or Query.
-    pub async fn call(&self, protocol: Protocol, request: &Request<'_>, body: &[u8]) -> Answer {
-        let mut exchange = Exchange::new(protocol, body);
-        match self.carry_out(&mut exchange, request, body).await {
-            Ok(reply) => exchange.success(reply),
-            Err(error) => failure(&exchange, &self.core.explain(error, exchange.tenant)),
+    #[allow(clippy::manual_async_fn, reason = "an `async fn` stores its arguments twice")]
+    pub fn call(
+        &self,
+        protocol: Protocol,
+        request: &Request<'_>,
+        body: &[u8],
+    ) -> impl Future<Output = Answer> {
+        async move {
+            let mut exchange = Exchange::new(protocol, body);
+            match self.carry_out(&mut exchange, request, body).await {
+                Ok(reply) => exchange.success(reply),
+                Err(error) => failure(&exchange, &self.core.explain(error, exchange.tenant)),
+            }
         }
     }
 
@@ -67,49 +75,52 @@ impl SqsApi {
         Ok(reply.body)
     }
 
-    async fn carry_out(
+    #[allow(clippy::manual_async_fn, reason = "an `async fn` stores its arguments twice")]
+    fn carry_out(
         &self,
         exchange: &mut Exchange,
         request: &Request<'_>,
         body: &[u8],
-    ) -> Result<Reply, ApiError> {
-        let (core, protocol) = (&self.core, exchange.protocol);
-        // Looked up first, so that a request that is refused before its body is read counts under its action.
-        let target = Protocol::json_action(request.headers).filter(|_| protocol == Protocol::Json);
-        let targeted = target.and_then(dry_run::find_action);
-        if let Some(action) = targeted {
+    ) -> impl Future<Output = Result<Reply, ApiError>> {
+        async move {
+            let (core, protocol) = (&self.core, exchange.protocol);
+            // Looked up first, so that a request that is refused before its body is read counts under its action.
+            let target = Protocol::json_action(request.headers).filter(|_| protocol == Protocol::Json);
+            let targeted = target.and_then(dry_run::find_action);
+            if let Some(action) = targeted {
+                exchange.action = action.name;
+            }
+            if !["POST", "GET"].contains(&request.method) && !self.takes_as_probe(request, body) {
+                return Err(ApiError::MethodNotAllowed(request.method.to_owned()));
+            }
+            if protocol == Protocol::Json && wire::is_other_json(request.headers) {
+                return Err(ApiError::UnknownOperation);
+            }
+            let region = ClaimedRegion::new(request.headers, request.query);
+            let entrance = core.entrance(request, &region);
+            let (principal, _in_progress) = core.admit(Dialect::Sqs, exchange, request, body).await?;
+            let caller = (principal, entrance);
+            let input = Input::of(protocol, request, body)?;
+            let path = core.options().path_below_public(request.path);
+            if core.options().emulation.shows_messages
+                && let Some(place) = path.strip_prefix(peek::PATH)
+                && (place.is_empty() || place.starts_with('/'))
+            {
+                let action = (peek::ACTION, Access::Policy(peek::ACTION));
+                let context = Context::of_client(core, exchange, request, caller, action)?;
+                return Box::pin(peek::run(&context, request, place, &input)).await;
+            }
+            let action = match targeted {
+                Some(action) => action,
+                None => find_action(protocol, request, path, &input, self.is_elasticmq())?,
+            };
             exchange.action = action.name;
+            check_body_size(body, action.body_bytes_max)?;
+            let context = Context::of_client(core, exchange, request, caller, (action.name, action.access))?;
+            let call = (action.call)(&context, &input, &*self.rest);
+            let call = core.long_work().begin(context.principal.tenant, body.len(), call);
+            context.actor().audit(call).await
         }
-        if !["POST", "GET"].contains(&request.method) && !self.takes_as_probe(request, body) {
-            return Err(ApiError::MethodNotAllowed(request.method.to_owned()));
-        }
-        if protocol == Protocol::Json && wire::is_other_json(request.headers) {
-            return Err(ApiError::UnknownOperation);
-        }
-        let region = ClaimedRegion::new(request.headers, request.query);
-        let entrance = core.entrance(request, &region);
-        let (principal, _in_progress) = core.admit(Dialect::Sqs, exchange, request, body).await?;
-        let caller = (principal, entrance);
-        let input = Input::of(protocol, request, body)?;
-        let path = core.options().path_below_public(request.path);
-        if core.options().emulation.shows_messages
-            && let Some(place) = path.strip_prefix(peek::PATH)
-            && (place.is_empty() || place.starts_with('/'))
-        {
-            let action = (peek::ACTION, Access::Policy(peek::ACTION));
-            let context = Context::of_client(core, exchange, request, caller, action)?;
-            return Box::pin(peek::run(&context, request, place, &input)).await;
-        }
-        let action = match targeted {
-            Some(action) => action,
-            None => find_action(protocol, request, path, &input, self.is_elasticmq())?,
-        };
-        exchange.action = action.name;
-        check_body_size(body, action.body_bytes_max)?;
-        let context = Context::of_client(core, exchange, request, caller, (action.name, action.access))?;
-        let call = (action.call)(&context, &input, &*self.rest);
-        let call = core.long_work().begin(context.principal.tenant, body.len(), call);
-        context.actor().audit(call).await
     }
 
     /// Only ElasticMQ's preset fixes the account.

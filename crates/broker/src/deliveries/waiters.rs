@@ -64,7 +64,8 @@ impl<R> Waiter<R> {
 
 #[derive(Debug)]
 pub(crate) struct Waiters<R> {
-    parked: HashMap<WaiterId, Waiter<R>>,
+    /// Boxed, because up to half of the table is empty.
+    parked: HashMap<WaiterId, Box<Waiter<R>>>,
     /// Waiters of each queue by arrival, so that the longest waiting stands first.
     lines: BTreeMap<QueueId, BTreeMap<u64, WaiterId>>,
     deadlines: BTreeSet<(Duration, WaiterId)>,
@@ -110,7 +111,7 @@ impl<R> Waiters<R> {
         }
         self.deadlines.insert((waiter.deadline, waiter.id));
         self.by_tenant.add(waiter.tenant, 1);
-        self.parked.insert(waiter.id, waiter);
+        self.parked.insert(waiter.id, Box::new(waiter));
     }
 
     /// Takes the longest waiting receive of a queue.
@@ -123,7 +124,7 @@ impl<R> Waiters<R> {
 
     /// Takes a receive out whose client has gone.
     pub(crate) fn cancel(&mut self, id: WaiterId) -> Option<Waiter<R>> {
-        let waiter = self.parked.remove(&id)?;
+        let waiter = *self.parked.remove(&id)?;
         self.deadlines.remove(&(waiter.deadline, id));
         self.by_tenant.subtract(waiter.tenant, 1);
         for queue in waiter.queues() {

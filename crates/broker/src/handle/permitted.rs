@@ -1,10 +1,8 @@
 //! Receives that end with the right of their caller.
 
-use std::future::pending;
-use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use types::{QueueKey, QueueName, TenantId, WallTime, limits};
 
 use crate::handle::broker::Broker;
@@ -33,70 +31,67 @@ impl Broker {
         self.resources().right_changes.seen()
     }
 
-    /// Takes messages like [`Broker::receive_from`], as long as the caller may have them.
+    /// Takes messages from the first queue that has any, `key` or else one of `others` of the same account, as long as the caller may
+    /// have them. [`Received::rank`] says which. The receive begins with this call; dropping the future gives back what was taken.
     ///
     /// # Errors
     ///
     /// What the check of the right says. Nothing is taken then.
-    pub async fn receive_while<E>(
+    pub fn receive_while<E>(
         &self,
         key: QueueKey,
         others: Box<[QueueName]>,
         options: ReceiveOptions,
         right: Right<impl Fn() -> Result<Option<WallTime>, E>>,
-    ) -> Result<Result<Received, BrokerError>, E> {
+    ) -> impl Future<Output = Result<Result<Received, BrokerError>, E>> {
         let accounts = [right.account, key.tenant];
         let is_long_poll = options.wait_seconds != Some(0);
-        let received = {
-            let receiving = pin!(self.receive_from(key, others, options));
-            let ended = pin!(self.right_ended(accounts, &right));
-            tokio::select! {
+        let mut receiving = self.receive_from(key, others, options);
+        async move {
+            let received = tokio::select! {
                 biased;
-                received = receiving => received,
-                reason = ended, if is_long_poll => return Err(reason),
+                received = &mut receiving => received,
+                reason = self.right_ended(&accounts, &right), if is_long_poll => return Err(reason),
+            };
+            if self.resources().right_changes.has_changed(accounts, right.seen) || self.is_over(right.ends) {
+                // If it has ended, what was taken goes back with the answer that is dropped.
+                (right.check)()?;
             }
-        };
-        if self.resources().right_changes.has_changed(accounts, right.seen) || self.is_over(right.ends) {
-            // If it has ended, what was taken goes back with the answer that is dropped.
-            (right.check)()?;
+            Ok(received)
         }
-        Ok(received)
     }
 
     /// Waits until a right has ended, and returns why.
     async fn right_ended<E>(
         &self,
-        accounts: [TenantId; 2],
+        accounts: &[TenantId; 2],
         right: &Right<impl Fn() -> Result<Option<WallTime>, E>>,
     ) -> E {
         let rights = &self.resources().right_changes;
         let (mut seen, mut ends) = (right.seen, right.ends);
         loop {
-            tokio::select! {
-                () = rights.changed(accounts, seen) => {}
-                () = self.reach(ends) => {}
+            // What is boxed here is rare, so receives that wait need no memory for it.
+            match self.time_until(ends) {
+                Some(left) => Box::pin(timeout(left, rights.changed(accounts, seen)))
+                    .await
+                    .unwrap_or_default(),
+                None => rights.changed(accounts, seen).await,
             }
-            // Boxed, as receives that wait need no memory for it.
             let turn = Box::pin(rights.look(accounts[1])).await;
             seen = rights.seen();
-            let checked = (right.check)();
-            drop(turn);
-            match checked {
+            match (right.check)() {
                 Ok(until) => ends = until,
                 Err(reason) => return reason,
             }
-            sleep_until(Instant::now() + PAUSE).await;
+            drop(turn);
+            Box::pin(sleep_until(Instant::now() + PAUSE)).await;
         }
     }
 
-    /// Waits for a time of day, if a receive can last until then.
-    async fn reach(&self, time: Option<WallTime>) {
-        let now = self.wall_now().as_millis();
-        let left = time.map(|time| Duration::from_millis(time.as_millis().saturating_sub(now)));
-        match left.filter(|left| left.as_secs() <= u64::from(*limits::WAIT_SECONDS.end())) {
-            Some(left) => sleep_until(Instant::now() + left).await,
-            None => pending().await,
-        }
+    /// Returns how long it is until a time of day, if a receive can last until then.
+    fn time_until(&self, time: Option<WallTime>) -> Option<Duration> {
+        let left = Duration::from_millis(time?.as_millis().saturating_sub(self.wall_now().as_millis()));
+        (left.as_secs() <= u64::from(*limits::WAIT_SECONDS.end())).then_some(left)
     }
 
     fn is_over(&self, time: Option<WallTime>) -> bool {

@@ -1,7 +1,9 @@
 //! A receive of a client of this node: asked of whoever leads, and given back unless its answer is handed over.
 
+use std::future::ready;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -65,13 +67,23 @@ impl Broker {
     }
 
     /// Does the same for a worker, from the first queue that has any: `key`, or else one of `others` of the same account.
-    /// [`Received::rank`] says which.
-    pub async fn receive_from(
+    /// [`Received::rank`] says which. The receive begins with this call.
+    pub(super) fn receive_from(
         &self,
         key: QueueKey,
         others: Box<[QueueName]>,
         options: ReceiveOptions,
-    ) -> Result<Received, BrokerError> {
+    ) -> Receiving<'_> {
+        let refused = |error| Receiving::Boxed(Box::pin(ready(Err(error))));
+        self.begin_receive(key, others, options).unwrap_or_else(refused)
+    }
+
+    fn begin_receive(
+        &self,
+        key: QueueKey,
+        others: Box<[QueueName]>,
+        options: ReceiveOptions,
+    ) -> Result<Receiving<'_>, BrokerError> {
         self.resources().drain.require_open()?;
         if self.lacks_data_keys() {
             // Before anything is taken: a receive can move messages to a dead-letter queue.
@@ -96,19 +108,13 @@ impl Broker {
             worker: options.worker,
         };
         if !self.is_alone() {
-            return self.receive_at_home(receive).await;
+            return Ok(Receiving::Boxed(self.receive_at_home(receive)));
         }
-        let reply = self.route().receive_own(receive).await?;
-        let Reply::Received(mut taken) = reply else {
-            return Err(reply.into());
-        };
-        let take = Take::new(
-            self.driver().handle(),
+        Ok(Receiving::Submitted {
+            poll: self.route().submit_receive(receive)?,
             tenant,
-            &mut taken,
-            options.attempt.is_some(),
-        )?;
-        take.fetch(taken, Form::Plain).await
+            is_repeatable: options.attempt.is_some(),
+        })
     }
 
     /// Takes messages from the partition of their account, over any move. Boxed, so that the receives of a single node do not carry it.
@@ -136,9 +142,47 @@ impl Broker {
     }
 }
 
-impl Route<'_> {
+/// A receive under way. Thousands of long polls wait at once, so it takes the memory for reading contents only when it has messages.
+pub(super) enum Receiving<'a> {
+    Submitted {
+        poll: PendingReceive<'a>,
+        tenant: TenantId,
+        is_repeatable: bool,
+    },
+    Boxed(BoxFuture<'a, Result<Received, BrokerError>>),
+}
+
+impl Future for Receiving<'_> {
+    type Output = Result<Received, BrokerError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        loop {
+            match &mut *self {
+                Self::Boxed(rest) => return rest.as_mut().poll(context),
+                Self::Submitted {
+                    poll,
+                    tenant,
+                    is_repeatable,
+                } => {
+                    let reply = ready!(Pin::new(&mut *poll).poll(context)).ok_or(BrokerError::Unknown)?;
+                    let Reply::Received(mut taken) = reply else {
+                        return Poll::Ready(Err(reply.into()));
+                    };
+                    let take = Take::new(poll.partition, *tenant, &mut taken, *is_repeatable)?;
+                    *self = Self::Boxed(Box::pin(take.fetch(taken, Form::Plain)));
+                }
+            }
+        }
+    }
+}
+
+impl<'a> Route<'a> {
     /// Takes messages from the owner of this node. Dropping the future gives back what was taken for it.
-    pub(super) async fn receive_own(self, mut receive: Receive) -> Result<Reply, BrokerError> {
+    pub(super) async fn receive_own(self, receive: Receive) -> Result<Reply, BrokerError> {
+        self.submit_receive(receive)?.await.ok_or(BrokerError::Unknown)
+    }
+
+    fn submit_receive(self, mut receive: Receive) -> Result<PendingReceive<'a>, BrokerError> {
         let waiter = self.partition.next_waiter();
         receive.waiter = waiter;
         if receive.attempt.is_some() {
@@ -149,12 +193,11 @@ impl Route<'_> {
                 .messages_max(receive.key.tenant, receive.max);
         }
         let reply = self.submit(Request::Receive(receive))?;
-        let poll = PendingReceive {
+        Ok(PendingReceive {
             partition: self.partition,
             waiter,
             reply: Some(reply),
-        };
-        poll.await.ok_or(BrokerError::Unknown)
+        })
     }
 
     /// Takes messages for a client of this node, from whoever leads, over any change of leader.
@@ -322,8 +365,8 @@ impl Drop for SentOn<'_> {
 }
 
 /// A receive that was submitted. Dropped before its answer, it is cancelled, or undone if it was answered meanwhile.
-struct PendingReceive<'a> {
-    partition: &'a PartitionHandle,
+pub(super) struct PendingReceive<'a> {
+    partition: &'a Arc<PartitionHandle>,
     waiter: WaiterId,
     reply: Option<oneshot::Receiver<Reply>>,
 }

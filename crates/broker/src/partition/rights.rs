@@ -8,8 +8,11 @@
 //! rights depend on, and the follower looks when it has applied that.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{self, Arc, PoisonError};
+use std::task::Poll;
 
 use queue_core::{Operations, Roles, Tenants};
 use tokio::sync::{Mutex, MutexGuard, Notify};
@@ -147,14 +150,16 @@ impl Default for RightChanges {
 
 impl RightChanges {
     /// Waits until rights of one of these accounts have changed after the first `seen` changes.
-    pub(crate) async fn changed(&self, accounts: [TenantId; 2], seen: u64) {
+    pub(crate) async fn changed(&self, accounts: &[TenantId; 2], seen: u64) {
         // Listens before it looks, so that nothing is missed in between.
-        let [asks, owns] = accounts.map(|account| self.places[place(account)].waiting.notified());
-        if !self.has_changed(accounts, seen) {
-            tokio::select! {
-                () = asks => {}
-                () = owns, if accounts[0] != accounts[1] => {}
-            }
+        let listen = |at: usize| self.places[place(accounts[at])].waiting.notified();
+        let (mut asks, mut owns) = (pin!(listen(0)), pin!(listen(1)));
+        if !self.has_changed(*accounts, seen) {
+            poll_fn(|context| match asks.as_mut().poll(context) {
+                Poll::Pending if accounts[0] != accounts[1] => owns.as_mut().poll(context),
+                polled @ (Poll::Pending | Poll::Ready(())) => polled,
+            })
+            .await;
         }
     }
 

@@ -225,7 +225,8 @@ fn a_connection_takes_little_memory() {
     let connection = plane.connections.connect([10, 0, 0, 1]);
     let (_ours, theirs) = duplex(1);
     let bytes = size_of_val(&plane.serve(theirs, &connection));
-    assert!(bytes <= 2_048, "{bytes} bytes");
+    // With the rest of its task, that fills a block of 2 KiB. The next size is 2.5 KiB.
+    assert!(bytes <= 1_856, "{bytes} bytes");
     broker.stop();
     commit_thread.join().unwrap();
 }

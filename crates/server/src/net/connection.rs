@@ -292,12 +292,12 @@ impl Connection {
 
     /// Does some work of the connection's task; nothing comes of it if such an order, or a later one, is given before its
     /// end. The work stays where it is pinned: moved in here, it would take its memory twice.
-    pub(crate) async fn unless<T>(
+    pub(crate) fn unless<T>(
         &self,
         order: Order,
         mut work: Pin<&mut impl Future<Output = T>>,
-    ) -> Option<T> {
-        poll_fn(|context| {
+    ) -> impl Future<Output = Option<T>> {
+        poll_fn(move |context| {
             // Before anything looks at the order, so that a later one wakes this task.
             self.wake_with(context.waker());
             let polled = work.as_mut().poll(context);
@@ -307,7 +307,6 @@ impl Connection {
                 polled.map(Some)
             }
         })
-        .await
     }
 
     /// Gives an order and wakes the connection's task.

@@ -101,35 +101,55 @@ impl Action for ReceiveMessage {
     };
     type Request<'a> = Request<'a>;
 
-    async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
-        let key = context.queue(request.queue_url.as_ref()).await?;
-        let mut options = receive_options(&request)?;
-        let attempt_id = request.receive_request_attempt_id.filter(|_| key.name.is_fifo());
-        if let Some(id) = &attempt_id {
-            check_id(id, "ReceiveRequestAttemptId")?;
-            options.attempt = Sha256::digest(id.as_bytes()).first_chunk().copied();
-        }
-        let mut system = names(
-            request.message_system_attribute_names,
-            "MessageSystemAttributeNames",
-        )?;
-        system.extend(names(request.attribute_names, "AttributeNames")?);
-        let wanted = Wanted {
-            system,
-            user: names(request.message_attribute_names, "MessageAttributeNames")?,
-            is_fifo: key.name.is_fifo(),
-        };
-        let received = context.receive(&key, options).await?;
-        let received = received.map_err(|error| {
-            let subject = Subject {
-                attempt_id: attempt_id.as_deref().unwrap_or_default(),
-                ..Subject::default()
+    fn run<'a>(
+        context: &'a Context<'a>,
+        request: Request<'a>,
+    ) -> impl Future<Output = Result<Reply, ApiError>> {
+        // Boxed, so that a long poll has freed the request when it begins to wait.
+        let checking = Box::pin(checked(context, request));
+        async move {
+            let (key, wanted, attempt_id);
+            let received = {
+                let options;
+                (key, options, wanted, attempt_id) = checking.await?;
+                context.receive(&key, options)
             };
-            ApiError::of_broker(error, subject)
-        })?;
-        let reply = answer(context, &key, received, &wanted, attempt_id.is_some()).await;
-        reply.map_err(|error| ApiError::of_broker(error, Subject::default()))
+            let received = received.await?.map_err(|error| {
+                let subject = Subject {
+                    attempt_id: attempt_id.as_deref().unwrap_or_default(),
+                    ..Subject::default()
+                };
+                ApiError::of_broker(error, subject)
+            })?;
+            let reply = answer(context, &key, received, &wanted, attempt_id.is_some()).await;
+            reply.map_err(|error| ApiError::of_broker(error, Subject::default()))
+        }
     }
+}
+
+/// Returns the queue of a request, how to receive from it, what to show, and the id of the attempt.
+async fn checked<'a>(
+    context: &Context<'_>,
+    request: Request<'a>,
+) -> Result<(QueueKey, ReceiveOptions, Wanted<'a>, Option<Text<'a>>), ApiError> {
+    let key = context.queue(request.queue_url.as_ref()).await?;
+    let mut options = receive_options(&request)?;
+    let attempt_id = request.receive_request_attempt_id.filter(|_| key.name.is_fifo());
+    if let Some(id) = &attempt_id {
+        check_id(id, "ReceiveRequestAttemptId")?;
+        options.attempt = Sha256::digest(id.as_bytes()).first_chunk().copied();
+    }
+    let mut system = names(
+        request.message_system_attribute_names,
+        "MessageSystemAttributeNames",
+    )?;
+    system.extend(names(request.attribute_names, "AttributeNames")?);
+    let wanted = Wanted {
+        system,
+        user: names(request.message_attribute_names, "MessageAttributeNames")?,
+        is_fifo: key.name.is_fifo(),
+    };
+    Ok((key, options, wanted, attempt_id))
 }
 
 /// Writes the answer, with as many of the messages as there is room for.
@@ -314,5 +334,15 @@ mod tests {
                  provided.",
             ),
         );
+    }
+
+    /// Thousands of polls wait at once, and each holds one of these.
+    #[test]
+    fn a_waiting_receive_takes_little_memory() {
+        fn bytes<'a, F>(_: impl Fn(&'a Context<'a>, Request<'a>) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = bytes(ReceiveMessage::run);
+        assert!(bytes <= 768, "{bytes} bytes");
     }
 }

@@ -31,7 +31,7 @@ const SPARE_FILES: u64 = 2_000;
 const OPEN: &str = "holdfast_connections_open";
 const PARKED: &str = "holdfast_long_polls_parked";
 const NAME: &str = "resident memory of an idle long poll, 15,000 of them from 10 addresses (--dev)";
-const BAR: Bar = Bar::bound(20.0, "KiB");
+const BAR: Bar = Bar::bound(5.0, "KiB");
 
 /// Parks 15,000 receives and weighs them.
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
