@@ -19,7 +19,7 @@ const VERSION: u32 = 1;
 const CRC_AT: usize = IDENTITY_BYTES as usize - 4;
 const TEMPORARY_SUFFIX: &str = ".tmp";
 /// New pages are synced in steps, so that a commit's sync never has to wait for a whole new segment.
-const SYNC_STEP_BYTES: u64 = 2 << 20;
+const SYNC_STEP_BYTES: u64 = 512 << 10;
 
 /// Where the pages of a new segment come from.
 #[derive(Debug, Clone, Copy)]
