@@ -47,8 +47,10 @@ unsafe impl GlobalAlloc for Allocator {
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Returns freed pages to the system whenever the process takes more than a third of `memory_bytes`.
+/// Returns freed pages to the system now, and whenever the process takes more than a third of `memory_bytes`.
 pub(crate) fn trim_when_short(memory_bytes: u64) {
+    // The command line's parser was freed by this thread, which hardly allocates again, so mimalloc would keep its pages.
+    trim();
     if server::resident_bytes() == 0 {
         // This system does not say how much the process takes.
         return;
