@@ -219,23 +219,15 @@ impl Watched {
             waker();
         }
     }
-}
 
-impl Journal for Watched {
-    fn term(&self) -> Option<Term> {
-        let mut term = self.inner.term();
-        if term.is_none() && self.bug == Some(Bug::IgnoresLease) {
-            term = self.memory.led;
-        }
-        if let Some(Term(term)) = term {
-            let id = self.cluster.started().map_or(0, cluster::Node::id);
-            self.ledger.leads(self.node, term, id);
-        }
-        term
-    }
-
-    fn propose(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
-        let ticket = match self.inner.propose(entry, expected) {
+    /// Keeps the entry of a proposal, or acts out a bug with it.
+    fn watch(
+        &mut self,
+        proposed: Result<Ticket, ProposeError>,
+        entry: &[u8],
+        expected: Term,
+    ) -> Result<Ticket, ProposeError> {
+        let ticket = match proposed {
             Err(ProposeError::TermChanged { .. })
                 if self.bug == Some(Bug::IgnoresLease) && self.memory.led == Some(expected) =>
             {
@@ -252,6 +244,30 @@ impl Journal for Watched {
             self.memory.own.insert(ticket.0, entry.to_vec());
         }
         Ok(ticket)
+    }
+}
+
+impl Journal for Watched {
+    fn term(&self) -> Option<Term> {
+        let mut term = self.inner.term();
+        if term.is_none() && self.bug == Some(Bug::IgnoresLease) {
+            term = self.memory.led;
+        }
+        if let Some(Term(term)) = term {
+            let id = self.cluster.started().map_or(0, cluster::Node::id);
+            self.ledger.leads(self.node, term, id);
+        }
+        term
+    }
+
+    fn propose(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        let proposed = self.inner.propose(entry, expected);
+        self.watch(proposed, entry, expected)
+    }
+
+    fn propose_routine(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        let proposed = self.inner.propose_routine(entry, expected);
+        self.watch(proposed, entry, expected)
     }
 
     fn wait(&mut self, events: &mut Vec<Event>) -> Result<(), JournalError> {

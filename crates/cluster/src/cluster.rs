@@ -455,9 +455,7 @@ impl Cluster {
 
     /// Returns the way to the node that leads; none if none is known, or this one does.
     fn leader(&self) -> Option<Target> {
-        let view = self.started()?.view();
-        let leader = view.leader.filter(|leader| *leader != view.id)?;
-        let (address, _) = view.members.get(&leader)?;
+        let (leader, address) = self.started()?.other_leader()?;
         Some(Target::node(NodeId::new(leader)?, address))
     }
 

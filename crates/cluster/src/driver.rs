@@ -4,6 +4,7 @@
 //! it. This node may propose while it leads, everything of earlier terms was handed out, and a quorum answered it within
 //! the lease.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::io;
@@ -18,15 +19,15 @@ use journal::{
     ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source, Space, StoredCopies, Ticket, Waker,
 };
 use openraft::errors::ClientWriteError;
-use openraft::impls::ProgressResponder;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
+use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 use types::{LogIndex, Term};
 
 use crate::raft::eraser::ClusterEraser;
 use crate::raft::log_store;
-use crate::raft::types::{Batch, LeaderId, Raft};
+use crate::raft::types::{Batch, Callback, LeaderId, Raft};
 
 /// Bytes of committed entries that may wait for the owner before Raft waits for it.
 const WAITING_BYTES_MAX: usize = 16 << 20;
@@ -298,6 +299,7 @@ pub struct ClusterJournal {
     /// Copies of before the start that the owner has not heard of.
     copies: VecDeque<StoredCopies>,
     entries: u64,
+    figures: Cell<(Counters, u64)>,
     eraser: ClusterEraser,
 }
 
@@ -325,7 +327,10 @@ impl ClusterJournal {
             deliveries,
             leadership,
         } = shared;
-        let found = store.log().last_id().index;
+        let (found, figures) = {
+            let log = store.log();
+            (log.last_id().index, (log.counters(), log.segment_bytes()))
+        };
         Self {
             node: *raft.node_id(),
             eraser: ClusterEraser {
@@ -346,7 +351,53 @@ impl ClusterJournal {
             applied,
             copies: copies.into(),
             entries: 0,
+            figures: Cell::new(figures),
         }
+    }
+
+    /// Hands an entry to Raft. Never waits, because a reactor may be taking this turn.
+    fn write(&mut self, entry: &[u8], expected: Term, is_routine: bool) -> Result<Ticket, ProposeError> {
+        let term = self.term();
+        if term != Some(expected) {
+            return Err(ProposeError::TermChanged { term });
+        }
+        ProposeError::check_length(entry)?;
+        let ticket = Ticket(self.next_ticket);
+        self.next_ticket += 1;
+        let batch = Batch {
+            bytes: Bytes::copy_from_slice(entry),
+            ticket: Some(ticket),
+            is_routine,
+        };
+        let leader = LeaderId {
+            term: expected.0,
+            node_id: self.node,
+        };
+        let deliveries = Arc::clone(&self.deliveries);
+        let responder = Callback::new(move |outcome| match outcome {
+            // It comes with the entries.
+            Some(Ok(_)) => {}
+            Some(Err(ClientWriteError::ForwardToLeader(_))) => {
+                deliveries.push_now(Delivery::Rejected { ticket });
+            }
+            Some(Err(_)) | None => deliveries.push_now(Delivery::Unknown { ticket }),
+        });
+        let write = self.raft.write(batch).with_leader(leader).responder(responder);
+        // Ready at once, unless Raft's queue is full. Then the write is dropped, and its callback reports that.
+        let written = unconstrained(write.into_future()).now_or_never().transpose();
+        written.map_err(|error| ProposeError::Journal(failed("propose to", error)))?;
+        self.pending.insert(ticket.0, Instant::now());
+        self.count_pending();
+        self.entries += 1;
+        Ok(ticket)
+    }
+
+    /// Returns the log's counters and the length of its next segment. While the writer holds the log, they are those of the last call.
+    fn figures(&self) -> (Counters, u64) {
+        if let Some(log) = self.store.try_log() {
+            self.figures.set((log.counters(), log.segment_bytes()));
+        }
+        self.figures.get()
     }
 
     fn count_pending(&self) {
@@ -451,45 +502,11 @@ impl Journal for ClusterJournal {
     }
 
     fn propose(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
-        let term = self.term();
-        if term != Some(expected) {
-            return Err(ProposeError::TermChanged { term });
-        }
-        ProposeError::check_length(entry)?;
-        let ticket = Ticket(self.next_ticket);
-        self.next_ticket += 1;
-        let batch = Batch {
-            bytes: Bytes::copy_from_slice(entry),
-            ticket: Some(ticket),
-        };
-        let leader = LeaderId {
-            term: expected.0,
-            node_id: self.node,
-        };
-        let (responder, outcome) = ProgressResponder::complete_only();
-        let write = self.raft.write(batch).with_leader(leader).responder(responder);
-        let mut write = Box::pin(async { write.await });
-        // Ready at once, unless very much waits for Raft already.
-        write
-            .as_mut()
-            .now_or_never()
-            .unwrap_or_else(|| self.runtime.block_on(write))
-            .map_err(|error| ProposeError::Journal(failed("propose to", error)))?;
-        let deliveries = Arc::clone(&self.deliveries);
-        self.runtime.spawn(async move {
-            match outcome.await {
-                // It comes with the entries.
-                Ok(Ok(_)) => {}
-                Ok(Err(ClientWriteError::ForwardToLeader(_))) => {
-                    deliveries.push_now(Delivery::Rejected { ticket });
-                }
-                Ok(Err(_)) | Err(_) => deliveries.push_now(Delivery::Unknown { ticket }),
-            }
-        });
-        self.pending.insert(ticket.0, Instant::now());
-        self.count_pending();
-        self.entries += 1;
-        Ok(ticket)
+        self.write(entry, expected, false)
+    }
+
+    fn propose_routine(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        self.write(entry, expected, true)
     }
 
     /// Never waits: what is committed wakes the owner.
@@ -583,7 +600,7 @@ impl Journal for ClusterJournal {
     }
 
     fn segment_bytes(&self) -> u64 {
-        self.store.log().segment_bytes()
+        self.figures().1
     }
 
     fn clock_file(&self) -> Option<ClockFile> {
@@ -613,7 +630,7 @@ impl Journal for ClusterJournal {
     fn counters(&self) -> Counters {
         Counters {
             entries: self.entries,
-            ..self.store.log().counters()
+            ..self.figures().0
         }
     }
 }

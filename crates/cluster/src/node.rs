@@ -266,6 +266,18 @@ impl Node {
         metrics.membership_config.membership().get_node(&id).is_some()
     }
 
+    /// Returns the other node that leads, with its address. Each forwarded request asks, so this builds no [`View`].
+    pub(crate) fn other_leader(&self) -> Option<(u64, String)> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let has_ended = metrics.state == ServerState::Shutdown;
+        let leader = metrics
+            .current_leader
+            .filter(|leader| !has_ended && *leader != metrics.id)?;
+        let member = metrics.membership_config.membership().get_node(&leader)?;
+        Some((leader, member.address.clone()))
+    }
+
     /// Returns the last entry that a node is known to have; 0 if it has none, or if this node does not lead.
     pub(crate) fn replicated_to(&self, id: u64) -> u64 {
         let metrics = self.raft.data_metrics();

@@ -187,6 +187,12 @@ pub trait Journal: Debug + Send {
         self.propose(entry, expected)
     }
 
+    /// Does the same for an entry that changes nothing by which another process judges requests. Others may apply it a few
+    /// milliseconds later.
+    fn propose_routine(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        self.propose_inline(entry, expected)
+    }
+
     /// Takes what a driver that commits by itself calls when there is something to poll.
     fn set_waker(&mut self, _waker: Waker) {}
 

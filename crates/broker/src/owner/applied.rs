@@ -20,6 +20,11 @@ use crate::store::Written;
 const QUIET: Duration = Duration::from_millis(100);
 
 impl<R> Owner<R> {
+    /// Whether the batch that was made last is one for [`journal::Journal::propose_routine`].
+    pub(crate) fn has_made_routine(&self) -> bool {
+        self.batches.is_newest_routine()
+    }
+
     /// Names the batch that was made last: the journal has taken it.
     pub fn proposed(&mut self, ticket: Ticket) {
         self.batches.name_newest(ticket);

@@ -176,6 +176,26 @@ impl<R> Batches<R> {
         at.and_then(|at| self.unanswered.remove(at)).is_some()
     }
 
+    /// Whether the newest batch has only the traffic of messages and jobs, from which no follower answers.
+    pub(crate) fn is_newest_routine(&self) -> bool {
+        let is_routine = |pending: &Pending<R>| {
+            matches!(
+                pending.command,
+                Command::Enqueue { .. }
+                    | Command::Publish(_)
+                    | Command::Receive { .. }
+                    | Command::Delete { .. }
+                    | Command::ChangeVisibility { .. }
+                    | Command::Job { .. }
+                    | Command::Succeed { .. }
+                    | Command::Workflow { .. }
+                    | Command::Tick
+            )
+        };
+        let newest = self.in_flight.back();
+        newest.is_some_and(|batch| batch.commands.iter().all(is_routine))
+    }
+
     /// Names the newest batch.
     pub(crate) fn name_newest(&mut self, ticket: Ticket) {
         if let Some(batch) = self.in_flight.back_mut() {

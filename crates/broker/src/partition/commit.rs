@@ -79,6 +79,7 @@ impl Committer {
         if !self.commits_by_itself() && self.term.is_some() {
             return Ok(());
         }
+        self.handle.inbox.clear_news();
         self.journal.poll(&mut self.events)?;
         self.apply(self.handle.now())
     }
@@ -112,6 +113,7 @@ impl Committer {
     /// taken it, nor if it commits on other threads.
     fn write(&mut self, now: Now) -> Result<bool, JournalError> {
         let proposed = match self.term {
+            Some(term) if self.owner.has_made_routine() => self.journal.propose_routine(&self.entry, term),
             Some(term) => self.journal.propose_inline(&self.entry, term),
             None => Err(ProposeError::TermChanged { term: None }),
         };
@@ -313,8 +315,8 @@ impl Committer {
         commit.syncs = counters.syncs - self.counted.syncs;
         commit.sync_nanos = counters.sync_nanos - self.counted.sync_nanos;
         commit.segments_waited_for = counters.segments_waited_for - self.counted.segments_waited_for;
-        // With syncs off a batch has none, and the disk holds nobody up.
-        self.synced = Some(if commit.syncs > 0 {
+        // The disk holds nobody up with syncs off, or if another thread waits for them.
+        self.synced = Some(if commit.syncs > 0 && self.journal.commits_inline() {
             counters.last_sync_nanos
         } else {
             0

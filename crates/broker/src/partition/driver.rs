@@ -1,11 +1,12 @@
 //! When a commit turn is taken, and by whom: the commit thread, or the reactor itself.
 //!
 //! A batch is what has come when the reactors have run out of work: nothing ready to run, nothing more to read from a
-//! socket. It is never held back for more.
+//! socket. Only on a slow disk is it held back for more (`scheduler/commit_delay.rs`).
 //!
 //! On a machine with one reactor the clients of a batch all wait for its sync anyway, so the reactor may as well do it:
 //! measured, that saves two thread wake-ups a batch, a quarter of the CPU of a send. It does so only while the disk is
 //! quick. A slow disk would hold up every connection, so then the commit thread takes over until it is quick again.
+//! A cluster's leader waits for no sync, so its one reactor proposes and applies whatever the disk does.
 //! Timers, maintenance and what comes from other threads are the commit thread's in any case.
 
 use std::io;
@@ -28,11 +29,12 @@ use crate::partition::inbox::KICK_REQUESTS;
 use crate::partition::options::{BrokerOptions, JournalOpener};
 use crate::partition::resources::Resources;
 use crate::protocol::ReplyTo;
+use crate::scheduler::CommitDelay;
 
 /// Average sync above which the commit thread takes over.
-const SLOW_SYNC: Duration = Duration::from_millis(2);
+const SLOW_SYNC: Duration = Duration::from_micros(800);
 /// Average sync below which the reactor commits by itself again.
-const QUICK_SYNC: Duration = Duration::from_millis(1);
+const QUICK_SYNC: Duration = Duration::from_micros(500);
 /// How much later than needed the commit thread may wake for a timer before it is told.
 const TIMER_SLACK: Duration = Duration::from_millis(5);
 
@@ -57,6 +59,7 @@ pub(crate) struct Driven {
     /// Whether the commit thread has work that is due, such as a look at the disk. A reactor takes no turn ahead of that.
     is_overdue: bool,
     average_sync: Duration,
+    delay: CommitDelay,
 }
 
 impl Driven {
@@ -71,18 +74,34 @@ impl Driven {
         capacity.disk_mut().begin_backup(state.contents)
     }
 
+    /// Waits a moment for more requests, if that pays. Not where several batches are in flight: nobody waits for another's sync there.
+    fn delay_commit(&mut self, handle: &PartitionHandle) {
+        if self.committer.commits_by_itself() || self.committer.is_due() {
+            return;
+        }
+        let (began, before) = (handle.monotonic(), handle.inbox.len());
+        if let Some(wait) = self.delay.plan(began, before, self.average_sync) {
+            let after = handle.inbox.gather(wait);
+            let took = handle.monotonic().saturating_sub(began);
+            self.delay.waited([before, after], took, self.average_sync);
+        }
+    }
+
     /// Takes a turn, and decides by its sync who takes the next.
     fn take_turn(&mut self, driver: &Driver) {
         self.committer.take_turn();
-        let Some(sync) = self
-            .committer
-            .last_sync()
-            .filter(|_| driver.allows_inline.load(Ordering::Relaxed))
-        else {
+        let Some(sync) = self.committer.last_sync() else {
             return;
         };
         self.average_sync = (self.average_sync * 7 + sync) / 8;
         let is_inline = driver.is_inline.load(Ordering::Relaxed);
+        if !is_inline {
+            let handle = &driver.handle;
+            self.delay.committed(handle.monotonic(), handle.inbox.len() > 0);
+        }
+        if !driver.allows_inline.load(Ordering::Relaxed) {
+            return;
+        }
         let becomes = if is_inline {
             self.average_sync <= SLOW_SYNC
         } else {
@@ -174,10 +193,6 @@ impl Driver {
     /// Takes over, and returns how long to sleep at most.
     fn begin(&self, committer: Committer) -> Duration {
         let mut sleep = committer.sleep();
-        if !committer.journal.commits_inline() {
-            // Nobody waits for a sync, so a reactor has nothing to gain.
-            self.forbid_inline();
-        }
         if committer.commits_by_itself() {
             // There may be something to hear since before the waker was there.
             sleep = Duration::ZERO;
@@ -188,6 +203,7 @@ impl Driver {
             // Free disk space has not been measured yet, so a reactor would admit any number of sends.
             is_overdue: true,
             average_sync: Duration::ZERO,
+            delay: CommitDelay::default(),
         });
         sleep
     }
@@ -202,6 +218,7 @@ impl Driver {
             return None;
         }
         let driven = guard.as_mut()?;
+        driven.delay_commit(&self.handle);
         let mut turns = 0;
         while turns == 0 || (turns < turns_max && driven.committer.is_due()) {
             driven.take_turn(self);

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use types::TenantId;
 
 use crate::protocol::{BrokerError, Input, Reply};
-use crate::scheduler::Waiting;
+use crate::scheduler::{Wait, Waiting};
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
 #[derive(Debug, Clone, Copy)]
@@ -34,8 +34,8 @@ impl Default for InboxLimits {
 /// Requests that make a commit worthwhile although the reactors still have work.
 pub(crate) const KICK_REQUESTS: usize = 256;
 const KICK_BYTES: u64 = 256 * 1024;
-/// Oldest that a request gets while a reactor never runs out of work.
-const KICK_AGE: Duration = Duration::from_millis(1);
+/// Oldest that a request gets while a reactor never runs out of work. The commit thread then syncs while the reactor reads on.
+const KICK_AGE: Duration = Duration::from_micros(500);
 /// The age is looked at with every so many requests: reading the clock costs more than the rest of a push.
 const REQUESTS_PER_LOOK: usize = 8;
 
@@ -48,6 +48,8 @@ struct State<R> {
     since: Option<Instant>,
     is_kicked: bool,
     is_closed: bool,
+    /// How many requests a delayed commit waits for.
+    wanted: Option<usize>,
     /// What each account has in `inputs`, counted from when that may be more than its share.
     held: Option<BTreeMap<Option<TenantId>, Waiting>>,
     /// What the owner had taken out before, and has not written yet.
@@ -67,6 +69,15 @@ impl<R> State<R> {
         of(held).plus(of(&self.taken))
     }
 
+    /// Whether more requests would make a commit hardly any cheaper for each.
+    fn is_worthwhile(&self) -> bool {
+        self.inputs.len() >= KICK_REQUESTS || self.new.bytes >= KICK_BYTES
+    }
+
+    fn is_short_of_wanted(&self) -> bool {
+        self.wanted.is_some_and(|wanted| self.inputs.len() < wanted) && !self.is_worthwhile()
+    }
+
     fn is_old(&self) -> bool {
         self.inputs.len().is_multiple_of(REQUESTS_PER_LOOK)
             && self.since.is_some_and(|since| since.elapsed() >= KICK_AGE)
@@ -79,10 +90,12 @@ pub(crate) struct Inbox<R> {
     kicked: Condvar,
     /// Hears the same as a task.
     kicked_task: Notify,
-    /// Hears when the first request of a batch comes.
+    /// Hears when the first request of a batch comes, or news of the journal.
     first: Notify,
     /// Whether `inputs` is not empty.
     has_inputs: AtomicBool,
+    /// Whether the journal has something to say that no turn has heard.
+    has_news: AtomicBool,
     requests: Rule,
     bytes: Rule,
     meters: Meters,
@@ -97,6 +110,7 @@ impl<R> Inbox<R> {
             since: None,
             is_kicked: false,
             is_closed: false,
+            wanted: None,
             held: None,
             taken: BTreeMap::new(),
             all_taken: Waiting::default(),
@@ -107,6 +121,7 @@ impl<R> Inbox<R> {
             kicked_task: Notify::new(),
             first: Notify::new(),
             has_inputs: AtomicBool::new(false),
+            has_news: AtomicBool::new(false),
             requests: Resource::InboxRequests.rule(limits.requests_max as u64),
             bytes: Resource::InboxBytes.rule(limits.bytes_max as u64),
             meters,
@@ -131,10 +146,11 @@ impl<R> Inbox<R> {
         state.new.add(&input.request);
         state.inputs.push(input);
         self.record(&state);
-        let is_due = self.kick_on_push
-            || state.inputs.len() >= KICK_REQUESTS
-            || state.new.bytes >= KICK_BYTES
-            || state.is_old();
+        let has_gathered = state.wanted.is_some() && !state.is_short_of_wanted();
+        if has_gathered {
+            (state.wanted, state.is_kicked) = (None, false);
+        }
+        let is_due = self.kick_on_push || has_gathered || state.is_worthwhile() || state.is_old();
         if state.since.is_none() {
             state.since = Some(Instant::now());
             self.has_inputs.store(true, Ordering::Release);
@@ -177,12 +193,23 @@ impl<R> Inbox<R> {
 
     /// Starts a commit on the commit thread if anything waits.
     pub(crate) fn kick(&self) {
-        if self.has_inputs.load(Ordering::Acquire) {
+        if self.has_inputs.load(Ordering::Acquire) || self.has_news.load(Ordering::Acquire) {
             self.wake(self.lock());
         }
     }
 
-    /// Waits for the first request of a batch.
+    /// Has a reactor start a turn for the journal's sake, as it does for requests.
+    pub(crate) fn announce_news(&self) {
+        self.has_news.store(true, Ordering::Release);
+        self.first.notify_one();
+    }
+
+    /// Called before the journal is polled, so that whatever that poll misses starts another turn.
+    pub(crate) fn clear_news(&self) {
+        self.has_news.swap(false, Ordering::AcqRel);
+    }
+
+    /// Waits for the first request of a batch, or for news.
     pub(crate) async fn first(&self) {
         self.first.notified().await;
     }
@@ -217,6 +244,19 @@ impl<R> Inbox<R> {
         }
         state.is_kicked = false;
         state.is_closed
+    }
+
+    /// Delays a commit for more requests. Returns how many there are then.
+    pub(crate) fn gather(&self, wait: Wait) -> usize {
+        let mut state = self.lock();
+        // As if kicked, so that reactors do not wake this thread each time that they run out of work.
+        (state.wanted, state.is_kicked) = (Some(wait.requests), true);
+        let waits = |state: &mut State<R>| state.is_short_of_wanted() && !state.is_closed;
+        let woken = self.kicked.wait_timeout_while(state, wait.longest, waits);
+        let mut state = woken.unwrap_or_else(PoisonError::into_inner).0;
+        // The turn that follows does whatever a kick was for.
+        (state.wanted, state.is_kicked) = (None, false);
+        state.inputs.len()
     }
 
     /// Waits like [`Inbox::sleep`], as a task.
@@ -295,6 +335,36 @@ mod tests {
 
     use super::*;
     use crate::protocol::{Read, Request};
+
+    #[test]
+    fn a_delayed_commit_goes_on_when_its_requests_are_there_or_the_inbox_closes() {
+        let inbox = Inbox::<()>::new(InboxLimits::default(), false, Meters::default());
+        let gather_while = |requests, act: &dyn Fn()| {
+            let longest = Duration::from_secs(3_600);
+            std::thread::scope(|scope| {
+                let inbox = &inbox;
+                let gathering = scope.spawn(move || inbox.gather(Wait { requests, longest }));
+                while inbox.lock().wanted.is_none() {
+                    std::thread::yield_now();
+                }
+                act();
+                gathering.join().unwrap()
+            })
+        };
+        let push = |count| {
+            for request in vec![Request::Read(Read::LastEntry); count] {
+                inbox.push(Input { request, reply: None }).unwrap();
+                inbox.kick();
+            }
+        };
+        assert_eq!(gather_while(3, &|| push(3)), 3);
+        assert_eq!(
+            gather_while(usize::MAX, &|| push(KICK_REQUESTS - 3)),
+            KICK_REQUESTS
+        );
+        inbox.take(&mut Vec::new(), BTreeMap::new());
+        assert_eq!(gather_while(3, &|| inbox.close()), 0);
+    }
 
     #[test]
     fn releases_fill_the_inbox_for_nobody() {

@@ -55,7 +55,8 @@ impl Committer {
         owner.allow_batches(journal.batches_in_flight_max());
         let term = if journal.commits_by_itself() {
             owner.suspend();
-            journal.set_waker(waker(&handle));
+            let is_for_reactor = options.inline && !journal.commits_inline();
+            journal.set_waker(waker(&handle, is_for_reactor));
             None
         } else {
             journal.term()
@@ -189,12 +190,15 @@ impl Committer {
     }
 }
 
-/// Returns what wakes the commit thread, which this is: also in its last turns, when no kick does.
-fn waker(handle: &Arc<PartitionHandle>) -> journal::Waker {
+/// Returns what wakes whoever takes the turns: a leader's reactor if it may, otherwise the commit thread. That is this thread, which is
+/// also woken in its last turns, when no kick does it.
+fn waker(handle: &Arc<PartitionHandle>, is_for_reactor: bool) -> journal::Waker {
     let (handle, thread) = (Arc::downgrade(handle), std::thread::current());
     Arc::new(move || {
-        if let Some(handle) = handle.upgrade() {
-            handle.inbox.nudge();
+        match handle.upgrade() {
+            Some(handle) if is_for_reactor && handle.leads() => handle.inbox.announce_news(),
+            Some(handle) => handle.inbox.nudge(),
+            None => {}
         }
         thread.unpark();
     })

@@ -2,9 +2,11 @@
 
 mod allowance;
 mod backlog;
+mod commit_delay;
 mod pace;
 mod unreplicated;
 
 pub(crate) use allowance::{COMMAND_WORK, TICK_WORK, Work};
 pub(crate) use backlog::{Scheduler, Waiting};
+pub(crate) use commit_delay::{CommitDelay, Wait};
 pub(crate) use pace::BEHIND;

@@ -334,6 +334,31 @@ async fn the_reactor_commits_by_itself_only_while_the_disk_is_quick() {
     served.stop();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_are_routine_and_a_policy_in_their_batch_is_not() {
+    let served = Served::with_queue(&Settings::of(Driver::CommitThread)).await;
+    let before = served.gate.urgent();
+    served.send("routine").await.unwrap();
+    served.receive(0).await.unwrap().take.unwrap().delivered();
+    assert_eq!(served.gate.urgent(), before);
+
+    served.gate.shut();
+    let came = served.gate.came();
+    let mut first = Box::pin(served.send("holds up the others"));
+    assert!(poll_once(&mut first).is_pending());
+    until("the first send is at the gate", || served.gate.came() > came).await;
+    let policy = vec![AttributeChange::Policy(Some("{}".into()))];
+    let (sent, set, ()) = tokio::join!(
+        biased;
+        served.send("beside a policy"),
+        served.broker.set_queue_attributes(key("q"), policy),
+        async { served.gate.open() },
+    );
+    assert!(first.await.is_ok() && sent.is_ok() && set.is_ok());
+    assert_eq!(served.gate.urgent(), before + 1);
+    served.stop();
+}
+
 async fn commits_on_the_reactor(served: &Served) {
     for _ in 0..500 {
         served.send("quick").await.unwrap();

@@ -373,6 +373,8 @@ struct Held {
     may_pass: u64,
     /// Commits that came to the gate.
     came: u64,
+    /// Entries that were not proposed as routine.
+    urgent: u64,
     preparations: u64,
     prepared: u64,
     sealed: u64,
@@ -403,6 +405,11 @@ impl Gate {
     /// Returns how many commits have come to the gate.
     pub(crate) fn came(&self) -> u64 {
         self.state().came
+    }
+
+    /// Returns how many entries followers would have to hear of at once.
+    pub(crate) fn urgent(&self) -> u64 {
+        self.state().urgent
     }
 
     /// Returns how many preparations were begun.
@@ -480,6 +487,11 @@ impl Journal for GatedJournal {
     }
 
     fn propose(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        self.gate.state().urgent += 1;
+        self.inner.propose(entry, expected)
+    }
+
+    fn propose_routine(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
         self.inner.propose(entry, expected)
     }
 

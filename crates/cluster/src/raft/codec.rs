@@ -290,7 +290,7 @@ fn entry(from: &mut Bytes) -> Result<Entry> {
     }
     let bytes = from.split_to(len);
     let payload = match kind {
-        COMMANDS => Payload::Normal(Batch { bytes, ticket: None }),
+        COMMANDS => Payload::Normal(Batch::stored(bytes)),
         BLANK => decode_raft_payload(&bytes)?,
         _ => return Err(CodecError::Invalid("the kind of an entry")),
     };
@@ -475,10 +475,7 @@ mod tests {
         let payloads = [
             Payload::Blank,
             Payload::Membership(members()),
-            Payload::Normal(Batch {
-                bytes: Bytes::from_static(b"commands"),
-                ticket: None,
-            }),
+            Payload::Normal(Batch::stored(Bytes::from_static(b"commands"))),
         ];
         let numbered = payloads.into_iter().zip(7..);
         numbered

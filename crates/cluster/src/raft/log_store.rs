@@ -7,18 +7,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, Range, RangeBounds};
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use broker::Process;
 use bytes::Bytes;
-use futures_util::{Stream, stream};
 use journal::{EntryKind, JournalError, LogReader, NewEntry, Place, ReplicatedLog, SnapshotReceipt, Ticket};
+use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{OptionalSend, RaftLogReader};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, oneshot};
@@ -32,8 +31,6 @@ use super::types::{Batch, Entry, LogId, Payload, Types, Vote, from_journal, jour
 
 /// Memory for entries that were just written: what followers and the owner read next.
 const RECENT_BYTES_MAX: usize = 32 << 20;
-/// Most bytes of entries in one request to a follower; one entry always fits.
-const APPEND_BYTES_MAX: usize = (4 << 20) - (64 << 10);
 /// Most operations that one sync waits for.
 const BATCH_MAX: usize = 256;
 /// How long the writer waits for room on a full disk before it tries again.
@@ -150,6 +147,7 @@ impl Acknowledged {
 pub(crate) struct Shared {
     log: Mutex<ReplicatedLog>,
     reader: LogReader,
+    usual_segment_bytes: u64,
     recent: Mutex<Recent>,
     /// Hears when more can be read from the segments.
     written: Notify,
@@ -179,6 +177,29 @@ impl Shared {
     /// Returns the log itself. Its holder must be quick: the writer waits.
     pub(crate) fn log(&self) -> MutexGuard<'_, ReplicatedLog> {
         lock(&self.log)
+    }
+
+    /// Returns the log unless somebody holds it, who may be waiting for the disk.
+    pub(crate) fn try_log(&self) -> Option<MutexGuard<'_, ReplicatedLog>> {
+        match self.log.try_lock() {
+            Ok(log) => Some(log),
+            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+
+    /// Runs work on a thread that may wait, or here if there can be no further thread: an error would end Raft.
+    pub(crate) async fn aside<T: Send + 'static>(&self, work: impl Fn() -> T + Clone + Send + 'static) -> T {
+        let ((done, heard), there) = (oneshot::channel(), work.clone());
+        let there = async move { drop(done.send(there())) };
+        match self.process.spawn("raft-read", Box::pin(there)) {
+            Ok(()) => heard.await.unwrap_or_else(|_| work()),
+            Err(_) => work(),
+        }
+    }
+
+    pub(crate) fn usual_segment_bytes(&self) -> u64 {
+        self.usual_segment_bytes
     }
 
     pub(crate) fn reader(&self) -> &LogReader {
@@ -308,6 +329,11 @@ impl Shared {
         }
     }
 
+    /// Whether an entry is in memory, and so all that follow it.
+    pub(super) fn is_recent(&self, index: u64) -> bool {
+        lock(&self.recent).get(index).is_some()
+    }
+
     fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
         if let Some(entry) = lock(&self.recent).get(index) {
             return Ok(Some(entry.clone()));
@@ -319,11 +345,11 @@ impl Shared {
         stored.map(entry_of).transpose()
     }
 
-    /// Returns entries from `start` up to `end`, at least one if there is any and not many more bytes than asked for.
-    fn entries(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    /// Returns the entries of a range: at least one if there is any, and not many more bytes than asked for.
+    pub(super) fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
-        for index in start..end {
+        for index in range {
             let Some(entry) = self.entry(index)? else { break };
             bytes += bytes_of(&entry) + codec::ENTRY_HEADER_BYTES;
             if bytes > bytes_max && !entries.is_empty() {
@@ -337,10 +363,7 @@ impl Shared {
 
 fn entry_of(stored: journal::StoredEntry) -> io::Result<Entry> {
     let payload = match stored.kind {
-        EntryKind::Commands => Payload::Normal(Batch {
-            bytes: Bytes::from(stored.bytes),
-            ticket: None,
-        }),
+        EntryKind::Commands => Payload::Normal(Batch::stored(Bytes::from(stored.bytes))),
         EntryKind::Raft => decode_raft_payload(&stored.bytes)?,
     };
     let log_id = from_journal(stored.id).ok_or_else(|| io::Error::other("an entry without a place"))?;
@@ -365,6 +388,7 @@ impl LogStore {
         let reader = log.reader();
         let unwritten = log.last_id().index.0;
         let shared = Arc::new(Shared {
+            usual_segment_bytes: log.usual_segment_bytes(),
             log: Mutex::new(log),
             reader,
             recent: Mutex::new(Recent {
@@ -432,46 +456,6 @@ impl LogStore {
 
 fn writer_gone() -> io::Error {
     io::Error::other("the writer of the log has ended")
-}
-
-fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
-    let start = match range.start_bound() {
-        Bound::Included(start) => *start,
-        Bound::Excluded(start) => start.saturating_add(1),
-        Bound::Unbounded => 0,
-    };
-    let end = match range.end_bound() {
-        Bound::Included(end) => end.saturating_add(1),
-        Bound::Excluded(end) => *end,
-        Bound::Unbounded => u64::MAX,
-    };
-    start..end
-}
-
-impl RaftLogReader<Types> for LogStore {
-    /// Reads each entry when it is applied. A node that catches up can have more of them than fit into its memory.
-    async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> impl Stream<Item = io::Result<Entry>> + OptionalSend {
-        stream::iter(indexes(&range).map_while(|index| self.shared.entry(index).transpose()))
-    }
-
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, io::Error> {
-        let Range { start, end } = indexes(&range);
-        self.shared.entries(start, end, usize::MAX)
-    }
-
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
-        self.shared.entries(start, end, APPEND_BYTES_MAX)
-    }
-
-    async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(lock(&self.shared.mark).vote)
-    }
 }
 
 impl RaftLogStorage<Types> for LogStore {
@@ -651,9 +635,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use broker::OsProcess;
+    use broker::{OsProcess, Work};
     use futures_util::StreamExt;
     use journal::{LocalOptions, RaftSnapshot, ReplayError, RestoreSnapshot};
+    use openraft::RaftLogReader;
     use openraft::storage::RaftLogStorageExt;
     use simulator::SimDisk;
 
@@ -668,8 +653,30 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn entries_to_apply_are_not_read_ahead() {
+    /// Counts the threads for reads, and may refuse them.
+    #[derive(Debug, Default)]
+    struct Counting {
+        reads: AtomicU64,
+        is_exhausted: bool,
+    }
+
+    impl Process for Counting {
+        fn spawn(&self, name: &str, work: Work) -> io::Result<()> {
+            if name == "raft-read" {
+                self.reads.fetch_add(1, Ordering::Relaxed);
+                if self.is_exhausted {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
+            }
+            OsProcess.spawn(name, work)
+        }
+
+        fn abort(&self) -> ! {
+            panic!("the log has failed")
+        }
+    }
+
+    fn store(process: Arc<dyn Process>) -> LogStore {
         let (log, _) = ReplicatedLog::open(
             Arc::new(SimDisk::new(1)),
             LocalOptions::default(),
@@ -681,12 +688,19 @@ mod tests {
             cluster: None,
             vote: None,
         };
-        let mut store = LogStore::start(log, mark, Arc::new(OsProcess), Handle::current()).unwrap();
+        LogStore::start(log, mark, process, Handle::current()).unwrap()
+    }
+
+    fn entry(index: u64, payload: Payload) -> Entry {
         let leader_id = LeaderId { term: 1, node_id: 1 };
-        let entry = |index| Entry {
-            log_id: LogId { leader_id, index },
-            payload: Payload::Blank,
-        };
+        let log_id = LogId { leader_id, index };
+        Entry { log_id, payload }
+    }
+
+    #[tokio::test]
+    async fn entries_to_apply_are_not_read_ahead() {
+        let mut store = store(Arc::new(OsProcess));
+        let entry = |index| entry(index, Payload::Blank);
         store.blocking_append([0, 1].map(entry)).await.unwrap();
         let mut reader = store.clone();
         let stream = reader.entries_stream(1..3).await;
@@ -694,5 +708,27 @@ mod tests {
         store.blocking_append([2, 3].map(entry)).await.unwrap();
         let read: Vec<_> = stream.map(|entry| entry.unwrap().log_id.index).collect().await;
         assert_eq!(read, [1, 2]);
+    }
+
+    #[tokio::test]
+    async fn entries_on_the_disk_are_read_in_parts_beside_the_runtime() {
+        for is_exhausted in [false, true] {
+            let reads = AtomicU64::new(0);
+            let process = Arc::new(Counting { reads, is_exhausted });
+            let mut store = store(process.clone());
+            for index in 0..7 {
+                let batch = Batch::stored(vec![0; 1 << 20].into());
+                let entries = [entry(index, Payload::Normal(batch))];
+                store.blocking_append(entries).await.unwrap();
+            }
+            lock(&store.shared.recent).forget_before(6);
+            let mut stream = pin!(store.entries_stream(0..7).await);
+            // Three of these entries make a part, and the last one is in memory.
+            for (index, reads) in (0..).zip([1, 1, 1, 2, 2, 2, 2]) {
+                assert_eq!(stream.next().await.unwrap().unwrap().log_id.index, index);
+                assert_eq!(process.reads.load(Ordering::Relaxed), reads);
+            }
+            assert!(stream.next().await.is_none());
+        }
     }
 }

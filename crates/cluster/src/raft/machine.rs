@@ -60,13 +60,21 @@ impl Machine {
         })
     }
 
-    fn current(&self) -> io::Result<Option<Snapshot>> {
+    async fn current(&self) -> io::Result<Option<Snapshot>> {
         if let Some(meta) = self.store.shared().outgoings().meta() {
             let snapshot = SnapshotData::Stored;
             return Ok(Some(Snapshot { meta, snapshot }));
         }
-        let log = self.store.shared().log();
-        let Some(snapshot) = log.snapshot() else {
+        let shared = self.store.shared();
+        let at_hand = shared.try_log().map(|log| log.snapshot().cloned());
+        let snapshot = match at_hand {
+            Some(snapshot) => snapshot,
+            None => {
+                let store = Arc::clone(shared);
+                shared.aside(move || store.log().snapshot().cloned()).await
+            }
+        };
+        let Some(snapshot) = snapshot else {
             return Ok(None);
         };
         let meta = SnapshotMeta {
@@ -133,13 +141,13 @@ impl RaftStateMachine<Types> for Machine {
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         // The owner makes snapshots, by the bytes of the log. Here its last one is found.
-        let snapshot = self.current();
+        let snapshot = self.current().await;
         let has_one = matches!(snapshot, Ok(Some(_)) | Err(_));
         (force || has_one).then_some(Builder(Some(snapshot)))
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder(Some(self.current()))
+        Builder(Some(self.current().await))
     }
 
     async fn install_snapshot(
@@ -170,7 +178,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        self.current()
+        self.current().await
     }
 }
 

@@ -135,7 +135,7 @@ impl Outgoings {
         bytes_max.is_some_and(|bytes_max| {
             let reader = store.reader();
             let pinned = state.segments.iter().filter(|id| reader.file(**id).is_none());
-            pinned.count() as u64 * store.log().usual_segment_bytes() > bytes_max
+            pinned.count() as u64 * store.usual_segment_bytes() > bytes_max
         })
     }
 

@@ -4,18 +4,33 @@ use std::fmt;
 
 use bytes::Bytes;
 use journal::Ticket;
+use openraft::RaftTypeConfig;
+use openraft::impls::{BoxedErrorSource, InlineBatch, TokioRuntime};
+use openraft::raft::responder::Responder;
 use types::{LogIndex, Term};
 
 use crate::raft::machine::{Machine, SnapshotData};
 
-openraft::declare_raft_types!(
-    /// One group of nodes that holds all queues.
-    pub(crate) Types:
-        D = Batch,
-        R = (),
-        NodeId = u64,
-        Node = Member,
-);
+/// One group of nodes that holds all queues.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Types;
+
+// Written out, because `declare_raft_types!` cannot name another responder.
+impl RaftTypeConfig for Types {
+    type D = Batch;
+    type R = ();
+    type NodeId = u64;
+    type Node = Member;
+    type Term = u64;
+    type LeaderId = LeaderId;
+    type Vote = Vote;
+    type Payload = Payload;
+    type Entry = openraft::Entry<LeaderId, Payload>;
+    type Responder<T: Send + 'static> = Callback<T>;
+    type Batch<T: Send + 'static> = InlineBatch<T>;
+    type AsyncRuntime = TokioRuntime;
+    type ErrorSource = BoxedErrorSource;
+}
 
 /// A node's place among leaders: its term, and which node it is.
 pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
@@ -35,6 +50,46 @@ pub(crate) struct Batch {
     pub(crate) bytes: Bytes,
     /// The proposal that it is on the node that proposed it. Neither stored nor sent.
     pub(crate) ticket: Option<Ticket>,
+    /// Whether followers may hear late that it is committed. Neither stored nor sent.
+    pub(crate) is_routine: bool,
+}
+
+impl Batch {
+    /// Returns a batch that comes from the log, or from another node.
+    pub(crate) fn stored(bytes: Bytes) -> Self {
+        Self {
+            bytes,
+            ticket: None,
+            is_routine: false,
+        }
+    }
+}
+
+/// Hears the result of a proposal, or `None` if Raft drops it. Unlike a channel, it needs no task that waits.
+pub(crate) struct Callback<T>(Option<Hear<T>>);
+
+type Hear<T> = Box<dyn FnOnce(Option<T>) + Send + Sync>;
+
+impl<T> Callback<T> {
+    pub(crate) fn new(hear: impl FnOnce(Option<T>) + Send + Sync + 'static) -> Self {
+        Self(Some(Box::new(hear)))
+    }
+}
+
+impl<T: Send + 'static> Responder<Types, T> for Callback<T> {
+    fn on_complete(mut self, result: T) {
+        if let Some(hear) = self.0.take() {
+            hear(Some(result));
+        }
+    }
+}
+
+impl<T> Drop for Callback<T> {
+    fn drop(&mut self) {
+        if let Some(hear) = self.0.take() {
+            hear(None);
+        }
+    }
 }
 
 impl fmt::Debug for Batch {

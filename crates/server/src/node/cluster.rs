@@ -25,10 +25,11 @@ pub(crate) use metrics::measure;
 /// Longest that requests of other nodes may take to be answered once the server stops.
 const LINKS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The threads of Raft and of the links: they go on while a disk holds up everything else.
-pub(crate) fn runtime() -> io::Result<Runtime> {
+/// The threads of Raft and of the links: they go on while a disk holds up everything else. An entry passes through many tasks, and two
+/// threads wake each other at most of these steps, so there is a second one only beside a second reactor.
+pub(crate) fn runtime(reactors: usize) -> io::Result<Runtime> {
     Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(reactors.min(2))
         .thread_name("cluster")
         .enable_all()
         .build()

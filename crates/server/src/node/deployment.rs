@@ -39,7 +39,7 @@ impl Deployment {
         let Some(cluster) = &options.cluster else {
             return Ok((Self::Alone, None));
         };
-        let runtime = cluster::runtime()?;
+        let runtime = cluster::runtime(reactors.metrics().num_workers())?;
         let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime, watch)?;
         Ok((Self::Cluster(node), Some(runtime)))
     }

@@ -1,0 +1,141 @@
+//! Decides whether a commit on a slow disk waits a moment for the clients that the last one has answered.
+//!
+//! Clients that send again when they have their answer fall into two groups: one waits while the other's batch is synced, so each request
+//! takes two syncs. One short delay joins the groups. It is kept only while it brings more requests than arrive anyway, so a lone sender
+//! never waits, and traffic that does not depend on the answers waits only for a rare probe.
+
+use std::time::Duration;
+
+/// Average sync below which a delay costs more wake-ups than it saves time.
+const SYNC_MIN: Duration = Duration::from_micros(500);
+/// Longest delay, however slow the disk is. It is also at most half a sync.
+const DELAY_MAX: Duration = Duration::from_millis(2);
+/// Of so many commits that others had to wait for, one is followed by the longest delay, to learn how many clients there are.
+const PROBE_EVERY: u32 = 32;
+
+/// How long a commit waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Wait {
+    /// It ends when so many requests are there.
+    pub(crate) requests: usize,
+    pub(crate) longest: Duration,
+}
+
+/// What the last delays brought.
+#[derive(Debug, Default)]
+pub(crate) struct CommitDelay {
+    /// The requests that the last delay ended with; 0 if it did not pay.
+    expected: usize,
+    /// When the last commit was answered, in monotonic time.
+    answered: Duration,
+    /// Whether requests came during it.
+    is_contended: bool,
+    until_probe: u32,
+}
+
+impl CommitDelay {
+    /// Hears that a commit was answered, and whether requests came during it.
+    pub(crate) fn committed(&mut self, now: Duration, is_contended: bool) {
+        (self.answered, self.is_contended) = (now, is_contended);
+        self.until_probe = self.until_probe.saturating_sub(is_contended.into());
+    }
+
+    /// Returns how long a commit of so many requests waits for more, if at all.
+    pub(crate) fn plan(&mut self, now: Duration, requests: usize, sync: Duration) -> Option<Wait> {
+        let longest = (self.answered + DELAY_MAX.min(sync / 2)).saturating_sub(now);
+        if sync < SYNC_MIN || requests == 0 || longest.is_zero() {
+            return None;
+        }
+        let mut wanted = self.expected;
+        if self.is_contended && self.until_probe == 0 {
+            (wanted, self.until_probe) = (usize::MAX, PROBE_EVERY);
+        }
+        (requests < wanted).then_some(Wait {
+            requests: wanted,
+            longest,
+        })
+    }
+
+    /// Hears how many requests there were before and after a delay.
+    pub(crate) fn waited(&mut self, [before, after]: [usize; 2], took: Duration, sync: Duration) {
+        // Steady arrivals bring `before` requests in each sync. Half as many again is more than chance mostly does.
+        let [before_nanos, gained_nanos] = [(before, took), (after.saturating_sub(before), sync)]
+            .map(|(requests, time)| requests as u128 * time.as_nanos());
+        self.expected = if 2 * gained_nanos > 3 * before_nanos {
+            after
+        } else {
+            0
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    const SYNC: u64 = 1_000;
+    const COMMITS: u64 = 1_000;
+
+    /// Returns the mean microseconds from a request to its answer, and how many commits were delayed. Requests come at the given times,
+    /// and each answer brings another after `pause`, if there is one.
+    fn run(first: impl Iterator<Item = u64>, pause: Option<u64>, sync: u64) -> (u64, u64) {
+        let (mut coming, mut delay) = (BTreeSet::from_iter(first.zip(0..)), CommitDelay::default());
+        let (mut now, mut latencies, mut delays) = (0, Vec::new(), 0);
+        let micros = Duration::from_micros;
+        for _ in 0..COMMITS {
+            now = now.max(coming.first().unwrap().0);
+            let count = |until| coming.range(..=(until, u64::MAX)).count();
+            if let Some(wait) = delay.plan(micros(now), count(now), micros(sync)) {
+                assert!(wait.longest <= DELAY_MAX.min(micros(sync / 2)));
+                let enough = coming
+                    .iter()
+                    .nth(wait.requests - 1)
+                    .map_or(u64::MAX, |(at, _)| *at);
+                let end = enough.min(now + u64::try_from(wait.longest.as_micros()).unwrap());
+                delay.waited([count(now), count(end)], micros(end - now), micros(sync));
+                (now, delays) = (end, delays + 1);
+            }
+            let batch = Vec::from_iter(coming.extract_if(..=(now, u64::MAX), |_| true));
+            now += sync;
+            delay.committed(micros(now), coming.first().is_some_and(|(at, _)| *at <= now));
+            for (place, (at, client)) in (0..).zip(batch) {
+                latencies.push(now - at);
+                coming.extend(pause.map(|pause| (now + pause + 10 * place, client)));
+            }
+        }
+        (latencies.iter().sum::<u64>() / latencies.len() as u64, delays)
+    }
+
+    fn clients(count: u64) -> impl Iterator<Item = u64> {
+        (0..count).map(|client| 10_000 + 10 * client)
+    }
+
+    #[test]
+    fn clients_that_send_again_at_once_share_one_sync() {
+        for count in [2, 3, 16] {
+            let (latency, _) = run(clients(count), Some(200), SYNC);
+            assert!(latency < SYNC * 5 / 4, "{count} clients wait {latency} µs");
+        }
+    }
+
+    #[test]
+    fn a_lone_sender_and_a_quick_disk_never_wait() {
+        assert_eq!(run(clients(1), Some(50), SYNC), (SYNC, 0));
+        assert_eq!(run(clients(16), Some(50), 300).1, 0);
+    }
+
+    #[test]
+    fn steady_arrivals_and_slow_clients_wait_only_for_probes() {
+        let probes = COMMITS / u64::from(PROBE_EVERY) + 1;
+        assert!(run((0..100_000).map(|request| 70 * request), None, SYNC).1 <= probes);
+        assert!(run(clients(2), Some(700), SYNC).1 <= probes);
+    }
+
+    #[test]
+    fn a_disk_that_stalls_does_not_lengthen_the_delay() {
+        let (latency, _) = run(clients(16), Some(200), 1_000_000);
+        assert!(latency < 1_010_000, "{latency} µs");
+    }
+}
