@@ -85,7 +85,7 @@ fn run(arguments: &[&str]) -> Result<()> {
     if options.installs_system {
         xtask::install::allow_system_changes();
     }
-    let binaries = step("build", build)?;
+    let binaries = step("build", || build(is_chosen(RIVALS)))?;
     let bench = Bench {
         load: Load::new(binaries.holdfast.clone()),
         binaries,
@@ -119,8 +119,13 @@ impl Bench {
     }
 }
 
-fn build() -> Result<Binaries> {
-    if let Some(path) = env::var_os(MEASURED) {
+/// Builds what is measured: for the comparison with other brokers, the static binary of the packages.
+fn build(is_static: bool) -> Result<Binaries> {
+    let given = match env::var_os(MEASURED) {
+        None if is_static => Some(xtask::package::compile_for_host()?.into_os_string()),
+        given => given,
+    };
+    if let Some(path) = given {
         let holdfast = fs::canonicalize(path).context(MEASURED)?;
         let hello = holdfast.with_file_name("hello");
         return Ok(Binaries { holdfast, hello });

@@ -8,11 +8,10 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use xtask::install::{apt_install, in_path};
-use xtask::package::compile_for_host;
 use xtask::tools::{root, run, target_dir};
 
 use crate::report::Report;
-use crate::{Bench, MEASURED, PREVIOUS};
+use crate::{Bench, PREVIOUS};
 
 /// A longer run lets the brokers that keep everything in memory grow by gigabytes.
 const SECONDS_MAX: u32 = 2;
@@ -22,21 +21,18 @@ const WINDOW_RUNS: u32 = 20;
 /// Compares the static binary with other brokers in every way that `rivals.py` has, and keeps the runs and a chart.
 pub(super) fn compare(bench: &Bench, report: &mut Report) -> Result<()> {
     run(&mut program("install")?)?;
-    let binary = match env::var_os(MEASURED) {
-        Some(_) => bench.binaries.holdfast.clone(),
-        None => compile_for_host()?,
-    };
+    let binary = &bench.binaries.holdfast;
     let home = home()?;
-    let mut rates = timed(bench, &binary, "run")?;
+    let mut rates = timed(bench, binary, "run")?;
     rates.arg("--chart").arg(home.join("rivals.svg"));
-    let mut backlog = with_binary(&binary, "backlog")?;
+    let mut backlog = with_binary(binary, "backlog")?;
     backlog.arg(format!("--messages={}", bench.effort.deep));
     backlog.arg(format!("--window-secs={}", WINDOW_RUNS * bench.effort.seconds));
     let parts = [
         ("Rates", rates),
-        ("Over TLS", timed(bench, &binary, "tls")?),
-        ("With slow syncs", timed(bench, &binary, "slow-sync")?),
-        ("From a send to a consumer", with_binary(&binary, "latency")?),
+        ("Over TLS", timed(bench, binary, "tls")?),
+        ("With slow syncs", timed(bench, binary, "slow-sync")?),
+        ("From a send to a consumer", with_binary(binary, "latency")?),
         ("Over a standing backlog", backlog),
     ];
     // The later parts are worth having after a failure too.
