@@ -10,7 +10,6 @@ import signal
 import sys
 from pathlib import Path
 
-from backlog import backlog_table, backlog_workload
 from brokers import brokers
 from certificate import NOTE as TLS_NOTE
 from certificate import generate_certificate
@@ -20,6 +19,7 @@ from home import HOME, PACKAGED, compiled
 from install import install
 from instructions import count_instructions
 from latency import latency_table, latency_workload
+from long_run import backlog_table, backlog_workload
 from machine import data_folder
 from peer import Peer
 from reactors import compare_reactors
