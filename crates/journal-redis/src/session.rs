@@ -538,6 +538,7 @@ impl Session {
             )));
         }
         self.join(store, &head)?;
+        self.note_acknowledgements(&head);
         let is_own = head
             .holder
             .as_ref()

@@ -143,6 +143,8 @@ pub(crate) struct State {
     pub(crate) last_late: LogIndex,
     /// The last entry that a client may have been answered for. A follower can read one that its owner then fails to commit.
     pub(crate) acknowledged: LogIndex,
+    /// Whether the owner's voucher shows that it acknowledges nothing without a replica, also if none answers now.
+    pub(crate) owner_awaits_replicas: bool,
     /// Records from an instance that has stopped, until the session adds them.
     pub(crate) offered: Vec<Excerpt>,
     /// Whether Redis had all committed records at the last look or renewal.
@@ -207,6 +209,12 @@ impl State {
         self.events.is_empty() && self.pending.is_empty() && self.loaded.is_none()
     }
 
+    /// Returns the last acknowledged entry of a log that was read up to `last`, which may still wait for a replica.
+    fn acknowledged_of(&self, last: LogIndex) -> LogIndex {
+        let may_be_pending = self.status.waits_for > 0 || self.owner_awaits_replicas;
+        LogIndex(last.0.saturating_sub(may_be_pending.into()))
+    }
+
     /// Takes the next record of the log, whoever wrote it.
     pub(crate) fn commit(&mut self, record: Record) {
         let own = self
@@ -218,8 +226,10 @@ impl State {
         let (Cursor { end, term, .. }, place) = (record.after, record.payload_place());
         match record.kind {
             Kind::Entry => {
-                let may_be_pending = own.is_none() && self.status.waits_for > 0;
-                self.acknowledged = LogIndex(end.index.0 - u64::from(may_be_pending));
+                self.acknowledged = match own {
+                    Some(_) => end.index,
+                    None => self.acknowledged_of(end.index),
+                };
                 let source = match own.and_then(|own| own.proposal) {
                     Some((ticket, _)) => Source::Own(ticket),
                     None => Source::Foreign(record.payload().to_vec()),
@@ -270,7 +280,7 @@ impl State {
         self.tail = loaded.log.clone();
         self.tail.trim();
         (self.last_entry, self.last_late) = (None, self.tail.cursor().end.index);
-        (self.acknowledged, self.settled) = (self.last_late, Cursor::START.end.place);
+        (self.acknowledged, self.settled) = (self.acknowledged_of(self.last_late), Cursor::START.end.place);
         self.manifest = loaded.manifest.clone();
         (self.loaded, self.must_load) = (Some(loaded), false);
     }
@@ -318,6 +328,7 @@ impl Shared {
             last_entry: None,
             last_late: LogIndex(0),
             acknowledged: LogIndex(0),
+            owner_awaits_replicas: false,
             offered: Vec::new(),
             settled: Cursor::START.end.place,
             is_stored: true,

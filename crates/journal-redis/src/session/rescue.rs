@@ -12,6 +12,7 @@ use crate::reader::read_log;
 use crate::server::Server;
 use crate::store::{Head, Store};
 use crate::tail::Tail;
+use crate::voucher::Reach;
 
 /// The file in which an instance leaves records for its own next start.
 pub(crate) const DEPOSIT_FILE: &str = "redis-deposit";
@@ -124,6 +125,27 @@ impl Session {
         {
             // Usually there is none.
             disk.remove(DEPOSIT_FILE).ok();
+        }
+    }
+
+    /// Notes what the newest voucher says about acknowledged entries. A successor's has replaced it by the time that any are dropped.
+    pub(super) fn note_acknowledgements(&self, head: &Head) {
+        let Some(voucher) = self.shared.options.vouchers.get(head.identity.log) else {
+            return;
+        };
+        let (quorum, mut state) = (&self.writer.quorum, self.shared.lock());
+        // An owner begins a new term before it goes on alone, so the voucher of an earlier term says nothing about that.
+        state.owner_awaits_replicas = quorum.is_guarded
+            && quorum.known > 0
+            && voucher.term >= head.fence.term
+            && voucher.reach != Reach::only(&quorum.group.primary);
+        if voucher.is_stored
+            && voucher.index > state.acknowledged
+            && voucher
+                .chain
+                .is_some_and(|chain| state.tail.chain_at(voucher.index) == Some(chain))
+        {
+            state.acknowledged = voucher.index;
         }
     }
 

@@ -154,7 +154,12 @@ impl Access {
     }
 
     fn start(&self, world: &World) -> Node {
+        self.open(world, Vouchers::default())
+    }
+
+    fn open(&self, world: &World, vouchers: Vouchers) -> Node {
         let options = Options {
+            vouchers,
             connect: Arc::new(self.clone()),
             peers: Arc::new(self.clone()),
             segment_bytes: 4_000,
@@ -310,6 +315,17 @@ impl Run {
         }
     }
 
+    fn isolate(&self, zone: usize) {
+        self.zones[0].network().is_cut = std::array::from_fn(|link| link != zone);
+    }
+
+    fn entries_dropped(&self) -> u64 {
+        self.nodes
+            .iter()
+            .map(|node| node.log.status().entries_dropped)
+            .sum()
+    }
+
     fn fault(&mut self) {
         let (random, mut network) = (&self.world.machine, self.zones[0].network());
         let (zone, at) = (random.below(ZONES), random.below(network.servers.len()));
@@ -360,6 +376,8 @@ impl Run {
 enum Outcome {
     /// An instance serves, and Redis has all that was acknowledged.
     Whole,
+    /// Redis has it, and an instance reports a loss.
+    FalseAlarm,
     /// Redis has it, and no instance serves.
     Stuck,
     /// Redis lacks entries, and all instances have stopped and say so.
@@ -387,6 +405,7 @@ fn simulate(seed: u64, rule: Rule) -> (usize, Outcome) {
     run.world.restore(network.data(network.named[0].1));
     let stored = run.world.stored();
     let outcome = match run.acknowledged.iter().all(|number| stored.contains(number)) {
+        true if run.entries_dropped() > 0 => Outcome::FalseAlarm,
         true if run.nodes.iter().any(Node::leads) => Outcome::Whole,
         true => Outcome::Stuck,
         false if run.nodes.iter().all(Node::has_lost) => Outcome::LogLost,
@@ -427,6 +446,55 @@ fn going_on_alone_loses_entries_and_so_do_witnesses_without_vouchers() {
         assert!(
             (0..200).any(|seed| simulate(seed, rule).1 == Outcome::SilentLoss),
             "{rule:?}"
+        );
+    }
+}
+
+/// Cuts the first zone off with the primary and the owner, and opens the log there anew, as an instance does that finds itself alone.
+/// Its last entry is on no replica. Returns the run after the other zones have gone on and the network has healed.
+fn open_beside_a_deposed_primary(has_snapshot: bool, is_acknowledged: bool) -> Run {
+    let mut run = Run::new(1, Rule::WithWitnessesAndVouchers);
+    run.world.until(&mut [&mut run.nodes[0]], Node::leads);
+    run.pass(40);
+    assert!(!has_snapshot || run.nodes[0].snapshot());
+    let before = run.zones[0].network().data(0);
+    if is_acknowledged {
+        run.nodes[0].commit([1_001]);
+        run.isolate(0);
+        // Both replicas forget what they have confirmed.
+        for server in &run.zones[0].network().servers[1..] {
+            server.redis.servers().primary = before.clone();
+        }
+    } else {
+        run.isolate(0);
+        run.nodes[0].propose(1_001);
+    }
+    // The owner proposes nothing more, and ends its term.
+    for _ in 0..2 * LINK_TICKS {
+        run.world.machine.advance(TICK);
+        run.zones[0].network().tick(5);
+        run.nodes.iter_mut().for_each(Node::step);
+    }
+    run.acknowledged.append(&mut run.nodes[0].acknowledged);
+    let (_, vouchers) = run.zones[0].network().instances[0].clone().unwrap();
+    run.nodes[0] = run.zones[0].open(&run.world, vouchers);
+    run.pass(100);
+    assert_eq!(run.nodes[0].state.numbers.last(), Some(&1_001));
+    run.zones[0].network().is_cut = [false; ZONES];
+    run.pass(100);
+    assert!(!run.nodes[0].state.numbers.contains(&1_001));
+    assert_eq!(run.acknowledged.contains(&1_001), is_acknowledged);
+    run
+}
+
+#[test]
+fn the_last_entry_of_a_deposed_primary_is_a_loss_only_if_it_was_acknowledged() {
+    for (has_snapshot, is_acknowledged) in [(false, false), (true, false), (false, true), (true, true)] {
+        let run = open_beside_a_deposed_primary(has_snapshot, is_acknowledged);
+        assert_eq!(
+            run.entries_dropped(),
+            u64::from(is_acknowledged),
+            "snapshot: {has_snapshot}"
         );
     }
 }
