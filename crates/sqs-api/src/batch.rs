@@ -42,7 +42,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesVisitor<T> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
-        let mut kept = Vec::new();
+        let mut kept = Vec::with_capacity(limits::BATCH_ENTRIES_MAX);
         while kept.len() < limits::BATCH_ENTRIES_MAX
             && let Some(entry) = entries.next_element()?
         {
@@ -144,7 +144,7 @@ impl<'a> BatchResponse<'a, Succeeded<'a>> {
     ) -> Self {
         let mut results = results.into_iter();
         let mut response = Self {
-            successful: Vec::new(),
+            successful: Vec::with_capacity(results.len()),
             failed: Vec::new(),
         };
         for (id, subject, refused) in checked {

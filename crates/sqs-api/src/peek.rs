@@ -105,14 +105,7 @@ async fn answer(context: &Context<'_>, key: &QueueKey, shown: Shown) -> Result<R
         }));
         let messages = contents.iter().filter_map(|(view, bytes)| {
             let content = Content::decode(bytes).ok()?;
-            let message = Message::new(
-                content,
-                *view,
-                NO_HANDLE.to_owned(),
-                &wanted,
-                context.arns(),
-                context.protocol,
-            );
+            let message = Message::new(content, *view, NO_HANDLE.to_owned(), &wanted, context.arns());
             Some(shown.mark(message, view))
         });
         reply(context, messages.collect())
@@ -146,7 +139,11 @@ fn reply(context: &Context<'_>, messages: Vec<Message<'_>>) -> Reply {
         return context.reply(&Response { messages });
     }
     // LocalStack's JSON is its XML element by element, which is not what AWS answers to `Accept: application/json`.
-    let messages = Vec::from_iter(messages.iter().map(|message| as_elements(json!(message))));
+    let messages = Vec::from_iter(
+        messages
+            .iter()
+            .map(|message| as_elements(wire::result_value(message))),
+    );
     let result = (!messages.is_empty()).then(|| json!({ "Message": repeated(messages) }));
     let document = json!({ "ReceiveMessageResponse": {
         "ReceiveMessageResult": result,

@@ -9,7 +9,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use topics::Arns;
 use types::{MessageId, QueueKey, Sequence, WallTime};
-use wire::{LongText, Protocol, Text};
+use wire::{LongText, Text};
 
 /// A system attribute of a received message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,10 +126,10 @@ impl<'a> From<&'a MessageView> for History<'a> {
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Message<'a> {
     message_id: UuidText,
-    receipt_handle: String,
+    receipt_handle: LongText<String>,
     #[serde(rename = "MD5OfBody")]
     body_md5: HexDigest,
-    body: LongText<'a>,
+    body: LongText<&'a str>,
     #[serde(skip_serializing_if = "SystemAttributes::is_empty")]
     attributes: SystemAttributes<'a>,
     #[serde(rename = "MD5OfMessageAttributes", skip_serializing_if = "Option::is_none")]
@@ -146,7 +146,6 @@ impl<'a> Message<'a> {
         receipt_handle: String,
         wanted: &Wanted<'_>,
         arns: Arns<'_>,
-        protocol: Protocol,
     ) -> Self {
         let delivery = delivery.into();
         let attributes = system_attributes(&content, delivery, wanted, arns);
@@ -155,9 +154,9 @@ impl<'a> Message<'a> {
         Self {
             // The content is never rewritten: the id that a move task gave stands beside it.
             message_id: delivery.message_id.unwrap_or(content.message_id).into(),
-            receipt_handle,
+            receipt_handle: LongText(receipt_handle),
             body_md5: HexDigest::of_md5(&content.body_md5),
-            body: LongText::new(content.body, protocol),
+            body: LongText(content.body),
             attributes: SystemAttributes(attributes),
             // Over the attributes that are returned, so the client can check what it got.
             attributes_md5: attributes_md5(user.iter().copied())

@@ -31,5 +31,7 @@ pub use request::{LongPoll, Relayed, Request};
 pub use request_id::RequestId;
 pub use rest_path::{Family, rest_path};
 pub use text::Text;
-pub use written::{bare_error_body, error_body, json_bytes, result_body, shortened, unknown_operation_body};
+pub use written::{
+    bare_error_body, error_body, json_bytes, result_body, result_value, shortened, unknown_operation_body,
+};
 pub use xml::escaped_bytes;

@@ -5,8 +5,6 @@ use std::io::{self, Write};
 use serde::{Serialize, Serializer};
 use serde_json::ser::Formatter;
 
-use crate::Protocol;
-
 /// How many bytes are checked for escapes at once. The compiler vectorizes the check.
 const CHUNK_BYTES: usize = 64;
 /// The longest escape is `\u0000`.
@@ -40,28 +38,16 @@ const fn written(byte: u8) -> [u8; 8] {
     [b'\\', letter, 0, 0, 0, 0, 0, 2]
 }
 
-/// A text of an answer that may be long. It is written like any other.
+/// A text of an answer, as UTF-8: a body, a receipt handle, an id or a digest. It is written like any other.
+///
+/// Only [`result_body`](crate::result_body) and [`result_value`](crate::result_value) may get it. Other writers would show numbers.
 #[derive(Debug, Clone, Copy)]
-pub struct LongText<'a> {
-    text: &'a str,
-    is_json: bool,
-}
+pub struct LongText<T>(pub T);
 
-impl<'a> LongText<'a> {
-    /// Takes a text for [`result_body`](crate::result_body) in this protocol. No other writer may get it.
-    pub fn new(text: &'a str, protocol: Protocol) -> Self {
-        let is_json = !protocol.is_query();
-        Self { text, is_json }
-    }
-}
-
-impl Serialize for LongText<'_> {
+impl<T: AsRef<[u8]>> Serialize for LongText<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.is_json {
-            // Bytes are the one value that serde_json hands to its formatter whole. Answers have no other bytes.
-            true => serializer.serialize_bytes(self.text.as_bytes()),
-            false => serializer.serialize_str(self.text),
-        }
+        // Bytes are the one value that serde_json hands to its formatter whole. Answers have no other bytes.
+        serializer.serialize_bytes(self.0.as_ref())
     }
 }
 
@@ -70,16 +56,29 @@ pub(crate) struct LongTextFormatter;
 
 impl Formatter for LongTextFormatter {
     fn write_byte_array<W: ?Sized + Write>(&mut self, mut out: &mut W, text: &[u8]) -> io::Result<()> {
-        write_string(&mut out, text)
+        out.write_all(b"\"")?;
+        match text.chunks(CHUNK_BYTES).position(has_escape) {
+            None => out.write_all(text)?,
+            Some(chunks) => {
+                let (plain, rest) = text.split_at(chunks * CHUNK_BYTES);
+                out.write_all(plain)?;
+                write_escaped(&mut out, rest)?;
+            }
+        }
+        out.write_all(b"\"")
     }
 }
 
-fn write_string(out: &mut dyn Write, text: &[u8]) -> io::Result<()> {
+#[inline]
+fn has_escape(chunk: &[u8]) -> bool {
     let needs_escape = |byte: &u8| (*byte < b' ') | (*byte == b'"') | (*byte == b'\\');
+    chunk.iter().fold(false, |any, byte| any | needs_escape(byte))
+}
+
+fn write_escaped(out: &mut dyn Write, text: &[u8]) -> io::Result<()> {
     let (mut escaped, mut done) = ([0; CHUNK_BYTES * ESCAPE_BYTES_MAX + 8], 0);
-    out.write_all(b"\"")?;
     for (at, chunk) in (0..).step_by(CHUNK_BYTES).zip(text.chunks(CHUNK_BYTES)) {
-        if !chunk.iter().fold(false, |any, byte| any | needs_escape(byte)) {
+        if !has_escape(chunk) {
             continue;
         }
         // No branch depends on a byte: in a body that is JSON itself, quotes come too irregularly to be predicted.
@@ -95,8 +94,7 @@ fn write_string(out: &mut dyn Write, text: &[u8]) -> io::Result<()> {
         out.write_all(&escaped[..length])?;
         done = at + chunk.len();
     }
-    out.write_all(&text[done..])?;
-    out.write_all(b"\"")
+    out.write_all(&text[done..])
 }
 
 #[cfg(test)]
@@ -104,7 +102,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::{Dialect, result_body};
+    use crate::{Dialect, Protocol, result_body};
 
     fn check(text: &str) {
         for protocol in [
@@ -117,7 +115,7 @@ mod tests {
             struct Answer<T> {
                 body: T,
             }
-            let body = LongText::new(text, protocol);
+            let body = LongText(text);
             assert_eq!(
                 result_body(Dialect::Sqs, protocol, "Action", "id", &Answer { body }, 0),
                 result_body(Dialect::Sqs, protocol, "Action", "id", &Answer { body: text }, 0),
@@ -130,7 +128,7 @@ mod tests {
     fn every_character_at_every_place_is_written_as_serde_json_writes_it() {
         check("");
         for character in ('\0'..='\u{a0}').chain(['€', '\u{2028}', '🦀']) {
-            for before in [0, 1, 62, 63, 64, 65, 127, 128, 200] {
+            for before in [0, 1, 14, 15, 16, 35, 62, 63, 64, 65, 127, 128, 200] {
                 for after in [0, 1, 64, 130] {
                     check(&format!("{}{character}{}", "a".repeat(before), "z".repeat(after)));
                 }

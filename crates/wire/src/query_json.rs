@@ -3,14 +3,12 @@
 //! It is the XML's structure, not that of AWS JSON: a root named after the action, maps as lists of their entries,
 //! and lists under the names of the service's model. Rare, so it goes by way of a value tree.
 
-use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::dialect::{Dialect, Shape};
 
 /// Returns the text of an answer.
-pub(crate) fn result_text(action: &str, request_id: &str, answer: &impl Serialize) -> Vec<u8> {
-    let answer = serde_json::to_value(answer).expect("answers are made of what JSON can hold");
+pub(crate) fn result_text(action: &str, request_id: &str, answer: Value) -> Vec<u8> {
     let mut root = Map::new();
     if !answer.is_null() {
         root.insert(format!("{action}Result"), reshape(answer));
@@ -76,7 +74,7 @@ mod tests {
     use super::*;
 
     fn check(answer: &Value, expected: &Value) {
-        let text = result_text("A", "id", answer);
+        let text = result_text("A", "id", answer.clone());
         assert_eq!(&serde_json::from_slice::<Value>(&text).unwrap(), expected);
     }
 

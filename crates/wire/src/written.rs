@@ -30,7 +30,7 @@ pub fn result_body(
         Protocol::Json | Protocol::Rest => json_body(answer, expected_bytes),
         Protocol::QueryXml => xml_body(dialect, action, request_id, answer, expected_bytes),
         Protocol::QueryJson if !dialect.is_flat() => json_body(answer, expected_bytes),
-        Protocol::QueryJson => query_json::result_text(action, request_id, answer).into(),
+        Protocol::QueryJson => query_json::result_text(action, request_id, result_value(answer)).into(),
     }
 }
 
@@ -102,7 +102,19 @@ pub fn unknown_operation_body() -> Bytes {
     Bytes::from_static(b"<UnknownOperationException/>\n")
 }
 
+/// Returns an answer as a tree, for the rare forms of JSON that rearrange it.
+pub fn result_value(answer: &impl Serialize) -> serde_json::Value {
+    serde_json::from_slice(&json_text(answer, 0)).expect("it was just written as JSON")
+}
+
 fn json_body(answer: &impl Serialize, expected_bytes: usize) -> Bytes {
+    match json_text(answer, expected_bytes) {
+        text if text == b"null" => Bytes::from_static(b"{}"),
+        text => text.into(),
+    }
+}
+
+fn json_text(answer: &impl Serialize, expected_bytes: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(256 + expected_bytes);
     answer
         .serialize(&mut serde_json::Serializer::with_formatter(
@@ -110,10 +122,7 @@ fn json_body(answer: &impl Serialize, expected_bytes: usize) -> Bytes {
             LongTextFormatter,
         ))
         .expect("answers are made of what JSON can hold");
-    if out == b"null" {
-        return Bytes::from_static(b"{}");
-    }
-    out.into()
+    out
 }
 
 fn xml_body(

@@ -282,8 +282,8 @@ impl<'w, 'n> ser::Serializer for Element<'w, 'n> {
         unwritable("a character")
     }
 
-    fn serialize_bytes(self, _value: &[u8]) -> Result<(), Unwritable> {
-        unwritable("raw bytes")
+    fn serialize_bytes(self, text: &[u8]) -> Result<(), Unwritable> {
+        self.serialize_str(str::from_utf8(text).or_else(|_| unwritable("raw bytes"))?)
     }
 
     fn serialize_unit_variant(

@@ -2,6 +2,7 @@
 
 use serde::{Serialize, Serializer};
 use types::{MessageId, hex};
+use wire::LongText;
 
 /// An MD5 digest as 32 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,15 +13,11 @@ impl HexDigest {
     pub fn of_md5(bytes: &[u8; 16]) -> Self {
         Self(hex::encode(bytes))
     }
-
-    fn as_str(&self) -> &str {
-        std::str::from_utf8(&self.0).expect("hexadecimal digits")
-    }
 }
 
 impl Serialize for HexDigest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
+        LongText(&self.0).serialize(serializer)
     }
 }
 
@@ -36,7 +33,7 @@ impl From<MessageId> for UuidText {
 
 impl Serialize for UuidText {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(std::str::from_utf8(&self.0).expect("hexadecimal digits and hyphens"))
+        LongText(&self.0).serialize(serializer)
     }
 }
 
@@ -54,7 +51,7 @@ mod tests {
     #[test]
     fn digests_print_as_hexadecimal() {
         let digest = HexDigest::of_md5(&Md5::of(b"hello"));
-        assert_eq!(digest.as_str(), "5d41402abc4b2a76b9719d911017c592");
+        assert_eq!(wire::result_value(&digest), "5d41402abc4b2a76b9719d911017c592");
         let mut bytes = [0; 32];
         bytes[31] = 0xaf;
         assert_eq!(sha256_hex(&bytes), format!("{}af", "0".repeat(62)));

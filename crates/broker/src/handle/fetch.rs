@@ -77,6 +77,7 @@ pub(super) async fn fetch(
         }
     }
     let mut fetched = Fetched::default();
+    fetched.messages.reserve_exact(taken.len());
     let keyring = &resources.keyring;
     for (Taken { delivery, .. }, mut content) in taken.into_iter().zip(contents) {
         if let Content::Good(stored) = &content

@@ -236,9 +236,11 @@ impl Driver {
 
     /// Starts a commit whenever requests wait and the reactor has run out of other work. Runs as a task of the reactors.
     pub(crate) async fn drive(&self) {
+        let mut seen = 0;
         loop {
             self.handle.inbox.first().await;
-            let mut seen = 0;
+            // A request that comes alone after another that did is worth one look at the sockets, not two.
+            seen = usize::from(seen == 1);
             for _ in 0..YIELDS_MAX {
                 // Comes back when every ready task has run and the sockets were looked at again.
                 yield_now().await;

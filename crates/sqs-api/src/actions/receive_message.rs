@@ -180,10 +180,9 @@ async fn answer(
         is_slow = length > (contents(&messages) + SLOW_ESCAPES_BYTES) as u64;
     }
     let write = || {
-        let messages = messages
-            .iter()
-            .filter_map(|received| message(context, key, received, wanted));
-        let messages = Vec::from_iter(messages);
+        let received = messages.iter();
+        let mut messages = Vec::with_capacity(received.len());
+        messages.extend(received.filter_map(|received| message(context, key, received, wanted)));
         // With room for the escapes of bodies that are JSON.
         let expected = bytes + bytes / 4 + messages.len() * ENVELOPE_BYTES;
         context.reply_of_about(expected, &Response { messages })
@@ -213,7 +212,6 @@ fn message<'a>(
                 receipt_handle,
                 wanted,
                 context.arns(),
-                context.protocol,
             ))
         }
         Err(error) => {
