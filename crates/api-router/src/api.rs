@@ -5,7 +5,7 @@ use std::sync::Arc;
 use admission::Meters;
 use api_core::{Answer, ApiCore, ApiError, ApiOptions, Exchange, Refusal};
 use auth::Verifier;
-use broker::{Broker, has_written, track_writes};
+use broker::{Broker, has_written, must_repeat, track_call};
 use identity::Issuers;
 use rest_api::RestApi;
 use sns_api::SnsApi;
@@ -61,18 +61,27 @@ impl Api {
 
     /// Answers a request. A long poll answers when it is over; dropping the future ends it.
     pub fn call(&self, request: &Request<'_>, body: &[u8]) -> impl Future<Output = Answer> {
-        track_writes(async move {
-            let protocol = Protocol::with_body(request, body);
-            let answer = match service::of(protocol, request, body) {
-                Dialect::Sqs if protocol == Protocol::Rest => self.rest.call(request, body).await,
-                Dialect::Sqs => self.sqs.call(protocol, request, body).await,
-                dialect @ (Dialect::Sns | Dialect::Sts) => {
-                    self.sns.call(dialect, protocol, request, body).await
+        let fence = self
+            .core
+            .broker()
+            .fence()
+            .filter(|_| self.core.verifier().checks_signatures());
+        track_call(fence, async move {
+            loop {
+                let protocol = Protocol::with_body(request, body);
+                let answer = match service::of(protocol, request, body) {
+                    Dialect::Sqs if protocol == Protocol::Rest => self.rest.call(request, body).await,
+                    Dialect::Sqs => self.sqs.call(protocol, request, body).await,
+                    dialect @ (Dialect::Sns | Dialect::Sts) => {
+                        self.sns.call(dialect, protocol, request, body).await
+                    }
+                };
+                if !must_repeat() {
+                    return match answer.not_held().is_some() && has_written() {
+                        true => interrupted(request, body, &answer),
+                        false => answer,
+                    };
                 }
-            };
-            match answer.not_held().is_some() && has_written() {
-                true => interrupted(request, body, &answer),
-                false => answer,
             }
         })
     }

@@ -27,7 +27,7 @@ pub use encryption::{Encryption, KeyWrap, Keyring, Unopened};
 pub use handle::{
     Actor, Asker, Broker, DamagedContent, FoundMessages, Frozen, FrozenContent, JobContent, Listing,
     PEEK_BYTES_MAX, PartPage, Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written,
-    track_writes,
+    must_repeat, track_call,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

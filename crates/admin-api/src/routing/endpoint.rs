@@ -182,16 +182,18 @@ async fn serve(entry: &'static Entry, mut api: AdminApi, request: Request) -> Re
     let region = head.headers.get(REGION);
     api.region = region.and_then(|region| region.to_str().ok()?.parse().ok());
     let of_backups = (entry.access == Access::Backup).then_some(Role::Backup);
-    if let Some(role) = of_backups.or(entry.access.role())
-        && let Err(refused) = admit(&mut api, &mut head, role).await
-    {
-        return answer(refused);
+    let mut fence = None;
+    if let Some(role) = of_backups.or(entry.access.role()) {
+        match admit(&mut api, &mut head, role).await {
+            Ok(admitted) => fence = admitted,
+            Err(refused) => return answer(refused),
+        }
     }
     let here = move |api: AdminApi, request: Request| -> BoxFuture<'static, Response> {
         Box::pin(serve_here(entry, api, request))
     };
     let replied = Box::pin(api.carry_out(entry.runs, Request::from_parts(head, body), &here));
-    replied.await.unwrap_or_else(answer)
+    broker::track_call(fence, replied).await.unwrap_or_else(answer)
 }
 
 async fn serve_here(entry: &'static Entry, api: AdminApi, request: Request) -> Response {
@@ -209,11 +211,27 @@ async fn serve_here(entry: &'static Entry, api: AdminApi, request: Request) -> R
     replied.map_or_else(answer, |response| end_with_rights(&api, response))
 }
 
-/// Finds out who asks. Refuses a lesser role, and a `{tenant}` in the path that is not the caller's.
-pub(crate) async fn admit(api: &mut AdminApi, head: &mut Parts, role: Role) -> Result<(), AdminAnswer> {
+/// Finds out who asks. Refuses a lesser role, and a `{tenant}` in the path that is not the caller's. Returns the fence of the call.
+pub(crate) async fn admit(
+    api: &mut AdminApi,
+    head: &mut Parts,
+    role: Role,
+) -> Result<Option<u64>, AdminAnswer> {
+    let mut fence = None;
     match head.extensions.get::<Relayed>().cloned() {
         Some(relayed) => (api.caller, api.host) = (relayed.caller, relayed.host),
-        None => api.caller = api.gate.identify_slowly(&head.headers, &head.extensions).await?,
+        None => {
+            api.caller = api.gate.identify_slowly(&head.headers, &head.extensions).await?;
+            if api.caller.is_person {
+                // The operator may have been removed by an entry that this node has not applied.
+                fence = api
+                    .broker
+                    .refresh_rights()
+                    .await
+                    .map_err(|error| refused(&error))?;
+                api.caller = api.gate.identify_slowly(&head.headers, &head.extensions).await?;
+            }
+        }
     }
     api.caller.require(role)?;
     if api.caller.accounts().is_some() {
@@ -223,7 +241,7 @@ pub(crate) async fn admit(api: &mut AdminApi, head: &mut Parts, role: Role) -> R
             api.own_account(tenant)?;
         }
     }
-    Ok(())
+    Ok(fence)
 }
 
 /// Makes a stream of events end when its reader's token or session does.

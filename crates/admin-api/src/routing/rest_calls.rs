@@ -71,9 +71,10 @@ async fn serve(
 ) -> Response {
     let (mut head, body) = request.into_parts();
     let role = least_role(head.method.as_str());
-    if let Err(refused) = admit(&mut api, &mut head, role).await {
-        return answer(refused);
-    }
+    let fence = match admit(&mut api, &mut head, role).await {
+        Ok(fence) => fence,
+        Err(refused) => return answer(refused),
+    };
     let here = move |api: AdminApi, request: Request| -> BoxFuture<'static, Response> {
         let (tenant, rest) = (tenant.clone(), rest.clone());
         Box::pin(async move {
@@ -82,7 +83,7 @@ async fn serve(
         })
     };
     let replied = Box::pin(api.carry_out(Runs::AtAccount, Request::from_parts(head, body), &here));
-    replied.await.unwrap_or_else(answer)
+    broker::track_call(fence, replied).await.unwrap_or_else(answer)
 }
 
 async fn call(

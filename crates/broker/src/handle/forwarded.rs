@@ -14,7 +14,7 @@ use crate::handle::take::{Received, Take};
 use crate::partition::{Counted, PartitionHandle, Window};
 use crate::protocol::{
     BrokerError, EMPTY_BYTES_MAX, JobWait, RIGHTS_LEVEL, Read, Receive, ReceivedMessage, Reply, Request,
-    Taken, decode_request, delivery_bytes_max, encode_reply, has_code,
+    Taken, decode_request, delivery_bytes_max, encode_outdated, encode_reply, has_code, split_fence,
 };
 use crate::store::Held;
 
@@ -65,11 +65,20 @@ impl Checked {
 
 impl Route<'_> {
     pub(super) async fn answer_forwarded(self, request: &[u8], asker: Asker) -> Bytes {
-        let mut permits = None;
-        let reply = match decode_request(request) {
+        let (fence, request) = split_fence(request);
+        let (request, mut permits) = (decode_request(request), None);
+        // Read first: a node that leads has applied every change of rights.
+        let leads = self.partition.leads();
+        if let (Some(applied), Ok(request), true) = (fence, &request, leads)
+            && let changed = self.partition.rights().last_entry(request.tenant())
+            && changed > applied
+        {
+            return encode_outdated(changed).into();
+        }
+        let reply = match request {
             Ok(Request::AdvanceClock { .. }) if !asker.may_move_clock => Reply::NotTaken,
             Ok(report) if self.partition.record_report(&report) => Reply::Done,
-            Ok(_) if !self.partition.leads() => reply_of(BrokerError::NoLeader),
+            Ok(_) if !leads => reply_of(BrokerError::NoLeader),
             Ok(Request::Receive(receive)) => {
                 let answer = self.serve_receive(receive, asker, &mut permits).await;
                 answer.unwrap_or_else(reply_of)

@@ -3,8 +3,8 @@
 mod audit;
 mod broker;
 mod browse;
+mod call;
 mod data_keys;
-mod dry_run;
 mod fetch;
 mod find_message;
 mod forwarded;
@@ -24,7 +24,7 @@ mod topics;
 
 pub use audit::Actor;
 pub use broker::Broker;
-pub use dry_run::dry_run;
+pub use call::{dry_run, has_written, must_repeat, track_call};
 pub use find_message::FoundMessages;
 pub use forwarded::Asker;
 pub(crate) use frozen::read_stored;
@@ -32,7 +32,6 @@ pub use frozen::{DamagedContent, Frozen, FrozenContent};
 pub use jobs::{JobContent, PartPage};
 pub use listing::Listing;
 pub use operators::{PEEK_BYTES_MAX, Peeked};
-pub use partitions::{has_written, track_writes};
 pub use permitted::Right;
 pub use receive::ReceiveOptions;
 pub use retry::Retry;

@@ -1,4 +1,4 @@
-//! Receives that end with the right of their caller.
+//! Calls that end with the right of their caller: receives that wait, and calls at a follower that lags.
 
 use std::time::Duration;
 
@@ -6,9 +6,11 @@ use tokio::time::{Instant, sleep_until, timeout};
 use types::{QueueKey, QueueName, TenantId, WallTime, limits};
 
 use crate::handle::broker::Broker;
+use crate::handle::call;
 use crate::handle::receive::ReceiveOptions;
+use crate::handle::route::{CATCH_UP, TRY_FOR, read_reply};
 use crate::handle::take::Received;
-use crate::protocol::BrokerError;
+use crate::protocol::{BrokerError, FENCE_LEVEL, Read, Reply, Request, decode_outdated, encode_fenced};
 
 /// The pause after each look at the right of a receive: an account that changes its policies without end keeps nobody busy.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -29,6 +31,36 @@ impl Broker {
     /// Returns how many changes of rights there were. A request that asks before it is let in hears of all later ones.
     pub fn rights_seen(&self) -> u64 {
         self.resources().right_changes.seen()
+    }
+
+    /// Returns the fence for [`track_call`](crate::track_call). A single node needs none. With several partitions there is none, because
+    /// the others serve while the one with the keys is away.
+    pub fn fence(&self) -> Option<u64> {
+        (!self.is_alone() && !self.is_partitioned()).then(|| self.rights_seen())
+    }
+
+    /// Applies the changes of operators and accounts that the leader has, and fails if this node cannot. For calls that cannot be repeated.
+    ///
+    /// Returns a fence if no leader answers at once. Operators need their tokens most during an outage, so the call goes on behind that.
+    pub async fn refresh_rights(&self) -> Result<Option<u64>, BrokerError> {
+        let first = self.first();
+        let Some(leader) = first
+            .forwarder()
+            .filter(|_| !first.leads() && first.level() >= FENCE_LEVEL)
+        else {
+            return Ok(None);
+        };
+        let request = encode_fenced(
+            Some(first.rights().last_applied()),
+            &Request::Read(Read::LastEntry),
+        );
+        let answer = leader.forward(request.into(), CATCH_UP, None).await;
+        if let Some(changed) = answer.as_deref().ok().and_then(decode_outdated) {
+            let applied = timeout(TRY_FOR, first.applied(changed)).await;
+            return applied.map(|()| None).map_err(|_| BrokerError::NoLeader);
+        }
+        let is_confirmed = matches!(read_reply(answer), Ok(Reply::LastEntry(_)));
+        Ok(self.fence().filter(|_| !is_confirmed))
     }
 
     /// Takes messages from the first queue that has any, `key` or else one of `others` of the same account, as long as the caller may
@@ -56,6 +88,9 @@ impl Broker {
             if self.resources().right_changes.has_changed(accounts, right.seen) || self.is_over(right.ends) {
                 // If it has ended, what was taken goes back with the answer that is dropped.
                 (right.check)()?;
+            }
+            if received.is_ok() {
+                call::confirm();
             }
             Ok(received)
         }

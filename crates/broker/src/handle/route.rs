@@ -17,11 +17,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
 
-use crate::handle::dry_run::stop_before;
+use crate::handle::call::{self, stop_before};
 use crate::partition::{PartitionHandle, Status, Window};
 use crate::protocol::{
-    Answer, BrokerError, ForwardError, Forwarder, Input, Look, Read, Reply, Request, decode_reply,
-    encode_request,
+    Answer, BrokerError, ForwardError, Forwarder, Input, Look, Read, Reply, Request, decode_outdated,
+    decode_reply, encode_fenced,
 };
 
 /// How long a request is tried again that no node has taken.
@@ -130,6 +130,8 @@ impl<'a> Route<'a> {
         let mut tries = Tries::begin();
         loop {
             let reply = if self.partition.leads() {
+                call::fence(self.partition)?;
+                call::confirm();
                 self.ask_own(request.clone()).await?
             } else {
                 let entered = timeout(PATIENCE, self.enter_window(request)).await;
@@ -193,14 +195,38 @@ impl<'a> Route<'a> {
             .tenant()
             .filter(|_| matches!(request, Request::Receive(_)));
         let arrival = receiver.map(|tenant| self.partition.resources().contents.clone().arrival(tenant));
+        // A receive is checked again when it has its messages.
+        let fence = match receiver {
+            Some(_) => None,
+            None => call::fence(self.partition)?,
+        };
         let answer = forwarder
-            .forward(encode_request(request).into(), within, arrival)
+            .forward(encode_fenced(fence, request).into(), within, arrival)
             .await;
+        if let Some(changed) = answer.as_deref().ok().and_then(decode_outdated) {
+            let applied = Box::pin(timeout(TRY_FOR, self.partition.applied(changed))).await;
+            return Err(applied.map_or(BrokerError::NoLeader, |()| call::outdate()));
+        }
         if receiver.is_some() && answer.as_ref().is_ok_and(Bytes::is_empty) {
             // The receive is not settled, so its messages go back.
             return Err(BrokerError::Throttled(Resource::Contents));
         }
-        Ok(read_reply(answer).map(|reply| at_level(self.partition.level(), request, reply)))
+        let reply = read_reply(answer).map(|reply| at_level(self.partition.level(), request, reply));
+        if receiver.is_none() && has_passed_fence(request, &reply) {
+            call::confirm();
+        }
+        Ok(reply)
+    }
+}
+
+/// Whether a call goes on without its fence after this reply. A question about no account says nothing about policies, and a write that may
+/// have been carried out must not be repeated.
+fn has_passed_fence(request: &Request, reply: &Result<Reply, ForwardError>) -> bool {
+    let is_write = matches!(request, Request::Write(_));
+    match reply {
+        Ok(Reply::NotLeader { .. }) | Err(ForwardError::NotSent | ForwardError::NoLeader) => false,
+        Ok(_) => is_write || request.tenant().is_some(),
+        Err(ForwardError::Unknown) => is_write,
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{self, Arc, PoisonError};
 use std::task::Poll;
 
-use queue_core::{Operations, Roles, Tenants};
+use queue_core::{Operations, Operators, Roles, Tenants};
 use tokio::sync::{Mutex, MutexGuard, Notify};
 use types::{LogIndex, TenantId};
 
@@ -27,8 +27,8 @@ pub(crate) struct Rights {
     changes: Arc<RightChanges>,
     /// For each place, the entry that brought its last change.
     entries: [AtomicU64; PLACES],
-    /// What operators had said of accounts and their roles when it was last compared.
-    accounts: sync::Mutex<(Arc<Tenants>, Arc<Roles>)>,
+    /// What operators had said of accounts, their roles and themselves when it was last compared.
+    accounts: sync::Mutex<(Arc<Tenants>, Arc<Roles>, Arc<Operators>)>,
     /// The last entry with which that has changed.
     operated: AtomicU64,
     /// The last entry whose changes are in force on this node.
@@ -63,6 +63,10 @@ impl Rights {
         let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
         self.compare(&mut accounts.0, &operations.tenants, entry);
         self.compare(&mut accounts.1, &operations.roles, entry);
+        let operators = std::mem::replace(&mut accounts.2, Arc::clone(&operations.operators));
+        if !Arc::ptr_eq(&operators, &operations.operators) {
+            self.operated.store(entry.0, Ordering::Release);
+        }
     }
 
     fn compare<T: PartialEq>(
@@ -86,10 +90,11 @@ impl Rights {
     }
 
     /// Returns the last entry that changed rights to the queues of an account, or those of any account.
-    pub(crate) fn last_entry(&self, owner: TenantId) -> LogIndex {
-        let entries = [&self.operated, &self.entries[place(owner)]];
-        let [operated, own] = entries.map(|entry| entry.load(Ordering::Acquire));
-        LogIndex(operated.max(own))
+    pub(crate) fn last_entry(&self, owner: impl Into<Option<TenantId>>) -> LogIndex {
+        let own = owner
+            .into()
+            .map_or(0, |owner| self.entries[place(owner)].load(Ordering::Acquire));
+        LogIndex(self.operated.load(Ordering::Acquire).max(own))
     }
 
     /// Says that everything up to an entry is in force on this node.
@@ -105,8 +110,12 @@ impl Rights {
         }
     }
 
+    pub(crate) fn last_applied(&self) -> LogIndex {
+        LogIndex(self.applied.load(Ordering::Acquire))
+    }
+
     pub(crate) fn has_applied(&self, entry: LogIndex) -> bool {
-        self.applied.load(Ordering::Acquire) >= entry.0
+        self.last_applied() >= entry
     }
 
     /// Waits until everything up to an entry is in force on this node.

@@ -212,6 +212,50 @@ async fn a_follower_that_is_behind_gives_back_what_its_client_may_not_have() {
     leader.stop();
 }
 
+/// Sends as a server does, unless this node knows a policy of the queue. Returns the last outcome, and how often the right was checked.
+async fn send_while_open(broker: Broker) -> (Option<Result<(), BrokerError>>, usize) {
+    let call = async {
+        let mut checks = 0;
+        loop {
+            checks += 1;
+            let sent = match broker.policy(&key("q")) {
+                Some(_) => None,
+                None => Some(send(broker.clone(), "m".to_owned()).await.map(drop)),
+            };
+            if !broker::must_repeat() {
+                return (sent, checks);
+            }
+        }
+    };
+    broker::track_call(broker.fence(), call).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_lacks_a_change_of_rights_sends_only_what_that_allows() {
+    for reopens in [false, true] {
+        let (log, front, leader) = pair().await;
+        front.broker.has_caught_up().await.unwrap();
+        log.hold_up(0, true);
+        assert_eq!(send_while_open(front.broker.clone()).await, (Some(Ok(())), 1));
+        close(&leader).await;
+        if reopens {
+            let open = vec![AttributeChange::Policy(None)];
+            leader.broker.set_queue_attributes(key("q"), open).await.unwrap();
+        } else {
+            let refused = (Some(Err(BrokerError::NoLeader)), 1);
+            assert_eq!(send_while_open(front.broker.clone()).await, refused);
+        }
+        let mut sending = Box::pin(send_while_open(front.broker.clone()));
+        assert!(poll_once(&mut sending).is_pending());
+        log.hold_up(0, false);
+        assert_eq!(sending.await, (reopens.then_some(Ok(())), 2));
+        let description = leader.broker.describe_queue(key("q")).await.unwrap();
+        assert_eq!(description.counters.total(), if reopens { 2 } else { 1 });
+        front.stop();
+        leader.stop();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_take_that_was_not_delivered_is_given_back_at_the_leader() {
     let (log, front, leader) = pair().await;

@@ -69,6 +69,7 @@ mod job_schemas;
 mod job_search;
 mod job_workers;
 mod keda;
+mod lagging_rights;
 mod leaving_aws;
 mod leniencies;
 mod localstack;

@@ -4,6 +4,3 @@ mod holding;
 mod placement;
 mod recovery;
 mod routing;
-mod writes;
-
-pub use writes::{has_written, track_writes};

@@ -12,7 +12,7 @@ use tracing::warn;
 use types::{PartitionId, TenantId};
 
 use crate::handle::broker::Broker;
-use crate::handle::dry_run::stop_before;
+use crate::handle::call::stop_before;
 use crate::handle::route::Tries;
 use crate::protocol::{Answer, BrokerError, Read, Reply, Request, Write};
 

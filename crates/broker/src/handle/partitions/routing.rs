@@ -13,8 +13,7 @@ use types::{PartitionId, TenantId};
 
 use crate::handle::audit::Trace;
 use crate::handle::broker::Broker;
-use crate::handle::dry_run::stop_before;
-use crate::handle::partitions::writes;
+use crate::handle::call::{self, stop_before};
 use crate::handle::route::{CATCH_UP, PATIENCE, Tries, changes_rights, read_reply, reply_of_loss};
 use crate::partition::{PartitionHandle, Status};
 use crate::protocol::{Answer, BrokerError, Reply, Request, encode_request};
@@ -154,7 +153,7 @@ impl Broker {
             let account = match (reply.map_err(|error| home.explain(error))?, account) {
                 (Reply::Refused(QueueError::Elsewhere), Some(account)) => account,
                 (reply, Some(_)) => {
-                    writes::note(&request, &reply);
+                    call::note(&request, &reply);
                     return Ok((reply, home));
                 }
                 (reply, None) => return Ok((reply, home)),

@@ -7,7 +7,9 @@ use queue_core::codec::{
     repeat,
 };
 use queue_core::entry::{command, kind as stored, kind_of as kind_of_command, put_command};
+use types::LogIndex;
 
+use crate::protocol::forward::fence::fence_prefix;
 use crate::protocol::forward::fields::{
     VERSION, duration, kind as read_kind, most, optional, put_duration, put_most, put_optional, unknown,
 };
@@ -52,6 +54,7 @@ mod kind {
     pub(super) const MARK: u8 = 40;
     /// From [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL) on.
     pub(super) const TOPIC_TOTALS: u8 = 45;
+    // 46 is the prefix in `fence.rs`.
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -90,7 +93,13 @@ pub(crate) const MEMORY_LEVEL: u32 = 10;
 
 /// Writes a request. What only a node itself asks its owner becomes bytes that no node takes.
 pub fn encode_request(request: &Request) -> Vec<u8> {
-    let mut bytes = vec![kind_of(request), VERSION];
+    encode_fenced(None, request)
+}
+
+/// Does the same, behind a fence if there is one.
+pub(crate) fn encode_fenced(fence: Option<LogIndex>, request: &Request) -> Vec<u8> {
+    let mut bytes = fence.map(fence_prefix).unwrap_or_default();
+    bytes.extend([kind_of(request), VERSION]);
     let out = &mut bytes;
     match request {
         Request::Write(Write { key, command }) => put_command(out, command, key.as_ref()),

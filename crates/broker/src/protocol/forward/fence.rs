@@ -1,0 +1,59 @@
+//! The prefix of a request that the leader may carry out only if rights are as the asking node knows them, and its refusal.
+
+use queue_core::IDENTITY_LEVEL;
+use types::LogIndex;
+
+use crate::protocol::forward::fields::VERSION;
+
+/// The feature level from which on a leader reads fenced requests.
+pub(crate) const FENCE_LEVEL: u32 = IDENTITY_LEVEL;
+
+/// Kind and version of the request, and of the reply.
+const FENCED: [u8; 2] = [46, VERSION];
+const OUTDATED: [u8; 2] = [32, VERSION];
+
+/// Returns what stands before a request of a node that has applied this entry.
+pub(super) fn fence_prefix(applied: LogIndex) -> Vec<u8> {
+    join(FENCED, applied)
+}
+
+/// Returns the entry in a request's prefix, if it has one, and the request itself.
+pub(crate) fn split_fence(request: &[u8]) -> (Option<LogIndex>, &[u8]) {
+    split(FENCED, request).map_or((None, request), |(applied, rest)| (Some(applied), rest))
+}
+
+/// Writes the reply that this entry has changed rights, and that nothing was done.
+pub(crate) fn encode_outdated(changed: LogIndex) -> Vec<u8> {
+    join(OUTDATED, changed)
+}
+
+/// Returns the entry of such a reply; `None` for any other.
+pub(crate) fn decode_outdated(reply: &[u8]) -> Option<LogIndex> {
+    split(OUTDATED, reply).and_then(|(changed, rest)| rest.is_empty().then_some(changed))
+}
+
+fn join(kind: [u8; 2], entry: LogIndex) -> Vec<u8> {
+    [&kind[..], &entry.0.to_le_bytes()].concat()
+}
+
+fn split(kind: [u8; 2], bytes: &[u8]) -> Option<(LogIndex, &[u8])> {
+    let (entry, rest) = bytes.strip_prefix(&kind)?.split_first_chunk()?;
+    Some((LogIndex(u64::from_le_bytes(*entry)), rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_are_those_of_the_format() {
+        let (entry, request) = (LogIndex(258), [46, 1, 2, 1, 0, 0, 0, 0, 0, 0, 21, 1]);
+        assert_eq!(fence_prefix(entry), request[..10]);
+        assert_eq!(split_fence(&request), (Some(entry), &request[10..]));
+        assert_eq!(split_fence(&request[..9]), (None, &request[..9]));
+        let reply = [32, 1, 2, 1, 0, 0, 0, 0, 0, 0];
+        assert_eq!(encode_outdated(entry), reply);
+        assert_eq!(decode_outdated(&reply), Some(entry));
+        assert_eq!(decode_outdated(&[&reply[..], &[0]].concat()), None);
+    }
+}
