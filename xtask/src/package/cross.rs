@@ -9,6 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use super::pgo::Pgo;
 use super::{Binary, Os, Target};
 use crate::build::{Scope, count_warnings};
 use crate::install::{conda_package, home, once, python_packages};
@@ -28,17 +29,19 @@ const FRAMEWORKS: [(&str, &str); 2] = [
     ("SystemConfiguration", "_SCDynamicStoreCopyComputerName"),
 ];
 
+/// A target, and further flags of rustc for it.
+pub(super) type Build = (Target, Vec<String>);
+
 /// Returns a stripped `dist` binary with traces for each target.
 pub(crate) fn compile(targets: &[Target]) -> Result<Vec<Binary>> {
+    let pgo = Pgo::install(targets)?;
+    let mut builds = Vec::new();
+    for target in targets {
+        let guide = pgo.iter().filter(|pgo| pgo.target() == *target);
+        builds.push((*target, guide.map(Pgo::train).collect::<Result<_>>()?));
+    }
     // One command for all, so that the long last step of each, which takes one core, runs beside the others.
-    let mut command = zigbuild("zigbuild", targets)?;
-    command.args(["--profile", "dist", "--package", "app", "--features", "otel"]);
-    command.args([
-        "--config",
-        "profile.dist.debug=false",
-        "--config",
-        "profile.dist.strip=true",
-    ]);
+    let mut command = dist_build(&builds)?;
     step("compile", || run(&mut command))?;
     let folder = std::path::absolute(target_dir())?;
     let binary = |target: &Target| Binary {
@@ -64,7 +67,7 @@ pub fn compile_for_host() -> Result<PathBuf> {
 
 /// `cargo xtask check-macos`: type-checks xtask, the program and the first tier of tests for macOS. Nothing is linked or run.
 pub fn check_macos() -> Result<()> {
-    let mut command = zigbuild("clippy", &[Target::named("aarch64-apple-darwin")?])?;
+    let mut command = zigbuild("clippy", &[(Target::named("aarch64-apple-darwin")?, Vec::new())])?;
     command
         .args(["--all-targets", "--keep-going"])
         .args(Scope::FirstTier.arguments());
@@ -74,7 +77,20 @@ pub fn check_macos() -> Result<()> {
     Ok(())
 }
 
-fn zigbuild(verb: &str, targets: &[Target]) -> Result<Command> {
+/// Returns the command that compiles the program as it is packaged.
+pub(super) fn dist_build(builds: &[Build]) -> Result<Command> {
+    let mut command = zigbuild("zigbuild", builds)?;
+    command.args(["--profile", "dist", "--package", "app", "--features", "otel"]);
+    command.args([
+        "--config",
+        "profile.dist.debug=false",
+        "--config",
+        "profile.dist.strip=true",
+    ]);
+    Ok(command)
+}
+
+fn zigbuild(verb: &str, builds: &[Build]) -> Result<Command> {
     let zig = home()?.join("zig");
     python_packages(&zig, ZIG)?;
     let mut command = Command::new(zig.join("bin/cargo-zigbuild"));
@@ -82,7 +98,7 @@ fn zigbuild(verb: &str, targets: &[Target]) -> Result<Command> {
     // Without it, the binaries would need the newest macOS that Zig knows.
     command.env("MACOSX_DEPLOYMENT_TARGET", Target::MACOS_MIN);
     let mut path = vec![zig.join("bin")];
-    let triples = targets.iter().map(|target| target.triple);
+    let triples = builds.iter().map(|(target, _)| target.triple);
     let has_std = works(Command::new("rustup").args(["target", "add"]).args(triples));
     if !has_std {
         let toolchain = toolchain_with_source()?;
@@ -93,8 +109,8 @@ fn zigbuild(verb: &str, targets: &[Target]) -> Result<Command> {
         command.env("RUSTC", toolchain.join("bin/rustc"));
         path.push(toolchain.join("bin"));
     }
-    for target in targets {
-        let flags = json!(flags(*target, has_std)?);
+    for (target, further) in builds {
+        let flags = json!([flags(*target, has_std)?, further.clone()].concat());
         command.args(["--target", target.triple, "--config"]);
         command.arg(format!("target.{}.rustflags={flags}", target.triple));
     }

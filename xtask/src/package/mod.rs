@@ -9,6 +9,7 @@ pub(crate) mod image_tools;
 mod job;
 mod notices;
 pub(crate) mod npm;
+mod pgo;
 mod share;
 mod target;
 mod tree;
