@@ -73,6 +73,21 @@ fn unacknowledged_bytes(tcp: &TcpStream) -> libc::c_int {
     queued.unwrap_or(0)
 }
 
+/// Whether the peer has finished sending. This asks the kernel, which knows it before the runtime does.
+#[cfg(target_os = "linux")]
+pub fn has_peer_finished(tcp: &TcpStream) -> bool {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    let mut socket = [PollFd::new(tcp, PollFlags::RDHUP)];
+    poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+}
+
+/// Other systems cannot say whether such a peer got what was written, so they are not asked.
+#[cfg(not(target_os = "linux"))]
+pub const fn has_peer_finished(_: &TcpStream) -> bool {
+    false
+}
+
 /// Other systems close connections in the ordinary way.
 #[cfg(not(target_os = "linux"))]
 const fn unacknowledged_bytes(_: &TcpStream) -> i32 {

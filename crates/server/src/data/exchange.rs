@@ -487,8 +487,12 @@ impl DataPlane {
         // The request counts too: its head stays until the end.
         let (bytes, account) = (encoded.rest.len() + answer.request_bytes, answer.tenant);
         let keep = move |connection: &Arc<Connection>| self.hold_unread(bytes, connection, account);
+        let needs_delivery = answer.take.is_some() || answer.sequel.is_some();
+        if needs_delivery {
+            socket.check_ended();
+        }
         socket.write_holding(&encoded, keep).await?;
-        if socket.has_ended() && (answer.take.is_some() || answer.sequel.is_some()) {
+        if needs_delivery && socket.has_ended() {
             // No limit bounds the body from here on, so it is freed before the wait.
             drop(std::mem::take(&mut answer.body));
             Box::pin(socket.be_acknowledged()).await?;

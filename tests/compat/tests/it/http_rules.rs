@@ -223,25 +223,31 @@ fn a_short_receive_of_a_client_that_has_closed_takes_no_message() -> Result<()> 
     let mut sqs = server.sqs();
     let url = sqs.create_queue("q", json!({ "VisibilityTimeout": "600" }))?;
     sqs.call("SendMessage", json!({ "QueueUrl": url, "MessageBody": "m" }))?;
-    let (mut connection, request) = call(
-        &server,
-        server.sqs_address(),
-        "ReceiveMessage",
-        &json!({ "QueueUrl": url }),
-        &[],
-    )?;
-    server.suspend()?;
-    connection.send(&request)?;
-    drop(connection);
-    server.resume()?;
-    wait_for("the receive to be counted", LIMIT, || {
-        let metrics = server.get("/metrics")?.text();
-        let is_counted = |line: &str| line.contains(r#"action="ReceiveMessage""#) && line.ends_with(" 1");
-        Ok(metrics.lines().any(is_counted).then_some(()))
-    })?;
-    wait_for("the message to come back", LIMIT, || {
-        Ok((sqs.counters(&url)? == [1, 0, 0]).then_some(()))
-    })
+    // The commit may come before or after the runtime reports the end of the stream.
+    for round in 1..=25 {
+        server.suspend()?;
+        let (mut connection, request) = call(
+            &server,
+            server.sqs_address(),
+            "ReceiveMessage",
+            &json!({ "QueueUrl": url }),
+            &[],
+        )?;
+        connection.send(&request)?;
+        drop(connection);
+        server.resume()?;
+        wait_for("the receive to be counted", LIMIT, || {
+            let metrics = server.get("/metrics")?.text();
+            let is_counted = |line: &str| {
+                line.contains(r#"action="ReceiveMessage""#) && line.ends_with(&format!(" {round}"))
+            };
+            Ok(metrics.lines().any(is_counted).then_some(()))
+        })?;
+        wait_for("the message to come back", LIMIT, || {
+            Ok((sqs.counters(&url)? == [1, 0, 0]).then_some(()))
+        })?;
+    }
+    Ok(())
 }
 
 #[test]

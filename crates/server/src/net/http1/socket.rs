@@ -162,6 +162,11 @@ impl<S: Stream> Socket<S> {
         self.has_ended
     }
 
+    /// Brings [`has_ended`](Self::has_ended) up to date. A quick call is over before the runtime reports the end of the stream.
+    pub(crate) fn check_ended(&mut self) {
+        self.has_ended = self.has_ended || self.stream.tcp().is_some_and(linger::has_peer_finished);
+    }
+
     /// Finds out whether such a client got the answer. If it had closed its socket, its system has reset the connection instead.
     pub(crate) async fn be_acknowledged(&mut self) -> io::Result<()> {
         self.connection.waits_for_client();
