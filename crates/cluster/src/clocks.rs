@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use admission::RateLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use link::Request;
 use tokio::time::{Instant, sleep_until};
-use tracing::warn;
 use types::{Term, Timestamp};
 
 use crate::cluster::Cluster;
 use crate::messages::CLOCK;
-use crate::node::{Role, View};
+use crate::node::Role;
 use crate::raft::codec::CodecError;
 use crate::room;
 
@@ -19,37 +17,10 @@ use crate::room;
 const TELL_EVERY: Duration = Duration::from_secs(1);
 /// How soon they are told when this node begins to lead.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long a node reaches no majority before the log says so, and how often it repeats that.
-const CUT_OFF_AFTER: Duration = Duration::from_secs(5);
-const WARN_EVERY: Duration = Duration::from_secs(60);
-
-fn warn_if_cut_off(cluster: &Cluster, view: &View, warnings: &mut RateLimit, now: Duration) {
-    let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
-    let reached = voters
-        .clone()
-        .filter(|(id, _)| **id == view.id || cluster.reaches(**id));
-    let (reached, voters) = (reached.count(), voters.count());
-    if voters == 0 || reached > voters / 2 {
-        *warnings = delayed_warnings(now);
-    } else if warnings.is_due(now) {
-        warn!(
-            reached,
-            voters,
-            "this node cannot reach a majority of the cluster: start the other nodes, or check the network"
-        );
-    }
-}
-
-fn delayed_warnings(now: Duration) -> RateLimit {
-    let warnings = RateLimit::per(WARN_EVERY);
-    warnings.charge(now, CUT_OFF_AFTER);
-    warnings
-}
 
 /// Tells the other members what the clock shows while this node leads.
 pub(crate) async fn run(cluster: Cluster) {
     let mut told: Option<(u64, Instant)> = None;
-    let (started, mut warnings) = (Instant::now(), delayed_warnings(Duration::ZERO));
     loop {
         sleep_until(Instant::now() + LOOK_EVERY).await;
         room::leave_damaged(&cluster);
@@ -57,7 +28,6 @@ pub(crate) async fn run(cluster: Cluster) {
         room::leave_hung(&cluster);
         room::leave_locked(&cluster);
         let (view, now) = (cluster.node().view(), Instant::now());
-        warn_if_cut_off(&cluster, &view, &mut warnings, now - started);
         // One that has served in its term, and hears too little of the others to go on, may hand over: its clock counts.
         let has_served = told.is_some_and(|(term, _)| term == view.term) && view.role == Role::Leader;
         let Some(reading) = reading(&cluster, has_served) else {

@@ -34,6 +34,7 @@ use crate::messages::{
 use crate::node::{ElectionSilence, FOLLOWS_WITHIN, Node, NodeError, NodeOptions, Role};
 use crate::raft::codec::CodecError;
 use crate::raft::network::{CallError, Calling, Kind, Peers};
+use crate::reachability;
 use crate::room::{self, Rooms};
 
 /// How the leader is sent a request whose answer nobody needs: for so long that another one can be elected meanwhile.
@@ -47,8 +48,6 @@ const TOLD_FOR: Duration = Duration::from_secs(3);
 const TELL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it may take to tell a node something that it is told again anyway.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
-/// A node that was not heard for so long counts as out of reach.
-const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// Longest pause before a node that is away is dialled again.
 const RECONNECT_MAX: Duration = Duration::from_millis(250);
 /// How long a leader that stops waits for its successor.
@@ -220,6 +219,7 @@ impl Cluster {
         self.0.links.get_or_init(|| links);
         runtime.spawn(forming::run(self.clone()));
         runtime.spawn(clocks::run(self.clone()));
+        runtime.spawn(reachability::run(self.node().clone(), self.links().clone()));
         runtime.spawn(promotion::run(self.clone()));
         if self.0.settings.prefers_to_lead {
             runtime.spawn(admin::seek_leadership(self.clone()));
@@ -249,8 +249,8 @@ impl Cluster {
 
     /// Whether a node was heard within the last moments.
     pub fn reaches(&self, node: u64) -> bool {
-        self.last_heard(node)
-            .is_some_and(|heard| heard.elapsed() < SILENT_AFTER)
+        let links = self.0.links.get();
+        links.is_some_and(|links| reachability::reaches(links, node))
     }
 
     /// Whether links are not protected: an operator has allowed it.

@@ -19,6 +19,7 @@ mod founding;
 mod messages;
 mod node;
 mod raft;
+mod reachability;
 mod room;
 mod token;
 

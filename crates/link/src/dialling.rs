@@ -65,9 +65,14 @@ impl Dialling {
             .filter(|asker| asker.is_open())
     }
 
+    /// Counts as a use of the link, which is dialled if it is not connected.
+    pub(crate) fn want(&self) {
+        *self.used_at() = Instant::now();
+        self.wanted.notify_one();
+    }
+
     /// Waits for a connection, as long as the dial takes that is under way or is next.
     pub(crate) async fn connection(&self, deadline: Instant) -> Result<Arc<Asker>, Cause> {
-        *self.used_at() = Instant::now();
         // A dial that is under way may still help; one that failed before does not count.
         let awaited = self.state.look(
             |state| match state.begun > state.failed && state.asker.is_none() {
@@ -75,7 +80,7 @@ impl Dialling {
                 false => state.begun + 1,
             },
         );
-        self.wanted.notify_one();
+        self.want();
         let settled = self.state.wait(|state| {
             let open = state.asker.clone().filter(|asker| asker.is_open());
             match (open, &state.cause) {

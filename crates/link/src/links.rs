@@ -308,6 +308,13 @@ impl Links {
         self.hub.last_heard(node)
     }
 
+    /// Keeps the link to a target connected as a request does, without sending one.
+    pub fn keep_alive(&self, target: &Target) {
+        if let Some(dialling) = self.dialling(target) {
+            dialling.want();
+        }
+    }
+
     /// Ends the link to a target, once what is under way is answered.
     pub fn forget(&self, target: &Target) {
         let forgotten = self.hub.state().dialled.remove(target);

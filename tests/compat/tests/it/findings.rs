@@ -300,6 +300,17 @@ fn a_certificate_is_found_before_it_expires() -> Result<()> {
     Ok(())
 }
 
+/// Without an election or a checkpoint, two followers have no request for each other.
+#[test]
+fn followers_of_an_idle_cluster_do_not_report_each_other_as_down() -> Result<()> {
+    let trio = Trio::form()?;
+    let joined = trio.join(Launch::dev())?;
+    for node in trio.nodes.iter().chain([&joined]) {
+        until(node, "/server", |info| info["nodes_serving"] == 4)?;
+    }
+    Ok(())
+}
+
 #[test]
 fn a_follower_shows_all_nodes_and_still_answers_without_a_leader() -> Result<()> {
     let mut trio = Trio::form()?;

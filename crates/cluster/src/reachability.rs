@@ -1,0 +1,71 @@
+//! Keeps a link to every other member, so that a silent one is known to be unreachable.
+//!
+//! Raft connects a follower only to its leader. Without these links, two healthy followers would report each other as down.
+
+use std::time::Duration;
+
+use admission::RateLimit;
+use link::{Links, NodeId, Target};
+use tokio::time::{Instant, sleep_until};
+use tracing::warn;
+
+use crate::node::{Node, View};
+
+/// A node that was not heard for so long counts as out of reach.
+const SILENT_AFTER: Duration = Duration::from_secs(2);
+/// How soon a new member is dialled.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How long a node reaches no majority before the log says so, and how often it repeats that.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(5);
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Whether a node was heard within the last moments.
+pub(crate) fn reaches(links: &Links, node: u64) -> bool {
+    let heard = NodeId::new(node).and_then(|node| links.last_heard(node));
+    heard.is_some_and(|heard| heard.elapsed() < SILENT_AFTER)
+}
+
+/// Keeps the links alive for as long as the process lives. The link to a removed member ends as any idle one does.
+pub(crate) async fn run(node: Node, links: Links) {
+    let (started, mut warnings) = (Instant::now(), delayed_warnings(Duration::ZERO));
+    loop {
+        let view = node.view();
+        for target in others(&view) {
+            links.keep_alive(&target);
+        }
+        warn_if_cut_off(&links, &view, &mut warnings, started.elapsed());
+        sleep_until(Instant::now() + LOOK_EVERY).await;
+    }
+}
+
+/// Returns the members at other addresses: one that this node replaces has the same. A removed node has none.
+fn others(view: &View) -> impl Iterator<Item = Target> {
+    let own = view.members.get(&view.id).map(|(address, _)| address);
+    view.members
+        .iter()
+        .filter(move |(_, (address, _))| own.is_some_and(|own| own != address))
+        .filter_map(|(id, (address, _))| Some(Target::node(NodeId::new(*id)?, address.clone())))
+}
+
+fn warn_if_cut_off(links: &Links, view: &View, warnings: &mut RateLimit, now: Duration) {
+    let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
+    let reached = voters
+        .clone()
+        .filter(|(id, _)| **id == view.id || reaches(links, **id));
+    let (reached, voters) = (reached.count(), voters.count());
+    if voters == 0 || reached > voters / 2 {
+        *warnings = delayed_warnings(now);
+    } else if warnings.is_due(now) {
+        warn!(
+            reached,
+            voters,
+            "this node cannot reach a majority of the cluster: start the other nodes, or check the network"
+        );
+    }
+}
+
+fn delayed_warnings(now: Duration) -> RateLimit {
+    let warnings = RateLimit::per(WARN_EVERY);
+    warnings.charge(now, CUT_OFF_AFTER);
+    warnings
+}
