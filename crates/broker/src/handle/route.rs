@@ -62,6 +62,8 @@ impl<'a> Route<'a> {
     pub(super) async fn catch_up(self) -> Result<(), BrokerError> {
         let last = self.ask(Request::Read(Read::LastEntry)).await?;
         self.partition.applied(last).await;
+        // Recorded for every caller: the readiness probe can succeed before the attempt that follows a start.
+        self.partition.set_caught_up();
         Ok(())
     }
 

@@ -67,6 +67,19 @@ async fn a_follower_sends_receives_and_deletes_by_way_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_has_passed_the_readiness_probe_knows_the_keys() {
+    let log = SharedLog::new(2);
+    let (front, leader) = (log.start(0), log.start(1));
+    assert!(front.broker.knows_keys().is_err());
+    log.elect(Some(1));
+    leader.leads().await;
+    front.broker.has_caught_up().await.unwrap();
+    assert_eq!(front.broker.knows_keys(), Ok(()));
+    front.stop();
+    leader.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_poll_waits_on_over_changes_of_leader() {
     let (log, front, leader) = pair().await;
     let poll = tokio::spawn(receive(front.broker.clone(), 20));

@@ -158,6 +158,5 @@ impl Broker {
             tracing::debug!(%reason, "this node has not caught up yet");
             sleep_until(Instant::now() + CATCH_UP_POLL).await;
         }
-        self.own().set_caught_up();
     }
 }
