@@ -96,6 +96,11 @@ impl Unconfirmed {
         overdue
     }
 
+    /// Returns the takes of this owner that are still to be confirmed.
+    pub(crate) fn pending(&self) -> Vec<LeaseToken> {
+        self.lock().takes.keys().map(|(_, token)| *token).collect()
+    }
+
     /// Whether one of these is still to be confirmed.
     pub(crate) fn has_any(&self, tokens: &[LeaseToken]) -> bool {
         let state = self.lock();

@@ -95,6 +95,9 @@ impl<'a> Route<'a> {
         if is_probe && self.partition.forwarder().is_some_and(Forwarder::is_stalled) {
             return Err(BrokerError::NoLeader);
         }
+        if matches!(request, Request::AdvanceClock { .. }) {
+            Box::pin(self.partition.await_confirmations()).await;
+        }
         // A lost answer: the owner ended while it held the request.
         self.submit(request)?.await.map_err(|_| BrokerError::Unknown)
     }

@@ -28,6 +28,8 @@ use crate::store::Progress;
 
 /// How long a follower collects confirmations of answers before it sends them to the leader.
 const CONFIRMED_EVERY: Duration = Duration::from_millis(5);
+/// How long an advance of the clock waits for confirmations.
+const CONFIRMATION_WAIT: Duration = Duration::from_secs(1);
 
 /// What a broker is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -381,6 +383,15 @@ impl PartitionHandle {
         }
         if waiter != WaiterId::NONE {
             self.give_back(self.forwarded.answered(waiter, handles, self.monotonic()));
+        }
+    }
+
+    /// Waits for the confirmations of the answers that are on their way. A client has its answer before that is recorded here, and its
+    /// receive would not count if it ended the lease at once by advancing the clock.
+    pub(crate) async fn await_confirmations(&self) {
+        let (pending, deadline) = (self.unconfirmed.pending(), Instant::now() + CONFIRMATION_WAIT);
+        while self.unconfirmed.has_any(&pending) && Instant::now() < deadline {
+            sleep_until(Instant::now() + CONFIRMED_EVERY).await;
         }
     }
 

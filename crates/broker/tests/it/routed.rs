@@ -391,6 +391,31 @@ async fn a_receive_with_an_attempt_id_counts_only_when_its_answer_has_arrived() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_receive_counts_if_its_client_advances_the_clock_before_the_answer_is_confirmed() {
+    let (_log, front, leader) = pair().await;
+    let broker = &leader.broker;
+    let created = broker.create_queue(key("dead"), Vec::new(), Vec::new());
+    created.await.unwrap();
+    let policy = RedrivePolicy {
+        dead_letter_queue: key("dead"),
+        max_receive_count: 5,
+    };
+    let policy = vec![AttributeChange::RedrivePolicy(Some(policy))];
+    broker.set_queue_attributes(key("q"), policy).await.unwrap();
+    send(broker.clone(), "m".to_owned()).await.unwrap();
+    let first = receive(broker.clone(), 0).await.unwrap();
+    let mut advance = Box::pin(broker.advance_clock(Duration::from_secs(60)));
+    assert!(poll_once(&mut advance).is_pending());
+    assert_eq!(texts(&receive(broker.clone(), 0).await.unwrap()), [""; 0]);
+    first.take.unwrap().delivered();
+    advance.await.unwrap();
+    let second = receive(broker.clone(), 0).await.unwrap();
+    assert_eq!(second.messages[0].delivery.receive_count, 2);
+    front.stop();
+    leader.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_takes_no_more_than_the_way_to_the_other_node_carries() {
     let (_log, front, leader) = pair().await;
     let text = |letter: char| String::from(letter).repeat(1_000);
