@@ -13,7 +13,8 @@ use crate::needs::installed;
 use crate::process::run_to_end;
 use crate::server::{Server, holdfast};
 
-const RUN_LIMIT: Duration = Duration::from_secs(100);
+/// Ends a client that hangs, before nextest ends its test. The longest script needs about 90 s.
+const RUN_LIMIT: Duration = Duration::from_secs(200);
 
 /// One installed SDK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
