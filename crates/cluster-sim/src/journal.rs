@@ -366,6 +366,14 @@ impl Journal for WatchedJournal {
         self.inner.space()
     }
 
+    fn is_on_disk(&self) -> bool {
+        self.inner.is_on_disk()
+    }
+
+    fn set_spare_bytes(&mut self, bytes: u64) {
+        self.inner.set_spare_bytes(bytes);
+    }
+
     fn take_preparation(&mut self) -> Option<Preparation> {
         self.inner.take_preparation()
     }

@@ -280,6 +280,14 @@ pub trait Journal: Debug + Send {
         Ok(None)
     }
 
+    /// Whether the log is on a disk, where space costs less than rewriting what it holds.
+    fn is_on_disk(&self) -> bool {
+        false
+    }
+
+    /// Sets how many bytes of segments that are no longer needed are kept for reuse. Two segments are kept in any case.
+    fn set_spare_bytes(&mut self, _bytes: u64) {}
+
     /// Returns how far a replica is behind that commits do not wait for; `None` if there is no such replica.
     fn lag(&self) -> Option<Lag> {
         None

@@ -100,6 +100,8 @@ pub trait File: Debug + Send + Sync {
     fn allocate(&self, _bytes: u64) -> io::Result<bool> {
         Ok(false)
     }
+    /// Starts to write a range to the disk, so that a later sync finds less to do. It does not wait, and promises nothing.
+    fn start_writeback(&self, _offset: u64, _bytes: u64) {}
     /// Makes the content and the length durable.
     fn sync_data(&self) -> io::Result<()>;
     /// Returns the length.

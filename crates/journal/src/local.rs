@@ -256,6 +256,14 @@ impl Journal for LocalJournal {
         self.log.space()
     }
 
+    fn is_on_disk(&self) -> bool {
+        true
+    }
+
+    fn set_spare_bytes(&mut self, bytes: u64) {
+        self.log.set_spare_bytes(bytes);
+    }
+
     fn take_preparation(&mut self) -> Option<Preparation> {
         self.log.take_preparation()
     }

@@ -199,6 +199,10 @@ impl File for OsFile {
         system::allocate(&self.0, bytes)
     }
 
+    fn start_writeback(&self, offset: u64, bytes: u64) {
+        system::start_writeback(&self.0, offset, bytes);
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()
     }

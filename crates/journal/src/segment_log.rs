@@ -80,6 +80,8 @@ pub(crate) struct SegmentLog {
     /// The length of the next segment.
     segment_bytes: u64,
     spares: VecDeque<String>,
+    /// How much the spares may take, if that is more than usual.
+    spare_bytes: u64,
     garbage: Vec<String>,
     /// No segment with a higher id has the file of an earlier one, whose bytes would lie after its records.
     last_reused: u64,
@@ -228,6 +230,7 @@ impl SegmentLog {
             spares,
             garbage: Vec::new(),
             last_reused: next_id - 1,
+            spare_bytes: 0,
             is_erasing: false,
             next_id,
             snapshot_index: recovered.snapshot_index,

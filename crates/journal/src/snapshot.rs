@@ -34,6 +34,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 const TRAILER_BYTES: usize = 40;
 /// Synced in steps, so that a commit's sync does not have to wait for a whole snapshot.
 const SYNC_STEP_BYTES: u64 = 2 << 20;
+/// A commit's sync queues behind what the disk was given at once. Syncing this often would take too long on a slow disk.
+const WRITEBACK_STEP_BYTES: u64 = 128 << 10;
 
 /// Returns the name of the snapshot at an index.
 pub(crate) fn name(index: u64) -> String {
@@ -166,7 +168,11 @@ impl Writer {
         write_all_at(self.file.as_ref(), bytes, self.offset)
             .map_err(|partial| JournalError::writing(self.disk.describe(&self.temporary), partial.error))?;
         self.hash.0.update(bytes);
+        let from = self.offset / WRITEBACK_STEP_BYTES * WRITEBACK_STEP_BYTES;
         self.offset += bytes.len() as u64;
+        if self.offset - from >= WRITEBACK_STEP_BYTES {
+            self.file.start_writeback(from, WRITEBACK_STEP_BYTES);
+        }
         if self.offset - self.synced >= SYNC_STEP_BYTES {
             self.sync()?;
         }

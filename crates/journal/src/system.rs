@@ -1,16 +1,17 @@
 //! What Linux does better than the standard library, each beside a twin for other systems that needs that alone.
 
 #[cfg(target_os = "linux")]
-pub(crate) use linux::{allocate, boot, nonce, read_cached_at};
+pub(crate) use linux::{allocate, boot, nonce, read_cached_at, start_writeback};
 #[cfg(not(target_os = "linux"))]
-pub(crate) use portable::{allocate, boot, nonce, read_cached_at};
+pub(crate) use portable::{allocate, boot, nonce, read_cached_at, start_writeback};
 
 #[cfg(target_os = "linux")]
 mod linux {
     use std::fs::{self, File};
     use std::io::{self, IoSliceMut};
+    use std::num::NonZeroU64;
 
-    use rustix::fs::FallocateFlags;
+    use rustix::fs::{Advice, FallocateFlags};
     use rustix::io::{Errno, ReadWriteFlags};
     use rustix::rand::GetRandomFlags;
     use xxhash_rust::xxh3::xxh3_64;
@@ -42,6 +43,12 @@ mod linux {
             // File systems and sandboxes refuse it in many ways. Writing zeros finds a real fault too.
             Err(_) => Ok(false),
         }
+    }
+
+    /// Starts to write dirty pages. The advice does that on Linux, and evicts only pages that are clean already.
+    pub(crate) fn start_writeback(file: &File, offset: u64, bytes: u64) {
+        // A write that fails is reported by the next sync.
+        let _ = rustix::fs::fadvise(file, offset, NonZeroU64::new(bytes), Advice::DontNeed);
     }
 
     /// Reads what is in memory; nothing if the call would wait for the disk.
@@ -76,6 +83,8 @@ mod portable {
         Ok(false)
     }
 
+    pub(crate) const fn start_writeback(_: &File, _: u64, _: u64) {}
+
     #[expect(clippy::unnecessary_wraps, reason = "as its twin")]
     pub(crate) const fn read_cached_at(_: &File, _: &mut [u8], _: u64) -> io::Result<Option<usize>> {
         Ok(None)
@@ -85,6 +94,7 @@ mod portable {
 #[cfg(test)]
 mod tests {
     use std::fs::File;
+    use std::os::unix::fs::FileExt;
 
     use super::portable;
 
@@ -101,6 +111,12 @@ mod tests {
             let is_allocated = allocate(&file, 8192).unwrap();
             let bytes = std::io::read_to_string(&file).unwrap();
             assert_eq!(bytes, "\0".repeat(if is_allocated { 8192 } else { 0 }));
+        }
+        for start_writeback in [super::start_writeback, portable::start_writeback] {
+            let file = tempfile::tempfile().unwrap();
+            file.write_all_at(&[b'x'; 8192], 0).unwrap();
+            start_writeback(&file, 0, 8192);
+            assert_eq!(std::io::read_to_string(&file).unwrap(), "x".repeat(8192));
         }
         for read in [super::read_cached_at, portable::read_cached_at] {
             assert!(matches!(read(&file, &mut [0; 8], 0), Ok(None | Some(8))));

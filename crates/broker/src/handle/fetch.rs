@@ -43,7 +43,7 @@ pub(super) async fn fetch(
     form: Form,
     mut permit: Option<&mut Permit>,
 ) -> Result<FetchOutcome, BrokerError> {
-    let mut contents: Vec<_> = taken.iter().map(read_now).collect();
+    let mut contents = read_all_now(&taken);
     let slow = contents.iter().zip(&taken).enumerate();
     let slow = slow.filter_map(|(at, (content, taken))| match content {
         Content::MayWait(stored) => Some((at, *stored, taken.clone())),
@@ -125,6 +125,46 @@ enum Content {
     Damaged,
     /// It is not in memory.
     MayWait(StoredContent),
+}
+
+fn read_all_now(taken: &[TakenMessage]) -> Vec<Content> {
+    let mut contents = Vec::with_capacity(taken.len());
+    for run in taken.chunk_by(are_neighbours) {
+        match read_cached_run(run) {
+            Some(read) => contents.extend(read),
+            None => contents.extend(run.iter().map(read_now)),
+        }
+    }
+    contents
+}
+
+fn on_disk(taken: &TakenMessage) -> Option<StoredContent> {
+    match taken.content {
+        HeldContent::Disk(stored) => Some(stored),
+        HeldContent::Memory(_) | HeldContent::Nowhere => None,
+    }
+}
+
+fn are_neighbours(one: &TakenMessage, next: &TakenMessage) -> bool {
+    on_disk(one)
+        .zip(on_disk(next))
+        .is_some_and(|(one, next)| one.is_shortly_before(&next))
+}
+
+/// Reads neighbouring contents with one system call. Returns none unless all of them are in memory and intact.
+fn read_cached_run(run: &[TakenMessage]) -> Option<Vec<Content>> {
+    let [first, .., last] = run else { return None };
+    let (start, last) = (on_disk(first)?.place.offset, on_disk(last)?);
+    let mut span = vec![0; (last.place.offset - start + last.bytes) as usize];
+    let file = first.file.as_ref()?;
+    let read = file.read_cached_at(&mut span, start.into()).ok()??;
+    let content = |taken| {
+        let stored = on_disk(taken)?;
+        let at = (stored.place.offset - start) as usize;
+        let bytes = span[..read].get(at..at + stored.bytes as usize)?;
+        stored.fits(bytes).then(|| Content::Good(bytes.into()))
+    };
+    run.iter().map(content).collect()
 }
 
 fn read_now(taken: &TakenMessage) -> Content {

@@ -11,6 +11,7 @@ use tracing::warn;
 
 use crate::maintenance::segment::{ReadContent, ReadContents, Segment};
 use crate::maintenance::site::Site;
+use crate::maintenance::slack::Slack;
 use crate::maintenance::threads::{FinishedWork, Threads};
 use crate::store::{Sharers, copied_bytes, copies, is_sparse};
 
@@ -70,6 +71,7 @@ impl Cleaner {
         &mut self,
         site: &Site<'_>,
         is_short: bool,
+        slack: Slack,
         forced: Option<u32>,
         threads: &mut Threads,
     ) {
@@ -78,15 +80,21 @@ impl Cleaner {
         }
         // Copies from a segment that a backup holds would take space and free none.
         let backup = site.owner.capacity().disk().backup();
-        let candidates = site.journal.kept().into_iter().filter_map(|kept| {
-            let live = site.owner.contents().live(kept.segment);
+        let mut kept = site.journal.kept();
+        let contents = site.owner.contents();
+        let segments = kept.iter().map(|kept| (contents.live(kept.segment), kept.bytes));
+        if slack.covers(segments, contents.stored_in_all()) {
+            kept.clear();
+        }
+        let candidates = kept.into_iter().filter_map(|kept| {
+            let live = contents.live(kept.segment);
             let is_candidate = is_sparse(live, kept.bytes, is_short)
                 && !self.unreadable.contains(&kept.segment)
                 && !backup.holds(kept.segment);
             is_candidate.then_some((copied_bytes(live), kept.segment))
         });
         let forced = forced.filter(|segment| !backup.holds(*segment));
-        let forced = forced.map(|segment| (copied_bytes(site.owner.contents().live(segment)), segment));
+        let forced = forced.map(|segment| (copied_bytes(contents.live(segment)), segment));
         // The two kinds take turns, so that neither starves the other.
         let chosen = if self.was_forced || self.limit.is_some() {
             candidates.min().or(forced)

@@ -10,6 +10,7 @@ mod process;
 mod runner;
 mod segment;
 mod site;
+mod slack;
 mod snapshots;
 mod threads;
 

@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::thread::{self, Thread};
+use std::time::Duration;
 
 /// Work that may block. Where it only waits for other parts of its node it is pending instead.
 pub type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -23,6 +24,9 @@ pub trait Process: Debug + Send + Sync {
 
     /// Ends the process at once, with everything that is under way in it. Why was logged.
     fn abort(&self) -> !;
+
+    /// Lets the calling thread rest. A simulated thread cannot block, and goes on.
+    fn sleep(&self, _time: Duration) {}
 
     /// Returns how much memory it takes, without files that the system can drop; 0 if it is not measured.
     fn resident_bytes(&self) -> u64 {
@@ -47,6 +51,10 @@ impl Process for OsProcess {
 
     fn abort(&self) -> ! {
         std::process::abort()
+    }
+
+    fn sleep(&self, time: Duration) {
+        thread::sleep(time);
     }
 }
 

@@ -16,6 +16,7 @@ use crate::maintenance::defragment::{Defragmenter, Relocation};
 use crate::maintenance::erasure::Erasure;
 use crate::maintenance::erasure_round::Need;
 use crate::maintenance::site::Site;
+use crate::maintenance::slack::Slack;
 use crate::maintenance::snapshots::Snapshots;
 use crate::maintenance::threads::{FinishedWork, Threads};
 use crate::owner::{Checkpoint, ClockSample, Owner};
@@ -153,8 +154,7 @@ impl Maintenance {
             return Ok(());
         }
         let is_short = self.room.is_short();
-        // Before the largest account is refused for what others have deleted.
-        let is_tight = self.room.fullness() != Fullness::Roomy || headroom.last_bytes().is_some();
+        let is_tight = self.is_tight();
         let (mut is_wanted, mut forced) = (false, None);
         if let Some(erasure) = self.erasure.as_mut().filter(|_| has_sampled) {
             // Its copies free little, so they may take only a small part of the room.
@@ -189,9 +189,23 @@ impl Maintenance {
         }
         // Old segments may be many: they are gone through now and then, and not with every turn.
         if has_sampled {
-            self.cleaning.begin(site, is_tight, forced, &mut self.threads);
+            let slack = self.slack(site);
+            self.cleaning
+                .begin(site, is_tight, slack, forced, &mut self.threads);
         }
         Ok(())
+    }
+
+    /// Whether space must be freed soon, before the largest account is refused for what others have deleted.
+    fn is_tight(&self) -> bool {
+        self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some()
+    }
+
+    fn slack(&self, site: &Site<'_>) -> Slack {
+        let free_bytes = self.room.headroom().left();
+        free_bytes
+            .filter(|_| site.journal.is_on_disk() && !self.is_tight())
+            .map_or_else(Slack::default, Slack::of)
     }
 
     fn take(&mut self, finished: FinishedWork, site: &mut Site<'_>) -> Result<(), JournalError> {
@@ -299,6 +313,9 @@ impl Maintenance {
 
     fn sample_disk(&mut self, site: &mut Site<'_>, space: Space, now: Duration) {
         self.room.look(space, self.snapshots.room(site.owner.partition()));
+        let log_bytes = self.snapshots.allow(self.slack(site), site.owner.partition());
+        // Over a steady backlog, a snapshot frees about half as much. Reusing that saves removing files and zeroing new ones.
+        site.journal.set_spare_bytes(log_bytes / 2);
         let (is_short, leads) = (self.room.is_short(), site.owner.leads());
         let has_quorum = site
             .peers

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
@@ -11,7 +11,9 @@ use tracing::{info, warn};
 use types::{LogIndex, WallTime};
 
 use crate::capacity::{SnapshotRoom, snapshot_bytes};
+use crate::maintenance::process::Process;
 use crate::maintenance::site::Site;
+use crate::maintenance::slack::Slack;
 use crate::maintenance::threads::{FinishedWork, Threads};
 use crate::protocol::{Input, Request};
 use crate::store::{ContentsSnapshot, write_snapshot};
@@ -19,15 +21,20 @@ use crate::store::{ContentsSnapshot, write_snapshot};
 /// A start applies the log since the last snapshot again. It is to take no longer than this, or than a few snapshots if those take long.
 const APPLYING_MAX: Duration = Duration::from_secs(5);
 const SNAPSHOTS_IN_APPLYING: u32 = 4;
+/// How long the writer rests before a piece while entries are committed. At full speed it delays each commit by milliseconds.
+const WRITER_PAUSE: Duration = Duration::from_micros(500);
+/// For how many pieces one commit makes it rest.
+const PAUSES_AFTER_COMMIT: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Snapshots {
     /// Bytes of log after which one is due, or more if the last one was larger.
     after_log_bytes: u64,
+    /// How long the log may grow in any case, because the disk has space to spare. At 0, the writer does not rest either.
+    slack_bytes: u64,
     is_running: bool,
-    /// How much the one that runs has written.
-    written: Arc<AtomicU64>,
-    /// How long the last one took, and how long entries since it was begun took to apply.
+    writer: Arc<WriterState>,
+    /// How long the last one took without its pauses, and how long entries since it was begun took to apply.
     took: Duration,
     applying: Duration,
     /// How long the last one is, as the journal said when none was under way.
@@ -39,6 +46,14 @@ pub(crate) struct Snapshots {
     /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
     /// nothing.
     of: Option<(LogIndex, u64)>,
+}
+
+/// What the commit thread shares with the thread that writes a snapshot.
+#[derive(Debug, Default)]
+struct WriterState {
+    written_bytes: AtomicU64,
+    pauses: AtomicU32,
+    pauses_due: AtomicU32,
 }
 
 impl Snapshots {
@@ -66,6 +81,18 @@ impl Snapshots {
     /// Hears how long it took to apply entries.
     pub(crate) fn applied(&mut self, took: Duration) {
         self.applying += took;
+        if self.is_running && self.slack_bytes > 0 {
+            self.writer
+                .pauses_due
+                .store(PAUSES_AFTER_COMMIT, Ordering::Relaxed);
+        }
+    }
+
+    /// Spaces snapshots out as far as the slack allows. Returns how long the log may then grow.
+    pub(crate) fn allow(&mut self, slack: Slack, partition: &Partition) -> u64 {
+        // A state that has shrunk is cheap to write again.
+        self.slack_bytes = slack.log_bytes(self.bytes.min(snapshot_bytes(partition)));
+        self.slack_bytes
     }
 
     pub(crate) fn begin_anew(&mut self) {
@@ -82,7 +109,7 @@ impl Snapshots {
         // It is written while the last one is still there, which may give back less than the one after it takes.
         let both = next + next.saturating_sub(self.bytes);
         SnapshotRoom {
-            next_bytes: both.saturating_sub(self.written.load(Ordering::Relaxed)),
+            next_bytes: both.saturating_sub(self.writer.written_bytes.load(Ordering::Relaxed)),
             leaving_bytes: self.leaving_bytes,
             is_running: self.is_running,
         }
@@ -96,7 +123,10 @@ impl Snapshots {
 
     pub(crate) fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
         let latest = site.journal.snapshot_after_bytes().unwrap_or(u64::MAX);
-        self.after_log_bytes.min(latest).max(self.bytes)
+        self.after_log_bytes
+            .min(latest)
+            .max(self.bytes)
+            .max(self.slack_bytes)
     }
 
     /// Whether a snapshot would free enough: of the log, of segments that were emptied since the last one, and of that one itself.
@@ -153,7 +183,11 @@ impl Snapshots {
             .journal
             .begin_snapshot(site.owner.index(), &site.owner.contents().segments());
         let mut sink = match begun {
-            Ok(sink) => Box::new(CountingSink(sink, self.written.clone())),
+            Ok(sink) => PacedSink {
+                sink,
+                writer: self.writer.clone(),
+                process: threads.process(),
+            },
             Err(JournalError::Full { file }) => {
                 warn!(file, "no disk space for a snapshot; the log is kept");
                 return Ok(false);
@@ -169,7 +203,7 @@ impl Snapshots {
         site.observer.snapshot_begun(held);
         self.is_running = threads.spawn("journal-snapshot", move || {
             let started = clock.monotonic();
-            let result = store_snapshot(&mut *sink, wall, &state, &contents).and_then(|()| sink.finish());
+            let result = store_snapshot(&mut sink, wall, &state, &contents).and_then(|()| sink.sink.finish());
             FinishedWork::Snapshot {
                 result,
                 seconds: clock.monotonic().saturating_sub(started).as_secs_f64(),
@@ -197,12 +231,13 @@ impl Snapshots {
         site: &mut Site<'_>,
     ) -> Result<bool, JournalError> {
         self.is_running = false;
-        self.written.store(0, Ordering::Relaxed);
+        let paused = WRITER_PAUSE * std::mem::take(&mut self.writer).pauses.load(Ordering::Relaxed);
         match result {
             Ok(receipt) => {
                 self.leaving_bytes = self.bytes;
                 site.owner.capacity_mut().0.disk_mut().complete_snapshot();
-                (self.bytes, self.took) = (receipt.bytes(), Duration::from_secs_f64(seconds));
+                self.bytes = receipt.bytes();
+                self.took = Duration::from_secs_f64(seconds).saturating_sub(paused);
                 site.observer.snapshot(receipt.bytes(), seconds);
                 info!(index = %receipt.index(), bytes = receipt.bytes(), seconds, "snapshot");
                 site.journal.complete_snapshot(receipt)?;
@@ -218,18 +253,31 @@ impl Snapshots {
     }
 }
 
-/// Counts what a sink has taken.
+/// Counts what a sink has taken, and leaves the disk to commits between two pieces.
 #[derive(Debug)]
-struct CountingSink(Box<dyn SnapshotSink>, Arc<AtomicU64>);
+struct PacedSink {
+    sink: Box<dyn SnapshotSink>,
+    writer: Arc<WriterState>,
+    process: Arc<dyn Process>,
+}
 
-impl SnapshotSink for CountingSink {
+impl SnapshotSink for PacedSink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), JournalError> {
-        self.1.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.0.write(bytes)
+        let writer = &self.writer;
+        // Only this thread lowers the count.
+        if writer.pauses_due.load(Ordering::Relaxed) > 0 {
+            writer.pauses_due.fetch_sub(1, Ordering::Relaxed);
+            writer.pauses.fetch_add(1, Ordering::Relaxed);
+            self.process.sleep(WRITER_PAUSE);
+        }
+        writer
+            .written_bytes
+            .fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.sink.write(bytes)
     }
 
     fn finish(self: Box<Self>) -> Result<SnapshotReceipt, JournalError> {
-        self.0.finish()
+        self.sink.finish()
     }
 }
 

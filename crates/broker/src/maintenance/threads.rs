@@ -72,6 +72,10 @@ impl Threads {
         }
     }
 
+    pub(crate) fn process(&self) -> Arc<dyn Process> {
+        self.process.clone()
+    }
+
     /// Runs work on a thread of its own. Returns whether it was started.
     pub(crate) fn spawn(&mut self, name: &str, work: impl FnOnce() -> FinishedWork + Send + 'static) -> bool {
         self.spawn_or(name, work, FinishedWork::Lost)

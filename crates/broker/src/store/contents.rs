@@ -37,6 +37,9 @@ impl Location {
 /// The length of a content that is not there, in a snapshot that holds contents itself.
 pub(crate) const ABSENT: u32 = u32::MAX;
 
+/// The longest distance between the starts of two contents that are read at once.
+const NEIGHBOUR_BYTES_MAX: u32 = 4 << 10;
+
 /// A content as the owner has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HeldContent {
@@ -63,6 +66,14 @@ impl StoredContent {
     /// Whether these are the bytes that were stored.
     pub fn fits(&self, bytes: &[u8]) -> bool {
         bytes.len() == self.bytes as usize && crc32c::crc32c(bytes) == self.crc
+    }
+
+    /// Whether one read should fetch this content and `next`. Messages that are received together were mostly sent together, and a
+    /// system call costs more than copying the bytes between them.
+    pub(crate) fn is_shortly_before(&self, next: &Self) -> bool {
+        let distance = next.place.offset.checked_sub(self.place.offset);
+        self.place.segment == next.place.segment
+            && distance.is_some_and(|distance| (self.bytes..=NEIGHBOUR_BYTES_MAX).contains(&distance))
     }
 
     /// Reads contents of one segment together.

@@ -540,6 +540,14 @@ impl Journal for GatedJournal {
         self.inner.space()
     }
 
+    fn is_on_disk(&self) -> bool {
+        self.inner.is_on_disk()
+    }
+
+    fn set_spare_bytes(&mut self, bytes: u64) {
+        self.inner.set_spare_bytes(bytes);
+    }
+
     fn lag(&self) -> Option<Lag> {
         *self.gate.lag.lock().unwrap()
     }

@@ -407,6 +407,14 @@ impl Journal for ClusterJournal {
         self.store.log().space()
     }
 
+    fn is_on_disk(&self) -> bool {
+        true
+    }
+
+    fn set_spare_bytes(&mut self, bytes: u64) {
+        self.store.log().set_spare_bytes(bytes);
+    }
+
     fn take_preparation(&mut self) -> Option<Preparation> {
         self.store.log().take_preparation()
     }

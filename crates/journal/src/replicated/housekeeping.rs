@@ -81,6 +81,11 @@ impl ReplicatedLog {
         self.log.snapshot_bytes()
     }
 
+    /// As [`Journal::set_spare_bytes`](crate::Journal::set_spare_bytes).
+    pub fn set_spare_bytes(&mut self, bytes: u64) {
+        self.log.set_spare_bytes(bytes);
+    }
+
     /// As [`Journal::take_preparation`](crate::Journal::take_preparation).
     pub fn take_preparation(&mut self) -> Option<Preparation> {
         self.log.take_preparation()

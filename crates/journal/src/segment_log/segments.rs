@@ -16,8 +16,8 @@ use crate::recovery::Span;
 use crate::segment::{IDENTITY_BYTES, Pages, Segment, number};
 use crate::segment_log::SegmentLog;
 
-/// Segments kept for reuse besides the one that is prepared.
-const SPARE_SEGMENTS_MAX: usize = 2;
+/// Segments kept for reuse besides the one that is prepared, unless the owner allows more.
+const SPARE_SEGMENTS: u64 = 2;
 /// From this mean length of writes on, zeroing a segment ahead costs more than it saves its syncs.
 const LONG_WRITE_BYTES: u64 = 128 << 10;
 
@@ -278,6 +278,10 @@ impl SegmentLog {
         self.disk.space()
     }
 
+    pub(crate) fn set_spare_bytes(&mut self, bytes: u64) {
+        self.spare_bytes = bytes;
+    }
+
     pub(crate) fn take_preparation(&mut self) -> Option<Preparation> {
         if self.is_preparing || self.is_poisoned {
             return None;
@@ -293,8 +297,12 @@ impl SegmentLog {
             }
             Some(_) => None,
         };
-        let spares_max = if self.is_erasing { 0 } else { SPARE_SEGMENTS_MAX };
-        while self.spares.len() > spares_max {
+        let spares_max = if self.is_erasing {
+            0
+        } else {
+            SPARE_SEGMENTS.max(self.spare_bytes / self.segment_bytes)
+        };
+        while self.spares.len() as u64 > spares_max {
             self.garbage.extend(self.spares.pop_front());
         }
         let remove = std::mem::take(&mut self.garbage);

@@ -1,6 +1,7 @@
 //! The process of a server, which the broker asks how much memory it takes. Only Linux says.
 
 use std::io;
+use std::time::Duration;
 
 use broker::{OsProcess, Process, Work};
 
@@ -14,6 +15,10 @@ impl Process for MeasuredProcess {
 
     fn abort(&self) -> ! {
         OsProcess.abort()
+    }
+
+    fn sleep(&self, time: Duration) {
+        OsProcess.sleep(time);
     }
 
     fn resident_bytes(&self) -> u64 {

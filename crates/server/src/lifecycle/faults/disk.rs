@@ -152,6 +152,10 @@ impl File for FaultyFile {
         Ok(written)
     }
 
+    fn start_writeback(&self, offset: u64, bytes: u64) {
+        self.below.start_writeback(offset, bytes);
+    }
+
     fn sync_data(&self) -> io::Result<()> {
         let stall = self.plan.sync_stall();
         if !stall.is_zero() {
