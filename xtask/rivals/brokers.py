@@ -16,6 +16,8 @@ from home import HOME, output, program
 from peer import KEY, Peer, free_port
 from workloads import KIB, WORKLOADS, Shape
 
+DURABLE_VALKEY = ("--save", "", "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", 0)
+
 
 class Sqs(Peer):
     protocol, only = "sqs", ""
@@ -47,6 +49,23 @@ class Holdfast(Sqs):
                 *("--bind", "127.0.0.1", "--port", port, "--control-port", 0, "--data-dir", self.folder / str(port)),
                 env={f"HOLDFAST_CLUSTER_{name}": value for name, value in cluster.items()},
             )
+
+
+class HoldfastOverValkey(Holdfast):
+    """One instance, whose log is in a Valkey that syncs before it answers."""
+
+    only = "[a-e]"
+    without_tls = "its Valkey is started without TLS"
+
+    def version(self) -> str:
+        valkey = Valkey("").version()
+        return valkey and f"{super().version()}, over {valkey}"
+
+    def launch(self, port: int) -> None:
+        store = free_port()
+        self.spawn(program("valkey-server", "redis-server"), "--bind", "127.0.0.1", "--port", store, *DURABLE_VALKEY)
+        self.flags = ("--redis", f"redis://127.0.0.1:{store}")
+        super().launch(port)
 
 
 class Nats(Peer):
@@ -156,8 +175,7 @@ class Valkey(Peer):
         if self.certificate:
             listener = ["--port", 0, "--tls-port", port, "--tls-auth-clients", "no"]
             listener += ["--tls-cert-file", self.certificate.chain, "--tls-key-file", self.certificate.key]
-        durable = ("--save", "", "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", 0)
-        self.spawn(program("valkey-server", "redis-server"), "--bind", "127.0.0.1", *listener, *durable)
+        self.spawn(program("valkey-server", "redis-server"), "--bind", "127.0.0.1", *listener, *DURABLE_VALKEY)
 
 
 class Beanstalkd(Peer):
@@ -239,6 +257,7 @@ def brokers(binary: Path, baseline: Path | None) -> list[Peer]:
     return [
         Holdfast("holdfast", binary),
         *([Holdfast("baseline", baseline)] if baseline else []),
+        HoldfastOverValkey("holdfast-redis", binary),
         Valkey("valkey"),
         RabbitMq("rabbitmq"),
         Postgres("postgres"),

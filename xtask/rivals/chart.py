@@ -12,6 +12,7 @@ LABEL_WIDTH, BAR_WIDTH, LINE_HEIGHT, TITLE_HEIGHT = 110, 118, 15, 34
 
 LABELS = {
     "holdfast": "Holdfast",
+    "holdfast-redis": "Holdfast on Valkey",
     "valkey": "Valkey",
     "rabbitmq": "RabbitMQ",
     "postgres": "PostgreSQL",

@@ -35,8 +35,8 @@ class StandingQueues:
         return run(secs, held=self.depths[peer])
 
 
-def backlog_workload(messages: int, window_secs: float) -> Workload:
-    cycle = WORKLOADS["c-100"]
+def backlog_workload(messages: int, body_bytes: int, window_secs: float) -> Workload:
+    cycle = WORKLOADS[f"c-{body_bytes}"]
     title = f"{cycle.title} (`{cycle.name}`), over a backlog of {messages:,} messages"
     return cycle._replace(name="backlog", title=title, options=(("backlog", messages), ("window", window_secs)))
 

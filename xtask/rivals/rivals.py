@@ -28,7 +28,7 @@ from reactors import compare_reactors
 from results import Results
 from slow_sync import launcher, probe
 from tables import header, rate_tables
-from workloads import WORKLOADS, chosen
+from workloads import SIZES, WORKLOADS, chosen
 
 SINGLE_NODES = "holdfast,baseline,valkey,rabbitmq,postgres,beanstalkd,nats"
 # The verbs that compare peers, and the peers that each takes by default; none stands for all.
@@ -111,6 +111,7 @@ def parse() -> argparse.Namespace:
     verbs["latency"].add_argument("--rate", type=positive, default=1000, help="messages a second")
     verbs["latency"].add_argument("--consumers", type=positive, default=16, help="each takes one message at a time")
     verbs["backlog"].add_argument("--messages", type=positive, default=1_000_000, help="the backlog")
+    verbs["backlog"].add_argument("--bytes", type=int, choices=SIZES, default=100, help="the length of each body")
     verbs["backlog"].add_argument("--windows", type=positive, default=10, help=f"for each server; intervals need {PAIRS_MIN}")
     verbs["backlog"].add_argument("--window-secs", type=seconds, default=60)
     verbs["backlog"].add_argument("--alone", action="store_true", help="one run without a pause, and no server with an empty queue")
@@ -146,7 +147,7 @@ def planned_effort(options: argparse.Namespace) -> Effort:
 
 
 def backlog_comparison(options: argparse.Namespace, peers: list[Peer]) -> Comparison:
-    workload = backlog_workload(options.messages, options.window_secs)
+    workload = backlog_workload(options.messages, options.bytes, options.window_secs)
     notes = [f"Workload: {workload.title}."]
     if options.alone:
         return Comparison("backlog", peers, [workload], Effort(runs=1, secs=options.windows * options.window_secs, tries=1), notes)

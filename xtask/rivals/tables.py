@@ -52,14 +52,14 @@ def header(results: Results) -> str:
 
 
 def rate_tables(results: Results) -> str:
-    parts = [workload_table(results, rows) for rows in (summary_rows, cluster_rows, detail_rows)]
+    parts = [workload_table(results, rows) for rows in (summary_rows, cluster_rows, redis_rows, detail_rows)]
     if results.disk:
         parts.append("The disk alone: {} MB/s into a new file, {} MB/s over an old one.".format(*results.disk))
     return "\n\n".join(filter(None, parts))
 
 
 def rate_rows(results: Results, workload: str) -> list[Row]:
-    return [row for rows in (summary_rows, cluster_rows, detail_rows) for row in rows(results, workload)]
+    return [row for rows in (summary_rows, cluster_rows, redis_rows, detail_rows) for row in rows(results, workload)]
 
 
 def summary_rows(results: Results, workload: str) -> list[Row]:
@@ -98,6 +98,18 @@ def cluster_rows(results: Results, workload: str) -> list[Row]:
         "baseline p99, three / one": Ratio("baseline-3", ("baseline",), "p99_us"),
     }
     return [row] if {"holdfast-3", "baseline-3"} & set(best) else []
+
+
+def redis_rows(results: Results, workload: str) -> list[Row]:
+    best = results.workloads[workload]
+    row: Row = {
+        "workload": title(workload),
+        "over Valkey, messages/s": rate(best, "holdfast-redis"),
+        "p99, ms": p99(best, "holdfast-redis"),
+        "it / Holdfast on its own disk": Ratio("holdfast-redis", ("holdfast",)),
+        "it / Valkey's own stream": Ratio("holdfast-redis", ("valkey",)),
+    }
+    return [row] if "holdfast-redis" in best else []
 
 
 def title(workload: str) -> str:

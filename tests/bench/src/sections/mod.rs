@@ -44,7 +44,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 63] = [
+pub(crate) const SECTIONS: [(&str, Section); 64] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -72,6 +72,7 @@ pub(crate) const SECTIONS: [(&str, Section); 63] = [
     ("aging", aging::run),
     ("polls", polls::run),
     ("recovery", recovery::run),
+    ("restart by depth", recovery::by_depth),
     ("backups in S3", backup_s3::run),
     ("incremental backups", backup_s3::incremental),
     ("restores", restores::run),

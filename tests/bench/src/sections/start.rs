@@ -5,10 +5,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use harness::Server;
+use harness::cluster::Trio;
 
 use crate::Bench;
+use crate::bar::Bar;
 use crate::report::{Report, median};
 use crate::server::Readings;
+
+const THREE_NODES: Bar = Bar::bound(90.0, "MiB");
 
 /// Measures the start with an empty directory, and the memory after it.
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
@@ -25,6 +29,15 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
     report.line(
         "resident memory of an idle server",
         format!("{:.1} MB", median(resident)),
+    );
+    let trio = Trio::form_from(&bench.signed(), |_, launch| launch)?;
+    let bytes = trio.nodes.iter().map(settled_bytes).sum::<Result<u64>>()?;
+    let mebibytes = bytes as f64 / f64::from(1 << 20);
+    report.bar(
+        "resident memory of three idle nodes, each counted with its pages of the binary",
+        format!("{mebibytes:.0} MiB"),
+        mebibytes,
+        &THREE_NODES,
     );
     Ok(())
 }
