@@ -28,9 +28,9 @@ fn a_node_that_was_away_gets_shared_contents_with_the_state_and_can_back_them_up
     ])?;
     trio.nodes[2].stop()?;
     let mut topic = create_topic(&trio.nodes[0], QUEUES)?;
-    // The log keeps 1,024 entries before its last snapshot for a follower.
+    // The log keeps 1,024 entries before its last snapshot for a follower. Bodies are long beside the state, so snapshots are frequent.
     for number in 0..1_500 {
-        topic.call(&format!("Publish&Message={number:x<2000}"))?;
+        topic.call(&format!("Publish&Message={number:x<8000}"))?;
     }
     // A leader also keeps the entries that it is still trying to send, so the follower takes over.
     let leader = trio.leader()?;
