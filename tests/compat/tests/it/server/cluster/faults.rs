@@ -178,7 +178,7 @@ fn a_node_that_lost_its_disk_gets_the_whole_state() -> Result<()> {
     fs::remove_dir_all(trio.nodes[lost].data_dir())?;
     let leader = trio.leader()?;
     let mut sqs = trio.nodes[leader].sqs();
-    let text = "x".repeat(500);
+    let text = "x".repeat(2_000);
     for number in 0..SENT {
         let input = json!({ "QueueUrl": QUEUE, "MessageBody": format!("{number} {text}") });
         patiently(&mut sqs, "SendMessage", input)?;

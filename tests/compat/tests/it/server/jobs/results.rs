@@ -51,7 +51,7 @@ fn a_wait_through_a_follower_outlives_the_leader_and_a_snapshot_brings_outputs()
     // More entries than stay in the log behind a snapshot.
     let leader = trio.leader()?;
     let mut sqs = trio.nodes[leader].sqs();
-    let filler = json!({ "QueueUrl": "next", "MessageBody": "x".repeat(500) });
+    let filler = json!({ "QueueUrl": "next", "MessageBody": "x".repeat(4_000) });
     for _ in 0..1_300 {
         patiently(&mut sqs, "SendMessage", filler.clone())?;
     }
