@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compiles a crate of the workspace with Clippy, which is rustc with more lints, so that one pass both lints and builds.
+# Compiles a crate of the workspace with Clippy, which is rustc with more lints, and then lints its documentation.
 # It needs bash: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_cluster-sim.
 
 # Cargo compiles a crate's tests as it does the crate, but optimizing them takes longer than running them. The exceptions are the
@@ -17,4 +17,17 @@ if [[ -n ${HOLDFAST_FIRST_BUILD:-} ]]; then
     set -- "${@/#incremental=*/codegen-units=1}"
 fi
 
-exec clippy-driver "$@"
+# Cargo also calls the wrapper to ask about the compiler, and then names no crate.
+if [[ -z ${CARGO_CRATE_NAME:-} || " $* " == *" --test "* ]]; then
+    exec clippy-driver "$@"
+fi
+clippy-driver "$@" || exit
+
+# Rustdoc's lints, such as broken links, run here because `cargo doc` would first check every dependency again.
+# `--check` writes no pages. It is unstable, but rust-toolchain.toml pins the version.
+arguments=()
+for argument in "${@:2}"; do
+    [[ $argument == --emit=* ]] || arguments+=("$argument")
+done
+RUSTC_BOOTSTRAP=1 exec rustdoc -Z unstable-options --check --document-private-items \
+    --allow rustdoc::private_intra_doc_links "${arguments[@]}"

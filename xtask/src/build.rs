@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
-use crate::tools::{cargo, root, run, target_dir};
+use crate::tools::{cargo, root, target_dir};
 
 /// The packages that the first tier does not build: they bring the AWS SDKs and criterion, or take long to compile.
 pub(crate) const LATER_PACKAGES: [&str; 4] = ["bench", "chaos", "cluster-sim", "compat"];
@@ -67,8 +67,8 @@ impl<'a> Scope<'a> {
 /// The warning count and compile times of a successful build.
 #[derive(Debug)]
 pub(crate) struct BuildReport {
-    /// Number of distinct rustc and Clippy warnings. Cargo replays the warnings of crates that it did not have to
-    /// recompile.
+    /// Number of distinct warnings of rustc, Clippy and rustdoc. Cargo replays the warnings of crates that it did not
+    /// have to recompile.
     pub(crate) warnings: usize,
     /// Compile time of each crate that was compiled, including its tests.
     pub(crate) times: Vec<(String, Duration)>,
@@ -102,21 +102,6 @@ pub(crate) fn in_scope(scope: Scope<'_>) -> Result<BuildReport> {
         warnings: count_warnings(&mut command)?,
         times: crate_times(&take_timings()?),
     })
-}
-
-/// Lints the documentation of the first tier's crates and their private items, and fails on a broken link or any other
-/// warning of rustdoc. Writes no pages: see `rustdoc-wrapper.sh`.
-pub(crate) fn check_documentation() -> Result<()> {
-    let mut command = cargo();
-    command.args(["doc", "--no-deps", "--document-private-items", "--keep-going"]);
-    command.args(Scope::FirstTier.arguments());
-    command.env("RUSTDOC", root().join("xtask/rustdoc-wrapper.sh"));
-    // Private items are documented too, so links to private items resolve.
-    command.env(
-        "RUSTDOCFLAGS",
-        "--deny warnings --allow rustdoc::private_intra_doc_links",
-    );
-    run(&mut command)
 }
 
 /// Runs a cargo command that compiles, prints each diagnostic once, and returns the number of distinct diagnostics.

@@ -16,7 +16,7 @@ use super::steps::Steps;
 use super::tier::Tier;
 use super::toolset::Toolset;
 use super::{changed, first, timings};
-use crate::build::{self, Scope};
+use crate::build::Scope;
 use crate::clients::Variables;
 use crate::install::allow_system_changes;
 use crate::step::ElapsedTime;
@@ -119,7 +119,6 @@ impl Run {
 
         if has_doctests {
             self.steps.test("doctests", first::run_doctests);
-            self.steps.step("rustdoc", build::check_documentation);
         }
 
         self.assignment = self.steps.step("tiers", || assignment::read(&runner))?;
