@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use anyhow::{Context, Result, ensure};
-use harness::{Launch, Reply, Scratch, Server, Shell, Stub, in_parallel, poll};
-use serde_json::json;
+use harness::{Launch, Reply, Scratch, Server, Stub, in_parallel, poll};
+use serde_json::{Value, json};
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
@@ -101,26 +101,25 @@ impl Backlog {
             .as_str()
             .context("no queue")?
             .to_owned();
-        Shell::of(&server).done(&format!("queue pause {queue}"))?;
+        let backlog = Self { server, queue };
+        backlog.pause()?;
 
         in_parallel(&(0..PUBLISHERS).collect::<Vec<_>>(), |first| {
-            let mut client = Client::connect(&server)?;
+            let mut client = Client::connect(&backlog.server)?;
             let mut numbers = (*first..messages).step_by(PUBLISHERS as usize);
             numbers.try_for_each(|number| client.rest("POST /publish/events", &json!(number)).map(drop))
         })?;
-        Ok(Self { server, queue })
+        Ok(backlog)
     }
 
     fn resume(&self) -> Result<()> {
-        Shell::of(&self.server)
-            .done(&format!("queue resume {}", self.queue))
-            .map(drop)
+        let path = format!("/queues/000000000000/{}/resume", self.queue);
+        self.server.admin().post(&path, Value::Null).map(drop)
     }
 
     fn pause(&self) -> Result<()> {
-        Shell::of(&self.server)
-            .done(&format!("queue pause {}", self.queue))
-            .map(drop)
+        let path = format!("/queues/000000000000/{}/pause", self.queue);
+        self.server.admin().post(&path, Value::Null).map(drop)
     }
 
     /// Fails if the queue is empty, because a rate was then limited by the backlog.
