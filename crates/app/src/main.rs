@@ -42,14 +42,15 @@ fn command() -> Command {
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
-    match arguments
+    let code = match arguments
         .first()
         .and_then(|program| Path::new(program).file_stem())
     {
         Some(name) if name == "tmq" => cli::tmq::run(arguments, run),
         Some(name) if name == "aws" || name == "awslocal" => cli::aws::run(arguments),
         Some(_) | None => run(arguments),
-    }
+    };
+    cli::final_exit_code(code)
 }
 
 fn run(arguments: Vec<OsString>) -> ExitCode {

@@ -164,3 +164,20 @@ fn a_directory_that_is_not_there_is_not_made() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_report_that_cannot_be_written_is_a_failure() -> Result<()> {
+    let mut server = Server::dev()?;
+    server.kill()?;
+    let directory = server.data_dir();
+    ends_with(0, "verify", &directory, &[])?;
+
+    let full = fs::OpenOptions::new().write(true).open("/dev/full")?;
+    let mut verify = harness::holdfast()?;
+    let output = verify.arg("verify").arg(&directory).stdout(full).output()?;
+
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(text(&output.stderr).matches("cannot write the output").count(), 1);
+    Ok(())
+}

@@ -35,7 +35,7 @@ pub use self::restore::{SavedAccount, SavedQueues, account_arguments, restore_ac
 pub use self::saved_subscription::SavedSubscription;
 pub use self::seal_keys::seal_keys_of_server;
 use crate::connection::session::confirm;
-use crate::display::output::{print, print_line, text_or_json};
+use crate::display::output::{print, print_part, text_or_json};
 use crate::display::quantity::size;
 use crate::display::table::Table;
 use crate::invocation::dry_run;
@@ -140,18 +140,21 @@ fn list(location: &Location, as_json: bool) -> Result<ExitCode, Failure> {
             Err(error) => json!({ "id": id, "error": error.to_string() }),
         });
         let items: Vec<_> = items.collect();
-        print_line(json!({ "schema": "holdfast.backup.list/v1", "backups": items }));
+        crate::say!(
+            "{}",
+            json!({ "schema": "holdfast.backup.list/v1", "backups": items })
+        );
     } else {
         let rows: Vec<_> = backups.iter().map(|(id, manifest)| row(id, manifest)).collect();
         let table = Table::new(["ID", "BODIES", "BYTES", "STORED", "ENTRY", "SERVER"], &rows);
-        print(table.optional(&["BODIES", "STORED", "BYTES", "ENTRY"]).text());
+        print_part(table.optional(&["BODIES", "STORED", "BYTES", "ENTRY"]).text());
         for (id, manifest) in &backups {
             if let Some(left_out) = manifest.as_ref().ok().and_then(Manifest::left_out_text) {
-                print_line(format_args!("backup {id} leaves out {left_out}"));
+                crate::say!("backup {id} leaves out {left_out}");
             }
             let seal_keys = manifest.as_ref().map(Manifest::seal_keys).unwrap_or_default();
             if !seal_keys.is_empty() {
-                print_line(format_args!("backup {id} needs {}", seal_keys_text(&seal_keys)));
+                crate::say!("backup {id} needs {}", seal_keys_text(&seal_keys));
             }
         }
     }

@@ -49,9 +49,12 @@ pub(crate) fn print(files: &[PathBuf], as_json: bool) -> Result<(), Failure> {
     let comparison = Comparison::new(&a, &b)?;
 
     if as_json {
-        output::print_line(serde_json::to_string(&comparison).expect("plain values always encode"));
+        crate::say!(
+            "{}",
+            serde_json::to_string(&comparison).expect("plain values always encode")
+        );
     } else {
-        output::print(comparison.table());
+        output::print_part(comparison.table());
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ use self::arguments::Arguments;
 use self::report::Report;
 use self::scenario::Scenario;
 use self::target::Target;
-use crate::display::output::{self, print_line};
+use crate::display::output;
 use crate::invocation::failure::Failure;
 
 const AFTER_HELP: &str = "\
@@ -101,9 +101,9 @@ fn perform(arguments: &Arguments, is_optimized: bool) -> Result<(), Failure> {
 
 fn print(report: &Report, as_json: bool) {
     if as_json {
-        print_line(report.json());
+        crate::say!("{}", report.json());
     } else {
-        output::print(text::report(report));
+        output::print_part(text::report(report));
     }
 }
 

@@ -251,7 +251,7 @@ pub(crate) fn tolerate_unavailable<T>(
 ) -> Result<Option<T>, Failure> {
     match answer {
         Err(failure) if failure.kind == Kind::Unavailable => {
-            failure.report(as_json);
+            let _ = failure.report(as_json);
             Ok(None)
         }
         answered => answered.map(Some),

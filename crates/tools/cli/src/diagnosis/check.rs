@@ -12,7 +12,6 @@ use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe::{self, Readiness};
 use crate::connection::session::{Account, Session, SessionOptions};
-use crate::display::output::print_line;
 use crate::display::quantity::bytes;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
@@ -126,7 +125,7 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     }
 
     let verdict = arguments.verdict();
-    print_line(verdict.written(arguments.format));
+    crate::say!("{}", verdict.written(arguments.format));
     ExitCode::from(verdict.status.code())
 }
 

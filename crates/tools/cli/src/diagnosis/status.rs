@@ -15,7 +15,7 @@ use crate::connection::probe::Readiness;
 use crate::connection::queue_page::QueuePage;
 use crate::connection::request::Answer;
 use crate::diagnosis::findings::Diagnosis;
-use crate::display::output::{or_dash, print};
+use crate::display::output::{or_dash, print_part};
 use crate::display::table::Table;
 use crate::invocation::failure::{Failure, Kind};
 use crate::operations::partition;
@@ -76,7 +76,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     let page = page.map_err(|mut failure| {
         // Print the status and the findings anyway, because they may explain why the queues cannot be listed.
         if !arguments.access.json {
-            print(server_lines(&ready) + "\n" + &found.lines(usize::MAX));
+            print_part(server_lines(&ready) + "\n" + &found.lines(usize::MAX));
         }
         if let Some(reason) = &ready.reason {
             failure.cause = format!(

@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
@@ -14,6 +15,23 @@ use crate::display::terminal::escape_lines;
 
 /// ANSI escape sequence that moves the cursor to the top left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
+
+/// Whether a write to standard output has failed for another reason than a closed pipe.
+static HAS_LOST_OUTPUT: AtomicBool = AtomicBool::new(false);
+
+/// Returns the exit code of the process. A command that lost part of its output has failed.
+pub fn final_exit_code(code: ExitCode) -> ExitCode {
+    if code == ExitCode::SUCCESS && HAS_LOST_OUTPUT.load(Ordering::Relaxed) {
+        ExitCode::FAILURE
+    } else {
+        code
+    }
+}
+
+/// Writes text to standard output for a command that goes on. [`final_exit_code`] accounts for a write error.
+pub fn print_part(text: impl fmt::Display) {
+    let _ = print_on(text);
+}
 
 /// Writes text to standard output, and returns the exit code for a finished command.
 ///
@@ -38,7 +56,9 @@ fn print_after(command: &str, text: impl fmt::Display) -> ControlFlow<ExitCode> 
         Ok(()) => ControlFlow::Continue(()),
         Err(error) if error.kind() == ErrorKind::BrokenPipe => ControlFlow::Break(ExitCode::SUCCESS),
         Err(error) => {
-            complain(format_args!("error: cannot write the output: {error}"));
+            if !HAS_LOST_OUTPUT.swap(true, Ordering::Relaxed) {
+                complain(format_args!("error: cannot write the output: {error}"));
+            }
             ControlFlow::Break(ExitCode::FAILURE)
         }
     }
@@ -100,7 +120,7 @@ pub fn complain(text: impl fmt::Display) {
 /// Writes a formatted line to standard output. Unlike `println!`, it does not panic if the pipe is closed.
 #[macro_export]
 macro_rules! say {
-    ($($text:tt)*) => {{
-        $crate::print_line(format_args!($($text)*));
-    }};
+    ($($text:tt)*) => {
+        $crate::print_part(format_args!("{}\n", format_args!($($text)*)))
+    };
 }

@@ -12,7 +12,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use crate::connection::operator::{OperatorOptions, with_schema};
 use crate::connection::request::Answer;
 use crate::connection::session::{Account, confirm};
-use crate::display::output::{counted, print};
+use crate::display::output::{counted, print_part};
 use crate::display::table::table;
 use crate::invocation::failure::{Failure, Kind, finish};
 use crate::invocation::queue_arg::queue_name;
@@ -181,7 +181,7 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         return Ok(shown);
     }
 
-    print(shown);
+    print_part(shown);
     let what = format!("cannot {name} {}", counted(count, "message"));
     let hint = format!(
         "list the remaining messages: holdfast peek {}",

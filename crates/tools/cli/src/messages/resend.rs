@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::connection::operator::with_schema;
 use crate::connection::request::Answer;
-use crate::display::output::print;
+use crate::display::output::print_part;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
 use crate::messages::attribute;
@@ -115,7 +115,7 @@ impl Edits {
             return Ok(shown);
         };
 
-        print(shown);
+        print_part(shown);
         let what = "the copy was sent, but deleting the original failed";
         Err(Failure::new(
             Kind::Partial,
