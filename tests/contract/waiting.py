@@ -2,14 +2,11 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 LIMIT_SECONDS = 45
 
 
-def wait_for(what: str, condition: Callable[[], T]) -> T:
+def wait_for[T](what: str, condition: Callable[[], T]) -> T:
     """Returns the first true value of `condition`."""
     deadline, pause = time.monotonic() + LIMIT_SECONDS, 0.01
     while not (value := condition()):

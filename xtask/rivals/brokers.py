@@ -47,7 +47,7 @@ class Holdfast(Sqs):
         tls = ("--tls-cert", self.certificate.chain, "--tls-key", self.certificate.key) if self.certificate else ()
 
         links = [f"127.0.0.1:{free_port()}" for _ in self.ports]
-        for port, link in zip(self.ports, links):
+        for port, link in zip(self.ports, links, strict=False):
             cluster = {"LISTEN": link, "ADVERTISE": link, "SEEDS": ",".join(links), "SECRET": secret} if self.nodes > 1 else {}
             self.spawn(
                 *(*self.wrapper, self.binary, "serve", "--config", config, *self.flags, *tls),
@@ -86,7 +86,7 @@ class Nats(Peer):
         links = [f"127.0.0.1:{free_port()}" for _ in self.ports]
         tls = 'tls {{ cert_file: "{}", key_file: "{}" }}'.format(*self.certificate) if self.certificate else ""
         routes = ", ".join(f'"nats://{link}"' for link in links)
-        for port, link in zip(self.ports, links):
+        for port, link in zip(self.ports, links, strict=False):
             store = f'jetstream {{ store_dir: "{self.folder}/{port}", sync_interval: always }}'
             cluster = f'cluster {{ name: c, listen: "{link}", routes: [{routes}] }}' if self.nodes > 1 else ""
             config = self.folder / f"{port}.conf"

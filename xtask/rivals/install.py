@@ -24,7 +24,7 @@ def install() -> None:
     if not (HOME / "conda/bin/postgres").exists():
         from_conda("conda", "rabbitmq-server", "valkey-server", "postgresql")
     if not (HOME / "node/bin/node").exists():
-        from_conda("node", "nodejs>=22")
+        from_conda("node", "nodejs>=26")
     if not (HOME / "npm/node_modules/fauxqs").exists():
         step("npm", "install", "--silent", "--no-audit", "--ignore-scripts", "--prefix", HOME / "npm", FAUXQS)
     if not any(HOME.glob("elasticmq/lib/elasticmq-server*")):

@@ -39,13 +39,13 @@ def count_instructions(binary: Path, baseline: Path | None, pattern: str, data: 
     counts = counts_of(binary, workloads, data, profiles)
     rows = [
         {"workload": f"`{workload.name}`", "messages": f"{count.messages:,}", "instructions/message": f"{count.per_message:,.0f}"}
-        for workload, count in zip(workloads, counts)
+        for workload, count in zip(workloads, counts, strict=False)
     ]
 
     versions = output(binary, "--version")
     if baseline:
         versions += f" beside {output(baseline, '--version')} (the baseline)"
-        for row, count, old in zip(rows, counts, counts_of(baseline, workloads, data, profiles and profiles / "baseline")):
+        for row, count, old in zip(rows, counts, counts_of(baseline, workloads, data, profiles and profiles / "baseline"), strict=False):
             ratio = count.per_message / old.per_message
             row.update(baseline=f"{old.per_message:,.0f}", ratio=f"{ratio:.4f}", floor=f"<= {RATIO_MAX}")
             row.update(reached="floor" if ratio <= RATIO_MAX else "no")

@@ -125,6 +125,6 @@ def unbroken_table(results: Results) -> str:
         for field, unit in {"per_s": "messages/s", "p99_us": "p99, ms", "p999_us": "p99.9, ms"}.items():
             values = [window[field] for window in run["windows"]]
             cells = [f"{value:,}" if field == "per_s" else milliseconds(value) for value in (*values, run[field])]
-            for row, cell in zip(rows, [*cells, f"{values[-1] / values[0]:.2f}" if values[0] else ""]):
+            for row, cell in zip(rows, [*cells, f"{values[-1] / values[0]:.2f}" if values[0] else ""], strict=False):
                 row[f"{name}, {unit}"] = cell
     return table(rows)

@@ -163,7 +163,7 @@ def backlog_comparison(options: argparse.Namespace, peers: list[Peer]) -> Compar
         return Comparison("backlog", peers, [workload], Effort(runs=1, secs=options.windows * options.window_secs, tries=1), notes)
 
     servers = []
-    for peer, twin in zip(peers, chosen_peers(options)):
+    for peer, twin in zip(peers, chosen_peers(options), strict=False):
         twin.name += EMPTY
         servers += [peer, twin]
 

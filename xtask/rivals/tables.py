@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Union
 
 from ratio import Ratio
 from results import Medians, Results
 from workloads import WORKLOADS
 
-Row = Mapping[str, Union[str, Ratio]]
+Row = Mapping[str, str | Ratio]
 # Builds the rows of a workload. A comparison continues until the intervals of the rows' ratios are narrow enough.
 Rows = Callable[[Results, str], Sequence[Row]]
 

@@ -37,7 +37,8 @@ class Queue:
 
 class Application:
     def __init__(self) -> None:
-        self.queues = {name: Queue(account, name, share) for account, shares in zip(ACCOUNTS, SHARES) for name, share in shares.items()}
+        accounts = zip(ACCOUNTS, SHARES, strict=True)
+        self.queues = {name: Queue(account, name, share) for account, shares in accounts for name, share in shares.items()}
 
     async def create(self, client: SdkClient) -> None:
         await client.query(ACCOUNTS[0], "sns", "CreateTopic", {"Name": TOPIC_ARN.split(":")[-1]})

@@ -49,12 +49,12 @@ class Deployment:
             self.environment["HOLDFAST_CLUSTER_SECRET"] = secrets.token_hex()
 
         self.commands: list[Sequence[object]] = []
-        for node, (port, control_port, link) in enumerate(zip(self.ports, self.control_ports, links)):
+        for node, (port, control_port, link) in enumerate(zip(self.ports, self.control_ports, links, strict=False)):
             own = ["--port", port, "--control-port", control_port, "--data-dir", folder / f"node-{node}"]
             self.commands.append([*shared, *own, *(["--cluster-listen", link] if nodes > 1 else [])])
 
     def start(self) -> None:
-        for command, log in zip(self.commands, self.logs):
+        for command, log in zip(self.commands, self.logs, strict=False):
             with log.open("ab") as output:
                 words = [str(word) for word in command]
                 self.processes.append(subprocess.Popen(words, env=self.environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output))

@@ -82,7 +82,7 @@ class Traffic:
 
         try:
             await asyncio.wait_for(asyncio.gather(*tasks), PHASE_SECONDS_MAX)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             backlog = {queue.name: queue.backlog for queue in queues if queue.backlog}
             raise TrainingError(f"{phase.name} has not ended after {PHASE_SECONDS_MAX} s; backlog: {backlog}") from None
         except (OSError, asyncio.IncompleteReadError) as error:

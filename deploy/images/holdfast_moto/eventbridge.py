@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import logging
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from moto.core.utils import utcnow
@@ -70,7 +70,7 @@ def send_through_moto(rule: Any, target: dict[str, Any], event: dict[str, Any], 
 def as_delivered(event: dict[str, Any]) -> dict[str, Any]:
     time = event["time"]
     if isinstance(time, (int, float)):
-        time = datetime.fromtimestamp(time, timezone.utc)
+        time = datetime.fromtimestamp(time, UTC)
     return {**without_ingestion_time(event), "time": f"{time:%Y-%m-%dT%H:%M:%SZ}" if isinstance(time, datetime) else time}
 
 

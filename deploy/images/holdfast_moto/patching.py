@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 # One line for each part that could not be replaced. The launcher does not start unless this is empty.
 missing: list[str] = []

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from time import time_ns
 from typing import Any
 from urllib.parse import parse_qs, quote_plus
@@ -55,7 +55,7 @@ class Change:
     etag: str | None = None
     sequencer: str = field(default_factory=lambda: f"{next(sequence):018X}")
     request_id: str = field(default_factory=lambda: new_request_id())
-    time: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    time: datetime = field(default_factory=lambda: datetime.now(UTC))
 
 
 held: ContextVar[list[Change] | None] = ContextVar("held", default=None)
@@ -139,7 +139,7 @@ def invoke(account: str, function: str, body: str) -> None:
 
 
 def send_test_event(bucket: Any, target: str) -> None:
-    time = timestamp(datetime.now(timezone.utc))
+    time = timestamp(datetime.now(UTC))
     event = {"Service": "Amazon S3", "Event": "s3:TestEvent", "Time": time, "Bucket": bucket.name}
     with delivery(bucket.arn, target):
         send(target, to_json({**event, "RequestId": new_request_id(), "HostId": uuid4().hex}), SUBJECT)

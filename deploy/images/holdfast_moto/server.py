@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from contextvars import ContextVar
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 from urllib.parse import urlencode
@@ -101,7 +101,7 @@ class Scope:
             return f"http://{authority}/{self.account}/{name}"
 
     def _post(self, service: str, headers: dict[str, str], body: str) -> tuple[int, bytes]:
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         # The preset checks no signature: it reads the account from the key, and the region from the scope.
         credential = f"{self.account}/{now:%Y%m%d}/{self.region}/{service}/aws4_request"
         headers["Authorization"] = f"AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders=host;x-amz-date, Signature={'0' * 64}"

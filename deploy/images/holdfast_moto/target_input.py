@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from .deliveries import to_json
@@ -22,7 +22,7 @@ def target_input(target: dict[str, Any], event: dict[str, Any], rule_name: str, 
         reserved = {
             "aws.events.rule-arn": rule_arn,
             "aws.events.rule-name": rule_name,
-            "aws.events.event.ingestion-time": f"{datetime.now(timezone.utc):%Y-%m-%dT%H:%M:%SZ}",
+            "aws.events.event.ingestion-time": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
             "aws.events.event": {name: value for name, value in event.items() if name != "detail"},
             "aws.events.event.json": event,
         }

@@ -17,7 +17,7 @@ import random
 import sys
 import time
 import urllib.request
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import takewhile
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -81,7 +81,7 @@ def shift_at(moment: datetime, zone: ZoneInfo) -> timedelta:
 
 
 def changes_of(zone: ZoneInfo, year: int) -> list[datetime]:
-    start = datetime(year, 1, 1, tzinfo=timezone.utc)
+    start = datetime(year, 1, 1, tzinfo=UTC)
     moments = (start + step * HOUR / 2 for step in range(365 * 48))
     spring, autumn = (moment for moment in moments if shift_at(moment, zone))
     return [spring, autumn]
@@ -106,7 +106,7 @@ def made_up_tick(cron: str, zone: ZoneInfo, change: datetime) -> set[datetime]:
 
 
 def expected_ticks(cron: str, zone: ZoneInfo, change: datetime) -> set[datetime]:
-    ticks = (tick.astimezone(timezone.utc) for tick in CronSim(cron, (change - WINDOW).astimezone(zone)))
+    ticks = (tick.astimezone(UTC) for tick in CronSim(cron, (change - WINDOW).astimezone(zone)))
     return set(takewhile(lambda tick: tick < change + WINDOW, ticks)) | made_up_tick(cron, zone, change)
 
 

@@ -253,7 +253,7 @@ class _Writer:
 
     def split(self, size: int, count: int) -> list[int]:
         cuts = sorted(self.random.sample(range(1, size), min(count, size) - 1))
-        return [end - start for start, end in zip([0, *cuts], [*cuts, size])]
+        return [end - start for start, end in zip([0, *cuts], [*cuts, size], strict=False)]
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple, Union
+from typing import Any, NamedTuple
 
 from generated.program import DAY, DEPLOY_DAY, Op, Program, message_value, submitted_step
 
@@ -42,7 +42,7 @@ class Raised:
     source: str
 
 
-End = Union[Returned, Raised]
+End = Returned | Raised
 # The errors of a cancelled job and of a strict workflow whose path has changed.
 CANCELLED, DIVERGED = "Cancelled", "Diverged"
 # The end of a branch that the handler has cancelled.
@@ -112,7 +112,7 @@ class Finally:
     cleanup: Term
 
 
-Term = Union[Returned, Raised, Step, Wait, Sequence, Parallel, Race, Except, Finally]
+Term = Returned | Raised | Step | Wait | Sequence | Parallel | Race | Except | Finally
 
 
 def returned(value: Any) -> Returned:

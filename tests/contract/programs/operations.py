@@ -8,7 +8,7 @@ import os
 import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
@@ -25,7 +25,7 @@ ASYNC_CLIENT = AsyncClient()
 LIMITER = threading.Semaphore(1)
 SAMPLES = {
     "number": Decimal(20),
-    "time": datetime(2030, 5, 17, 12, tzinfo=timezone.utc),
+    "time": datetime(2030, 5, 17, 12, tzinfo=UTC),
     "bytes": b"\x00\xff",
     "set": {1, 2},
     "map": {1: "a"},
@@ -51,7 +51,7 @@ CLASSES.update(NEWER_CLASSES)
 
 @cache
 def async_limiter() -> asyncio.Semaphore:
-    """Creates the limiter on the handlers' loop, as Python 3.9 requires."""
+    """Returns the limiter that all async handlers share."""
     return asyncio.Semaphore(1)
 
 
@@ -183,7 +183,7 @@ class PlainRun(Run):
     def start(self, threads: ThreadPoolExecutor, ops: list[Op], ending: str) -> list[Future[Any]]:
         """Starts the branches. One that submits a job needs the handler's context, so that the submission is recorded."""
         contexts = [contextvars.copy_context() if "'submit'" in repr(each) else contextvars.Context() for each in ops]
-        return [threads.submit(context.run, self.perform, each, ending) for context, each in zip(contexts, ops)]
+        return [threads.submit(context.run, self.perform, each, ending) for context, each in zip(contexts, ops, strict=False)]
 
     def race(self, op: Op, ending: str) -> list[Any]:
         threads = ThreadPoolExecutor(len(op["race"]))

@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar, Unpack
 from urllib.parse import quote, urlencode
 
 from .._values.options import Duration, Name, normalize, seconds, text, whole_seconds
@@ -27,9 +27,6 @@ from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from .wire.credentials import Given
 from .wire.endpoint import Endpoint, Request, path_of, refusal
 from .wire.transport import AsyncTransport, BlockingTransport, Transport
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 log = logging.getLogger("holdfast")
 
@@ -388,7 +385,7 @@ class AsyncClient:
             entries[0][0].error = error
             return
 
-        for (submission, _), result in zip(entries, results):
+        for (submission, _), result in zip(entries, results, strict=False):
             submission.job = result.get("job")
             submission.error = refusal(result["status"], result["error"]) if "error" in result else None
 

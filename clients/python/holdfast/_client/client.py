@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar, Unpack
 
 from .._values.options import Duration, Name
 from .async_client import AsyncClient
@@ -12,9 +12,6 @@ from .errors import BatchError, HoldfastError
 from .handle import AsyncJobHandle, JobHandle
 from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from .wire.transport import BlockingTransport, run_now
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["Client", "HoldfastError"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from .._values.plain import encode
@@ -77,7 +77,7 @@ def _timestamp(text: str) -> float:
         moment = datetime.fromisoformat(re.sub("[Zz]$", "+00:00", text))
     except ValueError:  # Databases accept more time formats, such as zone names. For such a format, use only the date.
         moment = datetime.fromisoformat(text[:10])
-    return moment.replace(tzinfo=moment.tzinfo or timezone.utc).timestamp()
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
 
 
 def _is_near(run_at: Any) -> bool:

@@ -5,12 +5,10 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def as_context_manager(middleware: Callable[[T], Any]) -> Callable[[T], Any]:
+def as_context_manager[T](middleware: Callable[[T], Any]) -> Callable[[T], Any]:
     if inspect.isgeneratorfunction(middleware):
         return contextmanager(middleware)
     if inspect.isasyncgenfunction(middleware):
@@ -20,7 +18,7 @@ def as_context_manager(middleware: Callable[[T], Any]) -> Callable[[T], Any]:
     return middleware
 
 
-async def enter(stack: AsyncExitStack, middleware: Iterable[Callable[[T], Any]], subject: T) -> None:
+async def enter[T](stack: AsyncExitStack, middleware: Iterable[Callable[[T], Any]], subject: T) -> None:
     for layer in middleware:
         manager = layer(subject)
         if hasattr(manager, "__enter__"):

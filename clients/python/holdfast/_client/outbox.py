@@ -5,8 +5,8 @@ from __future__ import annotations
 import copy
 import re
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from datetime import UTC, datetime, timedelta
+from typing import Any, Unpack
 
 from .._values.options import Name
 from .._values.plain import encode
@@ -14,9 +14,6 @@ from . import job_rules
 from . import tracing as _tracing
 from .drivers import Driver, is_django_loaded
 from .submission import JobOptions, NewJob, Submission
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 TABLE = "holdfast_outbox"
 _TABLE_NAME = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)?", re.ASCII)
@@ -104,7 +101,7 @@ def _row(submission: Submission, is_traced: bool) -> dict[str, Any]:
     row["payload_version"] = given.get("payload_version", 1)
 
     if given.get("delay_seconds"):
-        row["run_at"] = (datetime.now(timezone.utc) + timedelta(seconds=given["delay_seconds"])).isoformat()
+        row["run_at"] = (datetime.now(UTC) + timedelta(seconds=given["delay_seconds"])).isoformat()
     elif "run_at" in given:
         row["run_at"] = given["run_at"]
 

@@ -6,15 +6,12 @@ import copy
 import secrets
 from collections.abc import Callable, Mapping
 from datetime import datetime, tzinfo
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict, Unpack
 
 from .._values.options import Duration, Name, normalize, text
 from .._values.plain import plain
 from .._values.recorded import Reading, read
 from .errors import HoldfastError
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 class Backoff(TypedDict, total=False):

@@ -128,7 +128,7 @@ def _finding(parser: argparse.ArgumentParser, module_name: str, remedy: str = "r
 def _serve_only(worker: Worker, queues: list[str]) -> None:
     if others := [queue for queue in queues if queue not in worker._queues]:
         log.warning("serving %s, though the worker's own queues are %s", ", ".join(others), ", ".join(worker._queues))
-    if weights := dict(zip(worker._queues, worker._options["weights"] or ())):
+    if weights := dict(zip(worker._queues, worker._options["weights"] or (), strict=False)):
         worker._options["weights"] = [weights.get(queue, 1) for queue in queues]
     worker._queues = queues
 

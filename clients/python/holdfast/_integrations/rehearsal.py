@@ -15,7 +15,6 @@ from .._client.async_client import AsyncClient
 from .._client.errors import HoldfastError
 from .._client.submission import NewJob
 from .._client.wire.transport import run_now
-from .._replay.branches.activity import track_tasks
 from .._replay.history import OTHER_PARTS_MAX, Part
 from .._replay.job import Job, is_async
 from .._replay.mode import ASYNC, BLOCKING
@@ -110,7 +109,6 @@ class Rehearsal:
         """Returns the handler's value, and whether a step of a workflow is to be retried."""
 
         async def on_loop() -> Any:
-            track_tasks(asyncio.get_running_loop())
             return await deliver(job, ASYNC, handler)
 
         try:

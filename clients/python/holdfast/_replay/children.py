@@ -236,7 +236,7 @@ class Children:
         job = self._job
         entries = []
         prepared = await job._prepare([(self._queue_of(place), child) for place, child in children.items()]) if children else []
-        for (place, child), fields in zip(children.items(), prepared):
+        for (place, child), fields in zip(children.items(), prepared, strict=False):
             name = self._names[place]
             is_random = not child._has_own_id and fields["id"] == child.id
             entry: dict[str, Any] = {"name": name, "job": fields}

@@ -7,11 +7,10 @@ import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextvars import Context
-from typing import Optional
 
 from .._values.endings import Stopped
 
-Request = Optional[Callable[[], Awaitable[None]]]
+Request = Callable[[], Awaitable[None]] | None
 
 
 class Mailbox:

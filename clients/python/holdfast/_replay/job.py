@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Unpack
 
 from .._client.errors import HoldfastError
 from .._client.submission import JobOptions, NewJob
@@ -25,9 +25,6 @@ from .mode import Mode
 from .rules import STEP_STATE_LEVEL, TASK
 from .step_states import StepStates
 from .steps import Steps
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _Tell = Callable[..., Awaitable[dict[str, Any]]]
 

@@ -674,7 +674,7 @@ class Run:
                 self._fail(call, blame(error, Blame(call.name)))
         else:
             with self._lock:
-                for call, part in zip(calls, parts):
+                for call, part in zip(calls, parts, strict=False):
                     if call.has_left:
                         self._calls.discard(call)
                         self.history.pass_by(call.name)

@@ -11,13 +11,13 @@ import base64
 import dataclasses
 import inspect
 import json
-import re
 import sys
 import types
+from annotationlib import Format, get_annotations
 from collections import Counter, OrderedDict, abc, deque
 from contextlib import suppress
 from contextvars import ContextVar
-from datetime import date, datetime, time, timedelta
+from datetime import date, time, timedelta
 from enum import Enum
 from functools import lru_cache
 from typing import Annotated, Any, ForwardRef, Literal, Union, get_args, get_origin
@@ -27,7 +27,6 @@ from .references import JobReference
 from .sets import ordered, type_of
 
 UNCONVERTED = (str, int, float, bool, Any, inspect.Parameter.empty, dict, list, object, None, type(None))
-_UNIONS = (Union, getattr(types, "UnionType", Union))
 _QUALIFIERS = ("Required", "NotRequired", "ReadOnly", "Final")
 _COLLECTIONS: dict[Any, Any] = {
     **dict.fromkeys((list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable), list),
@@ -55,7 +54,7 @@ def restore(data: Any, hint: Any, module: str, path: str) -> Any:
 
     origin = get_origin(hint) or hint
     arguments = get_args(hint)
-    if origin in _UNIONS:
+    if origin is Union:
         return _union(data, [resolve(member, module) for member in arguments], module, path)
     if origin is Literal:
         return next((each for each in arguments if isinstance(each, Enum) and each.value == data), data)
@@ -70,6 +69,11 @@ def restore(data: Any, hint: Any, module: str, path: str) -> Any:
         if not _may_be_newer(data, origin):
             return data
         raise Mismatch(f"{path} is not a valid {origin.__name__}: {error}") from error
+
+
+def annotations_of(owner: Any) -> dict[str, Any]:
+    """Returns the annotations of a function or class, in which a name that is not defined is a `ForwardRef`."""
+    return get_annotations(owner, format=Format.FORWARDREF)
 
 
 def resolve(hint: Any, module: str) -> Any:
@@ -98,7 +102,7 @@ def resolve(hint: Any, module: str) -> Any:
 
 
 class _Unions(ast.NodeTransformer):
-    """Rewrites `A | B`, which Python 3.9 allows in a postponed annotation but cannot evaluate."""
+    """Rewrites `A | B`, which a postponed annotation allows but cannot evaluate if a member is quoted."""
 
     def visit_BinOp(self, node: ast.BinOp) -> ast.AST:
         members = ast.Tuple([self.visit(node.left), self.visit(node.right)], ast.Load())
@@ -195,10 +199,7 @@ def _scalar(data: Any, cls: Any) -> Any:
     if issubclass(cls, TEXT_TYPES):
         is_url = isinstance(data, str) and "://" in data  # A `Path` would drop a slash.
         return data if is_url or isinstance(data, (list, dict, bool)) else cls(str(data))
-    if issubclass(cls, (datetime, time)):
-        # Before Python 3.11, `fromisoformat` rejects `Z`, and accepts only fractions of three or six digits.
-        return cls.fromisoformat(re.sub(r"\.\d+", lambda fraction: fraction[0].ljust(7, "0")[:7], data).replace("Z", "+00:00"))
-    if issubclass(cls, date):
+    if issubclass(cls, (date, time)):
         return cls.fromisoformat(data)
     if issubclass(cls, timedelta):
         return cls(seconds=data)
@@ -236,5 +237,5 @@ def _dataclass(data: Any, cls: Any, path: str) -> Any:
 
 
 def _fields(data: dict[str, Any], cls: Any, path: str) -> dict[str, Any]:
-    hints = {name: (hint, base.__module__) for base in cls.__mro__[::-1] for name, hint in getattr(base, "__annotations__", {}).items()}
+    hints = {name: (hint, base.__module__) for base in cls.__mro__[::-1] for name, hint in annotations_of(base).items()}
     return {name: restore(item, *hints.get(name, (Any, "")), f"{path}.{name}") for name, item in data.items()}

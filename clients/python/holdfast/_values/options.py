@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from numbers import Real
-from typing import Any, Union
+from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from .plain import plain
 
-Duration = Union[float, timedelta]
-Name = Union[str, int, UUID]
+Duration = float | timedelta
+Name = str | int | UUID
 
 
 def normalize(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -61,7 +61,7 @@ def text(value: object, name: str) -> str:
 
 def _timestamp(value: object, name: str) -> str:
     if isinstance(value, datetime):
-        return value.astimezone(timezone.utc).isoformat()
+        return value.astimezone(UTC).isoformat()
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a datetime or RFC 3339 text, not {type(value).__name__}")
     return value

@@ -238,7 +238,7 @@ def _difference(value: Any, other: Any, path: str) -> str | None:
         value, other = fields_of(value), fields_of(other)
     if isinstance(value, Mapping) and len(value) == len(other):
         places = (_difference(key, other_key, f"a key of {path}") or _difference(item, other_item, f"{path}.{key}")
-                  for (key, item), (other_key, other_item) in zip(value.items(), other.items()))
+                  for (key, item), (other_key, other_item) in zip(value.items(), other.items(), strict=False))
     elif isinstance(value, (list, tuple, deque)) and len(value) == len(other) and getattr(value, "maxlen", None) is None:
         places = (_difference(item, other[index], f"{path}[{index}]") for index, item in enumerate(value))
     else:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+from annotationlib import Format
 from collections import deque
 from collections.abc import Callable, Mapping
 from datetime import datetime, time
@@ -14,7 +15,7 @@ from functools import cached_property, partial
 from types import FunctionType
 from typing import Any
 
-from .annotations import UNCONVERTED, Mismatch, rejects_mismatch, resolve, restore
+from .annotations import UNCONVERTED, Mismatch, annotations_of, rejects_mismatch, resolve, restore
 from .endings import Unsupported
 from .plain import SCALARS, fields_of, is_model, plain
 from .recorded import Annotation, unchanged
@@ -22,7 +23,7 @@ from .recorded import Annotation, unchanged
 
 class Signature:
     def __init__(self, function: Callable[..., Any]):
-        self._signature = inspect.signature(function)
+        self._signature = signature_of(function)
         self._module: str = getattr(inspect.unwrap(function), "__module__", "")
         parameters = self._signature.parameters.values()
         if any(each.kind in (each.POSITIONAL_ONLY, each.VAR_POSITIONAL) for each in parameters):
@@ -85,15 +86,20 @@ class Signature:
         return any(hint not in UNCONVERTED for hint in self._hints.values())
 
 
+def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    """Returns a function's signature, in which a name that is not defined yet is a `ForwardRef`."""
+    return inspect.signature(function, annotation_format=Format.FORWARDREF)
+
+
 def return_annotation(function: Callable[..., Any]) -> Annotation:
     """Returns a function that restores a result according to the return annotation of `function`."""
     while isinstance(function, partial):
         function = function.func
     if type(function) is FunctionType and not vars(function):  # Fast path: `inspect.signature` costs more than an empty step.
-        hint = function.__annotations__.get("return", Any)
+        hint = annotations_of(function).get("return", Any)
     else:
         try:
-            hint = inspect.signature(function).return_annotation
+            hint = signature_of(function).return_annotation
         except (TypeError, ValueError):  # Some built-in functions have no signature.
             hint = Any
 
@@ -104,7 +110,7 @@ def return_annotation(function: Callable[..., Any]) -> Annotation:
 
 def has_plain_result(function: Callable[..., Any]) -> bool:
     """Returns whether `function` is an undecorated function whose return annotation converts nothing."""
-    return type(function) is FunctionType and not vars(function) and function.__annotations__.get("return", Any) in UNCONVERTED
+    return type(function) is FunctionType and not vars(function) and annotations_of(function).get("return", Any) in UNCONVERTED
 
 
 def _restore_output(output: Any, hint: Any, module: str) -> Any:
@@ -120,12 +126,12 @@ def _require_same(sent: Any, arrived: Any, path: str) -> None:
     if sent is arrived:
         return
     if isinstance(sent, Mapping) and isinstance(arrived, Mapping) and len(sent) == len(arrived):
-        for (key, item), (arrived_key, arrived_item) in zip(sent.items(), arrived.items()):
+        for (key, item), (arrived_key, arrived_item) in zip(sent.items(), arrived.items(), strict=False):
             if not (isinstance(key, str) and isinstance(arrived_key, (int, float))):  # JSON writes a numeric key as a string.
                 _require_same(key, arrived_key, f"a key of {path}")
             _require_same(item, arrived_item, f"{path}.{key}")
     elif isinstance(sent, (list, tuple, deque)) and isinstance(arrived, (list, tuple, deque)) and len(sent) == len(arrived):
-        for index, (item, arrived_item) in enumerate(zip(sent, arrived)):
+        for index, (item, arrived_item) in enumerate(zip(sent, arrived, strict=False)):
             _require_same(item, arrived_item, f"{path}[{index}]")
     elif type(sent) is type(arrived) and is_model(type(sent)):
         _require_same(dict(iter(sent)), dict(iter(arrived)), path)

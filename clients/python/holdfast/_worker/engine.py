@@ -183,7 +183,7 @@ class Engine(Shared):
             return Request("POST", path_of("claims", queues[0]), encode(body), "jobs", wait_seconds, served=served)
         if settings.weights:
             # Weighted shuffle: with exponentially distributed keys, each queue comes first in proportion to its weight.
-            queues = [queue for _, queue in sorted(zip(map(random.expovariate, settings.weights), queues))]
+            queues = [queue for _, queue in sorted(zip(map(random.expovariate, settings.weights), queues, strict=False))]
         return Request("POST", "/claims", encode({**body, "queues": queues}), "jobs", wait_seconds, served=served)
 
     async def _drain(self) -> None:

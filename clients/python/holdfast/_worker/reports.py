@@ -85,7 +85,7 @@ class Reports:
                 self._unbatched_until = time.monotonic() + UNBATCHED_SECONDS
             return
 
-        for report, result in zip(batch, results):
+        for report, result in zip(batch, results, strict=False):
             _settle(report, result if result["status"] < 300 else refusal(result["status"], result["error"]))
 
     async def _send_one(self, report: _Report) -> bool:

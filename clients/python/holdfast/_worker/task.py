@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import importlib
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack
 
 from .._client import outbox, recording
 from .._client.async_client import AsyncClient
@@ -20,20 +20,16 @@ from .._values.references import HandleMaker, JobReference
 from .._values.signature import Signature
 
 if TYPE_CHECKING:
-    from typing_extensions import ParamSpec, Unpack
-
     from .handlers.handler import Handler
 
-    P = ParamSpec("P")
-else:
-    P = TypeVar("P")  # Python 3.9 has no ParamSpec.
+P = ParamSpec("P")
 R = TypeVar("R")
 
 # The maker of recorded handles for each declared function, by module and name. A child process gets only those names.
 _handle_makers: dict[tuple[str, str], HandleMaker] = {}
 
 
-class Task(Generic[P, R]):
+class Task[**P, R]:
     """A function decorated with `Worker.task` or `Worker.workflow`. Calling the task runs the function directly."""
 
     _handler: Handler

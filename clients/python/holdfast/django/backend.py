@@ -28,6 +28,7 @@ from .._replay.job import Job
 from .._replay.transactions import ending_its_transactions
 from .._values.endings import Permanent, Snooze, Suspended, Unsupported
 from .._values.output import checked_output
+from .._values.signature import signature_of
 from ._framework import BaseTaskBackend, base, exceptions, signals
 from ._results import result_of, update
 from ._worker import client, worker
@@ -141,7 +142,7 @@ def _kind(task: Any) -> str:
 def _bind(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
     """Raises `TypeError` if the arguments do not fit the task."""
     context = [None] if task.takes_context else []
-    inspect.signature(task.func).bind(*context, *args, **kwargs)
+    signature_of(task.func).bind(*context, *args, **kwargs)
 
 
 def _submit(queue: str, job: NewJob) -> None:

@@ -6,11 +6,11 @@ import ssl
 import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, Optional
+from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 Answer = tuple[int, bytes]
-Rule = Callable[[str, Any, Callable[[], Answer]], Optional[Answer]]
+Rule = Callable[[str, Any, Callable[[], Answer]], Answer | None]
 
 
 class Front(ThreadingHTTPServer):
@@ -25,9 +25,9 @@ class Front(ThreadingHTTPServer):
         # Takes the path, the body and a function that asks the server. None leaves the request to the server.
         self.rule: Rule = lambda *_: None
         self.framing = "length"
-        self.tls: Optional[ssl.SSLContext] = None
+        self.tls: ssl.SSLContext | None = None
 
-    def __enter__(self) -> "Front":
+    def __enter__(self) -> Front:
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
         return self
 
@@ -84,7 +84,7 @@ def error(status: int, code: str, message: str) -> Answer:
     return status, json.dumps({"error": {"code": code, "message": message, "hint": "none"}}).encode()
 
 
-def older_server(path: str, body: Any, ask: Callable[[], Answer]) -> Optional[Answer]:
+def older_server(path: str, body: Any, ask: Callable[[], Answer]) -> Answer | None:
     """Refuses what the release before batched reports did not know, in its words."""
     if path.startswith("/reports") or path == "/claims":
         return 400, b"<ErrorResponse><Error><Type>Sender</Type><Code>MissingAction</Code></Error></ErrorResponse>"

@@ -7,7 +7,7 @@ import pickle
 import ssl
 import subprocess
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from front import error
@@ -85,7 +85,7 @@ def test_a_job_far_ahead_can_run_now_or_be_discarded(client, start):
     worker = Worker(client, "q")
     worker.on("remind")(lambda job: "not kept")
     start(worker)
-    first, second = (client.submit("q", kind="remind", run_at=datetime.now(timezone.utc) + timedelta(days=300)) for _ in range(2))
+    first, second = (client.submit("q", kind="remind", run_at=datetime.now(UTC) + timedelta(days=300)) for _ in range(2))
     assert client.run("q", first.id).result(LIMIT) is None
     assert client.discard("q", second.id, code="obsolete")["state"] == "discarded"
 

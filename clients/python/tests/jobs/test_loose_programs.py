@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, Optional, Union
+from typing import Any
 from uuid import UUID
 
 import pytest
@@ -19,7 +19,7 @@ from shapes import Level, Order, Part, Row, Stay
 from waiting import LIMIT
 
 
-class Size(str, enum.Enum):
+class Size(str, enum.Enum):  # noqa: UP042 - programs mix in `str`, which formats differently from `StrEnum`
     LARGE = "large"
 
 
@@ -27,10 +27,10 @@ LOOSE = [
     (int, "5"), (int, None), (float, 1), (str, 5), (list[int], "text"), (list[int], (1, "2")), ([int], [1]), ("the user's id", 7),
     ("NotImported", {"a": 1}), (list["NotImported"], [{}]),  # noqa: F821 - as if imported under TYPE_CHECKING
     (Row, {"id": "7", "more": 1}), (Row, {}), (str, Size.LARGE), (dict, {Size.LARGE: 1}), (Any, Stay("monday", 2)), (Stay, {"nights": 2}),
-    (UUID, "order-42"), (Optional[UUID], ""), (datetime, 1_800_000_000), (date, "2027-10-31T12:00:00"), (timedelta, "5m"),
+    (UUID, "order-42"), (UUID | None, ""), (datetime, 1_800_000_000), (date, "2027-10-31T12:00:00"), (timedelta, "5m"),
     (bytes, "plain text"), (Path, "s3://bucket/key"), (Part, 42), (Order, "order-42"), (Level, "HIGH"), (set[dict], [{}]),
-    (dict[UUID, int], {"all": 1}), (dict[int, int], {"all": 1}), (Union[Part, Mapping[str, Any]], {"price": "1"}),
-    (Union[set[str], list[str]], ["a", "b"]),
+    (dict[UUID, int], {"all": 1}), (dict[int, int], {"all": 1}), (Part | Mapping[str, Any], {"price": "1"}),
+    (set[str] | list[str], ["a", "b"]),
 ]
 
 HANDLERS = """

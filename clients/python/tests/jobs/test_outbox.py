@@ -5,7 +5,7 @@ import os
 import sqlite3
 import subprocess
 from contextlib import closing, suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 import aiosqlite
@@ -45,7 +45,7 @@ def published(client, queue, id):
 
 
 def check_transactions(client, connection, name):
-    tomorrow = (datetime.now(timezone.utc) + timedelta(days=1)).replace(microsecond=0)
+    tomorrow = (datetime.now(UTC) + timedelta(days=1)).replace(microsecond=0)
     enqueue(connection, "q", f"{name}-undone", "export")
     connection.rollback()
     for _ in range(2):

@@ -10,12 +10,12 @@ import subprocess
 import traceback
 from collections import OrderedDict, deque
 from dataclasses import dataclass
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from pathlib import Path
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 from urllib.error import HTTPError
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -65,7 +65,7 @@ def through_a_step(value, annotation=None):
 STANDARD_VALUES = [
     None, True, 1.0, -0.0, float("nan"), float("-inf"), 2**70, "é", Decimal("20.50"), Fraction(1, 3), UUID(int=5), b"\x00\xff",
     bytearray(b"a"), date(2030, 5, 17), time(12, 30), timedelta(days=2, microseconds=1), datetime(2030, 5, 17, 12), Path("/a/b"),
-    datetime(2030, 5, 17, tzinfo=timezone.utc), datetime(2030, 10, 27, 2, 30, tzinfo=BERLIN, fold=1), (1, (2, [3])), {1}, deque([()]),
+    datetime(2030, 5, 17, tzinfo=UTC), datetime(2030, 10, 27, 2, 30, tzinfo=BERLIN, fold=1), (1, (2, [3])), {1}, deque([()]),
     frozenset({(Decimal(1),)}), {1: "a", "1": "b", (2,): {UUID(int=1): b""}}, {"$holdfast": 1, "value": 2, "types": []},
 ]
 
@@ -112,7 +112,7 @@ def test_a_signal_cannot_name_a_class():
 
 class Patch(pydantic.BaseModel):
     name: str = ""
-    email: Optional[str] = None
+    email: str | None = None
 
 
 @pytest.mark.parametrize("annotation", [None, list[Patch]])
@@ -206,7 +206,7 @@ def test_records_have_the_form_that_other_libraries_read():
     document = {"$holdfast": 1, "value": {"a": [["20", 1]]}, "types": [[["a", 0, 0], "decimal"], [["a"], "map"]]}
     assert recorded.record({"a": {Decimal(20): 1}}, lambda data: data) == document
     from_node = {"$holdfast": 1, "value": [None, "2030-05-17T12:00:00.000Z"], "types": [[[0], "undefined"], [[1], "datetime"]]}
-    assert recorded.read(from_node) == [None, datetime(2030, 5, 17, 12, tzinfo=timezone.utc)]
+    assert recorded.read(from_node) == [None, datetime(2030, 5, 17, 12, tzinfo=UTC)]
     with pytest.raises(recorded.Unfaithful, match="regexp"):
         recorded.read({"$holdfast": 1, "value": "a", "types": [[[], "regexp"]]})
     assert gather_record.digest_of(NewJob("k", {"b": 1.0, "a": "é"})) == gather_record.digest_of(NewJob("k", {"a": "é", "b": 1}))

@@ -3,7 +3,6 @@
 import asyncio
 import gc
 import re
-import sys
 import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
@@ -14,8 +13,6 @@ import pytest
 from holdfast import Client, NewJob, Permanent, Stopped, Worker, current_job, run_twice
 from holdfast._replay import run
 from waiting import LIMIT, events, until
-
-needs_task_groups = pytest.mark.skipif(sys.version_info < (3, 11), reason="TaskGroup is newer")
 
 
 def decline(key):
@@ -115,7 +112,7 @@ def test_a_step_that_timed_out_does_so_in_every_run(client, monkeypatch):
         steps = current_job().steps
         try:
             return await asyncio.wait_for(steps.run_async("quote", lambda key: runs.append(key) or never(key)), limits.pop(0))
-        except asyncio.TimeoutError:
+        except TimeoutError:
             await steps.signal_async("first")
             await steps.signal_async("second")
 
@@ -140,7 +137,7 @@ def test_a_signal_does_not_win_later_against_a_timeout_that_has_fired(client):
         beside = asyncio.create_task(steps.run_async("beside", lambda key: has_timed_out.wait()))
         try:
             answer = await asyncio.wait_for(steps.signal_async("approved"), 0.1)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             answer = "late"
         has_timed_out.set()
         await beside
@@ -186,7 +183,6 @@ def test_a_timeout_that_leaves_the_handler_is_retried(client):
     assert job.result(0) == "quoted"
 
 
-@needs_task_groups
 def test_a_task_group_loses_no_step_to_a_retry_and_reports_a_recorded_failure(client):
     worker, runs = Worker(client, "q"), []
 

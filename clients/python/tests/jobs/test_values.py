@@ -5,11 +5,11 @@ import subprocess
 import sys
 from collections import Counter, deque
 from collections.abc import Sequence
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Annotated, Any, Literal, NewType, Optional, Union
+from typing import Annotated, Any, Literal, NewType
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -22,7 +22,7 @@ from waiting import LIMIT, until_state
 
 ID = UUID(int=7)
 DAY = date(2027, 10, 31)
-NOON = datetime(2027, 10, 31, 12, 0, 0, 500_000, timezone.utc)
+NOON = datetime(2027, 10, 31, 12, 0, 0, 500_000, UTC)
 ORDER = Order(orderId=ID, total=Decimal("0.10"))
 CYCLE = []
 CYCLE.append(CYCLE)
@@ -44,8 +44,8 @@ def arrived(hint, value):
     (Path, Path("a/b")), (Row, {"id": ID}), (set[UUID], {ID}), (frozenset[int], frozenset({1})), (deque[date], deque([DAY])),
     (tuple[UUID, date], (ID, DAY)), (tuple[UUID, ...], (ID, ID)), (Sequence["UUID"], [ID]), (Counter[int], Counter([1])),
     (dict[int, list[Order]], {1: [ORDER]}), (dict[UUID, str], {ID: "a"}), (dict[Level, int], {Level.HIGH: 1}),
-    (Optional[UUID], None), (UUID, None), (Optional[list[UUID]], [ID]), (Union[UUID, str], "text"), (Union[UUID, Literal["all"]], "all"),
-    (Union[datetime, date], DAY), (Union[date, datetime], NOON), (Union[Order, RushOrder], RushOrder(orderId=ID, total=Decimal(1))),
+    (UUID | None, None), (UUID, None), (list[UUID] | None, [ID]), (UUID | str, "text"), (UUID | Literal["all"], "all"),
+    (datetime | date, DAY), (date | datetime, NOON), (Order | RushOrder, RushOrder(orderId=ID, total=Decimal(1))),
     (Annotated[UUID, "note"], ID), (NewType("UserId", UUID), ID), (Literal[Color.RED], Color.RED), (int, "not validated"),
 ])
 def test_w23_an_argument_is_restored_by_its_annotation(hint, value):

@@ -49,7 +49,7 @@ def started(before, after, file):
     """Yields the two ports of a server. It works in a copy of this folder, because ElasticMQ rewrites its stored queues."""
     ports = free_ports()
     properties = [f"-Dconfig.file={file.name}"]
-    for section, port in zip(("rest-sqs", "rest-stats"), ports):
+    for section, port in zip(("rest-sqs", "rest-stats"), ports, strict=False):
         properties += [f"-D{section}.bind-hostname={HOST}", f"-D{section}.bind-port={port}"]
     variables = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
     with tempfile.TemporaryDirectory() as home:

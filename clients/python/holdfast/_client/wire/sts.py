@@ -110,8 +110,7 @@ def _element(reply: Reply, name: str) -> str:
 def _life(reply: Reply) -> float | None:
     """Returns the session's lifetime by the server's clock, because clock skew can be as long as a short session."""
     try:
-        # Before Python 3.11, `fromisoformat` rejects the `Z` suffix and some fractional seconds.
-        end = datetime.fromisoformat(re.sub(r"\.\d+", "", _element(reply, "Expiration")).replace("Z", "+00:00")).timestamp()
+        end = datetime.fromisoformat(_element(reply, "Expiration")).replace(microsecond=0).timestamp()
     except ValueError:
         return None
 

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from ..errors import HoldfastError
 from .connection import Connection
@@ -25,8 +25,6 @@ from .credentials import Key
 from .endpoint import Endpoint, Request, Response
 from .role_session import RoleSession, session_of
 from .sts import refuses_session
-
-T = TypeVar("T")
 
 # Maximum number of requests in flight on one event loop, not counting long polls.
 REQUESTS_MAX = 32
@@ -75,7 +73,7 @@ class Transport:
             raise self.endpoint.no_answer(error) from None
         return self.endpoint.decode(request, response)
 
-    async def retry(self, call: Callable[[], Awaitable[T]], seconds: float) -> T:
+    async def retry[T](self, call: Callable[[], Awaitable[T]], seconds: float) -> T:
         """Retries `call` for up to `seconds` while the server is unavailable."""
         deadline = time.monotonic() + seconds
         tries = 0
@@ -259,7 +257,7 @@ def pause_after(tries: int, error: HoldfastError) -> float:
     return error.retry_after + random.uniform(0.5, 1) * 0.1 * (1 << min(tries, 6))
 
 
-def run_now(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_now[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends."""
     try:
         coroutine.send(None)

@@ -33,21 +33,8 @@ _EXTRA_SAMPLE_TURNS = 4
 _WAITING_MODULES = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
 _POOL_MODULE = "concurrent.futures.thread"
 
-# The job that created each task, and the job for which each thread last called the library.
+# The job for which each thread last called the library.
 _owners: WeakKeyDictionary[Any, ref[Any]] = WeakKeyDictionary()
-
-
-def track_tasks(loop: asyncio.AbstractEventLoop) -> None:
-    """Makes `job_of` work for the tasks of this loop. Before Python 3.12, a task's job can be determined only when the task is created."""
-
-    def create_task(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
-        task: asyncio.Task[Any] = asyncio.Task(coroutine, loop=loop, **options)
-        if job := _current.get(None):
-            _owners[task] = ref(job)
-        return task
-
-    if not hasattr(asyncio.Task, "get_context"):
-        loop.set_task_factory(create_task)
 
 
 def job_of(actor: Actor) -> Any:

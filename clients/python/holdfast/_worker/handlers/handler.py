@@ -197,7 +197,7 @@ class Invoker:
 def _identify(job: Job, entries: list[dict[str, Any]]) -> dict[str, Any]:
     """Assigns idempotency keys to a workflow's follow-ups. Returns the extra report fields if a follow-up continues the job."""
     fields: dict[str, Any] = {}
-    for number, ((_, given), entry) in enumerate(zip(job._follow_ups, entries)):
+    for number, ((_, given), entry) in enumerate(zip(job._follow_ups, entries, strict=False)):
         is_own = (entry["queue"], entry["id"]) == (job.queue, job.id)
         if not job._rules.passes_on_identity:
             if is_own:

@@ -9,16 +9,16 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import Context
 from queue import SimpleQueue
-from typing import Any, Optional
+from typing import Any
 
 from ..._client.wire.transport import run_now
-from ..._replay.branches.activity import job_of, track_tasks
+from ..._replay.branches.activity import job_of
 from ..._replay.job import Job
 from . import django as _django
 from .outcome import Outcome, of_error
 
-Work = Callable[[], Coroutine[Any, Any, Optional[Outcome]]]
-Done = Callable[[Optional[Outcome]], None]
+Work = Callable[[], Coroutine[Any, Any, Outcome | None]]
+Done = Callable[[Outcome | None], None]
 
 
 class Runners:
@@ -96,7 +96,6 @@ class Runners:
     def _start_loop(self) -> asyncio.AbstractEventLoop:
         loop = asyncio.new_event_loop()
         loop.set_default_executor(_django.Executor())
-        track_tasks(loop)
         threading.Thread(target=_run_loop, args=(loop,), name="holdfast-async-handlers", daemon=True).start()
         self.handler_loop = loop
         self._owns_loop = True
