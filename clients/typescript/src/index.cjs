@@ -4,6 +4,6 @@ try {
   module.exports = require("./index.js");
 } catch (error) {
   if (/** @type {NodeJS.ErrnoException} */ (error).code !== "ERR_REQUIRE_ESM") throw error;
-  const message = `Node.js ${process.versions.node} cannot require Holdfast's ES module (try: Node.js 20.19, 22.12 or later, or await import())`;
+  const message = `Node.js ${process.versions.node} cannot require Holdfast's ES module (try: await import())`;
   throw Object.assign(new Error(message), { code: "ERR_REQUIRE_ESM" });
 }

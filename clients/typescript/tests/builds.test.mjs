@@ -35,6 +35,6 @@ describe("a built worker", { concurrency: true }, () => {
   test("w13_a_commonjs_project_compiles_and_runs", async () => {
     await run(tool("tsc"), "--strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
     assert.equal((await run(process.execPath, "out/app.js")).stdout, "5\n");
-    await assert.rejects(run(process.execPath, "--no-experimental-require-module out/app.js"), /try: Node.js 20.19/);
+    await assert.rejects(run(process.execPath, "--no-experimental-require-module out/app.js"), /try: await import/);
   });
 });

@@ -1,11 +1,9 @@
 // JSON without silent data loss: values that JSON cannot represent are rejected, and integers too large for a number
 // are parsed exactly.
 
-import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 
 const LONG_INTEGER = /[:,[]\s*-?\d{16}/;
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** JavaScript prints numbers from this size on with an exponent. */
 const PLAIN_NUMBER_MAX = 1e21;
 /** Maximum nesting depth. The server passes deeper JSON to workers as text. */
@@ -88,15 +86,11 @@ export const escapeNoncharacters = (json) => json.replace(/[\ufffe\uffff]/g, (fo
  * @param {string} text
  */
 export function parseExactly(text) {
-  const parsed = JSON.parse(text);
-  if (!LONG_INTEGER.test(text)) return parsed;
+  if (!LONG_INTEGER.test(text)) return JSON.parse(text);
 
-  // Node.js 20 does not give a reviver the source text of a number, so such integers are first turned into marked
-  // strings.
-  const mark = randomUUID();
-  const marked = text.replace(STRING_OR_NUMBER, (token) => (/^-?\d{16,}$/.test(token) && String(Number(token)) !== token ? `"${mark}${token}"` : token));
-  if (marked.length === text.length) return parsed;
-  return JSON.parse(marked, (_, value) => (typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value));
+  return JSON.parse(text, (_, value, /** @type {{ source?: string }} */ { source = "" } = {}) =>
+    /^-?\d{16,}$/.test(source) && String(value) !== source ? BigInt(source) : value,
+  );
 }
 
 /**
