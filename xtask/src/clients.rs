@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::install::{
     MissingPrerequisite, apt_dependencies, apt_install, apt_unpack, conda_package, home, in_path,
-    node_packages, once, python_packages, recent_python_packages,
+    node_packages, once, python_packages,
 };
 use crate::tools::{capture, root};
 
@@ -219,7 +219,7 @@ pub(crate) fn full_image_python() -> Result<PathBuf> {
 pub(crate) fn django() -> Result<PathBuf> {
     let folder = home()?.join("python-django");
     let list = fs::read_to_string(clients().join("requirements-django.txt"))?;
-    recent_python_packages(&folder, &list)?;
+    python_packages(&folder, &list)?;
     Ok(folder.join("bin/python"))
 }
 

@@ -18,7 +18,7 @@ pub fn run(options: &[&str]) -> Result<()> {
     for program in ["mvn", "java", "python3"] {
         ensure!(
             in_path(program).is_some(),
-            "{program} is missing: install Maven, Java 17 or later, and Python 3"
+            "{program} is missing: install Maven, Java 25 or later, and Python 3"
         );
     }
 

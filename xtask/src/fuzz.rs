@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: runs each fuzz target for a fixed time. Needs a nightly compiler.
+//! `cargo xtask fuzz`: runs each fuzz target for a fixed time.
 //!
 //! The corpus that a run grows stays in the build folder. A sample of the inputs that reach new code is added to
 //! `fuzz/corpus`, which the test run replays. A crashing input is saved in the build folder, and its location is
@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::step::step;
-use crate::tools::{self, root, target_dir, works};
+use crate::tools::{self, root, target_dir};
 
 const SECONDS: u64 = 30;
 /// Size up to which fuzz runs grow the saved corpus of one target. `tests/fuzz-targets` allows more, to leave space for
@@ -34,16 +34,8 @@ const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-leve
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares -Zsanitizer=address --cfg fuzzing";
 
-/// The outcome of a fuzz command that did not fail.
-#[derive(Debug, PartialEq, Eq)]
-pub enum RunOutcome {
-    Ran,
-    /// There is no nightly compiler.
-    CannotRun,
-}
-
 /// Runs `cargo xtask fuzz`.
-pub fn run(options: &[&str]) -> Result<RunOutcome> {
+pub fn run(options: &[&str]) -> Result<()> {
     let (only, seconds) = read(options)?;
 
     let known = targets()?;
@@ -57,16 +49,14 @@ pub fn run(options: &[&str]) -> Result<RunOutcome> {
         known.join(", ")
     );
 
-    let Some(host) = nightly_host() else {
-        eprintln!("fuzzing needs a nightly compiler: `rustup toolchain install nightly`");
-        return Ok(RunOutcome::CannotRun);
-    };
+    let host = tools::capture(Command::new("rustc").args(["--print", "host-tuple"]))?;
+    let host = host.trim();
 
-    step("build", || build(&host))?;
+    step("build", || build(host))?;
     let mut failed = Vec::new();
     for target in targets {
         let done = step(target, || {
-            fuzz(target, seconds, &host).and_then(|()| extend_corpus(target, &host))
+            fuzz(target, seconds, host).and_then(|()| extend_corpus(target, host))
         });
         if done.is_err() {
             failed.push(target.as_str());
@@ -74,7 +64,7 @@ pub fn run(options: &[&str]) -> Result<RunOutcome> {
     }
 
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
-    Ok(RunOutcome::Ran)
+    Ok(())
 }
 
 fn read<'a>(options: &[&'a str]) -> Result<(Option<&'a str>, u64)> {
@@ -105,42 +95,20 @@ fn targets() -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns the host triple of the nightly compiler, or `None` if nightly is not installed.
-fn nightly_host() -> Option<String> {
-    if !works(Command::new("rustup").args(["run", "nightly", "rustc", "--version"])) {
-        return None;
-    }
-    let text = tools::capture(Command::new("rustup").args(["run", "nightly", "rustc", "-vV"])).ok()?;
-    let host = text.lines().find_map(|line| line.strip_prefix("host: "));
-    host.map(str::to_owned)
-}
-
 fn work_dir() -> PathBuf {
     target_dir().join("fuzz")
 }
 
 fn build(host: &str) -> Result<()> {
-    let mut command = Command::new("rustup");
+    let mut command = tools::cargo();
     command
-        .args([
-            "run",
-            "nightly",
-            "cargo",
-            "build",
-            "--release",
-            "--bins",
-            "--target",
-            host,
-        ])
+        .args(["build", "--release", "--bins", "--target", host])
         .arg("--target-dir")
         .arg(work_dir())
         .env("RUSTFLAGS", FLAGS)
+        // The sanitizer's flag is unstable, but rust-toolchain.toml pins the version.
+        .env("RUSTC_BOOTSTRAP", "1")
         .current_dir(root().join("fuzz"));
-
-    // The stable cargo that runs xtask sets these variables, which must not reach the nightly build.
-    for name in ["RUSTC", "RUSTDOC", "CARGO", "RUSTUP_TOOLCHAIN"] {
-        command.env_remove(name);
-    }
     tools::run(&mut command)
 }
 

@@ -31,7 +31,7 @@ usage: cargo xtask COMMAND
                   with --secure, they encrypt messages and use TLS;
                   with --redis, three instances over a Redis that stalls, fails over and loses data;
                   with --partitions (a Redis Cluster) or --sentinel, in three zones that split while accounts move and nodes are replaced
-  fuzz [TARGET] [--seconds 30]    every fuzz target, or one; needs a nightly compiler, and ends with 2 without
+  fuzz [TARGET] [--seconds 30]    every fuzz target, or one
   sim [--seeds 200] [--from S] [--minutes M] | --seed S [--trace] | --find-bugs
                   whole nodes on a simulated network, disk and clock, one run a seed; a planted bug needs its seed
   workflows [--count 1000] [--from SEED] [--subject asyncio|threads|node|rust]
@@ -64,11 +64,7 @@ fn main() -> ExitCode {
         ["tidy"] => tidy::run(),
         ["bench", options @ ..] => bench::run(options),
         ["chaos", options @ ..] => chaos::run(options),
-        ["fuzz", options @ ..] => match fuzz::run(options) {
-            Ok(fuzz::RunOutcome::CannotRun) => return ExitCode::from(2),
-            Ok(fuzz::RunOutcome::Ran) => Ok(()),
-            Err(error) => Err(error),
-        },
+        ["fuzz", options @ ..] => fuzz::run(options),
         ["fixture", options @ ..] => fixture::run(options),
         ["upgrade", options @ ..] => upgrade::run(options),
         ["package", options @ ..] => package::run(options),

@@ -5,7 +5,14 @@ runs:
   steps:
     - uses: actions/setup-node@v5
       with:
-        node-version: 20
+        node-version: 26
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.15"
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: 25
     - uses: actions/setup-go@v6
       with:
         go-version-file: examples/go/go.mod
@@ -16,5 +23,5 @@ runs:
     - shell: bash
       run: |
         apt-get update
-        apt-get install --yes --no-install-recommends jq maven openjdk-17-jdk-headless python3-venv
+        apt-get install --yes --no-install-recommends jq maven python3-venv
         git config --global --add safe.directory "$GITHUB_WORKSPACE"

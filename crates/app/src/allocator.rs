@@ -3,47 +3,13 @@
 //! mimalloc keeps freed pages for a second for reuse. Under a flood of large requests, that doubles the size of the
 //! process.
 
-use std::alloc::{GlobalAlloc, Layout};
 use std::thread;
 use std::time::Duration;
 
 use mimalloc::MiMalloc;
 
 #[global_allocator]
-static ALLOCATOR: Allocator = Allocator;
-
-/// A wrapper that uses mimalloc's unaligned fast path. The `mimalloc` crate always requests an alignment, which costs
-/// about 1% of the CPU time of a send.
-struct Allocator;
-
-#[allow(unsafe_code, reason = "the mimalloc crate does not use `mi_malloc`")]
-// SAFETY: all blocks come from mimalloc, which frees and resizes them alike. The callers' guarantees are passed on unchanged.
-unsafe impl GlobalAlloc for Allocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if layout.align() <= align_of::<usize>() {
-            // SAFETY: every block of mimalloc is aligned to a word.
-            unsafe { libmimalloc_sys::mi_malloc(layout.size()).cast() }
-        } else {
-            // SAFETY: see the trait.
-            unsafe { MiMalloc.alloc(layout) }
-        }
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: see the trait.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
-    }
-
-    unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
-        // SAFETY: see the trait.
-        unsafe { MiMalloc.realloc(block, layout, bytes) }
-    }
-
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        // SAFETY: see the trait.
-        unsafe { MiMalloc.dealloc(block, layout) }
-    }
-}
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Interval between memory measurements. `BUSY_PAUSE` applies instead while memory is low and usage is changing.
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
@@ -79,30 +45,13 @@ pub(crate) fn trim_when_memory_is_low(memory_bytes: u64) {
     }
 }
 
-#[allow(unsafe_code, reason = "the mimalloc crate does not wrap this function")]
 fn trim() {
-    // SAFETY: `mi_collect` takes no pointer, touches no memory that is in use, and may be called from any thread at any
-    // time.
-    unsafe { libmimalloc_sys::mi_collect(true) }
+    mimalloc::collect(true);
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
-
-    #[test]
-    #[allow(unsafe_code, reason = "only the allocator takes any layout")]
-    fn every_block_has_its_alignment() {
-        for (bytes, shift) in (1..300).flat_map(|bytes| (0..8).map(move |shift| (bytes, shift))) {
-            let layout = Layout::from_size_align(bytes, 1 << shift).unwrap();
-            // SAFETY: the size is not zero.
-            for block in [(); 3].map(|()| unsafe { Allocator.alloc(layout) }) {
-                assert_eq!(block.addr() % layout.align(), 0, "{layout:?}");
-                // SAFETY: it was just allocated with this layout.
-                unsafe { Allocator.dealloc(block, layout) }
-            }
-        }
-    }
 
     #[test]
     fn freed_memory_returns_to_the_system() {

@@ -67,7 +67,7 @@ pub use shell::{Arguments, Shell};
 pub use signer::Signer;
 pub use small_disk::SmallDisk;
 pub use sqs::{Refusal, Sqs, decode, post_json};
-pub use stream::Trust;
+pub use stream::{Trust, tls_provider};
 pub use stub::{Exchange, Inbox, Request, Stub};
 pub use tunnel::Tunnel;
 pub use wait::{eventually, in_parallel, poll, wait_for};

@@ -201,5 +201,5 @@ fn has(row: &Value, fields: &[(&str, &str)]) -> bool {
     let words: Vec<_> = words.map(|word| word.trim_end_matches(",master_down")).collect();
     fields
         .iter()
-        .all(|(name, value)| words.chunks_exact(2).any(|pair| pair == [*name, *value]))
+        .all(|(name, value)| words.as_chunks().0.contains(&[*name, *value]))
 }

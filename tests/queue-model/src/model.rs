@@ -438,7 +438,7 @@ impl Queue {
                 && !seen.contains(&group)
             {
                 seen.push(group);
-                can.extend(Some(group).filter(|_| !message.hidden));
+                can.extend((!message.hidden).then_some(group));
             }
         }
         self.servable.retain(|group| can.contains(&group.as_str()));

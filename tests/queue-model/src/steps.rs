@@ -508,7 +508,7 @@ fn op(rng: &mut Rng, taste: &Taste) -> Op {
         Choice::StartTask => start_task(rng, queue),
         Choice::CancelTask => Op::CancelTask {
             n: rng.weighted(&[(8, 0), (2, 1), (1, 2)]),
-            queue: Some(queue).filter(|_| rng.percent(5)),
+            queue: rng.percent(5).then_some(queue),
         },
     }
 }
@@ -551,9 +551,9 @@ fn sends(rng: &mut Rng, taste: &Taste, is_fifo: bool) -> Vec<Send> {
             let group = rng.below_u32(u32::from(taste.groups)) as u8;
             Send {
                 group: if is_fifo {
-                    Some(group).filter(|_| !wrong_group)
+                    (!wrong_group).then_some(group)
                 } else {
-                    Some(group).filter(|_| taste.is_fair && !rng.percent(25))
+                    (taste.is_fair && !rng.percent(25)).then_some(group)
                 },
                 deduplication: if is_fifo || wrong_id {
                     deduplication
@@ -598,12 +598,12 @@ fn changes(rng: &mut Rng, queue: usize) -> Vec<AttributeChange> {
             rng.pick(&[DeduplicationScope::Queue, DeduplicationScope::MessageGroup]),
         ),
         11 => {
-            let mut text = || Some("{}".into()).filter(|_| rng.percent(50));
+            let mut text = || rng.percent(50).then(|| "{}".into());
             let from = text();
             let to = text();
             AttributeChange::PolicyFrom { from, to }
         }
-        _ => AttributeChange::KmsMasterKeyId(Some("alias/test".into()).filter(|_| queue != 0)),
+        _ => AttributeChange::KmsMasterKeyId((queue != 0).then(|| "alias/test".into())),
     };
     let mut changes = vec![change];
     if rng.percent(20) {

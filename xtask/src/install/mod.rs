@@ -11,5 +11,5 @@ pub(crate) use self::folder::remove;
 pub use self::folder::{home, once};
 pub(crate) use self::missing_prerequisite::MissingPrerequisite;
 pub use self::missing_prerequisite::in_path;
-pub(crate) use self::packages::{cargo_tool, conda_package, recent_python_packages};
+pub(crate) use self::packages::{cargo_tool, conda_package};
 pub use self::packages::{node, node_packages, python_packages};

@@ -8,11 +8,12 @@ use std::{env, fs};
 use anyhow::{Context, Result, ensure};
 
 use super::apt::apt_install;
-use super::folder::{home, once, remove};
+use super::folder::{home, once};
 use super::missing_prerequisite::{MissingPrerequisite, in_path};
 use crate::tools::{capture, cargo, works};
 
-const NODE_MAJOR_MIN: u32 = 20;
+const NODE_MAJOR_MIN: u32 = 26;
+const PYTHON_MINOR_MIN: u32 = 15;
 
 /// Installs a package of conda-forge, whose programs are then in `folder/bin`.
 pub(crate) fn conda_package(folder: &Path, package: &str) -> Result<()> {
@@ -73,32 +74,22 @@ pub(crate) fn cargo_tool(name: &str, version: &str) -> Result<PathBuf> {
 /// Creates a virtual environment and installs the packages in `list`, which has one pinned package per line.
 pub fn python_packages(folder: &Path, list: &str) -> Result<()> {
     once(folder, list, || {
-        if !works(python_module("venv").arg(folder)) {
-            apt_install(&["python3", "python3-venv"])?;
-            // Remove the leftovers of the failed attempt before retrying.
-            remove(folder)?;
-            capture(python_module("venv").arg(folder))?;
-        }
+        capture(Command::new(python()?).args(["-m", "venv"]).arg(folder))?;
         pip_install(folder, list)
     })
 }
 
-/// Installs packages like [`python_packages`], but with Python 3.12 or later. If the system's Python is older, the
-/// interpreter comes from conda-forge.
-pub(crate) fn recent_python_packages(folder: &Path, list: &str) -> Result<()> {
-    if works(Command::new("python3").args(["-c", "import sys; sys.exit(sys.version_info < (3, 12))"])) {
-        return python_packages(folder, list);
+/// Returns a Python that is recent enough: `python3` if it is, and otherwise conda-forge's.
+fn python() -> Result<PathBuf> {
+    let check = format!("import ensurepip, sys; sys.exit(sys.version_info < (3, {PYTHON_MINOR_MIN}))");
+    if works(Command::new("python3").args(["-c", &check])) {
+        return Ok(PathBuf::from("python3"));
     }
-    once(folder, list, || {
-        let interpreter = folder.join("interpreter");
-        conda_package(&interpreter, "python=3.13")?;
-        capture(
-            Command::new(interpreter.join("bin/python"))
-                .args(["-m", "venv"])
-                .arg(folder),
-        )?;
-        pip_install(folder, list)
-    })
+
+    let folder = home()?.join("python-interpreter");
+    let package = format!("python=3.{PYTHON_MINOR_MIN}");
+    once(&folder, &package, || conda_package(&folder, &package))?;
+    Ok(folder.join("bin/python"))
 }
 
 fn pip_install(folder: &Path, list: &str) -> Result<()> {
@@ -156,12 +147,6 @@ fn check_node() -> Result<()> {
         ))
     );
     Ok(())
-}
-
-fn python_module(module: &str) -> Command {
-    let mut command = Command::new("python3");
-    command.args(["-m", module]);
-    command
 }
 
 /// Returns the path of `node`, or the bare name if `node` is not in `PATH`.

@@ -9,8 +9,8 @@ use crate::clients::Variables;
 use crate::install::{MissingPrerequisite, home, in_path, once};
 use crate::tools::{capture, root, works};
 
-/// The oldest Go that the AWS SDK supports, as in `go.mod`.
-const MINOR_VERSION_MIN: u32 = 24;
+/// The version of Go that `go.mod` requires.
+const MINOR_VERSION_MIN: u32 = 27;
 
 /// Fetches the modules and warms the build cache. Returns the environment variables that tests use to find Go and its
 /// caches.

@@ -13,10 +13,10 @@ const PROJECT: &str = "examples/spring/";
 
 /// Builds the project, and returns the environment variables that tests use to find Maven and the project.
 pub(crate) fn install() -> Result<Variables> {
-    let has_jdk = works(Command::new("javac").args(["--release", "17", "--version"]));
+    let has_jdk = works(Command::new("javac").args(["--release", "25", "--version"]));
     let maven = if has_jdk { in_path("mvn") } else { None };
     let Some(maven) = maven else {
-        bail!(MissingPrerequisite::new("install Maven and a JDK 17 or later"));
+        bail!(MissingPrerequisite::new("install Maven and a JDK 25 or later"));
     };
 
     let folder = home()?.join("spring");

@@ -81,7 +81,7 @@ impl RateLimit {
     pub fn try_take(&self, now: Duration, cost: Duration) -> bool {
         let take = |paid_at| self.gcra.take(paid_at, nanos(now), nanos(cost));
         self.paid_at
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
             .is_ok()
     }
 

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{CertificateError as Distrust, Error};
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
 use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
-use x509_cert::der::{AnyRef, Decode, Encode};
+use x509_cert::der::{AnyRef, Decode, Encode, Reader, SliceReader};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints, SubjectAltName};
 use x509_cert::spki::AlgorithmIdentifierOwned;
@@ -48,19 +48,19 @@ impl<'a> Certificate<'a> {
     /// or has no subject alternative name of the host's kind.
     pub(crate) fn is_homemade(&self, host: Option<&ServerName<'_>>) -> bool {
         let is_authority = matches!(self.extension(), Ok(Some(BasicConstraints { ca: true, .. })));
-        self.fields().version != Version::V3
+        self.fields().version() != Version::V3
             || is_authority
             || host.is_some_and(|host| !self.has_names_like(host))
     }
 
     pub(crate) fn public_key(&self) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
-        let key = self.fields().subject_public_key_info.to_der();
+        let key = self.fields().subject_public_key_info().to_der();
         key.map(Into::into).map_err(malformed)
     }
 
     /// Checks the requirements on every certificate in a server's chain: validity period, purpose and extensions.
     pub(crate) fn check_for_servers(&self, now: UnixTime) -> Result<(), Error> {
-        let validity = self.fields().validity;
+        let validity = self.fields().validity();
         if now.as_secs() < validity.not_before.to_unix_duration().as_secs() {
             return Err(Distrust::NotValidYet.into());
         }
@@ -73,7 +73,7 @@ impl<'a> Certificate<'a> {
             return Err(Distrust::InvalidPurpose.into());
         }
 
-        let mut extensions = self.fields().extensions.iter().flatten();
+        let mut extensions = self.fields().extensions().into_iter().flatten();
         if extensions.any(|one| {
             one.extn_id == NameConstraints::OID || one.critical && !ENFORCED.contains(&one.extn_id)
         }) {
@@ -89,7 +89,7 @@ impl<'a> Certificate<'a> {
             return verify_server_name(&ParsedCertificate::try_from(self.der)?, host);
         }
 
-        let attributes = self.fields().subject.0.iter().flat_map(|part| part.0.iter());
+        let attributes = self.fields().subject().iter();
         let common_names = attributes.filter(|attribute| attribute.oid == COMMON_NAME);
         let presented: Vec<_> = common_names
             .map(|name| String::from_utf8_lossy(name.value.value()).into_owned())
@@ -109,7 +109,7 @@ impl<'a> Certificate<'a> {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), Error> {
-        let key = &self.fields().subject_public_key_info;
+        let key = self.fields().subject_public_key_info();
         let is_valid = algorithms.any(|algorithm| {
             identifies(&key.algorithm, &algorithm.public_key_alg_id())
                 && algorithm
@@ -122,10 +122,10 @@ impl<'a> Certificate<'a> {
     fn has_issued(&self, other: &Self, algorithms: &[Algorithm]) -> bool {
         let named = algorithms.iter().copied();
         let named =
-            named.filter(|one| identifies(&other.parsed.signature_algorithm, &one.signature_alg_id()));
-        self.fields().subject == other.fields().issuer
-            && other.fields().to_der().is_ok_and(|signed| {
-                self.check_signature(named, &signed, other.parsed.signature.raw_bytes())
+            named.filter(|one| identifies(other.parsed.signature_algorithm(), &one.signature_alg_id()));
+        self.fields().subject() == other.fields().issuer()
+            && other.signed_bytes().is_ok_and(|signed| {
+                self.check_signature(named, signed, other.parsed.signature().raw_bytes())
                     .is_ok()
             })
     }
@@ -158,13 +158,21 @@ impl<'a> Certificate<'a> {
         }
     }
 
-    fn extension<T: for<'b> Decode<'b> + AssociatedOid>(&self) -> Result<Option<T>, Error> {
-        let found = self.fields().get::<T>().map_err(malformed)?;
+    fn extension<T: for<'b> Decode<'b, Error = x509_cert::der::Error> + AssociatedOid>(
+        &self,
+    ) -> Result<Option<T>, Error> {
+        let found = self.fields().get_extension::<T>().map_err(malformed)?;
         Ok(found.map(|(_is_critical, extension)| extension))
     }
 
+    /// Returns the bytes that the issuer signed. Encoding the parsed fields again could change the format of the dates.
+    fn signed_bytes(&self) -> x509_cert::der::Result<&'a [u8]> {
+        let contents = AnyRef::from_der(self.der)?.value();
+        SliceReader::new(contents)?.tlv_bytes()
+    }
+
     fn fields(&self) -> &TbsCertificate {
-        &self.parsed.tbs_certificate
+        self.parsed.tbs_certificate()
     }
 }
 

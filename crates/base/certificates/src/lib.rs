@@ -18,7 +18,7 @@ mod trust;
 pub use advice::{Settings, explain};
 pub use host::name_of;
 pub use pem::{CertificateError, chain, identity, private_key, roots, unusable, validities};
-pub use provider::provider;
+pub use provider::{full_provider, provider};
 pub use pruning_verifier::{client_verifier, server_verifier};
 pub use renewable_value::RenewableValue;
 pub use trust::{Verify, trusting};

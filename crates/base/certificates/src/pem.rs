@@ -61,10 +61,8 @@ pub fn chain(what: &'static str, text: &[u8]) -> Result<Vec<CertificateDer<'stat
 /// Returns the start and end of the validity period of each certificate in `text`, as Unix time in seconds.
 pub fn validities(text: &[u8]) -> Vec<[u64; 2]> {
     let validity = |der: &CertificateDer<'_>| {
-        let validity = x509_cert::Certificate::from_der(der)
-            .ok()?
-            .tbs_certificate
-            .validity;
+        let certificate = x509_cert::Certificate::from_der(der).ok()?;
+        let validity = certificate.tbs_certificate().validity();
         Some([validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs()))
     };
     let chain = chain("certificate", text).unwrap_or_default();

@@ -10,6 +10,15 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         kx_groups: vec![X25519, SECP256R1],
-        ..ring::default_provider()
+        ..full_provider()
     })
+}
+
+/// Returns all ciphers and key exchanges that ring has, as a client needs them.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but the alternative, aws-lc-rs, adds a large C library to every build"
+)]
+pub fn full_provider() -> CryptoProvider {
+    ring::default_provider()
 }

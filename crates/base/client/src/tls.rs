@@ -10,7 +10,6 @@ use certificates::{CertificateError, Settings, Verify};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ClientConfig, DEFAULT_VERSIONS, Error, SupportedProtocolVersion};
@@ -60,7 +59,7 @@ impl ClientTls {
         &self,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Arc<ClientConfig>, String> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(certificates::full_provider());
         let authorities = match self.verify {
             Verify::Nothing => Vec::new(),
             Verify::Authority | Verify::Host => self.authorities(system_authorities())?,

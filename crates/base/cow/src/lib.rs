@@ -257,7 +257,7 @@ mod tests {
                 first += 1;
                 assert_eq!(deque.get(first - 1), None);
             }
-            assert_eq!(deque.get(n), Some(&n).filter(|_| n >= first));
+            assert_eq!(deque.get(n), (n >= first).then_some(&n));
             assert_eq!(deque.len() as u64, n + 1 - first);
         }
         assert_eq!(

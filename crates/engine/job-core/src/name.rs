@@ -122,7 +122,7 @@ mod tests {
             ("ä", false),
         ] {
             assert_eq!(text.parse::<Word>().is_ok(), is_name, "{text:?}");
-            let stored = postcard::to_allocvec(text).unwrap();
+            let stored = postcard::to_vec(text).unwrap();
             assert_eq!(postcard::from_bytes::<Word>(&stored).is_ok(), is_name, "{text:?}");
         }
     }

@@ -97,7 +97,8 @@ impl Row {
     }
 
     pub(crate) fn to_bytes(&self) -> Arc<[u8]> {
-        let bytes = postcard::to_extend(self, Vec::with_capacity(256));
-        bytes.expect("plain values always encode").into()
+        let mut bytes = Vec::with_capacity(256);
+        postcard::to_extend(self, &mut bytes).expect("plain values always encode");
+        bytes.into()
     }
 }

@@ -102,7 +102,7 @@ fn missing_day(fields: Fields<'_>) -> Option<String> {
 fn ignored_zone(seconds: u32, name: &str) -> Option<String> {
     let zone = zone::find(name)?;
     let shifts_ticks = |month: i8| {
-        let time = date(SAMPLED_YEAR, month, 1).to_zoned(zone.clone());
+        let time = date(SAMPLED_YEAR, month, 1).to_zoned_datetime(zone.clone());
         time.is_ok_and(|time| !time.offset().seconds().unsigned_abs().is_multiple_of(seconds))
     };
     if !shifts_ticks(1) && !shifts_ticks(7) {

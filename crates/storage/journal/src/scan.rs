@@ -85,8 +85,8 @@ impl<'a> Scanner<'a> {
             let Some(window) = self.bytes_at(at, step)? else {
                 break;
             };
-            let words = window.chunks_exact(8).enumerate();
-            let here = words.filter(|(_, bytes)| *bytes == word);
+            let words = window.as_chunks::<8>().0.iter().enumerate();
+            let here = words.filter(|(_, bytes)| **bytes == word);
             traces.extend(here.map(|(i, _)| at - GENERATION_AT + 8 * i as u64));
             at += step;
         }
@@ -105,10 +105,10 @@ impl<'a> Scanner<'a> {
             let Some(window) = self.bytes_at(at, step)? else {
                 break;
             };
-            let words = window.chunks_exact(8).enumerate();
+            let words = window.as_chunks::<8>().0.iter().enumerate();
             found.extend(
                 words
-                    .filter(|(_, bytes)| *bytes == word)
+                    .filter(|(_, bytes)| **bytes == word)
                     .map(|(i, _)| at + 8 * i as u64),
             );
 

@@ -271,7 +271,9 @@ pub(super) fn hanging_neighbours(bench: &Bench, report: &mut Report) -> Result<(
 pub(super) fn https(bench: &Bench, report: &mut Report) -> Result<()> {
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let key = PrivateKeyDer::Pkcs8(issued.signing_key.serialize_der().into());
-    let tls = ServerConfig::builder().with_no_client_auth();
+    let tls = ServerConfig::builder_with_provider(harness::tls_provider())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth();
     let tls = Arc::new(tls.with_single_cert(vec![issued.cert.der().clone()], key)?);
 
     let scratch = Scratch::new("webhooks")?;

@@ -191,9 +191,9 @@ fn without_a_quorum_nothing_is_answered_as_done() -> Result<()> {
     let mut trio = Trio::form()?;
     create_queue(&trio)?;
     let leader = trio.leader()?;
-    for number in 0..3 {
+    for (number, node) in trio.nodes.iter_mut().enumerate() {
         if number != leader {
-            trio.nodes[number].kill()?;
+            node.kill()?;
         }
     }
     let last = &trio.nodes[leader];

@@ -118,7 +118,7 @@ impl ControlPort {
         let open = Arc::new(Semaphore::new(2 * self.connections.max));
         let port = Arc::new(self);
 
-        for accepts in 1_u64.. {
+        for accepts in 1..=u64::MAX {
             if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
                 yield_now().await;
             }

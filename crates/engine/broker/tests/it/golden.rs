@@ -44,7 +44,7 @@ fn written(node: &Node) -> Vec<u8> {
             segment: 3,
             offset: 1_000 * index,
         };
-        let place = Some(place).filter(|_| index % 2 == 0);
+        let place = (index % 2 == 0).then_some(place);
         recovered.apply(LogIndex(index.into()), entry, place).unwrap();
     }
     let state = recovered.partition.snapshot();

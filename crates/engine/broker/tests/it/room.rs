@@ -282,7 +282,7 @@ impl Shop {
 
     fn signal(&mut self, id: &str) {
         let name = "c".parse().unwrap();
-        let value = PartValue([b'1'].into());
+        let value = PartValue(b"1".as_slice().into());
         let digest = [1; 8];
         let reply = self.tell(id, WorkflowStep::Signal { name, value, digest });
         assert!(matches!(reply, Reply::Workflow(_)), "{reply:?}");

@@ -62,7 +62,7 @@ fn a_job_keeps_the_same_errors_with_and_without_encryption() {
     );
     encrypt(&mut plain);
     assert_eq!(plain, encrypted);
-    let stored = postcard::to_allocvec(&encrypted).unwrap();
+    let stored = postcard::to_vec(&encrypted).unwrap();
     assert_eq!(postcard::from_bytes::<Job>(&stored).unwrap(), encrypted);
 }
 
@@ -87,10 +87,10 @@ fn a_plain_text_is_stored_as_a_string_and_never_taken_for_an_encrypted_one() {
         "\u{ff}".repeat(50),
         "(encrypted)".to_owned(),
     ] {
-        let stored = postcard::to_allocvec(&text).unwrap();
+        let stored = postcard::to_vec(&text).unwrap();
         let read: FreeText = postcard::from_bytes(&stored).unwrap();
         assert_eq!((read.is_encrypted(), &*read), (false, &*text));
-        assert_eq!(postcard::to_allocvec(&read).unwrap(), stored);
+        assert_eq!(postcard::to_vec(&read).unwrap(), stored);
     }
     // Neither UTF-8 nor long enough to be encrypted.
     assert!(postcard::from_bytes::<FreeText>(&[2, FreeText::MARKER, 0]).is_err());

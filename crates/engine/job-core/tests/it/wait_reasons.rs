@@ -46,7 +46,7 @@ fn a_failed_step_is_stored_with_or_without_a_stack_trace() {
             error_detail: Some(detail),
             ..Extras::default()
         };
-        let stored = postcard::to_extend(&extras, Vec::new()).unwrap();
+        let stored = postcard::to_vec(&extras).unwrap();
         assert_eq!(postcard::from_bytes::<Extras>(&stored).unwrap(), extras);
         assert!(extras.needs_workflows_2());
     }

@@ -162,7 +162,7 @@ pub fn put_block(out: &mut Vec<u8>, block: &[u8]) {
 /// Writes a value as a block in the postcard format. Use this only for rare values, because fields cannot be added to
 /// such a value later.
 pub fn put_postcard<T: serde::Serialize>(out: &mut Vec<u8>, value: &T) {
-    let bytes = ::postcard::to_allocvec(value).expect("plain values always encode");
+    let bytes = ::postcard::to_vec(value).expect("plain values always encode");
     put_block(out, &bytes);
 }
 

@@ -225,7 +225,7 @@ impl<'a> Publication<'a> {
         let mut bytes = vec![VERSION_PUBLISHED];
         put(
             &mut bytes,
-            &postcard::to_allocvec(self).expect("plain values always encode"),
+            &postcard::to_vec(self).expect("plain values always encode"),
         );
         bytes.append(&mut content.encode());
         bytes

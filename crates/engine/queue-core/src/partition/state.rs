@@ -163,12 +163,9 @@ impl Partition {
             return;
         };
 
-        for (word, number) in key
-            .chunks_exact_mut(8)
-            .zip([context.index.0, context.wall.as_millis()])
-        {
-            let old = u64::from_le_bytes((&*word).try_into().expect("a chunk has 8 bytes"));
-            word.copy_from_slice(&old.wrapping_add(number).to_le_bytes());
+        let (words, _) = key.as_chunks_mut::<8>();
+        for (word, number) in words.iter_mut().zip([context.index.0, context.wall.as_millis()]) {
+            *word = u64::from_le_bytes(*word).wrapping_add(number).to_le_bytes();
         }
 
         self.add_seal_key(key);

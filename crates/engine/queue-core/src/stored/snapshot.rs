@@ -560,7 +560,7 @@ impl Write for HashWriter {
 }
 
 fn to_postcard<T: Serialize>(value: &T) -> Vec<u8> {
-    ::postcard::to_allocvec(value).expect("plain values always encode")
+    ::postcard::to_vec(value).expect("plain values always encode")
 }
 
 fn postcard<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {

@@ -177,7 +177,7 @@ fn every_planted_bug_is_found() {
         let found = verdicts.filter_map(|(seed, verdict)| Some(format!("seed {seed}: {}", verdict.err()?)));
         let finds: Vec<String> = found.take(FINDS).collect();
         println!("{bug:?}: first {}", finds.first().map_or("never", String::as_str));
-        missed.extend(Some(*bug).filter(|_| finds.len() < FINDS));
+        missed.extend((finds.len() < FINDS).then_some(*bug));
     }
     assert!(
         missed.is_empty(),

@@ -37,7 +37,7 @@ impl Cluster {
 /// Promotes learners while this node is the leader, for the life of the process.
 pub(crate) async fn run(cluster: Cluster) {
     let mut seen = Vec::new();
-    for check in 1_u64.. {
+    for check in 1..=u64::MAX {
         sleep_until(Instant::now() + CHECK_EVERY).await;
         if check.is_multiple_of(CHECKS_PER_WARNING) && cluster.lacks_voters() {
             warn!(

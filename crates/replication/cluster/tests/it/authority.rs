@@ -56,6 +56,7 @@ impl Authority {
         roots
             .add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap())
             .unwrap();
+        #[expect(deprecated, reason = "the server uses ring too")]
         let provider = Arc::new(ring::default_provider());
         let accepting =
             ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13]);

@@ -250,7 +250,7 @@ fn messages_in_an_answer_that_a_link_lost_are_given_back_at_once() {
     let middle = move |passing| {
         let is_lost = is_answer(&passing)
             && losses
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+                .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
                 .is_ok();
         if is_lost {
             PacketFate::PassAndCut(Vec::new())

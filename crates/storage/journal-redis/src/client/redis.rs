@@ -434,8 +434,8 @@ impl Store for Redis {
             .flat_map(|(id, line)| [format!("{id:016x}"), line.clone()]);
         let all = self.call(register.texts(fields))?.into_texts();
 
-        let line = |pair: &[String]| Some((u64::from_str_radix(&pair[0], 16).ok()?, pair[1].clone()));
-        Ok(all.chunks_exact(2).filter_map(line).collect())
+        let line = |[id, line]: &[String; 2]| Some((u64::from_str_radix(id, 16).ok()?, line.clone()));
+        Ok(all.as_chunks().0.iter().filter_map(line).collect())
     }
 }
 

@@ -103,9 +103,12 @@ impl Manifest {
             index: LogIndex(from.try_get_u64_le()?),
             chain: from.try_get_u64_le()?,
         };
-        let kept = |mut from: &[u8]| KeptSegment {
-            segment: from.get_u32_le(),
-            bytes: from.get_u32_le().into(),
+        let kept = |entry: &[u8; 8]| {
+            let mut from = entry.as_slice();
+            KeptSegment {
+                segment: from.get_u32_le(),
+                bytes: from.get_u32_le().into(),
+            }
         };
         Ok(Self {
             name,
@@ -117,7 +120,7 @@ impl Manifest {
             bytes: from.try_get_u64_le()?,
             checksum: from.try_get_u64_le()?,
             pieces: from.try_get_u32_le()?,
-            kept: from.chunks_exact(8).map(kept).collect(),
+            kept: from.as_chunks().0.iter().map(kept).collect(),
         })
     }
 }

@@ -88,8 +88,8 @@ fn optional(remote: &mut ServerConnection, command: &Command) -> Result<Reply, S
 fn add_shard(map: &mut Map, shard: Reply, asked: &str, is_tls: bool) {
     let mut shard = shard.into_fields();
     let bounds = shard.take("slots").into_texts();
-    let range = |pair: &[String]| Some(pair[0].parse::<u16>().ok()?..=pair[1].parse().ok()?);
-    let slots: Vec<_> = bounds.chunks_exact(2).filter_map(range).collect();
+    let range = |[first, last]: &[String; 2]| Some(first.parse::<u16>().ok()?..=last.parse().ok()?);
+    let slots: Vec<_> = bounds.as_chunks().0.iter().filter_map(range).collect();
 
     let nodes = shard.take("nodes").into_list();
     let mut primaries = Vec::new();

@@ -1,5 +1,7 @@
 //! Discovery of the primary and the other Sentinels from one Sentinel.
 
+use std::ops::RangeInclusive;
+
 use crate::contract::store::StoreError;
 use crate::protocol::address::{SLOTS, named_by};
 use crate::protocol::dialer::{Dialer, ServerConnection};
@@ -37,7 +39,7 @@ pub(super) fn ask(
 
     let mut shard = Shard {
         primary: primary(&remote.address, name, replies.remove(0))?,
-        slots: vec![0..=SLOTS - 1],
+        slots: vec![RangeInclusive::new(0, SLOTS - 1)],
         replicas: None,
     };
 

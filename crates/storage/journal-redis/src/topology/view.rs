@@ -361,7 +361,7 @@ mod tests {
     fn cluster(server: &str, nodes: &str) -> Map {
         let shard = |(slot, name): (u16, char)| Shard {
             primary: name.into(),
-            slots: vec![slot..=slot],
+            slots: vec![std::ops::RangeInclusive::new(slot, slot)],
             replicas: Some(1),
         };
         let shards: Vec<_> = (0..)

@@ -172,7 +172,7 @@ fn segments_are_shorter_while_little_is_free() {
 }
 
 fn stale_records(segment: &[u8]) -> usize {
-    let words: Vec<&[u8]> = segment.chunks_exact(8).collect();
+    let (words, _) = segment.as_chunks::<8>();
     let headers = (512..words.len() - 4).filter(|at| words[*at].starts_with(b"HFrc"));
     headers.filter(|at| words[at + 3] != words[3]).count()
 }

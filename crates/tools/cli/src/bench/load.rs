@@ -128,9 +128,7 @@ impl Load {
     /// the run.
     pub(crate) fn take(&self, count: u64) -> u64 {
         let take = |budget: u64| Some(budget - budget.min(count));
-        let before = self
-            .budget
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        let before = self.budget.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         let before = before.unwrap_or_default();
         if before <= count {
             self.stop();

@@ -150,7 +150,7 @@ async fn fill_from(mut sender: Sender, left: Arc<AtomicU64>, load: SharedLoad) {
     let batch = u64::from(load.scenario.untimed_batch());
     loop {
         let take = |left: u64| Some(left - left.min(batch));
-        let before = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        let before = left.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         let count = before.unwrap_or_default().min(batch);
         if count == 0 {
             return;

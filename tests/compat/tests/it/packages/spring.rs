@@ -12,7 +12,7 @@ const SOURCE: [&str; 2] = [
 #[test]
 fn spring_sends_receives_publishes_and_subscribes() -> Result<()> {
     let (Some(maven), Some(project)) = (tool("HOLDFAST_TEST_MAVEN"), tool("HOLDFAST_TEST_SPRING")) else {
-        return skip("needs Maven and a JDK 17");
+        return skip("needs Maven and a JDK 25");
     };
     let Some(podman) = Podman::start(&["holdfast-localstack"])? else {
         return Ok(());

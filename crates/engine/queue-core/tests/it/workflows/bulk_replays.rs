@@ -205,6 +205,6 @@ fn the_count_of_skipped_children_is_stored_with_the_status() {
         let replay: Replay = postcard::from_bytes(&bytes).unwrap();
         let found = (replay.status, replay.replayed, replay.skipped);
         assert_eq!(found, (ReplayStatus::Completed, 1, skipped));
-        assert_eq!(postcard::to_extend(&replay, Vec::new()).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&replay).unwrap(), bytes);
     }
 }

@@ -176,8 +176,8 @@ fn an_operator_sees_all_nodes_and_moves_the_leadership() -> Result<()> {
             .find(|node| node["role"] == "follower")
             .context("no follower")?;
         let address = follower["address"].as_str().context("address")?;
-        for node in 0..3 {
-            cluster(&["transfer", &trio.nodes[node].control_url(), "--to", address], 0)?;
+        for node in &trio.nodes {
+            cluster(&["transfer", &node.control_url(), "--to", address], 0)?;
         }
         wait_for("the node to lead", LIMIT, || {
             let leader = trio.leader()?;

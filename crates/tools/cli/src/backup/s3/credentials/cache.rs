@@ -63,7 +63,8 @@ impl Issued {
 
     /// Returns the renewal time of credentials that were issued at `now`, or `None` if they do not expire.
     fn renewal_time(&self, now: SystemTime) -> Option<SystemTime> {
-        let lifetime = SystemTime::from(self.expires_at?)
+        let lifetime = SystemTime::try_from(self.expires_at?)
+            .ok()?
             .duration_since(now)
             .unwrap_or_default();
         Some(now + lifetime.saturating_sub(RENEWAL_MARGIN).max(lifetime / 2))

@@ -97,7 +97,7 @@ fn parse(output: &[u8], now: SystemTime) -> Result<Issued, String> {
     .map_err(|defect| format!("prints {defect}"))?;
 
     if let Some(end) = issued.expires_at
-        && SystemTime::from(end) < now
+        && SystemTime::try_from(end).is_ok_and(|end| end < now)
     {
         return Err(format!("prints credentials that have expired at {end}"));
     }
