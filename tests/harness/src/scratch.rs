@@ -56,9 +56,9 @@ pub fn repository() -> PathBuf {
 /// Returns the folder of the build profile that this test executable belongs to (`target/debug`).
 pub(crate) fn profile_dir() -> Result<PathBuf> {
     let executable = env::current_exe().context("cannot find the test executable")?;
-    // Test executables are in `deps`, and the harness's programs are directly in the profile folder.
+    // Cargo decides how deep a test executable lies, but keeps its lock file in the profile folder.
     let mut folders = executable.ancestors().skip(1);
-    let profile = folders.find(|folder| !folder.ends_with("deps"));
+    let profile = folders.find(|folder| folder.join(".cargo-lock").exists());
     let profile = profile.context("the executable is not under target")?;
     Ok(profile.to_path_buf())
 }
