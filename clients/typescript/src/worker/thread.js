@@ -28,7 +28,7 @@ import { Mailbox } from "./mailbox.js";
 export class LeaseThread {
   board = new Board();
   #mailbox = new Mailbox();
-  /** @type {Thread | import("node:worker_threads").MessagePort | undefined} */
+  /** @type {(NodeJS.EventEmitter & { postMessage(message: object): void }) | undefined} */
   #port;
   /** @type {(() => unknown) | undefined} */
   #end;
