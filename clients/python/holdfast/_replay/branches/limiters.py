@@ -6,11 +6,12 @@ import asyncio
 import dis
 import gc
 from collections.abc import Iterator
-from types import CodeType, MethodType
+from itertools import pairwise
+from types import CodeType, FunctionType
 from typing import Any
 
-# The instructions in which a thread enters a `with` block, where a built-in lock shows no frame of its own.
-_ENTERING = {dis.opmap.get(name) for name in ("SETUP_WITH", "BEFORE_WITH")}
+# The instructions that load `__enter__` and call it at the start of a `with` block. A built-in lock shows no frame of its own there.
+_ENTERING = bytes([dis.opmap["LOAD_SPECIAL"], 0, dis.opmap["CALL"], 0])
 
 
 def coroutines_of(task: asyncio.Task[Any]) -> Iterator[Any]:
@@ -33,7 +34,7 @@ def has_queued_task(tasks: list[asyncio.Task[Any]]) -> bool:
 
 def is_entering_block(code: CodeType, position: int) -> bool:
     """Returns whether a thread at this position is entering a `with` block, and so may be waiting for a built-in lock."""
-    return code.co_code[position] in _ENTERING
+    return code.co_code[position - 2 : position + 2] == _ENTERING
 
 
 def _awaited_limiter(task: asyncio.Task[Any]) -> object:
@@ -44,8 +45,11 @@ def _awaited_limiter(task: asyncio.Task[Any]) -> object:
 
 
 def _context_managers(task: asyncio.Task[Any]) -> Iterator[object]:
-    """Yields the objects of the task's `async with` blocks. Only the garbage collector shows the stack that holds their `__aexit__`."""
+    """Yields the objects of the task's `async with` blocks.
+
+    Only the garbage collector shows a coroutine's stack, on which each such object follows its `__aexit__`.
+    """
     for coroutine in coroutines_of(task):
-        for each in gc.get_referents(coroutine, coroutine.cr_frame):
-            if type(each) is MethodType and getattr(each, "__name__", None) == "__aexit__":
-                yield each.__self__
+        for method, subject in pairwise(gc.get_referents(coroutine)):
+            if type(method) is FunctionType and method.__name__ == "__aexit__":
+                yield subject

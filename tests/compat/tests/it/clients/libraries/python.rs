@@ -33,12 +33,12 @@ fn handlers_run_in_child_processes() -> Result<()> {
 
 #[test]
 fn values_arrive_as_they_were_meant() -> Result<()> {
-    pytest("test_{values,loose_programs}.py", &[])
+    pytest("test_{values,loose_programs,deferred_annotations}.py", &[])
 }
 
 #[test]
 fn a_blocked_loop_costs_other_jobs_nothing() -> Result<()> {
-    pytest("test_{blocked_loop,backlog}.py", &[])
+    pytest("test_{blocked_loop,backlog,limiters}.py", &[])
 }
 
 #[test]
