@@ -65,7 +65,7 @@ fn boto3_consumes_through_renewals_the_death_of_the_leader_and_a_rotation_of_key
     let mut nodes = trio.nodes;
     let mut leader = nodes.remove(first);
     let node = &nodes[0];
-    // botocore renews a session that has less than 15 minutes left, so this one every 2 seconds.
+    // The consumer renews a session that has less than 15 minutes left, so this one every 2 seconds.
     let arn = create_role(
         node,
         "consumer",
