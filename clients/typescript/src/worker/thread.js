@@ -28,7 +28,7 @@ import { Mailbox } from "./mailbox.js";
 export class LeaseThread {
   board = new Board();
   #mailbox = new Mailbox();
-  /** @type {(NodeJS.EventEmitter & { postMessage(message: object): void }) | undefined} */
+  /** @type {{ on(event: string, listener: (value: any) => void): unknown, postMessage(message: object): void } | undefined} */
   #port;
   /** @type {(() => unknown) | undefined} */
   #end;
