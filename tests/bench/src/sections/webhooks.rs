@@ -269,16 +269,17 @@ pub(super) fn hanging_neighbours(bench: &Bench, report: &mut Report) -> Result<(
 }
 
 pub(super) fn https(bench: &Bench, report: &mut Report) -> Result<()> {
-    let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let key = PrivateKeyDer::Pkcs8(issued.signing_key.serialize_der().into());
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let certificate = rcgen::CertificateParams::new(["localhost".to_owned()])?.self_signed(&pair)?;
+    let key = PrivateKeyDer::Pkcs8(pair.serialize_der().into());
     let tls = ServerConfig::builder_with_provider(harness::tls_provider())
         .with_safe_default_protocol_versions()?
         .with_no_client_auth();
-    let tls = Arc::new(tls.with_single_cert(vec![issued.cert.der().clone()], key)?);
+    let tls = Arc::new(tls.with_single_cert(vec![certificate.der().clone()], key)?);
 
     let scratch = Scratch::new("webhooks")?;
     let authority = scratch.path().join("ca.pem");
-    fs::write(&authority, issued.cert.pem())?;
+    fs::write(&authority, certificate.pem())?;
 
     let rate = |launch: Launch| {
         let receiver = Receiver::start(Some(tls.clone()), || 200)?;
