@@ -189,7 +189,9 @@ fn the_compose_file_for_redis_runs_instances_that_share_partitions() -> Result<(
             install -D -t root/usr/lib \"$unpacked\"/usr/lib/*/*.so.*
         fi
         install -D \"$server\" root/usr/bin/redis-server
-        cp --parents --dereference $(LD_LIBRARY_PATH=root/usr/lib ldd root/usr/bin/redis-server | grep -o '\\s/[^ ]*') root
+        libraries=$(LD_LIBRARY_PATH=root/usr/lib ldd root/usr/bin/redis-server | grep -o '\\s/[^ ]*')
+        install -D -t root/usr/lib $libraries
+        cp --parents --dereference $(echo \"$libraries\" | grep ld-linux) root
         tar -C root -cf redis.tar .
         podman import redis.tar docker.io/library/redis:7.2",
         Flavor::Redis.program()?.display()
