@@ -33,7 +33,7 @@ describe("a built worker", { concurrency: true }, () => {
   }
 
   test("w13_a_commonjs_project_compiles_and_runs", async () => {
-    await run(tool("tsc"), "--strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
+    await run(tool("tsc"), "--ignoreConfig --strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
     assert.equal((await run(process.execPath, "out/app.js")).stdout, "5\n");
     await assert.rejects(run(process.execPath, "--no-experimental-require-module out/app.js"), /try: await import/);
   });

@@ -414,6 +414,6 @@ fn proxy_variables_count_only_in_python_and_only_on_request() -> Result<()> {
 
 #[test]
 fn the_typescript_declarations_type_check() -> Result<()> {
-    let check = r#""$HOLDFAST_TEST_NODE_MODULES/.bin/tsc" --noEmit --strict --skipDefaultLibCheck --module nodenext tests/types.mts"#;
+    let check = r#""$HOLDFAST_TEST_NODE_MODULES/.bin/tsc" --ignoreConfig --noEmit --strict --skipDefaultLibCheck --module nodenext tests/types.mts"#;
     run_script(&repository().join("clients/typescript"), check, &[]).map(drop)
 }
