@@ -8,7 +8,7 @@ use types::Timestamp;
 use super::codec::DecodeError;
 
 /// The highest feature level that this version of Holdfast implements.
-pub const LEVEL: u32 = 26;
+pub const LEVEL: u32 = 27;
 
 /// The highest feature level that this process supports. Upgrade tests lower the value.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -128,6 +128,9 @@ pub const WEBHOOKS_LEVEL: u32 = 24;
 
 /// The first feature level at which a topic can have an archive, and replay it to a subscription.
 pub const ARCHIVE_LEVEL: u32 = 26;
+
+/// The first feature level at which a deployment creates its first data key by default.
+pub const SAFE_DEFAULTS_LEVEL: u32 = 27;
 
 /// Rejects a feature level that this process does not support.
 pub(crate) fn check_level(level: u32) -> Result<u32, DecodeError> {
