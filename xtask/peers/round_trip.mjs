@@ -1,4 +1,4 @@
-// Measures submit to result with one idle worker in another process: `node round_trip.mjs JOBS CONTROL_URL`, with HOLDFAST_ENDPOINT.
+// Measures submit to result with one idle worker in another process: `node round_trip.mjs JOBS CONTROL_URL TOKEN`, with HOLDFAST_ENDPOINT.
 //
 // A job needs two syncs: one for its submission with its claim, and one for its success. Their time is read from the server's metrics
 // around each job; further syncs count against the figure.
@@ -17,7 +17,7 @@ const WARM_UP_JOBS = 200;
 /** Pause that lets the worker's next claim reach the server, so that the worker is idle again. */
 const PAUSE_MILLIS = 5;
 
-const [jobs, control] = process.argv.slice(2);
+const [jobs, control, token] = process.argv.slice(2);
 const client = new Client();
 const worker = new Worker(client, QUEUE);
 const echo = worker.task("echo", (/** @type {number} */ number) => number, { output: true });
@@ -55,7 +55,7 @@ async function trip(number) {
 }
 
 async function syncs() {
-  const [response] = await once(get(`${control}/metrics`), "response");
+  const [response] = await once(get(`${control}/metrics`, { headers: { authorization: `Bearer ${token}` } }), "response");
   const page = await text(response);
   const read = (/** @type {string} */ name) => Number(page.match(new RegExp(`^holdfast_wal_fsync_seconds_${name} (.+)`, "m"))?.[1]);
   return { count: read("count"), millis: read("sum") * 1000 };

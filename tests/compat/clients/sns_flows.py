@@ -1,4 +1,4 @@
-"""SNS through boto3, against a server that checks signatures: python sns_flows.py ENDPOINT CONTROL KEY SECRET ACCOUNT"""
+"""SNS through boto3, against a server that checks signatures: python sns_flows.py ENDPOINT CONTROL KEY SECRET ACCOUNT TOKEN"""
 
 import json
 import sys
@@ -9,7 +9,7 @@ import boto3
 import check
 from check import equal, refused
 
-ENDPOINT, CONTROL, KEY, SECRET, ACCOUNT = sys.argv[1:]
+ENDPOINT, CONTROL, KEY, SECRET, ACCOUNT, TOKEN = sys.argv[1:]
 ATTRIBUTES = {
     "color": {"DataType": "String", "StringValue": "red"},
     "sizes": {"DataType": "String.Array", "StringValue": "[1, 20]"},
@@ -68,7 +68,8 @@ def fan_out():
     equal((envelope["MessageId"], envelope["Message"]), (published["MessageId"], body), "the envelope")
     fetch(envelope["UnsubscribeURL"])
     refused("NotFound", sns.get_subscription_attributes, SubscriptionArn=wrapped)
-    assert 'action="sns:Publish",code="ok"} 1\n' in fetch(f"{CONTROL}/metrics")
+    scrape = urllib.request.Request(f"{CONTROL}/metrics", headers={"Authorization": f"Bearer {TOKEN}"})
+    assert 'action="sns:Publish",code="ok"} 1\n' in fetch(scrape)
 
 
 def fifo_batch():

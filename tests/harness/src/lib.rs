@@ -62,7 +62,9 @@ pub use relay::{Direction, Relay};
 pub use rerun::run_over_redis;
 pub use scratch::{Scratch, repository};
 pub use seaweedfs::SeaweedFs;
-pub use server::{ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SECRET_ACCESS_KEY, Server, TOKEN, holdfast};
+pub use server::{
+    ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SECRET_ACCESS_KEY, Server, TOKEN, VIEWER_TOKEN, holdfast,
+};
 pub use shell::{Arguments, Shell};
 pub use signer::Signer;
 pub use small_disk::SmallDisk;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::launch::TOKEN_VARIABLE;
 use self::launch::data_dir;
-pub use self::launch::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, TOKEN, holdfast};
+pub use self::launch::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, TOKEN, VIEWER_TOKEN, holdfast};
 use crate::api::{Admin, Rest, list};
 use crate::balancer::Balancer;
 use crate::cluster::LIMIT;
@@ -180,9 +180,19 @@ impl Server {
         self.launch.trust = Some(trust);
     }
 
-    /// Sends a `GET` request to the control port.
+    /// Sends a `GET` request to the control port. Only a request for metrics has a token: [`VIEWER_TOKEN`].
     pub fn get(&self, path: &str) -> Result<Reply> {
+        if path.starts_with("/metrics") {
+            return self.get_as(VIEWER_TOKEN, path);
+        }
         self.open(self.control)?.request("GET", path, &[], b"")
+    }
+
+    /// Sends a `GET` request with an operator token to the control port.
+    pub fn get_as(&self, token: &str, path: &str) -> Result<Reply> {
+        let bearer = format!("Bearer {token}");
+        self.open(self.control)?
+            .request("GET", path, &[("authorization", &bearer)], b"")
     }
 
     /// Returns a client of the admin API, with the admin token that the server was started with, if any.

@@ -213,6 +213,8 @@ pub struct AdminOptions {
     pub token: Option<AdminToken>,
     /// The token that is being replaced, which is accepted too.
     pub token_previous: Option<AdminToken>,
+    /// The token that has the role `viewer` for all accounts.
+    pub viewer_token: Option<AdminToken>,
 }
 
 /// Logging options.
@@ -589,9 +591,28 @@ fn admin_options(
     let options = [&secrets::ADMIN_TOKEN, &secrets::ADMIN_TOKEN_PREVIOUS];
     let texts = secret_pair(options, raw, environment, read_file)?;
     let [token, token_previous] = texts.map(|text| Some(AdminToken::new(text?.trimmed)));
+
+    let option = &secrets::VIEWER_TOKEN;
+    let read = |text| secret::read_text(option.name, text, &raw.origin(option), environment, read_file);
+    let viewer_text = raw.given(option).map(read).transpose()?;
+    let viewer_token = viewer_text.map(|text| AdminToken::new(text.trimmed));
+
+    let mut admin_tokens = token.iter().chain(&token_previous);
+    if let Some(viewer) = &viewer_token
+        && admin_tokens.any(|admin| admin.is(viewer.expose()))
+    {
+        let error = ConfigError::new(
+            "admin.viewer_token is the same as an admin token",
+            "its users would have the role admin",
+            "set HOLDFAST_VIEWER_TOKEN to the output of `openssl rand -hex 32`",
+        );
+        return Err(error.at(raw.origin(option)));
+    }
+
     Ok(AdminOptions {
         token,
         token_previous,
+        viewer_token,
     })
 }
 

@@ -708,6 +708,7 @@ pub static OPTIONS: &[&DeclaredOption] = &[
     &redis::ACCEPT_STORED_SECRET,
     &secrets::ADMIN_TOKEN,
     &secrets::ADMIN_TOKEN_PREVIOUS,
+    &secrets::VIEWER_TOKEN,
     &secrets::API_KEY,
     &secrets::API_KEY_PREVIOUS,
     &secrets::SEAL_KEY,

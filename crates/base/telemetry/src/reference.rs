@@ -8,7 +8,8 @@ const INTRODUCTION: &str = "\
 
 <!-- Made from the table in `crates/base/telemetry/src/table.rs`. To change it: UPDATE_REFERENCE=1 cargo xtask test --only 'package(telemetry)' -->
 
-`GET /metrics` on the control port answers in the text format of Prometheus. Counters start at 0 with the process.
+`GET /metrics` on the control port answers in the text format of Prometheus. Without `--dev`, it needs
+[a token](../operations/monitoring.md#setting-up-prometheus-and-grafana). Counters start at 0 with the process.
 Labels have few values, whatever clients send: an action that is not known is `unknown`, and a pair of action and code
 that has not come yet has no sample. Up to 2,000 queues and 2,000 topics have series of their own; `/metrics?queues=N` asks for another
 number. Of accounts, 200 of those that ask most have series of requests of their own; the rest share those of `other`.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result};
-use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server};
+use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, VIEWER_TOKEN};
 use serde_json::Value;
 use xtask::install::{self, home, node_packages, python_packages};
 use xtask::tools::{capture, root};
@@ -100,7 +100,7 @@ pub(super) fn python(bench: &Bench, report: &mut Report) -> Result<()> {
 pub(super) fn round_trip(bench: &Bench, report: &mut Report) -> Result<()> {
     let server = Server::start(bench.signed())?;
     let mut command = program(install::node(), "round_trip.mjs", bench.effort.operations);
-    command.arg(server.control_url());
+    command.arg(server.control_url()).arg(VIEWER_TOKEN);
     let runs = (0..bench.effort.runs).map(|_| on_server(&mut command, &server));
     let runs = runs.collect::<Result<Vec<_>>>()?;
     let [beyond, whole, syncs] =

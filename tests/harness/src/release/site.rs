@@ -298,8 +298,9 @@ impl Site {
 
     /// Adds up the series of a metric whose labels contain a text.
     fn sum_of_series(&self, node: usize, name: &str, labels: &str) -> Result<u64> {
+        let bearer = format!("Bearer {TOKEN}");
         let page = Connection::open(self.nodes[node].control)?
-            .request("GET", "/metrics", &[], b"")?
+            .request("GET", "/metrics", &[("authorization", &bearer)], b"")?
             .text();
         page.lines()
             .filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '))

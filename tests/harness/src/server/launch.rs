@@ -20,6 +20,9 @@ pub const SECRET_ACCESS_KEY: &str = "compat/secret+of/the/tests+0123456789abcd";
 /// The admin token of [`Launch::managed`].
 pub const TOKEN: &str = "the token of operators";
 
+/// The viewer token of every server, with which the harness reads metrics.
+pub const VIEWER_TOKEN: &str = "the token of the monitoring";
+
 pub(crate) const TOKEN_VARIABLE: &str = "HOLDFAST_ADMIN_TOKEN";
 
 /// The settings with which a server is started.
@@ -186,6 +189,7 @@ impl Launch {
         }
 
         command.args(&self.arguments).current_dir(home);
+        command.env("HOLDFAST_VIEWER_TOKEN", VIEWER_TOKEN);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         Ok(match self.wrapper.split_first() {
             Some((program, arguments)) => wrapped(&command, program, arguments),

@@ -1,5 +1,5 @@
-//! Authenticates callers by `admin.token`, a personal token or a session cookie. With `--dev`, every caller is an
-//! admin.
+//! Authenticates callers by `admin.token`, `admin.viewer_token`, a personal token or a session cookie. With `--dev`,
+//! every caller is an admin.
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
@@ -10,7 +10,8 @@ use std::time::Duration;
 use auth::IssuerSettings;
 use broker::Broker;
 use config::AdminToken;
-use http::{Extensions, HeaderMap, StatusCode};
+use http::header::AUTHORIZATION;
+use http::{Extensions, HeaderMap, HeaderValue, StatusCode};
 use queue_core::{CONSOLE_LEVEL, Operators, RESTORES_LEVEL};
 use tokio::time::timeout;
 use types::WallTime;
@@ -19,7 +20,7 @@ use crate::access::directory::Directory;
 use crate::access::session::{Browser, Cookie, LIFE_SECONDS, SessionKey, Site};
 use crate::access::tokens::{TOKEN_PREFIX, token_hash};
 use crate::protocol::answer::{AdminAnswer, AdminError, MissingRights, authorization};
-use crate::protocol::caller::{ADMIN, Caller, DEV, Role};
+use crate::protocol::caller::{ADMIN, Caller, DEV, Role, VIEWER};
 use crate::protocol::operator_choice::OperatorChoice;
 use crate::protocol::refusals::refused;
 
@@ -43,6 +44,7 @@ const CLOSED_MAX: usize = 10_000;
 pub struct Gate {
     token: Option<AdminToken>,
     previous: Option<AdminToken>,
+    viewer: Option<AdminToken>,
     /// Whether authentication is disabled (`--dev`).
     pub is_dev: bool,
     /// Number of failed authentications since `admin.token` was last accepted.
@@ -62,6 +64,7 @@ impl Gate {
         Self {
             token,
             previous: None,
+            viewer: None,
             is_dev,
             refused: Arc::default(),
             state: None,
@@ -74,6 +77,13 @@ impl Gate {
     #[must_use]
     pub fn with_previous(mut self, previous: Option<AdminToken>) -> Self {
         self.previous = previous;
+        self
+    }
+
+    /// Also accepts `admin.viewer_token`.
+    #[must_use]
+    pub fn with_viewer(mut self, viewer: Option<AdminToken>) -> Self {
+        self.viewer = viewer;
         self
     }
 
@@ -149,6 +159,32 @@ impl Gate {
             self.pace(&found).await;
         }
         found
+    }
+
+    /// Authenticates a request for metrics by its `Authorization` header, and requires the role `viewer`.
+    pub async fn identify_scraper(&self, authorization: Option<&str>) -> Result<Caller, AdminAnswer> {
+        let value = authorization.and_then(|text| HeaderValue::from_str(text).ok());
+        let headers: HeaderMap = value.map(|value| (AUTHORIZATION, value)).into_iter().collect();
+        let extensions = Extensions::new();
+
+        let mut found = self.identify_slowly(&headers, &extensions).await;
+        if let (Ok(caller), Some((_, broker))) = (&found, &self.state)
+            && caller.is_person
+        {
+            // The operator may have been removed by an entry that this node has not applied.
+            broker.refresh_rights().await.map_err(|error| refused(&error))?;
+            found = self.identify(&headers, &extensions);
+        }
+
+        // A server without an admin token returns 403 to everybody, although a viewer token may open its metrics.
+        let is_rejected = |answer: &AdminAnswer| answer.status == StatusCode::FORBIDDEN;
+        let caller = match found {
+            Err(answer) if is_rejected(&answer) => return Err(needs_viewer_token()),
+            found => found?,
+        };
+
+        caller.require(Role::Viewer)?;
+        Ok(caller)
     }
 
     /// Opens a session with a token. Returns the caller and, without `--dev`, the value of the session cookie.
@@ -230,9 +266,9 @@ impl Gate {
 
     async fn pace(&self, found: &Result<Caller, AdminAnswer>) {
         match found {
-            // A valid personal token does not reset the delay for failed authentications. Otherwise a viewer could
-            // reset the delay between guesses at a more powerful token.
-            Ok(caller) if caller.is_person => {}
+            // Only the admin token resets the delay for failed authentications. Otherwise a viewer could reset the
+            // delay between guesses at a more powerful token.
+            Ok(caller) if caller.is_person || caller.role != Role::Admin => {}
             Ok(_) => self.refused.store(0, Ordering::Relaxed),
             Err(_) => {
                 let before = self.refused.fetch_add(1, Ordering::Relaxed).min(16);
@@ -257,6 +293,12 @@ impl Gate {
             {
                 return Ok(Caller::admin(ADMIN, actor));
             }
+        }
+
+        if let (Some(token), Some(given)) = (&self.viewer, given)
+            && token.is(given.as_bytes())
+        {
+            return Ok(Caller::viewer());
         }
 
         let personal = given.filter(|given| given.starts_with(TOKEN_PREFIX));
@@ -319,6 +361,7 @@ impl Gate {
         let operator = operators.get(cookie.name);
         let claimed = match operator {
             Some(operator) => Some(Caller::operator(cookie.name, operator)),
+            None if cookie.name == VIEWER => self.viewer.as_ref().map(|_| Caller::viewer()),
             None => (cookie.name == ADMIN && self.token.is_some()).then(|| Caller::admin(ADMIN, ADMIN)),
         };
         let keys = match &claimed {
@@ -408,7 +451,11 @@ impl Gate {
         if seal_parts.is_empty() {
             seal_parts.push(&[]);
         }
-        let token_hash = caller.token_hash.as_ref().map_or(&[][..], |hash| hash);
+        let own_secret = match (&caller.token_hash, &self.viewer) {
+            (Some(hash), _) => hash.as_slice(),
+            (None, Some(token)) if &*caller.name == VIEWER => token.expose(),
+            (None, _) => &[],
+        };
 
         // Nodes of earlier versions derive the signing key without the seal key and the issuer's URL. While such nodes
         // may exist, sign with their form of the key, so that they accept this node's cookies.
@@ -421,7 +468,7 @@ impl Gate {
             .chain(self.previous.as_ref().map(AdminToken::expose))
         {
             let server_key = broker.history_key(&[b"sessions ", token].concat());
-            let key = SessionKey::new(&server_key.map_err(|error| refused(&error))?, token_hash);
+            let key = SessionKey::new(&server_key.map_err(|error| refused(&error))?, own_secret);
             let bound: Vec<_> = seal_parts
                 .iter()
                 .map(|part| key.bound_to(part, issuer_url))
@@ -469,6 +516,18 @@ impl Gate {
         };
         AdminAnswer::refused(StatusCode::UNAUTHORIZED, &error).with("www-authenticate", "Bearer")
     }
+}
+
+fn needs_viewer_token() -> AdminAnswer {
+    let error = AdminError {
+        code: "unauthorized",
+        message: "the metrics need an operator token".to_owned(),
+        cause: "no valid token was sent".to_owned(),
+        hint: "start the server with HOLDFAST_VIEWER_TOKEN, and send that token as `Authorization: Bearer TOKEN`"
+            .to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::UNAUTHORIZED, &error).with("www-authenticate", "Bearer")
 }
 
 /// Fails if this node's copy of the operators may be stale. Other partitions keep serving while the first partition is

@@ -200,9 +200,9 @@ impl<'a> Cookie<'a> {
 pub(crate) struct SessionKey(hmac::Key);
 
 impl SessionKey {
-    /// Derives the key. `token_hash` is the hash of a personal token, or empty for `admin`.
-    pub(crate) fn new(server_key: &[u8; 32], token_hash: &[u8]) -> Self {
-        let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, server_key), token_hash);
+    /// Derives the key. `own_secret` is the hash of a personal token, the viewer token, or empty for `admin`.
+    pub(crate) fn new(server_key: &[u8; 32], own_secret: &[u8]) -> Self {
+        let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, server_key), own_secret);
         Self(hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()))
     }
 

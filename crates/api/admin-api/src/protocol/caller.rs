@@ -14,6 +14,8 @@ use crate::protocol::role::role_of;
 
 /// Name of a caller who authenticates with `admin.token`.
 pub(crate) const ADMIN: &str = "admin";
+/// Name of a caller who authenticates with `admin.viewer_token`. No operator's name can begin with an underscore.
+pub(crate) const VIEWER: &str = "_viewer";
 /// Name of every caller under `--dev`.
 pub(crate) const DEV: &str = "dev";
 
@@ -64,6 +66,17 @@ impl Caller {
             reads_bodies: true,
             accounts: Accounts::All,
             actor: actor.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the caller for `admin.viewer_token`.
+    pub(crate) fn viewer() -> Self {
+        Self {
+            name: VIEWER.into(),
+            role: Role::Viewer,
+            accounts: Accounts::All,
+            actor: "viewer token".to_owned(),
             ..Self::default()
         }
     }

@@ -230,8 +230,8 @@ fn limits_of(limits: JobLimits) -> Vec<(&'static str, f64)> {
         .collect()
 }
 
-/// Returns a queue's metric label. The name of a webhook's queue is truncated, because anyone can read the metrics
-/// without a token, and the full name is enough to unsubscribe the webhook.
+/// Returns a queue's metric label. The name of a webhook's queue is truncated, because viewers can read the metrics,
+/// and the full name is enough to unsubscribe the webhook.
 fn label_of(queue: &str) -> String {
     match queue.strip_prefix(WEBHOOK_QUEUE_PREFIX) {
         Some(id) if id.len() > ID_SHOWN => format!("{WEBHOOK_QUEUE_PREFIX}{}*", &id[..ID_SHOWN]),

@@ -1,4 +1,4 @@
-//! The secrets of `[admin]` and `[auth]`. Each has a `_previous` option for use during a rotation.
+//! The secrets of `[admin]` and `[auth]`, and the `_previous` options for use during a rotation.
 
 use crate::declared_option::{Alias, DeclaredOption, Kind};
 
@@ -18,6 +18,15 @@ pub(crate) static ADMIN_TOKEN: DeclaredOption = DeclaredOption {
     ],
     doc: "The token that operators send as `Authorization: Bearer`, for example to drain the server or change its \
           cluster. It also opens the console. Without it, only personal tokens work. `--dev` needs no token.",
+    ..DeclaredOption::BLANK
+};
+
+pub(crate) static VIEWER_TOKEN: DeclaredOption = DeclaredOption {
+    name: "admin.viewer_token",
+    kind: Kind::Secret,
+    variable: Some("HOLDFAST_VIEWER_TOKEN"),
+    doc: "A token with the role `viewer` for all accounts, which cannot read bodies. Give it to Prometheus: unlike a personal \
+          token, it also works while a node is starting or has no leader. See [monitoring](../operations/monitoring.md).",
     ..DeclaredOption::BLANK
 };
 

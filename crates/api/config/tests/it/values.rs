@@ -97,6 +97,7 @@ fn every_option_of_the_file_is_read() {
         [admin]
         token = 'open sesame'
         token_previous = 'open barley'
+        viewer_token = 'open wheat'
         [auth]
         api_key_previous = 'an old token'
         seal_key_previous = 'an old text'
@@ -437,4 +438,18 @@ fn defaults_follow_a_small_memory() {
     );
     let chosen = with("256MiB").variable("HOLDFAST_CONNECTIONS_MAX", "5000");
     assert_eq!(limits(chosen).0, [5_000, 8_192]);
+}
+
+#[test]
+fn the_viewer_token_must_differ_from_the_admin_token() {
+    let with_viewer = |token| {
+        Process::default()
+            .variable("HOLDFAST_ADMIN_TOKEN", "open sesame")
+            .variable("HOLDFAST_VIEWER_TOKEN", token)
+            .load()
+    };
+
+    let options = with_viewer("open wheat").unwrap();
+    assert!(options.admin.viewer_token.unwrap().is(b"open wheat"));
+    assert!(with_viewer("open sesame").is_err());
 }

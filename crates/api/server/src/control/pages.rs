@@ -1,12 +1,14 @@
 //! Renders and sends metrics pages. Pages are rendered one at a time and shared by all waiting requests, so that many
 //! scrapers cannot starve the rest of the port.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use admin_api::Caller;
 use admission::{Meters, Permit, Pool, Resource, counted_as};
 use axum::body::{Body, Bytes};
 use axum::http::{StatusCode, header};
@@ -15,6 +17,7 @@ use futures_util::stream::unfold;
 use telemetry::Metrics;
 use tokio::sync::Mutex;
 use tokio::task::yield_now;
+use types::TenantId;
 
 /// Maximum number of responses that one address may leave unread. Further requests from the address are rejected.
 const UNREAD_MAX: u64 = 8;
@@ -25,6 +28,24 @@ const PIECE_BYTES: usize = 256 << 10;
 /// The client address of a request for a page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientAddress(pub(crate) IpAddr);
+
+/// The parameters of a page. Only requests with equal parameters share a page.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PageScope {
+    /// The accounts whose series the page has, or `None` for all accounts.
+    accounts: Option<BTreeSet<TenantId>>,
+    /// Maximum number of queues with their own series.
+    queues: usize,
+}
+
+impl PageScope {
+    pub(crate) fn new(caller: &Caller, queues: usize) -> Self {
+        Self {
+            accounts: caller.accounts().cloned(),
+            queues,
+        }
+    }
+}
 
 /// The cache and the limits for one kind of metrics page.
 #[derive(Debug)]
@@ -44,8 +65,7 @@ pub(crate) struct Pages {
 #[derive(Debug)]
 struct CachedPage {
     began: Instant,
-    /// The parameter that the page was rendered with, such as the number of queues to list.
-    of: usize,
+    scope: PageScope,
     page: Weak<Page>,
 }
 
@@ -83,7 +103,7 @@ impl Pages {
     pub(crate) async fn answer(
         self: &Arc<Self>,
         ClientAddress(address): ClientAddress,
-        of: usize,
+        scope: PageScope,
         make: impl Future<Output = String>,
     ) -> Response {
         let asked = Instant::now();
@@ -93,7 +113,7 @@ impl Pages {
         };
 
         let mut last = self.last.lock().await;
-        let is_it = |made: &&CachedPage| made.of == of && made.began >= asked;
+        let is_it = |made: &&CachedPage| made.scope == scope && made.began >= asked;
         let known = last.as_ref().filter(is_it).and_then(|made| made.page.upgrade());
         let page = match known {
             Some(page) => page,
@@ -111,7 +131,7 @@ impl Pages {
                 let made = Arc::downgrade(&page);
                 *last = Some(CachedPage {
                     began,
-                    of,
+                    scope,
                     page: made,
                 });
                 page
@@ -168,13 +188,17 @@ mod tests {
     use super::*;
 
     const UNREAD_BYTES_MAX: usize = 128 << 20;
+    const WHOLE: PageScope = PageScope {
+        accounts: None,
+        queues: 1,
+    };
     const ONE: ClientAddress = ClientAddress(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)));
     const OTHER: ClientAddress = ClientAddress(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2)));
 
     #[tokio::test]
     async fn whoever_reads_nothing_gets_no_more_and_the_others_do() {
         let pages = Pages::new(UNREAD_BYTES_MAX as u64, &Meters::default());
-        let ask = async |asker| pages.answer(asker, 1, ready("page".to_owned())).await;
+        let ask = async |asker| pages.answer(asker, WHOLE, ready("page".to_owned())).await;
         let mut unread = Vec::new();
         for _ in 0..UNREAD_MAX {
             unread.push(ask(ONE).await);
@@ -191,7 +215,7 @@ mod tests {
         let text = "x".repeat(PIECE_BYTES + 1);
         let mut readers = tokio::task::JoinSet::new();
         for last in 0..200 {
-            let answer = pages.answer(ClientAddress([10, 0, 1, last].into()), 1, ready(text.clone()));
+            let answer = pages.answer(ClientAddress([10, 0, 1, last].into()), WHOLE, ready(text.clone()));
             readers.spawn(axum::body::to_bytes(answer.await.into_body(), usize::MAX));
         }
         for _ in 0..100 {
@@ -209,7 +233,7 @@ mod tests {
         let held = pages.last.lock().await;
         let made = AtomicUsize::new(0);
         let ask = || {
-            pages.answer(ONE, 1, async {
+            pages.answer(ONE, WHOLE, async {
                 made.fetch_add(1, Ordering::Relaxed);
                 "x".repeat(UNREAD_BYTES_MAX + 1)
             })
@@ -217,11 +241,11 @@ mod tests {
         let release = async { drop(held) };
         let (first, second, third, ()) = tokio::join!(ask(), ask(), ask(), release);
         assert_eq!(made.load(Ordering::Relaxed), 1);
-        let refused = pages.answer(ONE, 1, ready(String::new())).await;
+        let refused = pages.answer(ONE, WHOLE, ready(String::new())).await;
         assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
         drop((first, second, third));
         assert_eq!(
-            pages.answer(ONE, 1, ready(String::new())).await.status(),
+            pages.answer(ONE, WHOLE, ready(String::new())).await.status(),
             StatusCode::OK
         );
     }

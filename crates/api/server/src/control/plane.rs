@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use admin_api::{AdminApi, answer, authorization, json};
+use admin_api::{AdminApi, Caller, answer, authorization, json};
 use admission::{Meters, Resource};
 use axum::extract::{Query, Request, State};
 use axum::handler::Handler;
@@ -20,12 +20,12 @@ use serde::Deserialize;
 use telemetry::{Metrics, QueueSample, TopicSample};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
+use types::TenantId;
 
-use super::pages::{ClientAddress, Pages};
+use super::pages::{ClientAddress, PageScope, Pages};
 use crate::node::{Health, METHODS, Port, Reset, drain, reset, web_pages};
 
-/// Maximum length of the `/metrics` query string. The query is parsed for unauthenticated clients too, on the thread
-/// that serves probes.
+/// Maximum length of the `/metrics` query string, which is parsed on the thread that serves probes.
 const QUERY_BYTES_MAX: usize = 256;
 
 #[derive(Debug, Clone)]
@@ -37,10 +37,10 @@ pub(crate) struct ControlPlane {
     pub(crate) is_dev: bool,
     pub(crate) reset: Option<Reset>,
     pub(crate) samples: Arc<Samples>,
-    pub(crate) open_pages: Arc<MetricsPageKinds>,
-    /// Separate page caches and limits for requests with the operator token, so that unauthenticated clients cannot
-    /// lock operators out of the metrics.
-    pub(crate) operator_pages: Arc<MetricsPageKinds>,
+    pub(crate) whole_pages: Arc<MetricsPageKinds>,
+    /// Separate page caches and limits for operators of some accounts, so that they cannot lock out the monitoring of
+    /// the whole server.
+    pub(crate) account_pages: Arc<MetricsPageKinds>,
 }
 
 /// One [`Pages`] for each kind of metrics page. Each kind has its own memory budget, so that the much longer kinds
@@ -74,16 +74,16 @@ pub(crate) struct Samples {
 }
 
 impl ControlPlane {
-    fn pages(&self, headers: &HeaderMap) -> &MetricsPageKinds {
-        match self.health.gate.check(authorization(headers)) {
-            Ok(()) => &self.operator_pages,
-            Err(_) => &self.open_pages,
+    fn pages(&self, caller: &Caller) -> &MetricsPageKinds {
+        match caller.accounts() {
+            None => &self.whole_pages,
+            Some(_) => &self.account_pages,
         }
     }
 
     /// Renders the default `/metrics` page, as for a request without a query.
-    pub(crate) async fn usual_metrics(&self) -> String {
-        metrics_page(self, queues_max()).await
+    pub(crate) async fn usual_metrics(&self, caller: &Caller) -> String {
+        metrics_page(self, caller, queues_max()).await
     }
 
     pub(crate) fn router(self) -> Router {
@@ -184,9 +184,10 @@ fn topic_sample(topic: &KnownTopic) -> TopicSample {
     }
 }
 
-/// Renders a page from fresh queue samples.
+/// Renders a page from fresh samples of the queues that the caller may see.
 async fn queue_page(
     plane: &ControlPlane,
+    caller: &Caller,
     render: impl FnOnce(&[QueueSample]) -> String + Send + 'static,
 ) -> String {
     let asked = Instant::now();
@@ -202,7 +203,18 @@ async fn queue_page(
     };
 
     // Rendering a long page is slow, so keep it off the control thread.
-    let page = spawn_blocking(move || render(&samples)).await;
+    let caller = caller.clone();
+    let render_visible = move || {
+        if caller.accounts().is_none() {
+            return render(&samples);
+        }
+
+        let visible = samples
+            .iter()
+            .filter(|sample| sees_label(&caller, &sample.tenant));
+        render(&visible.cloned().collect::<Vec<_>>())
+    };
+    let page = spawn_blocking(render_visible).await;
     drop(last);
     page.unwrap_or_default()
 }
@@ -212,11 +224,17 @@ async fn cloudwatch(
     Extension(client): Extension<ClientAddress>,
     headers: HeaderMap,
 ) -> Response {
+    let caller = match plane.health.gate.identify_scraper(authorization(&headers)).await {
+        Ok(caller) => caller,
+        Err(rejection) => return answer(rejection),
+    };
+
     let region = plane.region.clone();
-    let page = queue_page(&plane, move |samples| {
+    let page = queue_page(&plane, &caller, move |samples| {
         telemetry::render_cloudwatch(samples, &region)
     });
-    plane.pages(&headers).cloudwatch.answer(client, 0, page).await
+    let scope = PageScope::new(&caller, 0);
+    plane.pages(&caller).cloudwatch.answer(client, scope, page).await
 }
 
 async fn metrics(
@@ -225,22 +243,29 @@ async fn metrics(
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let caller = match plane.health.gate.identify_scraper(authorization(&headers)).await {
+        Ok(caller) => caller,
+        Err(rejection) => return answer(rejection),
+    };
     let wanted = match wanted(&uri) {
         Ok(wanted) => wanted,
         Err(refusal) => return refusal.into_response(),
     };
 
-    let page = metrics_page(&plane, wanted.queues);
+    let page = metrics_page(&plane, &caller, wanted.queues);
     let pages = if wanted.queues == queues_max() {
-        &plane.pages(&headers).metrics
+        &plane.pages(&caller).metrics
     } else {
-        &plane.pages(&headers).sized
+        &plane.pages(&caller).sized
     };
-    pages.answer(client, wanted.queues, page).await
+    pages
+        .answer(client, PageScope::new(&caller, wanted.queues), page)
+        .await
 }
 
-/// Renders the metrics page, with separate time series for up to `queues` queues and as many topics.
-async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
+/// Renders the metrics page for the caller's accounts, with separate time series for up to `queues` queues and as many
+/// topics.
+async fn metrics_page(plane: &ControlPlane, caller: &Caller, queues: usize) -> String {
     // Findings (detected problems) are refreshed on a real-time schedule. After the test clock has advanced, refresh
     // now so that alert tests do not see stale findings.
     if plane.samples.is_clock_advanced.swap(false, Relaxed) {
@@ -258,11 +283,16 @@ async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
     plane.admin_api.measure_backups();
 
     let admin_api = plane.admin_api.clone();
-    let queues = queue_page(plane, move |samples| {
-        admin_api.note_scrape(samples.len(), queues);
+    let viewer = caller.clone();
+    let queues = queue_page(plane, caller, move |samples| {
+        if viewer.accounts().is_none() {
+            admin_api.note_scrape(samples.len(), queues);
+        }
+
         let topics: Vec<_> = admin_api
             .held_topics()
             .iter()
+            .filter(|topic| viewer.sees(topic.key.tenant))
             .map(|topic| topic_sample(topic))
             .collect();
         telemetry::render_queues(samples, queues) + &telemetry::render_topics(&topics, queues)
@@ -270,7 +300,31 @@ async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
     let queues = queues.await;
     let losses = telemetry::render_losses(&plane.admin_api.loss_samples().await);
 
-    plane.metrics.render() + &losses + &queues
+    visible_series(plane.metrics.render(), caller) + &losses + &queues
+}
+
+/// Returns whether the caller may see a series with this value of the label `tenant`.
+fn sees_label(caller: &Caller, tenant: &str) -> bool {
+    caller.accounts().is_none_or(|own| {
+        tenant
+            .parse::<TenantId>()
+            .is_ok_and(|tenant| own.contains(&tenant))
+    })
+}
+
+/// Removes the series of the accounts that the caller may not see from a rendered page.
+fn visible_series(page: String, caller: &Caller) -> String {
+    if caller.accounts().is_none() {
+        return page;
+    }
+
+    let is_visible = |line: &&str| {
+        let tenant = line
+            .split_once("tenant=\"")
+            .and_then(|(_, rest)| rest.split('"').next());
+        tenant.is_none_or(|tenant| sees_label(caller, tenant))
+    };
+    page.split_inclusive('\n').filter(is_visible).collect()
 }
 
 async fn reset(State(reset): State<Reset>, method: Method, uri: Uri, headers: HeaderMap) -> Response {

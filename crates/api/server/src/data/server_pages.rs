@@ -133,13 +133,13 @@ impl ServerPages {
                 }
                 not_ready => OwnPage::json(not_ready),
             }),
-            // As in TinyMQ, the metrics require the token here, because untrusted clients can reach the data port.
             (PresetPages::TinyMq(control), "GET" | "HEAD", "/metrics") => {
-                Some(match health.gate.check(request.headers.text("authorization")) {
-                    Ok(()) => OwnPage::new(
+                let authorization = request.headers.text("authorization");
+                Some(match health.gate.identify_scraper(authorization).await {
+                    Ok(caller) => OwnPage::new(
                         StatusCode::OK,
                         Metrics::CONTENT_TYPE,
-                        control.usual_metrics().await,
+                        control.usual_metrics(&caller).await,
                     ),
                     Err(refused) => refused.into(),
                 })

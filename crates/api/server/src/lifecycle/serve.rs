@@ -278,8 +278,8 @@ fn control_plane(
         is_dev: options.auth.dev,
         reset,
         samples: Arc::default(),
-        open_pages: MetricsPageKinds::new(options.server.memory_bytes, &metrics.resources),
-        operator_pages: MetricsPageKinds::new(options.server.memory_bytes, &metrics.resources),
+        whole_pages: MetricsPageKinds::new(options.server.memory_bytes, &metrics.resources),
+        account_pages: MetricsPageKinds::new(options.server.memory_bytes, &metrics.resources),
         metrics: Arc::clone(metrics),
     }
 }

@@ -33,6 +33,7 @@ pub(crate) fn with_issuers(api: Api, options: &Options, directory: &Directory) -
 pub(crate) fn gate(options: &Options, directory: &Arc<Directory>, broker: &Broker) -> Gate {
     Gate::new(options.admin.token.clone(), options.auth.dev)
         .with_previous(options.admin.token_previous.clone())
+        .with_viewer(options.admin.viewer_token.clone())
         .with_operators(directory, broker)
         .with_issuers(&options.auth.issuers)
 }
@@ -64,6 +65,8 @@ pub(crate) fn weak_secrets(options: &Options) -> Vec<&'static str> {
     // A development server does not check the token or the access keys.
     if !auth.dev {
         secrets.extend(token.map(|token| ("admin.token", token.expose())));
+        let viewer_token = options.admin.viewer_token.as_ref();
+        secrets.extend(viewer_token.map(|token| ("admin.viewer_token", token.expose())));
         secrets.extend(auth.keys.iter().map(|key| {
             let is_api_key = key.access_key_id == BEARER_KEY_ID;
             let option = if is_api_key {

@@ -1,4 +1,4 @@
-//! Fetches a server's unauthenticated pages: health, readiness and metrics.
+//! Fetches a server's pages: health, readiness and metrics.
 
 use std::time::{Duration, SystemTime};
 
@@ -28,13 +28,29 @@ pub(crate) struct Page {
 
 /// Fetches the page `name` relative to `url`. Any HTTP status counts as success.
 pub(crate) fn get(url: &Endpoint, name: &str) -> Result<Page, Failure> {
+    get_as(url, name, None)
+}
+
+/// Works like [`get`], with an operator token.
+pub(crate) fn get_as(url: &Endpoint, name: &str, token: Option<&str>) -> Result<Page, Failure> {
     let unavailable = |cause: String| {
         let (cause, hint) = advised(&cause, NO_ANSWER);
         Failure::new(Kind::Unavailable, format!("{url} does not answer"), cause, hint)
     };
 
-    let request = Request::get(url.below(name)).header(header::HOST, &url.host);
-    let request = request.body(Full::default()).expect("all parts were checked");
+    let mut request = Request::get(url.below(name)).header(header::HOST, &url.host);
+    if let Some(token) = token {
+        request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+    }
+    let request = request.body(Full::default()).map_err(|error| {
+        let hint = "set HOLDFAST_ADMIN_TOKEN to an operator token";
+        Failure::new(
+            Kind::Usage,
+            "the token cannot be sent in a header",
+            error.to_string(),
+            hint,
+        )
+    })?;
     let response = client::ask(url, request, PROBE_TIMEOUT).map_err(unavailable)?;
 
     let date =

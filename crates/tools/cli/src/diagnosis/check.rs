@@ -7,11 +7,13 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::connection::access::{Access, Target};
+use crate::connection::control;
 use crate::connection::operator::Operator;
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe::{self, Readiness};
 use crate::connection::session::{Account, Session, SessionOptions};
+use crate::connection::token;
 use crate::display::quantity::bytes;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
@@ -324,7 +326,15 @@ impl Arguments {
 
 /// Fetches the server's metrics without the per-queue series. `access` may name the data port or the control port.
 pub(crate) fn metrics(access: &Access) -> Result<probe::Page, Failure> {
-    probe::get(&ports::control(access, probe::PROBE_TIMEOUT)?, "metrics?queues=0")
+    let token = access.admin_token.as_deref().map(token::resolve).transpose()?;
+    let url = ports::control(access, probe::PROBE_TIMEOUT)?;
+
+    let page = probe::get_as(&url, "metrics?queues=0", token.as_deref())?;
+    if page.status.is_success() {
+        Ok(page)
+    } else {
+        Err(control::refusal(&url, page.status, &page.document()))
+    }
 }
 
 impl Status {

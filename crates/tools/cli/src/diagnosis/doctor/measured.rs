@@ -1,4 +1,4 @@
-//! Checks that are based on the server's metrics, and therefore need no token.
+//! Checks that are based on the server's metrics.
 
 use admin_model::findings::{FindingCode as Code, FindingSubject, Numbers};
 
@@ -6,7 +6,6 @@ use super::check::{Check, Level, Scope};
 use super::older::derived_check;
 use crate::connection::probe::Page;
 use crate::diagnosis::findings::Diagnosis;
-use crate::display::output::counted;
 
 const DAY_SECONDS: u64 = 86_400;
 
@@ -34,7 +33,7 @@ pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
         .into_iter()
         .collect();
 
-    // Rejected access keys lock clients out, so this is a failure with or without a token.
+    // Rejected access keys lock clients out, so this is a failure even if the findings are unavailable.
     checks.extend(
         if_any(Code::KeysRejected, "holdfast_access_keys_rejected").map(|check| check.at(Level::Failure)),
     );
@@ -54,16 +53,6 @@ pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
         }
     }
 
-    if diagnosis.list.is_err()
-        && let Some(requests @ 1..) = read(r#"holdfast_webhook_requests_total{result="blocked"}"#)
-    {
-        let requests = counted(requests, "webhook request");
-        checks.push(Check::warning(
-            "webhooks",
-            format!("{requests} blocked since this node started: the address is not public"),
-            "find the webhook in the log; delete it, or add its network to topics.webhook_allow",
-        ));
-    }
     checks
 }
 

@@ -4,7 +4,9 @@ use anyhow::{Context, Result};
 use aws_sdk_sns::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_sns::types::PublishBatchRequestEntry;
 use aws_smithy_types::retry::RetryConfig;
-use harness::{ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, Signer, run_client};
+use harness::{
+    ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, Signer, VIEWER_TOKEN, run_client,
+};
 use serde_json::json;
 
 use crate::clients::sdks::rust::PlainHttp;
@@ -15,7 +17,7 @@ fn boto3(client: Client) -> Result<()> {
         client,
         "sns_flows.py",
         &server,
-        &[ACCESS_KEY_ID, SECRET_ACCESS_KEY, ACCOUNT],
+        &[ACCESS_KEY_ID, SECRET_ACCESS_KEY, ACCOUNT, VIEWER_TOKEN],
     )
 }
 

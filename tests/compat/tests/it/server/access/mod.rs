@@ -5,6 +5,7 @@ mod canaries;
 mod destructive_calls;
 mod dry_run_rights;
 mod lagging_rights;
+mod metrics;
 mod rights;
 mod roles;
 mod security;

@@ -128,7 +128,7 @@ fn unencrypted_and_rejected_keys_show_everywhere() -> Result<()> {
     }
     let (without_token, _) = Shell::of(&server).run("doctor")?;
     ensure!(
-        without_token.contains("rejects 1 access key") && without_token.contains("were not checked"),
+        !without_token.contains("rejects 1 access key") && without_token.contains("were not checked"),
         "{without_token}"
     );
     Ok(())

@@ -61,8 +61,9 @@ fn loopback_is_refused_without_dev() -> Result<()> {
         count >= 2
     })?;
     ensure!(endpoint.try_next()?.is_none());
-    let (found, _) = Shell::of(&server).run("doctor")?;
-    ensure!(found.contains("webhook requests blocked"), "{found}");
+    server.admin().wait_for_finding("webhook_failing")?;
+    let (found, _) = Shell::operator(&server).run("doctor")?;
+    ensure!(found.contains("the address is not public"), "{found}");
     logged(&server, "add its network to topics.webhook_allow")
 }
 
