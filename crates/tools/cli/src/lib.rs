@@ -34,8 +34,9 @@ pub mod tmq;
 pub mod topics;
 pub mod transfer;
 
-pub use display::output::{complain, final_exit_code, print, print_line, print_part};
+pub use display::output::{complain, print, print_line, print_part};
 pub use display::progress::Progress;
 pub use display::suggestion::suggestion;
 pub use invocation::dry_run::{begin_dry_run, dry_run_argument, is_dry_run, print_dry_run};
+pub use invocation::exit_code::final_exit_code;
 pub use operations::cluster::{JoinFailure, ask_to_join, check_join_url};

@@ -19,16 +19,12 @@ const CLEAR: &str = "\x1b[H\x1b[J";
 /// Whether a write to standard output has failed for another reason than a closed pipe.
 static HAS_LOST_OUTPUT: AtomicBool = AtomicBool::new(false);
 
-/// Returns the exit code of the process. A command that lost part of its output has failed.
-pub fn final_exit_code(code: ExitCode) -> ExitCode {
-    if code == ExitCode::SUCCESS && HAS_LOST_OUTPUT.load(Ordering::Relaxed) {
-        ExitCode::FAILURE
-    } else {
-        code
-    }
+/// Returns whether part of the output was lost, which makes the command fail when it ends.
+pub(crate) fn has_lost_output() -> bool {
+    HAS_LOST_OUTPUT.load(Ordering::Relaxed)
 }
 
-/// Writes text to standard output for a command that goes on. [`final_exit_code`] accounts for a write error.
+/// Writes text to standard output for a command that goes on. The exit code accounts for a write error.
 pub fn print_part(text: impl fmt::Display) {
     let _ = print_on(text);
 }

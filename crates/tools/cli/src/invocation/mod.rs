@@ -2,6 +2,7 @@
 
 pub mod docs;
 pub(crate) mod dry_run;
+pub(crate) mod exit_code;
 pub(crate) mod failure;
 #[cfg(test)]
 pub(crate) mod help;
