@@ -116,19 +116,22 @@ fn detect_memory(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
 }
 
 /// Returns the paths of the memory limit files of a cgroup (v1 or v2) and its ancestors, given a line of
-/// `/proc/self/cgroup`.
+/// `/proc/self/cgroup`. `memory.high` counts as a limit, because the kernel throttles a process that exceeds it.
 fn limit_files(line: &str) -> Vec<String> {
-    let (root, name, path) = match line.split_once(":/") {
-        Some(("0:", path)) => ("/sys/fs/cgroup", "memory.max", path),
+    let (root, names, path): (_, &[&str], _) = match line.split_once(":/") {
+        Some(("0:", path)) => ("/sys/fs/cgroup", &["memory.max", "memory.high"], path),
         Some((kind, path)) if kind.ends_with(":memory") => {
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", path)
+            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], path)
         }
         Some(_) | None => return Vec::new(),
     };
 
     let around = std::iter::successors(Some(path), |path| path.rsplit_once('/').map(|(outer, _)| outer));
-    let file = |group| format!("{root}/{group}/{name}");
-    around.chain([""]).map(file).collect()
+    let mut files = Vec::new();
+    for group in around.chain([""]) {
+        files.extend(names.iter().map(|name| format!("{root}/{group}/{name}")));
+    }
+    files
 }
 
 #[cfg(test)]
@@ -156,5 +159,26 @@ mod tests {
         assert_eq!(memory_in("4:memory:/docker/x\n0::/\n"), Some(7_000));
         assert_eq!(memory_in(""), Some(102_400));
         assert_eq!(detect_memory(&|_| None), None);
+    }
+
+    #[test]
+    fn the_lower_of_the_throttling_limit_and_the_hard_limit_counts() {
+        let memory_with = |high: &str, max: &str| {
+            detect_memory(&|path| {
+                let text = match path {
+                    "/proc/meminfo" => "MemTotal:         100 kB\n",
+                    "/proc/self/cgroup" => "0::/system.slice/holdfast.service\n",
+                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.high" => high,
+                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.max" => max,
+                    _ => return None,
+                };
+                Some(text.to_owned())
+            })
+        };
+
+        assert_eq!(memory_with("5000\n", "max\n"), Some(5_000));
+        assert_eq!(memory_with("5000\n", "8000\n"), Some(5_000));
+        assert_eq!(memory_with("8000\n", "5000\n"), Some(5_000));
+        assert_eq!(memory_with("max\n", "max\n"), Some(102_400));
     }
 }
