@@ -136,3 +136,4 @@ pub use views::job_backlog::{Hold, JobBacklog};
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};
 pub use views::sources::{SourceCount, Sources, SubscriberCount};
 pub use views::view::{MessageState, MessageView, PeekOptions, QueueView};
+pub use views::withheld::WithheldMessages;

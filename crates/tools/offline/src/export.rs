@@ -18,10 +18,10 @@ use clap::ArgMatches;
 use cli::Progress;
 use cli::transfer::{SavedQueue, export_saved};
 use queue_core::content::{Attribute, AttributeValue};
-use queue_core::{Content, MessageView, Operations, Partition, PayloadId, PeekOptions, Queue};
+use queue_core::{Content, MessageView, Operations, Partition, PayloadId, PeekOptions};
 use serde_json::{Value, json};
 use topics::{Recipient, TopicOptions};
-use types::{LogIndex, QueueKey, Sequence};
+use types::{LogIndex, QueueId, QueueKey, Sequence};
 
 use crate::backups::choice::chosen;
 use crate::backups::damage::{DamageReport, lost_bodies, name_of};
@@ -130,7 +130,7 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
     let mut unread = Vec::new();
     for part in parts.filter(|part| account.is_none_or(|account| home(account) == part.partition)) {
         let read = first.take().filter(|_| part.partition == 0);
-        let state = match read.map_or_else(|| read_part(stored, part), Ok) {
+        let mut state = match read.map_or_else(|| read_part(stored, part), Ok) {
             Err(failure) if failure.code == Failure::DAMAGED => {
                 unread.push(failure);
                 continue;
@@ -143,17 +143,19 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
                 && account.is_none_or(|account| account == key.tenant)
                 && home(key.tenant) == part.partition
         };
-        for queue in state.queues().filter(|queue| is_asked(queue.key())) {
+        let queues = state.queues().filter(|queue| is_asked(queue.key()));
+        let queues: Vec<_> = queues.map(|queue| (queue.id(), queue.key().clone())).collect();
+        for (id, key) in queues {
             if let Some(other) = &found {
                 let one = other.key.tenant;
-                let other = queue.key().tenant;
+                let other = key.tenant;
                 let cause = format!("accounts {one} and {other} both have a queue of this name");
                 return Err(refuse(Failure::USAGE, cause, "choose one with --tenant"));
             }
             found = Some(FoundQueue {
                 part,
-                key: queue.key().clone(),
-                messages: in_order(&state, queue, asked.limit),
+                key,
+                messages: in_order(&mut state, id, asked.limit),
                 operations: [operations.clone(), state.operations().clone()],
             });
         }
@@ -196,11 +198,15 @@ impl FoundQueue<'_> {
     }
 }
 
-fn in_order(state: &Partition, queue: &Queue, limit: Option<u64>) -> Vec<MessageView> {
-    let max = queue.counters().total().min(limit.unwrap_or(u64::MAX));
+/// Returns a queue's messages, followed by those that wait behind a replay.
+fn in_order(state: &mut Partition, id: QueueId, limit: Option<u64>) -> Vec<MessageView> {
+    state.release_all_withheld(id);
+
+    let total = state.queue(id).map_or(0, |queue| queue.counters().total());
+    let max = total.min(limit.unwrap_or(u64::MAX));
     state
         .snapshot()
-        .messages(queue.id(), PeekOptions::after(Sequence(0), max as usize))
+        .messages(id, PeekOptions::after(Sequence(0), max as usize))
 }
 
 impl Spool {

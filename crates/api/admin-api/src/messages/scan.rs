@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use admin_model::messages::MessageFilter;
+use admin_model::messages::{MessageFilter, WithheldRange};
 use broker::{Broker, PeekedMessage};
-use queue_core::{MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
+use queue_core::{
+    MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions, WithheldMessages,
+};
 use turns::aside;
 use types::{QueueId, QueueKey, Sequence};
 
@@ -13,7 +15,7 @@ use crate::messages::message::{check_incarnation, origins_of};
 use crate::messages::search::{Search, parse_state};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
-use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
@@ -35,6 +37,10 @@ pub(crate) struct Scan {
     pub(crate) search: Option<Search>,
     /// Number of messages whose contents the scan has read so far.
     pub(crate) read: usize,
+    /// The messages that wait behind replays, which scans of their own can read. Empty if the filter excludes them.
+    pub(crate) withheld: Vec<WithheldRange>,
+    /// The withheld messages that this scan reads instead of the queue's own.
+    within: Option<WithheldRange>,
     state: Option<MessageState>,
     origins: Origins,
     sequences: Option<BTreeSet<u64>>,
@@ -61,6 +67,13 @@ impl Scan {
             filter.attribute.as_deref(),
         )?;
 
+        // List the withheld messages first, so that a message that is released meanwhile is within `until`.
+        let withheld = withheld_ranges(broker, key).await?;
+        let within = filter
+            .withheld
+            .map(|id| find_range(key, &withheld, id, filter.after));
+        let within = within.transpose()?;
+
         let newest = PeekOptions {
             state: None,
             page: Page::Newest,
@@ -69,6 +82,10 @@ impl Scan {
         let (queue, newest) = list_headers(broker, key, newest, &Origins::Any).await?;
         check_incarnation(key, queue, filter.incarnation.unwrap_or(queue.0))?;
         let last = newest.last().map_or(0, |message| message.sequence.0);
+        let last = within.map_or(last, |range| range.until);
+
+        let state = parse_state(filter.state.as_deref())?;
+        let has_withheld = state.is_none() && filter.sequences.is_none() && within.is_none();
 
         Ok(Self {
             key: key.clone(),
@@ -76,7 +93,9 @@ impl Scan {
             until: Sequence(filter.until.map_or(last, |until| until.min(last))),
             search,
             read: 0,
-            state: parse_state(filter.state.as_deref())?,
+            withheld: if has_withheld { withheld } else { Vec::new() },
+            within,
+            state,
             origins: origins_of(resolver, context, key, filter.source.as_deref()).await?,
             sequences: filter.sequences.as_deref().map(parse_sequences).transpose()?,
             window: VecDeque::new(),
@@ -115,7 +134,7 @@ impl Scan {
         }
 
         let headers = self.window.iter().take(BATCH).cloned().collect();
-        let batch = broker.read_messages(self.queue, headers, Page::After(Sequence(0)));
+        let batch = broker.read_messages(self.holder(), headers, Page::After(Sequence(0)));
         let mut batch = batch.await.map_err(|error| refused(&error))?;
         self.window.drain(..batch.len());
         self.read += batch.len();
@@ -135,7 +154,14 @@ impl Scan {
             page: Page::After(self.listed),
             max: WINDOW,
         };
-        let (queue, mut headers) = list_headers(broker, &self.key, options, &self.origins).await?;
+        let (queue, mut headers) = if self.within.is_some() {
+            let scan =
+                |state: &PartitionSnapshot, _| state.messages_from(self.holder(), options, &self.origins);
+            let scanned = broker.scan_queue(&self.key, scan).await;
+            scanned.map_err(|error| refused(&error))?
+        } else {
+            list_headers(broker, &self.key, options, &self.origins).await?
+        };
         check_incarnation(&self.key, queue, self.queue.0)?;
 
         self.listed = headers.get(WINDOW - 1).map_or(self.until, |last| last.sequence);
@@ -150,7 +176,7 @@ impl Scan {
     /// Returns the number of messages that the scan could not read although they are still in the queue.
     pub(crate) async fn unreadable(&mut self, broker: &Broker) -> Result<u64, AdminAnswer> {
         if !self.missed.is_empty() {
-            let remaining = |state: &PartitionSnapshot, queue| state.slots_of(queue, &self.missed).len();
+            let remaining = |state: &PartitionSnapshot, _| state.slots_of(self.holder(), &self.missed).len();
             let scanned = broker.scan_queue(&self.key, remaining).await;
             let (queue, remaining) = scanned.map_err(|error| refused(&error))?;
             check_incarnation(&self.key, queue, self.queue.0)?;
@@ -158,6 +184,25 @@ impl Scan {
             self.missed.clear();
         }
         Ok(self.unreadable)
+    }
+
+    /// Fails if the replay has released messages that this scan should have read. The released messages have new sequence
+    /// numbers in the queue, beyond the `until` of the export.
+    pub(crate) async fn check_still_withheld(&self, broker: &Broker) -> Result<(), AdminAnswer> {
+        if let Some(WithheldRange { id, after, .. }) = self.within {
+            find_range(
+                &self.key,
+                &withheld_ranges(broker, &self.key).await?,
+                id,
+                Some(after),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Returns the id of the queue that stores the scanned messages.
+    fn holder(&self) -> QueueId {
+        self.within.map_or(self.queue, |range| QueueId(range.id))
     }
 
     /// Records the search in the audit log if it covered message bodies.
@@ -191,6 +236,43 @@ pub(crate) async fn list_headers(
         .scan_queue(key, scan)
         .await
         .map_err(|error| refused(&error))
+}
+
+async fn withheld_ranges(broker: &Broker, key: &QueueKey) -> Result<Vec<WithheldRange>, AdminAnswer> {
+    let range = |withheld: &WithheldMessages| WithheldRange {
+        id: withheld.queue.0,
+        after: withheld.sequences.start().0.saturating_sub(1),
+        until: withheld.sequences.end().0,
+    };
+
+    let withheld = broker.withheld_messages(key).await;
+    Ok(withheld
+        .map_err(|error| refused(&error))?
+        .iter()
+        .map(range)
+        .collect())
+}
+
+/// Returns the part of the range `id` that follows `after`. Fails unless all messages of that part are still withheld.
+fn find_range(
+    key: &QueueKey,
+    ranges: &[WithheldRange],
+    id: u64,
+    after: Option<u64>,
+) -> Result<WithheldRange, AdminAnswer> {
+    let found = ranges.iter().find(|range| range.id == id);
+    match found {
+        Some(range) if after.is_none_or(|after| range.after <= after) => Ok(WithheldRange {
+            after: after.unwrap_or(range.after),
+            ..*range
+        }),
+        Some(_) | None => Err(conflict(
+            "conflict",
+            format!("the withheld messages of queue {} have changed", key.name),
+            "the replay has released them into the queue, or the queue was purged".to_owned(),
+            "start again at the first page",
+        )),
+    }
 }
 
 fn parse_sequences(text: &str) -> Result<BTreeSet<u64>, AdminAnswer> {

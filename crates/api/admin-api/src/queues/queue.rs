@@ -51,6 +51,7 @@ pub(crate) fn queue_stats(queue: &QueueView, tenant: Option<String>) -> QueueSta
         visible: queue.counters.visible,
         in_flight: queue.counters.in_flight,
         delayed: queue.counters.delayed,
+        withheld: (queue.withheld > 0).then_some(queue.withheld),
         bytes: queue.bytes,
         // The state stores times with millisecond precision.
         oldest_age_seconds: queue.oldest.as_ref().map(Duration::as_secs_f64),

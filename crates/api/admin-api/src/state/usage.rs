@@ -17,7 +17,7 @@ pub(crate) fn usage_in(broker: &Broker, sample: &Sample, tenant: TenantId) -> Us
     let queues = sample.of_account(tenant).iter().map(|queue| &queue.view);
     queues.fold(of_topics, |sum, queue| Usage {
         queues: sum.queues + 1,
-        messages: sum.messages + queue.counters.total(),
+        messages: sum.messages + queue.counters.total() + queue.withheld,
         bytes: sum.bytes + queue.held_bytes,
         in_flight: sum.in_flight + queue.counters.in_flight,
     })

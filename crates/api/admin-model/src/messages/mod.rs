@@ -16,6 +16,6 @@ pub use peek::{MessageList, MessageQuery, MessagesQuery, PeekMessages, ShowMessa
 pub use release::{MessageRelease, ReleaseMessage, ReleasedMessage};
 pub use resend::{Resend, ResendMessage, ResendResult};
 pub use search::{
-    COUNTED_VALUES_MAX, CountMessages, ExportMessages, ExportPage, MessageCount, MessageFilter,
+    COUNTED_VALUES_MAX, CountMessages, ExportMessages, ExportPage, MessageCount, MessageFilter, WithheldRange,
 };
 pub use sources::{ListSources, Publishers, Source, SourceList, SourcesQuery, SubscriberBacklog};

@@ -58,6 +58,8 @@ pub struct MessageFilter {
     pub until: Option<u64>,
     /// `incarnation` of the first page; the call fails if the queue was recreated since
     pub incarnation: Option<u64>,
+    /// Reads the messages that wait behind a replay instead of the queue's own: an `id` from `withheld` of the first page
+    pub withheld: Option<u64>,
     /// For a count: groups by the value of this attribute, or with `*` lists only attribute names; needs the right to read bodies
     pub by: Option<String>,
 }
@@ -83,6 +85,20 @@ pub struct MessageCount {
     pub other: u64,
     /// With `by`: up to 100 attribute names of the matches
     pub attribute_names: BTreeSet<String>,
+    /// The messages that wait behind replays; `matches` does not include them, and a move or delete leaves them alone
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub withheld: Vec<WithheldRange>,
+}
+
+/// The live messages that wait behind one replay into a FIFO queue. They have no state, so only a filter for all states lists them
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+pub struct WithheldRange {
+    /// `withheld` for the pages of these messages
+    pub id: u64,
+    /// `after` for their first page
+    pub after: u64,
+    /// `until` for their pages
+    pub until: u64,
 }
 
 impl MessageCount {
@@ -118,4 +134,7 @@ pub struct ExportPage {
     pub messages: Vec<Value>,
     /// Messages that are left out because their stored content cannot be read
     pub unreadable: u64,
+    /// The messages that wait behind replays; export those of the first page after the queue's own messages
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub withheld: Vec<WithheldRange>,
 }

@@ -71,6 +71,9 @@ pub struct QueueStats {
     pub visible: u64,
     pub in_flight: u64,
     pub delayed: u64,
+    /// Live messages that wait behind a replay into this FIFO queue, and are in no other count; absent if there are none
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub withheld: Option<u64>,
     pub bytes: u64,
     pub oldest_age_seconds: Option<f64>,
     pub sent_total: u64,

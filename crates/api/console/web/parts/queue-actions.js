@@ -84,7 +84,7 @@ export const changeLimits = ({ account, name, limits }) => {
 };
 
 /** @type {(queue: Api.QueueDetails) => number} */
-const total = (queue) => queue.visible + queue.in_flight + queue.delayed;
+const total = (queue) => queue.visible + queue.in_flight + queue.delayed + (queue.withheld ?? 0);
 
 /** Number of schedules that the dialog for deleting a queue names. */
 const SCHEDULES_NAMED = 10;

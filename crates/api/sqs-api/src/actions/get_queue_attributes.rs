@@ -15,6 +15,8 @@ const DELAYED: &str = "ApproximateNumberOfMessagesDelayed";
 const IN_FLIGHT: &str = "ApproximateNumberOfMessagesNotVisible";
 const CREATED: &str = "CreatedTimestamp";
 const MODIFIED: &str = "LastModifiedTimestamp";
+/// An attribute that AWS lacks, so `All` leaves it out.
+const WITHHELD: &str = "Holdfast.WithheldMessages";
 /// The attributes that clients cannot set.
 const READ_ONLY: [&str; 6] = [QUEUE_ARN, VISIBLE, DELAYED, IN_FLIGHT, CREATED, MODIFIED];
 
@@ -72,6 +74,7 @@ impl Action for GetQueueAttributes {
         notes: &[
             "The counters are exact and say how it is now, where those of AWS are approximate and late.",
             "Attributes that were never set are left out. Booleans are shown in lower case.",
+            "`Holdfast.WithheldMessages` counts the live messages that wait behind a replay into a FIFO queue, which are in no other counter. `All` leaves it out.",
             "RedrivePolicy is shown in one canonical form, however it was written.",
         ],
     };
@@ -98,6 +101,10 @@ impl Action for GetQueueAttributes {
         if !names.iter().any(|name| name.as_str() == ALL) {
             shown.retain(|(shown, _)| names.iter().any(|name| name.as_str() == *shown));
         }
+        if names.iter().any(|name| name.as_str() == WITHHELD) {
+            shown.push((WITHHELD, context.broker.withheld_count(&key).await?.to_string()));
+        }
+
         Ok(context.reply(&Response {
             attributes: AttributeMap(shown),
         }))
@@ -105,5 +112,5 @@ impl Action for GetQueueAttributes {
 }
 
 fn is_known(name: &str) -> bool {
-    name == ALL || READ_ONLY.contains(&name) || attribute_values::is_known(name)
+    name == ALL || name == WITHHELD || READ_ONLY.contains(&name) || attribute_values::is_known(name)
 }

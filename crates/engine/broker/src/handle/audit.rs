@@ -108,6 +108,12 @@ impl AuditRecord {
             // If this fails, the write is logged without a count.
             let queue = broker.describe_queue(key.clone()).await.ok();
             self.messages = queue.as_ref().map(messages_in);
+            if matches!(command, Command::DeleteQueue { .. } | Command::PurgeQueue { .. })
+                && let Some(messages) = &mut self.messages
+            {
+                *messages += broker.withheld_count(key).await.unwrap_or(0);
+            }
+
             if matches!(command, Command::DeleteQueue { .. }) {
                 self.schedules = schedule_names(broker, key).await;
             } else if let Command::SetQueueAttributes { attributes, .. } = command {

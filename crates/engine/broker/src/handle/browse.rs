@@ -1,7 +1,9 @@
 //! Browsing a queue's messages for operators: listing, scanning and reading, then moving or deleting the selected
 //! messages.
 
-use queue_core::{Command, Disposal, MessageView, Page, PartitionSnapshot, PeekOptions, QueueError};
+use queue_core::{
+    Command, Disposal, MessageView, Page, PartitionSnapshot, PeekOptions, QueueError, WithheldMessages,
+};
 use turns::aside;
 use types::{QueueId, QueueKey, Timestamp};
 
@@ -21,6 +23,23 @@ impl Broker {
         let look = Look::Messages(QueueRef::Key(key), options);
 
         Ok(self.send_routed(Request::Look(look)).await?.0)
+    }
+
+    /// Returns the live messages that wait behind each replay into a queue.
+    pub async fn withheld_messages(&self, key: &QueueKey) -> Result<Vec<WithheldMessages>, BrokerError> {
+        if !key.name.is_fifo() {
+            return Ok(Vec::new());
+        }
+
+        self.settle_home(key.tenant).await?;
+        let look = Look::Withheld(key.clone());
+        Ok(self.send_routed(Request::Look(look)).await?.0)
+    }
+
+    /// Returns the number of live messages that wait behind replays into a queue.
+    pub async fn withheld_count(&self, key: &QueueKey) -> Result<u64, BrokerError> {
+        let withheld = self.withheld_messages(key).await?;
+        Ok(withheld.iter().map(|one| one.messages).sum())
     }
 
     /// Calls `scan`, which may walk all messages, with a snapshot of the state and the queue's id. Only one scan runs

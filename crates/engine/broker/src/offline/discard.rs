@@ -38,9 +38,9 @@ pub fn discard_slots(
         }
     }
 
-    let mut discarded = BTreeMap::new();
+    let mut discarded: BTreeMap<QueueKey, QueueLoss> = BTreeMap::new();
     for (queue, handles) in by_queue {
-        let Some(key) = partition.queue(queue).map(|queue| queue.key().clone()) else {
+        let Some(key) = partition.owning_queue(queue) else {
             continue;
         };
 
@@ -51,8 +51,9 @@ pub fn discard_slots(
         partition.amend(&Command::Discard { queue, handles })?;
 
         let messages = before.saturating_sub(total(partition));
-        let outputs = all.saturating_sub(messages);
-        discarded.insert(key, QueueLoss { messages, outputs });
+        let loss = discarded.entry(key).or_default();
+        loss.messages += messages;
+        loss.outputs += all.saturating_sub(messages);
     }
     Ok(discarded)
 }

@@ -27,8 +27,10 @@ pub struct Inspection {
 pub struct StateInspection {
     /// Number of queues.
     pub queues: u64,
-    /// Number of messages in all queues.
+    /// Number of messages in all queues, including those that wait behind replays.
     pub messages: u64,
+    /// Number of messages in the archives of all topics.
+    pub archived: u64,
     /// Number of contents with a valid checksum.
     pub contents: u64,
     /// Total size of the valid contents.
@@ -86,14 +88,15 @@ pub(super) fn inspect_state(
     let read = read_contents(disk, recovered, segments)?;
     let mut lost: BTreeMap<QueueKey, Vec<Corruption>> = BTreeMap::new();
     for LostMessage { handle, damage, .. } in read.lost {
-        if let Some(queue) = recovered.partition.queue(handle.queue) {
-            lost.entry(queue.key().clone()).or_default().push(damage);
+        if let Some(queue) = recovered.partition.owning_queue(handle.queue) {
+            lost.entry(queue).or_default().push(damage);
         }
     }
 
     Ok(StateInspection {
         queues: recovered.partition.queue_count() as u64,
         messages: messages(recovered),
+        archived: recovered.partition.archived_total(),
         contents: read.contents,
         content_bytes: read.bytes,
         lost,
@@ -113,10 +116,13 @@ pub(crate) fn contradiction(recovered: &RecoveredPartition) -> Option<String> {
     })
 }
 
-/// Returns the number of messages in all queues.
+/// Returns the number of messages in all queues, including those that wait behind replays.
 pub(crate) fn messages(recovered: &RecoveredPartition) -> u64 {
     let total = |queue: &Queue| queue.counters().total();
-    recovered.partition.queues().map(total).sum()
+    let queued: u64 = recovered.partition.queues().map(total).sum();
+    let withheld: u64 = recovered.partition.withheld_counts().into_values().sum();
+
+    queued + withheld
 }
 
 /// Reads the content of every message.

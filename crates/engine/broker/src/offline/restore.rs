@@ -173,13 +173,13 @@ impl IncompleteState {
         let mut lost: BTreeMap<QueueKey, Vec<Corruption>> = BTreeMap::new();
         for message in self.messages.iter().filter(|message| !message.is_found) {
             let payload = self.recovered.partition.payload(message.slot);
-            let queue = payload.and_then(|payload| self.recovered.partition.queue(payload.queue));
+            let queue = payload.and_then(|payload| self.recovered.partition.owning_queue(payload.queue));
             let reason = format!(
                 "no pack has content {} of entry {}",
                 message.id.ordinal, message.id.index
             );
             if let Some(queue) = queue {
-                lost.entry(queue.key().clone()).or_default().push(Corruption {
+                lost.entry(queue).or_default().push(Corruption {
                     file: place.to_owned(),
                     offset: 0,
                     reason,
@@ -190,6 +190,7 @@ impl IncompleteState {
         StateInspection {
             queues: self.recovered.partition.queue_count() as u64,
             messages: messages(&self.recovered),
+            archived: self.recovered.partition.archived_total(),
             contents: self.found,
             content_bytes: self.content_bytes,
             lost,

@@ -274,6 +274,7 @@ impl<R> Owner<R> {
             Look::Parts(query) => self.parts(&query),
             Look::Archives(now) => Reply::Archives(self.partition.archive_views(now)),
             Look::Archive(key, look) => self.look_at_archive(&key, look),
+            Look::Withheld(key) => Reply::Withheld(self.partition.withheld_messages(&key)),
 
             Look::JobOutput(key, id) => {
                 let queue = self.partition.queue_id(&key);

@@ -98,6 +98,7 @@ impl From<Reply> for BrokerError {
             | Reply::Clock(_)
             | Reply::Archives(_)
             | Reply::Range(_)
+            | Reply::Withheld(_)
             | Reply::LastEntry(_)
             | Reply::TopicTotals(_)
             | Reply::Mark(_) => Self::Unknown,

@@ -11,7 +11,7 @@ use queue_core::{
     ArchiveView, AttributeChange, Command, Counters, Delivery, EnqueuedMessage, HostChange, JobAnswer,
     JobSummary, LimitsStatus, Losses, Mark, MessageView, MoveTask, OperatorChange, OverdueTick, Part,
     PartitionSnapshot, PeekOptions, PublishOutcome, QueueAttributes, QueueError, QueueView, RestoredQueues,
-    ScheduleAnswer, SchedulePage, TopicStep, TopicTotals, TransferStep, WorkflowAnswer,
+    ScheduleAnswer, SchedulePage, TopicStep, TopicTotals, TransferStep, WithheldMessages, WorkflowAnswer,
 };
 use tokio::sync::oneshot;
 use types::{
@@ -445,6 +445,8 @@ pub enum Look {
     Archives(WallTime),
     /// A part of a topic's archive.
     Archive(TopicKey, ArchiveLook),
+    /// The live messages that wait behind replays into a queue.
+    Withheld(QueueKey),
 }
 
 /// A read of a topic's archive. Each time is the reader's current time.
@@ -463,7 +465,7 @@ impl Look {
     /// Returns the account that the read concerns, if any.
     pub(crate) fn account(&self) -> Option<TenantId> {
         match self {
-            Self::JobContent(key, _) | Self::JobOutput(key, _) => Some(key.tenant),
+            Self::JobContent(key, _) | Self::JobOutput(key, _) | Self::Withheld(key) => Some(key.tenant),
             Self::Parts(query) => Some(query.key.tenant),
             Self::Messages(queue, _) => Some(queue.tenant()),
             Self::Archive(key, _) => Some(key.tenant),
@@ -610,6 +612,7 @@ pub enum Reply {
     Clock(Timestamp),
     Archives(Vec<ArchiveView>),
     Range(Range<Sequence>),
+    Withheld(Vec<WithheldMessages>),
     LastEntry(LogIndex),
     Mark(Option<Mark>),
     TopicTotals(Box<TopicTotals>),
@@ -678,6 +681,7 @@ answers! {
     Clock: Timestamp,
     Archives: Vec<ArchiveView>,
     Range: Range<Sequence>,
+    Withheld: Vec<WithheldMessages>,
     LastEntry: LogIndex,
     Mark: Option<Mark>,
     TopicTotals: Box<TopicTotals>,

@@ -274,6 +274,7 @@ pub(crate) fn received(reply: Reply) -> Vec<TakenMessage> {
         | Reply::Clock(_)
         | Reply::Archives(_)
         | Reply::Range(_)
+        | Reply::Withheld(_)
         | Reply::Tasks(_)
         | Reply::Page(_)
         | Reply::Description(_)

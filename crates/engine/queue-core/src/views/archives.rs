@@ -85,6 +85,12 @@ impl Partition {
         served.map(|archive| self.view_archive(archive, now)).collect()
     }
 
+    /// Returns the number of messages in all archives.
+    pub fn archived_total(&self) -> u64 {
+        let ids = self.topics.archives.keys();
+        ids.map(|id| self.queues[id].counters.total()).sum()
+    }
+
     fn view_archive(&self, archive: &Archive, now: WallTime) -> ArchiveView {
         let queue = &self.queues[&archive.settings.queue];
         let oldest = queue.in_order(&self.slab, Sequence(0)).next();

@@ -8,3 +8,4 @@ pub(crate) mod job_backlog;
 pub(crate) mod scan;
 pub(crate) mod sources;
 pub(crate) mod view;
+pub(crate) mod withheld;

@@ -28,6 +28,8 @@ pub struct QueueView {
     pub id: QueueId,
     /// Number of messages in each state.
     pub counters: Counters,
+    /// Number of live messages that wait behind replays into the queue. They are in none of the `counters`.
+    pub withheld: u64,
     /// Total size of the messages' contents, in bytes.
     pub bytes: u64,
     /// Total bytes that the queue uses, in memory and on disk.
@@ -214,12 +216,19 @@ impl Partition {
         now: Timestamp,
     ) -> Vec<QueueView> {
         let ids: Vec<_> = self.catalog.ids_after(after).take(max).collect();
+        let withheld = self.withheld_counts();
+
         ids.into_iter()
-            .filter_map(|id| self.view_of(id, now.max(self.clock)))
+            .filter_map(|id| self.view_of(id, now.max(self.clock), &withheld))
             .collect()
     }
 
-    fn view_of(&mut self, id: QueueId, now: Timestamp) -> Option<QueueView> {
+    fn view_of(
+        &mut self,
+        id: QueueId,
+        now: Timestamp,
+        withheld: &BTreeMap<QueueKey, u64>,
+    ) -> Option<QueueView> {
         let queue = self.queue(id)?;
         let is_spare = self.is_spare(queue);
         let hold = self.hold(queue, now);
@@ -266,6 +275,7 @@ impl Partition {
             settings: Arc::clone(&queue.record.settings),
             id,
             counters: queue.counters,
+            withheld: withheld.get(queue.key()).copied().unwrap_or(0),
             bytes: queue.bytes,
             held_bytes: queue.held.bytes,
             totals: queue.totals,

@@ -8,3 +8,4 @@ pub mod queue;
 pub(crate) mod rehearsal;
 pub(crate) mod schedules;
 pub(crate) mod subscribers;
+mod withheld;

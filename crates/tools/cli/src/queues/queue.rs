@@ -483,10 +483,10 @@ impl Settings {
     }
 }
 
-/// Returns how many messages a queue holds.
+/// Returns how many messages a queue holds, including those that wait behind a replay.
 pub(crate) fn messages_in(session: &mut Session, name: &str) -> Result<u64, Failure> {
-    let (_, attributes) = attributes_of(session, name)?;
-    Ok(attributes.messages())
+    let (url, attributes) = attributes_of(session, name)?;
+    Ok(attributes.messages() + session.withheld_messages(&url)?)
 }
 
 /// Returns the URL of a queue, and all its attributes.
@@ -510,6 +510,12 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
     let mut document = json!({ "schema": "holdfast.queue.show/v1", "name": name, "url": url, "attributes": attributes.document });
 
     let mut state = String::new();
+    let withheld = session.withheld_messages(&url)?;
+    if withheld > 0 {
+        document["withheld"] = withheld.into();
+        state += &format!("waiting behind a replay: {}\n", counted(withheld, "message"));
+    }
+
     // Add the health fields, which SQS has no attributes for, if the admin API is accessible.
     let path = QueuePath::new(account_of(&url), name);
     let operator = Operator::find(&session.target, None);
@@ -519,7 +525,7 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
             document[field] = value;
         }
         let queue = &details.queue;
-        state = format!(
+        state += &format!(
             "state {}, oldest message {}, oldest due {}\noutlook: {}\n",
             queue.stats.state,
             outlook::seconds(queue.stats.oldest_age_seconds),
@@ -570,7 +576,7 @@ impl DestructiveAction {
 
         let name = queue_name(name);
         let what = format!("cannot {verb} queue {name}");
-        let messages = attributes.messages();
+        let messages = attributes.messages() + session.withheld_messages(&url)?;
         let meant = meant(name, &counted(messages, "message")) + &schedules.clause();
         let mut question = format!("This will delete {meant} in account {}", account_of(&url));
         // The source queue is only mentioned in the prompt, so errors such as a missing permission are ignored.

@@ -1,5 +1,6 @@
 //! Access to a queue through the admin API, which reads messages without receiving them.
 
+use std::collections::VecDeque;
 use std::fmt;
 
 use admin_model::messages::{
@@ -147,6 +148,29 @@ impl AdminQueue {
             count.add_page(self.count_page(&rest)?);
         }
         Ok(count)
+    }
+
+    /// Plans an export of the messages that match `filter`. Returns their number, and the filters to export in turn: one
+    /// for the queue's own messages, and one for those that wait behind each replay.
+    pub(crate) fn plan_export(
+        &self,
+        mut filter: MessageFilter,
+    ) -> Result<(u64, VecDeque<MessageFilter>), Failure> {
+        let count = self.count(&mut filter)?;
+        let mut total = count.matches;
+        let mut filters = VecDeque::from([filter.clone()]);
+
+        for range in count.withheld {
+            let mut withheld = MessageFilter {
+                withheld: Some(range.id),
+                after: Some(range.after),
+                until: Some(range.until),
+                ..filter.clone()
+            };
+            total += self.count(&mut withheld)?.matches;
+            filters.push_back(withheld);
+        }
+        Ok((total, filters))
     }
 
     fn count_page(&self, filter: &MessageFilter) -> Result<MessageCount, Failure> {

@@ -77,7 +77,8 @@ pub(super) fn run(
     let mut filter = arguments.search.filter(arguments.from.as_deref());
     filter.state = Some(arguments.state.as_deref().unwrap_or("visible").to_owned());
     let limit = arguments.limit.unwrap_or(u64::MAX);
-    let total = source.count(&mut filter)?.matches.min(limit);
+    let (total, mut filters) = source.plan_export(filter)?;
+    let total = total.min(limit);
 
     let what =
         |done: &str, count: u64| format!("{done} {} of {queue} to {}", counted(count, "message"), shown(to));
@@ -99,10 +100,10 @@ pub(super) fn run(
     let mut written = 0;
     let mut unreadable = 0;
 
-    loop {
+    while let Some(filter) = filters.front_mut() {
         let page = sender
             .check_interrupt()
-            .and_then(|()| sender.with_retries(|| source.export_page(&filter)));
+            .and_then(|()| sender.with_retries(|| source.export_page(filter)));
         let page = page.map_err(|failure| Failure {
             what: format!("the export of {queue} did not finish: {}", failure.what),
             hint: "run the command again; no message was changed".to_owned(),
@@ -114,8 +115,11 @@ pub(super) fn run(
         progress.set_done(written);
 
         filter.after = page.next;
-        if page.next.is_none() || written == limit {
+        if written == limit {
             break;
+        }
+        if page.next.is_none() {
+            filters.pop_front();
         }
     }
 

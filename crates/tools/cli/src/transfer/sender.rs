@@ -45,6 +45,8 @@ pub(super) struct Queue {
     pub(super) visible: u64,
     /// Number of in-flight and delayed messages when the attributes were read.
     pub(super) hidden: u64,
+    /// Number of live messages that waited behind a replay when the attributes were read.
+    pub(super) withheld: u64,
 }
 
 impl Queue {
@@ -60,8 +62,18 @@ impl Queue {
 
     /// Describes the messages left in the queue, or returns `None` if the queue is empty.
     pub(super) fn remains(&self) -> Option<String> {
-        let Self { visible, hidden, .. } = self;
-        (visible + hidden > 0).then(|| format!("{visible} left, and {hidden} in flight or delayed"))
+        let Self {
+            visible,
+            hidden,
+            withheld,
+            ..
+        } = self;
+        let mut text = format!("{visible} left, and {hidden} in flight or delayed");
+        if *withheld > 0 {
+            text += &format!("; {withheld} waiting behind a replay");
+        }
+
+        (visible + hidden + withheld > 0).then_some(text)
     }
 }
 
@@ -197,6 +209,9 @@ impl Sender {
         let url = self.session.queue_url(given)?;
         let name = &name_of(&url).to_owned();
 
+        // Count the withheld messages first, so that a message that is released meanwhile is in the other counters.
+        let withheld = retry(&self.interrupt, || self.session.withheld_messages(&url))?;
+
         let input = json!({ "QueueUrl": url, "AttributeNames": ["All"] });
         let output = self.call(
             &format!("cannot read the attributes of queue {name}"),
@@ -218,6 +233,7 @@ impl Sender {
             created: attributes.created_timestamp.unwrap_or(0),
             visible: attributes.visible.unwrap_or(0),
             hidden: attributes.in_flight.unwrap_or(0) + attributes.delayed.unwrap_or(0),
+            withheld,
         })
     }
 

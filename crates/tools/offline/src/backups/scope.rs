@@ -106,8 +106,12 @@ impl<'a> Scope<'a> {
                     && account.is_none_or(|account| account == key.tenant)
                     && self.queue.is_none_or(|name| name == key.name.as_str())
             });
-            let queues = queues.map(|queue| (queue.key().clone(), queue.counters().total()));
-            holding.queues.extend(queues);
+            let withheld = state.withheld_counts();
+            for queue in queues {
+                let messages = queue.counters().total() + withheld.get(queue.key()).unwrap_or(&0);
+                holding.queues.insert(queue.key().clone(), messages);
+            }
+
             if let (Some(account), None) = (account, self.queue) {
                 holding.archived += state.archived_messages(account);
             }

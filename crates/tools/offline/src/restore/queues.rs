@@ -87,6 +87,9 @@ pub(super) fn export(
         }
     }
 
+    // Replays are not restored with a queue, so the messages that wait behind them join the queue now.
+    ids.iter().for_each(|id| state.release_all_withheld(*id));
+
     let slots = state.slots_of_queues(&ids);
     let is_needed = |slot, _: &QueueKey| slots.binary_search(&slot).is_ok();
     notices.dropped = check_queues(stored, part, &mut state, &is_needed, matches)?;

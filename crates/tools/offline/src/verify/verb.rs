@@ -147,8 +147,12 @@ fn print(directory: &str, found: &Inspection) {
 
 /// Prints a state's queue and message counts, the lost messages per queue, and any inconsistency.
 pub(crate) fn print_state(state: &StateInspection) {
+    let archived = match state.archived {
+        0 => String::new(),
+        messages => format!(", and {}", count(messages, "archived message")),
+    };
     cli::say!(
-        "  {} with {}; {} with {} are intact",
+        "  {} with {}{archived}; {} with {} are intact",
         count(state.queues, "queue"),
         count(state.messages, "message"),
         count(state.contents, "message payload"),
@@ -214,6 +218,7 @@ pub(crate) fn state_document(state: &StateInspection) -> Value {
     json!({
         "queues": state.queues,
         "messages": state.messages,
+        "archived": state.archived,
         "contents": state.contents,
         "content_bytes": state.content_bytes,
         "lost": lost.collect::<Vec<_>>(),

@@ -56,6 +56,7 @@ async fn count_page(broker: &Broker, scan: &mut Scan, by: Option<&str>) -> Resul
     let mut count = MessageCount {
         incarnation: scan.queue.0,
         until: scan.until.0,
+        withheld: scan.withheld.clone(),
         ..MessageCount::default()
     };
 

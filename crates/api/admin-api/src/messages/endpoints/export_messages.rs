@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 pub(crate) use admin_model::messages::ExportMessages;
 use admin_model::messages::ExportPage;
 use broker::Broker;
+use serde_json::Value;
 
 use crate::messages::message::MessageReader;
 use crate::messages::scan::Scan;
@@ -48,7 +49,7 @@ impl Endpoint for ExportMessages {
         let mut scan = Scan::open(resolver, broker, context, &key, &call.query).await?;
 
         let began = Instant::now();
-        let mut messages = Vec::new();
+        let mut messages: Vec<Value> = Vec::new();
         let mut bytes = 0;
         let mut undecodable = 0;
         while scan.position().is_some()
@@ -65,6 +66,17 @@ impl Endpoint for ExportMessages {
             }
         }
 
+        scan.check_still_withheld(broker).await?;
+        if call.query.withheld.is_some() {
+            // A withheld message gets its sequence number only when it joins the queue.
+            for attributes in messages
+                .iter_mut()
+                .filter_map(|one| one["Attributes"].as_object_mut())
+            {
+                attributes.remove("SequenceNumber");
+            }
+        }
+
         scan.note_search(audit, &context.caller).await?;
         audit
             .note_reading(&context.caller, "messages.export", &key, messages.len())
@@ -76,6 +88,7 @@ impl Endpoint for ExportMessages {
             next: scan.position(),
             messages,
             unreadable: undecodable + scan.unreadable(broker).await?,
+            withheld: scan.withheld,
         })
     }
 }

@@ -31,6 +31,8 @@ export async function download(queue, filter, total) {
   let done = 0;
   /** @type {Query} */
   let cursor = { after: 0 };
+  /** The messages that wait behind replays, which follow the queue's own. @type {Api.WithheldRange[] | undefined} */
+  let withheld;
 
   try {
     while (cursor.after != null) {
@@ -43,7 +45,11 @@ export async function download(queue, filter, total) {
 
       parts.push(new Blob([part.messages.map((message) => `${JSON.stringify(message)}\n`).join("")]));
       done += part.messages.length;
-      cursor = { after: part.next, until: part.until, incarnation: part.incarnation };
+      cursor = { ...cursor, after: part.next, until: part.until, incarnation: part.incarnation };
+
+      withheld ??= part.withheld ?? [];
+      const range = part.next == null && withheld.shift();
+      if (range) cursor = { ...cursor, withheld: range.id, after: range.after, until: range.until };
     }
   } catch (error) {
     if (isWanted()) show(html`<p role="alert" class="critical">${w.downloadFailed} ${reason(/** @type {Failure} */ (error))}</p>`, w.close);

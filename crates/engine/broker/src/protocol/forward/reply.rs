@@ -104,6 +104,7 @@ fn kind_of(reply: &Reply) -> u8 {
         | Reply::Clock(_)
         | Reply::Archives(_)
         | Reply::Range(_)
+        | Reply::Withheld(_)
         | Reply::Parts(_)
         | Reply::JobsSnapshot(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
@@ -196,6 +197,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::Clock(_)
         | Reply::Archives(_)
         | Reply::Range(_)
+        | Reply::Withheld(_)
         | Reply::Parts(_)
         | Reply::JobsSnapshot(_) => {}
     }

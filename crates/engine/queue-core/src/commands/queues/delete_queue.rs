@@ -8,7 +8,8 @@ use crate::{Effect, LossCause, LossSite, Outcome, Partition, QueueError, WEBHOOK
 
 pub(in crate::commands) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     let messages = partition.queue(id).map_or(0, |queue| queue.counters.total());
-    partition.record_loss_in(id, LossCause::QueueDeleted, messages);
+    let withheld = partition.delete_withheld(id);
+    partition.record_loss_in(id, LossCause::QueueDeleted, messages + withheld);
     delete(partition, id)
 }
 

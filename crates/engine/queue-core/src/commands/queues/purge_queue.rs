@@ -29,6 +29,8 @@ pub(in crate::commands) fn apply(
 
     partition.garbage.add(counters.total());
     partition.hidden -= usize::try_from(counters.delayed + counters.in_flight).unwrap_or(usize::MAX);
-    partition.record_loss_in(id, LossCause::Purged, counters.total());
+
+    let withheld = partition.delete_withheld(id);
+    partition.record_loss_in(id, LossCause::Purged, counters.total() + withheld);
     Ok(Outcome::Done)
 }

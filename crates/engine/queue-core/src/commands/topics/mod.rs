@@ -4,3 +4,4 @@ mod archive;
 pub(crate) mod publish;
 mod replay;
 pub(crate) mod topic;
+mod withheld;

@@ -263,7 +263,7 @@ fn dead_letter(partition: &mut Partition, topic: &Topic, batch: &ReplayBatch, sl
 }
 
 /// Moves a batch of withheld live messages to the replay's target, and deletes their internal queue once it is empty.
-fn release_withheld(partition: &mut Partition, key: &TopicKey, replay: &mut TopicReplay) {
+pub(super) fn release_withheld(partition: &mut Partition, key: &TopicKey, replay: &mut TopicReplay) {
     let Some(id) = replay.withheld else { return };
     let target = partition.queue_of(key, Some(&replay.target)).map(Queue::id);
 

@@ -1,6 +1,8 @@
 //! A replay never strands or loses a live message, and nothing but its own steps changes an archive.
 
-use queue_core::{Command, Handle, QueueError, Quotas, ReplayRequest, TopicStep};
+use queue_core::{
+    Command, Handle, LossCause, QueueError, Quotas, ReplayRequest, SAFE_DEFAULTS_LEVEL, TopicStep,
+};
 use types::{LeaseToken, QueueId, Sequence};
 
 use super::examples::in_a_replay;
@@ -21,6 +23,55 @@ fn finish(topic: &mut ArchivedTopic, queue: &str) -> Vec<u64> {
 fn archive_queue(topic: &ArchivedTopic) -> QueueId {
     let known = topic.host.partition.topic(&topic.key).unwrap();
     known.archive.unwrap().queue
+}
+
+fn in_a_replay_with_safe_defaults() -> ArchivedTopic {
+    let mut topic = in_a_replay();
+    let level = SAFE_DEFAULTS_LEVEL;
+    topic.host.ask(&Command::RaiseLevel { level }).unwrap();
+    topic
+}
+
+#[test]
+fn withheld_messages_are_counted_with_their_queue() {
+    let mut topic = in_a_replay();
+    let withheld = topic.replay(1).replay.withheld.unwrap();
+    let view = topic.host.partition.queue_views().remove(0);
+
+    assert_eq!(view.counters.total(), 0);
+    assert_eq!(view.withheld, 1);
+    assert_eq!(
+        topic.host.partition.owning_queue(withheld).as_ref(),
+        Some(view.key())
+    );
+}
+
+#[test]
+fn a_purge_deletes_the_withheld_messages_and_later_ones_still_wait() {
+    let mut topic = in_a_replay_with_safe_defaults();
+    let purge = Command::PurgeQueue {
+        queue: topic.queue_id("work.fifo"),
+        purge_wait_seconds: 0,
+    };
+
+    topic.host.ask(&purge).unwrap();
+    assert_eq!(topic.host.partition.losses().total(LossCause::Purged), 1);
+
+    topic.publish(1, &[1]);
+    topic.host.restart();
+    assert_eq!(finish(&mut topic, "work.fifo"), [1, 2, 4]);
+}
+
+#[test]
+fn a_recreated_queue_does_not_get_the_withheld_messages_of_the_deleted_queue() {
+    let mut topic = in_a_replay_with_safe_defaults();
+    let queue = topic.queue_id("work.fifo");
+
+    topic.host.ask(&Command::DeleteQueue { queue }).unwrap();
+    assert_eq!(topic.host.partition.losses().total(LossCause::QueueDeleted), 1);
+
+    topic.create_queue("work.fifo");
+    assert_eq!(finish(&mut topic, "work.fifo"), [1, 2]);
 }
 
 #[test]

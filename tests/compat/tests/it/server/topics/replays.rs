@@ -16,7 +16,7 @@ use harness::{Instances, Launch, Redis, Reply, Scratch, Server, Stub, eventually
 use serde_json::{Value, json};
 
 use super::webhooks::receiver::{ACCOUNT, advance_until, limit_account, subscriptions};
-use crate::fixtures::backups::{back_up, restored};
+use crate::fixtures::backups::{Operator, back_up, restored};
 
 /// The numbers of the messages that are published before a replay, and while the replay runs.
 const ARCHIVED: Range<u64> = 0..50;
@@ -340,4 +340,54 @@ fn a_restored_archive_can_be_replayed() -> Result<()> {
 
     assert_eq!(consume_orders(&server, LIVE.end)?, replayed_then_live());
     replay.wait_until_completed(&server)
+}
+
+#[test]
+fn commands_count_and_carry_the_live_messages_that_wait_behind_a_replay() -> Result<()> {
+    let server = Server::dev()?;
+    let operator = Operator::of(&server)?;
+    let replay = hold_replay_of_orders(&server)?;
+
+    let replayed = server.sqs().counters(ORDERS)?[0];
+    let live = LIVE.start..LIVE.start.midpoint(LIVE.end);
+    let expected: Vec<u64> = (0..replayed).chain(live).collect();
+
+    for verb in ["delete", "purge"] {
+        let rehearsed = operator.run(&format!("queue {verb} {ORDERS} --dry-run"))?;
+        assert_eq!(rehearsed["messages"], expected.len(), "{verb}");
+    }
+
+    operator.back_up()?;
+    let verified = operator.run("verify backups --deep")?;
+    let state = &verified["backups"][0]["state"];
+    assert_eq!(state["messages"], expected.len());
+    assert_eq!(state["archived"], LIVE.start.midpoint(LIVE.end));
+
+    for (file, source) in [("live.jsonl", ""), ("saved.jsonl", " --from-backup backups")] {
+        operator.run(&format!("export {ORDERS} --to {file}{source}"))?;
+        assert_eq!(exported_numbers(&operator, file)?, expected, "{file}");
+    }
+
+    // The replay fails once its queue is gone, so nothing but the restore fills the queue again.
+    operator.run(&format!("queue delete {ORDERS} --yes"))?;
+    eventually(|| {
+        let shown = server.rest().get(&replay.path)?;
+        ensure!(shown["status"] == "failed", "{shown}");
+        Ok(())
+    })?;
+    operator.run(&format!("restore backups --account {ACCOUNT} --queue {ORDERS}"))?;
+
+    let arrivals = consume_orders(&server, expected.len() as u64)?;
+    let numbers: Vec<u64> = arrivals.iter().map(|(number, _)| *number).collect();
+    assert_eq!(numbers, expected);
+    Ok(())
+}
+
+fn exported_numbers(operator: &Operator, file: &str) -> Result<Vec<u64>> {
+    let text = std::fs::read_to_string(operator.home.path().join(file))?;
+    let number = |line: &str| {
+        let message: Value = serde_json::from_str(line)?;
+        number_of(message["Body"].as_str().context("no body")?)
+    };
+    text.lines().map(number).collect()
 }
