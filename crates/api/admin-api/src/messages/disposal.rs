@@ -17,6 +17,7 @@ use crate::access::action_rights::public_name;
 use crate::messages::matching;
 use crate::messages::message::{check_incarnation, origins_of};
 use crate::messages::scan::Scan;
+use crate::messages::sharing::{OtherOwners, misrouted};
 use crate::operations::bulk::BulkActions;
 use crate::operations::operation;
 use crate::operations::operation::find_task;
@@ -106,6 +107,10 @@ impl Disposer {
             Some(until) => {
                 let source = asked.source.clone().flatten();
                 let origins = origins_of(&self.resolver, context, key, source.as_deref()).await?;
+                if !Box::pin(request.other_owners(self, asked)).await?.is_empty() {
+                    return Err(misrouted());
+                }
+
                 let until = Sequence(until);
                 request
                     .start(
@@ -303,6 +308,11 @@ impl Request<'_> {
         };
         let scan = Scan::open(&disposer.resolver, &disposer.broker, context, self.key, &filter).await?;
 
+        let others = self.other_owners(disposer, asked).await?;
+        let confirmed = matching::Confirmed {
+            matches: asked.expected.unwrap_or(u64::MAX),
+            others: &others,
+        };
         let operation = matching::start(
             &disposer.bulk_actions,
             &disposer.broker,
@@ -310,7 +320,7 @@ impl Request<'_> {
             scan,
             self.action.clone(),
             asked.rate.flatten(),
-            asked.expected,
+            confirmed,
         )
         .await?;
         disposer.recent.forget();
@@ -319,6 +329,30 @@ impl Request<'_> {
             operation: Some(operation),
             ..DisposalResult::default()
         })
+    }
+
+    /// Returns the owners whose dead letters a selection by `until` must not move. A request that names a source queue
+    /// chooses that queue's messages deliberately, and may move them anywhere.
+    async fn other_owners(
+        &self,
+        disposer: &Disposer,
+        asked: &MessageSelection,
+    ) -> Result<OtherOwners, AdminAnswer> {
+        let source = asked.source.clone().flatten();
+        let (DisposalAction::MoveTo(destination), None | Some("")) = (&self.action, source.as_deref()) else {
+            return Ok(OtherOwners::default());
+        };
+
+        let until = Sequence(asked.until.unwrap_or(u64::MAX));
+        let mut counted = self
+            .inspect_snapshot(disposer, |state, queue| state.sources(queue, until))
+            .await?;
+        if source.is_some() {
+            counted.counts.retain(|origin, _| origin.is_none());
+        }
+
+        let found = OtherOwners::find(&disposer.broker, self.key, destination, &counted).await;
+        found.map_err(|error| refused(&error))
     }
 
     /// Runs `inspect` on a snapshot of the partition.

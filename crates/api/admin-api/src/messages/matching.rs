@@ -9,6 +9,7 @@ use queue_core::{BulkKind, ChosenMessages, Disposal, DisposalAction, SourceSubsc
 use types::{Sequence, Slot};
 
 use crate::messages::scan::Scan;
+use crate::messages::sharing::{OtherOwners, misrouted};
 use crate::operations::bulk::{BulkActions, BulkPlan, BulkWork, Step};
 use crate::operations::operation::Operation;
 use crate::protocol::answer::AdminAnswer;
@@ -19,6 +20,15 @@ use crate::state::audit_log::AuditLog;
 /// Time limit for searching message contents to compute an operation's total. After this time, the remaining messages
 /// are assumed to match the text and attribute criteria.
 const COUNT_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The bounds of a search that the operator has confirmed.
+#[derive(Clone, Copy)]
+pub(crate) struct Confirmed<'a> {
+    /// Maximum number of matches.
+    pub(crate) matches: u64,
+    /// The owners whose messages must not be among the matches.
+    pub(crate) others: &'a OtherOwners,
+}
 
 struct MatchWork {
     scan: Scan,
@@ -38,9 +48,9 @@ pub(crate) async fn start(
     scan: Scan,
     action: DisposalAction,
     rate: Option<u32>,
-    expected: Option<u64>,
+    confirmed: Confirmed<'_>,
 ) -> Result<Operation, AdminAnswer> {
-    let (total, has_source) = count(broker, scan.clone(), expected.unwrap_or(u64::MAX)).await?;
+    let (total, has_source) = count(broker, scan.clone(), confirmed).await?;
     if action == DisposalAction::MoveBack && total > 0 && !has_source {
         let cause = "none of the matches has a source queue".to_owned();
         return Err(conflict(
@@ -80,11 +90,16 @@ pub(crate) async fn start(
         .await
 }
 
-/// Returns the number of matches (at most `expected`), and whether any match has a source queue or a subscriber.
+/// Returns the number of matches (at most the confirmed number), and whether any match has a source queue or a subscriber.
 ///
-/// Fails if there are more matches than the `expected` number that the operator confirmed, unless the search ran out of
-/// time and the count is only an estimate.
-async fn count(broker: &Broker, mut scan: Scan, expected: u64) -> Result<(u64, bool), AdminAnswer> {
+/// Fails if a match belongs to another owner. Also fails if there are more matches than the operator confirmed, unless
+/// the search ran out of time and the count is only an estimate.
+async fn count(
+    broker: &Broker,
+    mut scan: Scan,
+    confirmed: Confirmed<'_>,
+) -> Result<(u64, bool), AdminAnswer> {
+    let expected = confirmed.matches;
     let began = Instant::now();
     let mut total = 0;
     let mut has_source = false;
@@ -93,6 +108,10 @@ async fn count(broker: &Broker, mut scan: Scan, expected: u64) -> Result<(u64, b
     while scan.position().is_some() {
         is_estimate |= began.elapsed() > COUNT_TIME_MAX && scan.search.take().is_some();
         let batch = scan.batch(broker, false).await?;
+        if batch.iter().any(|one| confirmed.others.own(&one.message)) {
+            return Err(misrouted());
+        }
+
         total += batch.len() as u64;
         if total > expected && !is_estimate {
             let cause = format!("more than the confirmed {expected} match now");

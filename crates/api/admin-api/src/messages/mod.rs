@@ -10,3 +10,4 @@ pub(crate) mod readable;
 pub(crate) mod record;
 pub(crate) mod scan;
 pub(crate) mod search;
+pub(crate) mod sharing;

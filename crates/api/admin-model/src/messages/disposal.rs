@@ -73,7 +73,9 @@ pub struct MessageSelection {
     /// With `until`: rate limit in messages per second, 1 to 500
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<Option<u32>>,
-    /// For a move: a queue of the same account and type. By default, each message returns to its source queue
+    /// For a move: a queue of the same account and type. By default, each message returns to its source queue. If
+    /// the destination is one of several users of the dead-letter queue, the call fails rather than give it the
+    /// messages of the others, unless `sequences` or the name of a `source` selects them
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<Option<String>>,
 }

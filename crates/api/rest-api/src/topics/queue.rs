@@ -229,13 +229,7 @@ impl Call for RedriveQueue {
         let dead =
             dead.ok_or_else(|| ApiError::NotFound("The queue has no dead-letter queue.".to_owned()))?;
 
-        if broker
-            .dead_letter_sources(dead.clone(), None, 2)
-            .await?
-            .names
-            .len()
-            > 1
-        {
+        if broker.is_shared_dead_letter_queue(&dead).await? {
             return Err(ApiError::Conflict(
                 "Other queues share the dead-letter queue: use StartMessageMoveTask.".to_owned(),
             ));

@@ -17,6 +17,8 @@ const CREATED: &str = "CreatedTimestamp";
 const MODIFIED: &str = "LastModifiedTimestamp";
 /// An attribute that AWS lacks, so `All` leaves it out.
 const WITHHELD: &str = "Holdfast.WithheldMessages";
+/// Whether several queues or subscribers use the queue as their dead-letter queue. A key with scopes cannot list them.
+const SHARED: &str = "Holdfast.SharedDeadLetterQueue";
 /// The attributes that clients cannot set.
 const READ_ONLY: [&str; 6] = [QUEUE_ARN, VISIBLE, DELAYED, IN_FLIGHT, CREATED, MODIFIED];
 
@@ -76,6 +78,8 @@ impl Action for GetQueueAttributes {
             "Attributes that were never set are left out. Booleans are shown in lower case.",
             "`Holdfast.WithheldMessages` counts the live messages that wait behind a replay into a FIFO queue, which are in no other counter. `All` leaves it out.",
             "RedrivePolicy is shown in one canonical form, however it was written.",
+            "Not at AWS: `Holdfast.SharedDeadLetterQueue` is `true` if several queues or subscribers use the queue as their \
+             dead-letter queue. `All` does not include it.",
         ],
     };
     type Request<'a> = Request<'a>;
@@ -98,6 +102,11 @@ impl Action for GetQueueAttributes {
             (MODIFIED, queue.modified.as_seconds().to_string()),
         ]);
 
+        if names.iter().any(|name| name.as_str() == SHARED) {
+            let is_shared = Box::pin(context.broker.is_shared_dead_letter_queue(&key)).await?;
+            shown.push((SHARED, is_shared.to_string()));
+        }
+
         if !names.iter().any(|name| name.as_str() == ALL) {
             shown.retain(|(shown, _)| names.iter().any(|name| name.as_str() == *shown));
         }
@@ -112,5 +121,9 @@ impl Action for GetQueueAttributes {
 }
 
 fn is_known(name: &str) -> bool {
-    name == ALL || name == WITHHELD || READ_ONLY.contains(&name) || attribute_values::is_known(name)
+    name == ALL
+        || name == SHARED
+        || name == WITHHELD
+        || READ_ONLY.contains(&name)
+        || attribute_values::is_known(name)
 }

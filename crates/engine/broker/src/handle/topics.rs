@@ -2,6 +2,7 @@
 
 pub(crate) mod archives;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use queue_core::{
     TopicChange, TopicError, TopicStep, TopicTotals,
 };
 use tokio::time::timeout;
-use types::{QueueId, TenantId, TopicKey, limits};
+use types::{QueueId, QueueKey, QueueName, TenantId, TopicKey, limits};
 
 use crate::handle::broker::Broker;
 use crate::handle::route::Route;
@@ -50,6 +51,36 @@ impl Broker {
     /// Follows the account if it has moved.
     pub async fn current_topics_of(&self, account: TenantId) -> Result<Arc<TopicTable>, BrokerError> {
         self.catch_up_with_home(account).await
+    }
+
+    /// Returns the queue of each subscription that has the dead-letter queue `key`, by subscription number.
+    pub async fn dead_letter_subscribers(
+        &self,
+        key: &QueueKey,
+    ) -> Result<BTreeMap<u32, QueueName>, BrokerError> {
+        let topics = self.current_topics_of(key.tenant).await?;
+
+        let mut subscribers = BTreeMap::new();
+        for topic in topics.page(key.tenant, None, usize::MAX) {
+            for (number, subscription) in &topic.subscriptions {
+                if subscription.dead_letter_queue.as_ref() == Some(&key.name)
+                    && let Some(queue) = &subscription.queue
+                {
+                    subscribers.insert(*number, queue.clone());
+                }
+            }
+        }
+        Ok(subscribers)
+    }
+
+    /// Returns whether several queues use the dead-letter queue `key`, through their redrive policies or their
+    /// subscriptions.
+    pub async fn is_shared_dead_letter_queue(&self, key: &QueueKey) -> Result<bool, BrokerError> {
+        let sources = self.dead_letter_sources(key.clone(), None, 2).await?;
+        let subscribers = self.dead_letter_subscribers(key).await?;
+
+        let users: BTreeSet<_> = sources.names.iter().chain(subscribers.values()).collect();
+        Ok(users.len() > 1)
     }
 
     fn catch_up_with_home(&self, tenant: TenantId) -> BoxFuture<'_, Result<Arc<TopicTable>, BrokerError>> {

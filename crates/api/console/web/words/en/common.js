@@ -45,6 +45,7 @@ export default {
   },
   errors: {
     queue_replaced: "The queue was deleted and recreated.",
+    shared_dead_letter_queue: "The destination would get the dead letters of other queues. Leave it empty, or choose one source.",
     no_answer: "The server is not responding.",
     oversized: "The request is too large.",
     unauthorized: "You are signed out.",

@@ -46,6 +46,7 @@ export default {
   },
   errors: {
     queue_replaced: "La cola se eliminó y se creó de nuevo.",
+    shared_dead_letter_queue: "El destino recibiría los mensajes fallidos de otras colas. Déjalo vacío o elige un solo origen.",
     no_answer: "El servidor no responde.",
     oversized: "La petición es demasiado grande.",
     unauthorized: "La sesión ha terminado.",
