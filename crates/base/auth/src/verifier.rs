@@ -35,7 +35,8 @@ const SCRATCH_BYTES_MAX: usize = 64 * 1024;
 /// The authentication mode of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Accepts every request, signed or not. An access key id of twelve digits selects the account.
+    /// Accepts requests without checking their signatures. An access key id of twelve digits selects the account, whose
+    /// suspension and request rate still apply.
     Dev,
     /// Accepts only requests that are authenticated with a known key.
     Keys,
@@ -255,7 +256,7 @@ impl Verifier {
             let verified = match self.mode {
                 Mode::Dev => {
                     let id = presented_signature::claimed_access_key_id(request.headers, &scratch.query);
-                    Ok(self.claimed(id.as_deref(), now))
+                    self.admit_claimed(id.as_deref(), now)
                 }
                 Mode::Keys => self.verify_signature(service, request, now, scratch),
             };
@@ -279,7 +280,7 @@ impl Verifier {
         let given = presented_signature::password(headers)?;
         let (id, secret) = given.split_once(':').unwrap_or((&given, ""));
         Some(match self.mode {
-            Mode::Dev => Ok(self.claimed(Some(id), now)),
+            Mode::Dev => self.admit_claimed(Some(id), now),
             Mode::Keys => self.check_password(id, secret, now),
         })
     }
@@ -330,21 +331,21 @@ impl Verifier {
     /// against the rate limit.
     pub fn confirm(&self, principal: &Principal, now: WallTime) -> Result<Principal, AuthError> {
         let id = &*principal.access_key_id;
-        match self.mode {
-            Mode::Dev => Ok(self.claimed(Some(id), now)),
-            Mode::Keys => {
-                let directory = self.directory();
-                let principal = match self.key(&directory, id, now) {
-                    Ok(key) => key.principal.clone(),
-                    Err(unknown) => {
-                        let session = SessionId::parse(id).ok_or(unknown)?;
-                        directory.session(session, Arc::clone(&principal.access_key_id), now)?
-                    }
-                };
-                directory.check(principal.tenant)?;
-                Ok(principal)
-            }
-        }
+        let directory = self.directory();
+
+        let current = match self.mode {
+            Mode::Dev => self.claimed(Some(id), now),
+            Mode::Keys => match self.key(&directory, id, now) {
+                Ok(key) => key.principal.clone(),
+                Err(unknown) => {
+                    let session = SessionId::parse(id).ok_or(unknown)?;
+                    directory.session(session, Arc::clone(&principal.access_key_id), now)?
+                }
+            },
+        };
+
+        directory.check(current.tenant)?;
+        Ok(current)
     }
 
     /// Returns the time at which this verifier last authenticated a request with a managed key.
@@ -413,6 +414,13 @@ impl Verifier {
         let found = self.sessions.find(id, token.as_deref())?;
         let principal = directory.session(found.session.id, Arc::clone(&found.session.access_key_id), now)?;
         Ok(Signer::Session(found, principal))
+    }
+
+    /// Admits a request with a claimed access key id, unless the account is suspended or has exceeded its request rate.
+    fn admit_claimed(&self, id: Option<&str>, now: WallTime) -> Result<Principal, AuthError> {
+        let principal = self.claimed(id, now);
+        self.directory().admit(principal.tenant, now)?;
+        Ok(principal)
     }
 
     /// Returns the principal for a claimed access key id without any verification, as [`Mode::Dev`] requires.

@@ -1,6 +1,7 @@
-//! What `--dev` accepts: everything, with the account that an access key id of twelve digits names.
+//! What `--dev` accepts: any signature, with the account that an access key id of twelve digits names.
 
-use auth::{Mode, Verifier};
+use auth::{AccountRules, AuthError, Mode, Verifier};
+use types::{TenantId, WallTime};
 
 use crate::request::{Request, region};
 
@@ -58,4 +59,39 @@ fn every_request_is_accepted_and_twelve_digits_are_an_account() {
         assert_eq!(principal.tenant.to_string(), account, "{request:?}");
         assert_eq!(&*principal.access_key_id, access_key_id, "{request:?}");
     }
+}
+
+fn restricted(is_suspended: bool, requests_per_second_max: Option<u64>) -> Verifier {
+    let verifier = Verifier::new(Mode::Dev, region(), []);
+    let rules = AccountRules {
+        tenant: TenantId::DEV,
+        is_suspended,
+        requests_per_second_max,
+    };
+    verifier.set_accounts_and_keys([rules], []);
+    verifier
+}
+
+#[test]
+fn the_request_rate_of_an_account_is_enforced() {
+    let verifier = restricted(false, Some(20));
+    let verify = || {
+        Request::new("POST", "/", &[], "{}")
+            .verify_with(&verifier, 0)
+            .unwrap()
+    };
+
+    assert_eq!((0..50).filter(|_| verify().is_ok()).count(), 20);
+    assert_eq!(verify(), Err(AuthError::Throttled(TenantId::DEV)));
+}
+
+#[test]
+fn a_suspended_account_is_rejected_and_its_waiting_requests_end() {
+    let request = Request::new("POST", "/", &[], "{}");
+    let waiting = request.verify_with(&restricted(false, None), 0).unwrap().unwrap();
+
+    let verifier = restricted(true, None);
+    let suspended = Err(AuthError::Suspended(TenantId::DEV));
+    assert_eq!(request.verify_with(&verifier, 0).unwrap(), suspended);
+    assert_eq!(verifier.confirm(&waiting, WallTime::default()), suspended);
 }
