@@ -81,7 +81,7 @@ On a terminal, control characters are written as JSON escapes, and `receive` ind
 line for each tenth of the work or every 10 s; `restore`, `verify` and `repair` only every 10 s. `--json` turns progress off, except for
 `backup create`.
 
-**Exit codes.** 0 done, 1 failed, 2 invalid argument, 3 partly done, 4 not found, 5 not possible in the current state or not confirmed, 6
+**Exit codes.** 0 done, 1 failed, 2 invalid argument, 3 partly done or incomplete, 4 not found, 5 not possible in the current state or not confirmed, 6
 not allowed, 7 unavailable (try again), 8 damage found, 130 interrupted.
 ";
 

@@ -9,14 +9,15 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use crate::connection::operator::{Operator, OperatorOptions, with_schema};
 use crate::display::output::or_dash;
 use crate::display::table::Table;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
 To replace the key, restart each node with the new one in HOLDFAST_SEAL_KEY and the old one in HOLDFAST_SEAL_KEY_PREVIOUS,
 run `holdfast seal rotate`, and restart each without the old one when `holdfast seal status` allows it. See `holdfast docs secrets`.
 
-Exit codes: 0 done, 2 invalid argument, 5 a node lacks the new key or does not answer, 6 token not accepted,
-7 the server is unavailable or throttling.";
+Exit codes: 0 done, 2 invalid argument, 3 the status lacks a node or a partition, 5 a node lacks the new key or does not answer,
+6 token not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -65,6 +66,10 @@ fn carry_out(arguments: &Arguments) -> Result<String, Failure> {
             )
         }
     };
+
+    if status.nodes.iter().any(|node| !node.reports) {
+        mark_incomplete();
+    }
 
     if arguments.access.json {
         return Ok(with_schema(schema, status.document));

@@ -29,8 +29,8 @@ use crate::invocation::failure::{Failure, Kind, finish};
 const AFTER_HELP: &str = "\
 Accounts can be given by name or by number (12 digits).
 
-Exit codes: 0 done, 2 invalid argument, 4 no such account or key, 5 not possible in the current state or not confirmed,
-6 token not accepted, 7 the server is unavailable or throttling.";
+Exit codes: 0 done, 2 invalid argument, 3 a partition is left out, 4 no such account or key, 5 not possible in the current state
+or not confirmed, 6 token not accepted, 7 the server is unavailable or throttling.";
 
 /// Columns of the account table that are dropped on a narrow terminal, starting from the end of this list.
 const OPTIONAL_COLUMNS: [&str; 10] = [
@@ -271,13 +271,13 @@ impl Quotas {
     }
 }
 
-fn show(operator: &Operator, tenant: &str) -> Result<Answer<Account>, Failure> {
-    operator.fetch::<ShowTenant>(&AccountPath::new(tenant), &Nothing {})
+fn look_up(operator: &Operator, tenant: &str) -> Result<Answer<Account>, Failure> {
+    operator.look_up::<ShowTenant>(&AccountPath::new(tenant), &Nothing {})
 }
 
 /// Performs, for a dry run, the checks that the server makes only during the real write.
 fn rehearse(operator: &Operator, verb: &TenantVerb) -> Result<(), Failure> {
-    let look = |tenant: &str| show(operator, tenant);
+    let look = |tenant: &str| look_up(operator, tenant);
     let refuse =
         |what: String, cause: &str, hint: &str| Err(Failure::new(Kind::Precondition, what, cause, hint));
 
@@ -331,7 +331,7 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
             operator.send::<CreateTenant>(&Nothing {}, &Nothing {}, &request)?
         }
 
-        TenantVerb::Show { tenant } => show(operator, &tenant)?,
+        TenantVerb::Show { tenant } => operator.fetch::<ShowTenant>(&AccountPath { tenant }, &Nothing {})?,
 
         TenantVerb::SetQuota { tenant, quotas } => {
             let quotas = quotas.changes().to_map();
@@ -344,7 +344,7 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
         }
 
         TenantVerb::Suspend { tenant, yes } => {
-            let usage = show(operator, &tenant)?.usage;
+            let usage = look_up(operator, &tenant)?.usage;
             let queues = counted(usage.queues, "queue");
             let messages = counted(usage.messages, "message");
             let question =
@@ -428,7 +428,7 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
         } => {
             if is_dry_run() {
                 // A dry run skips the write, which is where the server would reject an unmanaged account.
-                show(operator, &tenant)?;
+                look_up(operator, &tenant)?;
             }
             let request = KeyWish {
                 scopes,

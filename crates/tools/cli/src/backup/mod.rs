@@ -39,6 +39,7 @@ use crate::display::output::{print, print_part, text_or_json};
 use crate::display::quantity::size;
 use crate::display::table::Table;
 use crate::invocation::dry_run;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 pub use admin_model::findings::seal_keys_text;
 
@@ -50,8 +51,9 @@ creates a data directory from a backup, and `holdfast verify DIR` checks all bac
 S3 is reached with the usual AWS variables, and AWS_ENDPOINT_URL_S3 for other providers. All backups in DIR have the same key, or none.
 Make a key with `openssl rand -base64 32`, and keep a copy elsewhere: nothing can be restored without it.
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such backup or bucket, 5 not possible in the current state or not confirmed,
-6 token, key or S3 credentials not accepted, 7 the server or S3 is unavailable or throttling, 8 something in DIR is damaged.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 a partition is left out or some backups cannot be pruned or listed,
+4 no such backup or bucket, 5 not possible in the current state or not confirmed, 6 token, key or S3 credentials not accepted,
+7 the server or S3 is unavailable or throttling, 8 something in DIR is damaged.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -132,6 +134,9 @@ fn list(location: &Location, as_json: bool) -> Result<ExitCode, Failure> {
     let errors = backups.iter().filter_map(|(_, manifest)| manifest.as_ref().err());
     let (withheld, damaged): (Vec<_>, Vec<_>) = errors.partition(is_withheld);
     let is_damaged = !damaged.is_empty();
+    if !withheld.is_empty() {
+        mark_incomplete();
+    }
     failure::warn_of_files(withheld);
 
     if as_json {

@@ -21,6 +21,7 @@ use crate::connection::token::resolve;
 use crate::display::output::complain;
 use crate::display::verbatim;
 use crate::invocation::dry_run::is_dry_run;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind, finish};
 
 /// Route prefix for dry runs, used instead of `/api/v1`. The server then stops before its first write.
@@ -28,8 +29,8 @@ const DRY_RUN_PREFIX: &str = "/api/v1/dry-run";
 
 /// The exit codes of commands that call the admin API, for `--help`.
 pub(crate) const EXIT_CODES: &str = "\
-Exit codes: 0 done, 2 invalid argument, 4 not found, 5 not possible in the current state, 6 token not accepted, 7 the server
-does not answer.";
+Exit codes: 0 done, 2 invalid argument, 3 the result is incomplete, 4 not found, 5 not possible in the current state,
+6 token not accepted, 7 the server does not answer.";
 
 /// Options of every verb that uses the admin API.
 #[derive(Debug, Clone, Args)]
@@ -61,20 +62,24 @@ pub(crate) struct Operator {
     region: String,
     /// Whether to warn about the next response that is incomplete because a partition is unavailable.
     warns: AtomicBool,
+    /// Whether such a response to [`Operator::fetch`] makes the result of the command incomplete.
+    marks_incomplete: bool,
 }
 
 impl Operator {
     /// Creates the client, finding the control port from either of the server's ports. Without `--json`, a warning is
     /// printed for the first response that omits an unavailable partition; with `--json`, the document carries that
-    /// information.
+    /// information. In both cases the command exits with 3.
     pub(crate) fn open(options: &OperatorOptions) -> Result<Self, Failure> {
-        let operator = Self::find(&options.target, options.token.clone())?;
-        operator.warns.store(!options.json, Ordering::Relaxed);
-        Ok(operator)
+        Ok(Self {
+            warns: AtomicBool::new(!options.json),
+            marks_incomplete: true,
+            ..Self::find(&options.target, options.token.clone())?
+        })
     }
 
-    /// Works like [`Operator::open`] without the warning, for a command that has different options or reports the
-    /// outage itself.
+    /// Works like [`Operator::open`] without the warning and the exit code, for a command that has different options
+    /// or reports the outage itself.
     pub(crate) fn find(target: &Target, token: Option<String>) -> Result<Self, Failure> {
         let access = Access::find(target)?;
         let token = trimmed(token).or_else(|| access.admin_token.clone());
@@ -85,6 +90,7 @@ impl Operator {
             token,
             region: access.credentials.region.clone(),
             warns: AtomicBool::new(false),
+            marks_incomplete: false,
         })
     }
 
@@ -101,6 +107,20 @@ impl Operator {
 
     /// Calls a route that takes no body.
     pub(crate) fn fetch<R: ClientRoute<Body = Nothing>>(
+        &self,
+        path: &R::Path,
+        query: &R::Query,
+    ) -> Result<Answer<R::Reply>, Failure> {
+        let answer = self.look_up::<R>(path, query)?;
+        if self.marks_incomplete && outage::is_partial(&answer.document) {
+            mark_incomplete();
+        }
+        Ok(answer)
+    }
+
+    /// Works like [`Operator::fetch`] for a response that only prepares a change, so that a gap in the response leaves
+    /// the result of the command complete.
+    pub(crate) fn look_up<R: ClientRoute<Body = Nothing>>(
         &self,
         path: &R::Path,
         query: &R::Query,

@@ -24,6 +24,11 @@ fn sentence(numbers: &Value) -> Option<String> {
     unavailable(&Vec::deserialize(numbers).ok()?)
 }
 
+/// Returns whether a response leaves out partitions.
+pub(crate) fn is_partial(answer: &Value) -> bool {
+    sentence(&answer[MISSING]).is_some()
+}
+
 /// Returns the warning for a response that leaves out partitions.
 pub(crate) fn warning(answer: &Value) -> Option<String> {
     let unavailable = sentence(&answer[MISSING])?;

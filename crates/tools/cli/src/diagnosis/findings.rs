@@ -13,6 +13,7 @@ use crate::diagnosis::sentences::sentence;
 use crate::display::screen;
 use crate::display::terminal::escape;
 use crate::display::time::duration;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 
 /// Indentation that aligns continuation lines with the text after a finding's level.
@@ -78,6 +79,13 @@ impl Diagnosis {
                 .unwrap_or(list.knows_queues && list.missing_partitions.is_empty())
         };
         self.list.as_ref().is_ok_and(is_complete)
+    }
+
+    /// Marks the result of the command as incomplete if the server has findings that may be missing here.
+    pub(super) fn mark_gap(&self) {
+        if !self.is_complete() && !self.is_unsupported() {
+            mark_incomplete();
+        }
     }
 
     /// Explains why findings may be missing. Returns `None` if the list is complete or already has an `Incomplete`

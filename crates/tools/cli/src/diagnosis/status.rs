@@ -64,6 +64,8 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         return Err(failure.clone());
     }
 
+    found.mark_gap();
+
     let may_hang = !ready.has_status("ready") && found.list.as_ref().is_ok_and(|list| !list.knows_queues);
     let page = sorted_queues(Sort::OldestDue, arguments.queues.max(1), |query| {
         if may_hang {

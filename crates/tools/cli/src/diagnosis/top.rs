@@ -31,8 +31,8 @@ Examples:
   holdfast top --sort visible
   holdfast top --json --count 2 | tail -1 | jq '.queues[0]'
 
-Exit codes: 0 done, 2 invalid argument, 6 token not accepted, 7 the server is unavailable or throttling at the start
-(later failures are retried).";
+Exit codes: 0 done, 2 invalid argument, 3 with --count: a node or partition is left out, 6 token not accepted, 7 the server is
+unavailable or throttling at the start (later failures are retried).";
 
 #[derive(Debug, Parser)]
 struct Top {
@@ -133,6 +133,10 @@ fn watch(arguments: &Top) -> Result<ExitCode, Failure> {
             before = Some((now, add_rates(&mut page, &known, now - then)));
 
             let found = Diagnosis::fetch(&operator, Some(FINDINGS_AGE_SECONDS));
+            if arguments.count.is_some() {
+                found.mark_gap();
+            }
+
             let printed = if arguments.access.json {
                 let mut document = page.document;
                 document["accounts"] = busiest.document["accounts"].clone();

@@ -22,6 +22,7 @@ use crate::connection::request::Answer;
 use crate::connection::session::{Session, SessionOptions, confirm};
 use crate::display::output::{complain, counted};
 use crate::invocation::dry_run;
+use crate::invocation::exit_code::report_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::{queue_name, split_job};
 use crate::operations::ops;
@@ -206,8 +207,8 @@ impl Targets {
 
         let max = OPERATION_JOBS_MAX as u64;
         if found.accounts.iter().any(|found| found.count > max) {
-            complain(format!(
-                "warning: an operation takes the oldest {max} jobs; repeat the command for the rest"
+            report_incomplete(format_args!(
+                "an operation takes the oldest {max} jobs; repeat the command for the rest"
             ));
         }
 

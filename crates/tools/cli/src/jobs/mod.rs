@@ -46,8 +46,8 @@ Examples:
 
 Actions on several jobs need the operator token; only the replay of one queue works with an access key.
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some named jobs were skipped, 4 no such queue or job, 5 not allowed
-in the current state, not confirmed or timed out, 6 key or token not accepted, 7 server unavailable or throttling.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some jobs were left out or will not run, 4 no such queue or job,
+5 not allowed in the current state, not confirmed or timed out, 6 key or token not accepted, 7 server unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -36,8 +36,8 @@ Examples:
   holdfast schedule show exports/nightly
   holdfast schedule run exports/nightly
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or schedule, 5 not confirmed, 6 key not accepted, 7 the
-server is unavailable or throttling.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 a partition is left out, 4 no such queue or schedule, 5 not confirmed,
+6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Parser)]
 struct Arguments {

@@ -25,6 +25,7 @@ use crate::connection::session::{Session, SessionOptions, account_of, confirm, n
 use crate::display::output::{complain, counted};
 use crate::display::time::{moment, seconds};
 use crate::invocation::dry_run;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::split_job;
 
@@ -339,10 +340,13 @@ impl Submit {
         })?;
 
         let id = &job.id;
-        if *id != name.id && job.state == "quarantined" && !as_json {
-            complain(format!(
-                "warning: nothing will run until {id} is replayed or discarded; with --unique-until failed, a quarantined job frees its key"
-            ));
+        if *id != name.id && job.state == "quarantined" {
+            mark_incomplete();
+            if !as_json {
+                complain(format!(
+                    "warning: nothing will run until {id} is replayed or discarded; with --unique-until failed, a quarantined job frees its key"
+                ));
+            }
         }
 
         Ok(match self.wait {

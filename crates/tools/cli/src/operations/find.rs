@@ -23,7 +23,8 @@ Examples:
   holdfast find export-42 --tenant shop
   holdfast find 5fea7756-0ea4-451a-a703-a558b933e274 --json
 
-Exit codes: 0 found, 2 invalid argument, 4 nothing found, 6 token not accepted, 7 the server or a partition is unavailable.";
+Exit codes: 0 found, 2 invalid argument, 3 a partition was not searched, 4 nothing found, 6 token not accepted,
+7 the server or a partition is unavailable.";
 /// The server's maximum number of results per response.
 const RESULTS_MAX: usize = 20;
 

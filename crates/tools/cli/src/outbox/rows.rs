@@ -9,11 +9,12 @@ use crate::display::output::{complain, counted, text_or_json};
 use crate::display::table::table;
 use crate::display::terminal::escape;
 use crate::invocation::dry_run;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 
 pub(super) async fn status(database: &Database, as_json: bool) -> Result<String, Failure> {
     let outbox = Outbox::open(database).await.map_err(unusable)?;
-    let warning = outbox.hidden_rows(None).await.map_err(unusable)?;
+    let warning = hidden_rows(&outbox, None).await?;
     let sequence = outbox.check_sequence().await.map_err(unusable)?;
     let sequence_warning = sequence.as_ref().map(SequenceProblem::to_string);
     if !as_json {
@@ -73,7 +74,7 @@ pub(super) async fn change(
     };
 
     let outbox = Outbox::open(database).await.map_err(unusable)?;
-    let warning = outbox.hidden_rows(Some(change)).await.map_err(unusable)?;
+    let warning = hidden_rows(&outbox, Some(change)).await?;
     warn(warning.as_deref());
 
     let mut rows = outbox.count(change, selection).await.map_err(unusable)?;
@@ -108,6 +109,15 @@ pub(super) async fn change(
         &document,
         format!("{} {done}\n", counted(rows, "row")),
     ))
+}
+
+/// Returns a warning if row security may hide rows, which makes the result incomplete.
+async fn hidden_rows(outbox: &Outbox, change: Option<Change>) -> Result<Option<String>, Failure> {
+    let warning = outbox.hidden_rows(change).await.map_err(unusable)?;
+    if warning.is_some() {
+        mark_incomplete();
+    }
+    Ok(warning)
 }
 
 pub(super) fn warn(warning: Option<&str>) {

@@ -27,8 +27,8 @@ Examples:
   holdfast outbox run --listen 127.0.0.1:4109
   holdfast outbox retry exports/export-42
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such table or row, 5 not confirmed, 6 the database denies access,
-7 the database does not answer.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 row security may hide rows, 4 no such table or row, 5 not confirmed,
+6 the database denies access, 7 the database does not answer.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -42,7 +42,7 @@ pub fn run(arguments: Vec<OsString>, holdfast: fn(Vec<OsString>) -> ExitCode) ->
         }),
         Verb::Cluster(Cluster::Status) => Operator::find(&Target::default(), None)
             .and_then(|operator| pass(&["cluster", "status"], &[operator.control.to_string()])),
-        Verb::Cluster(Cluster::Drain { url }) => pass(&["cluster", "drain"], &[url]),
+        Verb::Cluster(Cluster::Drain { url }) => pass(&["cluster", "drain", "--force"], &[url]),
         Verb::Top(passed) => pass(&["top"], &passed.options),
         Verb::Doctor(passed) => pass(&["doctor"], &passed.options),
         Verb::Bench {

@@ -13,7 +13,7 @@ use crate::connection::operator::{Operator, with_schema};
 use crate::connection::outage;
 use crate::connection::request::Answer;
 use crate::connection::session::{NO_ACCOUNT_CHOSEN, Session, SessionOptions};
-use crate::display::output::complain;
+use crate::invocation::exit_code::report_incomplete;
 use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = r#"Examples:
@@ -24,8 +24,8 @@ const AFTER_HELP: &str = r#"Examples:
   holdfast topic publish orders '{"id":42}' --attr kind=paid
   holdfast sub stats orders
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 not found, 5 not possible in the current state or not confirmed,
-6 key not accepted, 7 the server is unavailable or throttling."#;
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 a message was not delivered or an account is left out, 4 not found,
+5 not possible in the current state or not confirmed, 6 key not accepted, 7 the server is unavailable or throttling."#;
 
 /// JSON output of the `list` subcommands.
 #[derive(Deserialize)]
@@ -108,10 +108,7 @@ fn across_accounts(
         common.account.tenant = Some(number.clone());
         let (document, table) = match list(&mut Session::open(&common)?) {
             Err(failure) if failure.is_denied() => {
-                complain(format_args!(
-                    "warning: account {name} is left out: {}",
-                    failure.cause
-                ));
+                report_incomplete(format_args!("account {name} is left out: {}", failure.cause));
                 continue;
             }
             listed => listed?,

@@ -219,7 +219,7 @@ pub(super) struct Deliveries {
     delivered: u64,
     filtered: u64,
     dead_lettered: u64,
-    dropped: u64,
+    pub(super) dropped: u64,
 }
 
 impl Deliveries {

@@ -18,6 +18,7 @@ use crate::connection::sns::SubscriptionEntry;
 use crate::display::output::{complain, counted};
 use crate::display::progress::Progress;
 use crate::display::shell::quote;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::interrupt::Interrupt;
 
@@ -100,6 +101,10 @@ pub(super) fn run(
     let ended = replayer.follow(started)?;
     if ended.status != "completed" {
         return Err(not_completed(&ended));
+    }
+
+    if ended.undeliverable > 0 {
+        mark_incomplete();
     }
 
     let mut text = format!("replayed {} {route}", counted(ended.delivered, "message"));

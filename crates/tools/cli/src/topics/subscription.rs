@@ -21,7 +21,7 @@ use super::subscription_list::{
 use crate::connection::operator::Operator;
 use crate::connection::session::{Session, confirm};
 use crate::connection::sns::{SubscriptionEntry, dead_letter_target};
-use crate::display::output::{complain, counted, or_dash};
+use crate::display::output::{counted, or_dash};
 use crate::display::shell::quote;
 use crate::display::table::table;
 use crate::invocation::dry_run::is_dry_run;
@@ -211,9 +211,9 @@ fn subscribe(
     add_attributes(&mut input, &attributes);
 
     let what = format!("cannot subscribe {subscriber} to {topic}");
+    check_dlq(&what, &endpoint, &attributes)?;
     let created = queues.create_for(session, &what, "Subscribe", &input)?;
     let output: SubscribeOutput = session.sns_as(&what, "Subscribe", &input)?;
-    warn_of_own_dlq(&endpoint, &attributes);
     if url_parts.is_some() {
         deliveries::warn_of_blocked_address(session, &topic_arn, &subscriber);
     }
@@ -238,6 +238,8 @@ fn set(
         return Err(Failure::new(Kind::Usage, what, "no setting was given", hint));
     }
 
+    check_dlq(&what, &listed.endpoint, &attributes)?;
+
     let arn = arn_of(session, &listed)?;
     let calls = set_calls(session, &arn, &attributes)?;
     let created = queues.create_for(session, &what, "SetSubscriptionAttributes", &calls[0])?;
@@ -245,7 +247,6 @@ fn set(
         session.sns(&what, "SetSubscriptionAttributes", input)?;
     }
 
-    warn_of_own_dlq(&listed.endpoint, &attributes);
     let changes: BTreeMap<_, _> = attributes.iter().cloned().collect();
     Ok((
         json!({ "topic": named.topic, "subscriber": shown(&named.subscriber), "attributes": changes }),
@@ -257,17 +258,25 @@ fn set(
     ))
 }
 
-/// Warns if a subscription's dead-letter queue is also its target queue. The server accepts that setting, but messages
-/// that the queue rejects are then still lost.
-fn warn_of_own_dlq(endpoint: &str, attributes: &[(String, String)]) {
+/// Fails if a subscription's dead-letter queue is also its target queue. SNS accepts that setting, but messages that
+/// the queue rejects are then still lost.
+fn check_dlq(what: &str, endpoint: &str, attributes: &[(String, String)]) -> Result<(), Failure> {
     let policy = attributes.iter().rfind(|(name, _)| name == "RedrivePolicy");
     let target = policy.and_then(|(_, policy)| dead_letter_target(policy));
-    if target.is_some_and(|target| target == endpoint) {
-        complain(format_args!(
-            "warning: {} is the subscription's own queue, so messages that it rejects are still lost; choose another queue with --dlq",
-            name_in(endpoint)
-        ));
+    if target.is_none_or(|target| target != endpoint) {
+        return Ok(());
     }
+
+    let cause = format!(
+        "{} is the subscription's own queue, so messages that it rejects would still be lost",
+        name_in(endpoint)
+    );
+    Err(Failure::new(
+        Kind::Usage,
+        what,
+        cause,
+        "choose another queue with --dlq",
+    ))
 }
 
 /// Returns the inputs for SetSubscriptionAttributes: a single input with all attributes, or one input per attribute for

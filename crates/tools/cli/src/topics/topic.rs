@@ -19,6 +19,7 @@ use crate::connection::sqs::{AttributesOutput, number};
 use crate::display::output::{counted, or_dash};
 use crate::display::table::table;
 use crate::display::time::exact;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 use crate::queues::queue::pair;
 
@@ -288,6 +289,9 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
     let mut said = format!("published  message-id={}  topic={name}", publication.message_id);
     if let Some(deliveries) = &publication.deliveries {
         said = format!("{said}  {}", deliveries.text());
+        if deliveries.dropped > 0 {
+            mark_incomplete();
+        }
     }
     said.push('\n');
 

@@ -436,6 +436,12 @@ impl Tour<'_> {
         self.site.serve("joiner")?;
         self.call_routes()?;
         self.run_verbs("two nodes")?;
+
+        // The only voter is left, which the majority needs.
+        let can_force = self
+            .names
+            .contains(Kind::Commands, "holdfast cluster drain --force");
+        self.run_verbs(if can_force { "forced drain" } else { "drain" })?;
         self.site.attempt(Call::control("POST /api/drain", Value::Null))?;
         self.site.attempt(Call::get(0, "/ready")).map(drop)
     }

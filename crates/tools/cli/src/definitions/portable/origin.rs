@@ -118,7 +118,7 @@ impl Destination {
             return Ok(or_dash(Answer::<CallerIdentity>::read(caller)?.reply.account));
         }
 
-        let accounts = operator.fetch::<ListTenants>(&Nothing {}, &TenantsQuery::default())?;
+        let accounts = operator.look_up::<ListTenants>(&Nothing {}, &TenantsQuery::default())?;
         let managed = accounts.tenants.iter().map(|one| &one.account);
         let unmanaged = accounts.unmanaged.iter().map(|one| &one.account);
         match managed.chain(unmanaged).collect::<Vec<_>>()[..] {

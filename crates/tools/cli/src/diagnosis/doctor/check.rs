@@ -87,6 +87,15 @@ pub(super) enum Level {
     Failure,
 }
 
+impl From<FindingLevel> for Level {
+    fn from(level: FindingLevel) -> Self {
+        match level {
+            FindingLevel::Critical => Self::Failure,
+            FindingLevel::Warning | FindingLevel::Held => Self::Warning,
+        }
+    }
+}
+
 /// The node whose findings a check already reports. Findings about other nodes still get their own lines.
 #[derive(Debug, Clone)]
 pub(super) enum Scope {
@@ -129,8 +138,7 @@ impl Check {
         Self::warning(check, found, next).at(Level::Failure)
     }
 
-    /// Converts a server finding to a warning. A finding is never a failure, because a problem such as a backlog does
-    /// not prevent this client from using the server.
+    /// Converts a server finding to a failure if the finding is critical, and otherwise to a warning.
     pub(super) fn from_finding(finding: &Finding) -> Self {
         let name = match NAMES
             .iter()
@@ -149,7 +157,7 @@ impl Check {
             see: finding.remedy.is_some().then(|| runbook(finding)),
             codes: vec![finding.code.clone()],
             is_notice: finding.level == FindingLevel::Held,
-            ..Self::warning(name, sentence(finding), next)
+            ..Self::warning(name, sentence(finding), next).at(Level::from(finding.level))
         }
     }
 
@@ -184,6 +192,9 @@ impl Check {
                 .iter()
                 .any(|(code, scope)| *code == finding.known_code() && is_meant(scope));
 
+        if is_same && finding.level == FindingLevel::Critical {
+            self.level = Level::Failure;
+        }
         if is_same && !self.codes.contains(&finding.code) {
             self.is_notice = finding.level == FindingLevel::Held && (self.is_notice || self.codes.is_empty());
             self.codes.push(finding.code.clone());
@@ -256,6 +267,26 @@ mod tests {
              {\"check\":\"aws\",\"found\":\"old\",\"level\":\"warning\",\"next\":\"use another\"}],\
              \"schema\":\"holdfast.doctor/v1\",\"warnings\":1}\n"
         );
+    }
+
+    #[test]
+    fn a_critical_finding_fails_its_own_check_or_the_probe_that_absorbs_it() {
+        for (level, expected) in [
+            (FindingLevel::Critical, Level::Failure),
+            (FindingLevel::Warning, Level::Warning),
+            (FindingLevel::Held, Level::Warning),
+        ] {
+            let finding = Finding {
+                code: "node_down".to_owned(),
+                level,
+                ..Finding::default()
+            };
+            assert_eq!(Check::from_finding(&finding).level, expected);
+
+            let mut probe = Check::warning("ready", "", "").covering(&[Code::NodeDown], &Scope::Probed);
+            probe.absorb(&finding, None);
+            assert_eq!(probe.level, expected);
+        }
     }
 
     #[test]

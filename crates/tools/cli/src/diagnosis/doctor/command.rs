@@ -12,13 +12,14 @@ use crate::connection::session::SessionOptions;
 use crate::display::output::print;
 
 const AFTER_HELP: &str = "\
-Each line is one check, with a fix if it failed. With an operator token, the server's findings follow as warnings. Changes nothing.
+Each line is one check, with a fix if it failed. With an operator token, the server's findings follow. Changes nothing.
 
 Examples:
   holdfast doctor
   holdfast doctor --data-dir /var/lib/holdfast    # on the server's machine, as its user
 
-Exit codes: 0 no check failed (there may be warnings), 1 a check failed.";
+Exit codes: 0 no check failed (there may be warnings), 1 a check failed or a finding is critical, 3 findings may be missing,
+as without an operator token.";
 
 #[derive(Debug, Parser)]
 struct Arguments {

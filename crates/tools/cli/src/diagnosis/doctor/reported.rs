@@ -34,6 +34,7 @@ pub(super) fn add(access: &Access, common: &SessionOptions, reached: &ProbedServ
         }
     }
     checks.extend(gap(&diagnosis, access));
+    diagnosis.mark_gap();
 
     let Ok(operator) = operator else { return };
     let is_older = diagnosis.is_unsupported() || (diagnosis.list.is_ok() && !diagnosis.is_current());

@@ -1,4 +1,4 @@
-//! `holdfast cluster drain`: takes a node out of service, and warns or waits if its cluster needs it.
+//! `holdfast cluster drain`: takes a node out of service, unless its cluster needs it.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -21,39 +21,47 @@ use crate::invocation::failure::{Failure, Kind};
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Drains the server at `url`, which may be either of its ports. With `wait`, first waits that long at most until the
-/// cluster can commit without the node.
+/// cluster can commit without the node. A node that the cluster still needs is drained only with `force`.
 pub(super) fn drain(
     url: &Endpoint,
     token: Option<&str>,
-    wait: Option<Duration>,
+    wait: Duration,
+    force: bool,
 ) -> Result<Answer<DrainStatus>, Failure> {
     let began = Instant::now();
-    let query = DrainQuery {
-        keep_majority: wait.is_some(),
-    };
-
     let mut has_complained = false;
-    loop {
-        // A current server checks for itself, so this verdict matters only for a dry run and for an older server.
-        let verdict = verdict(url, token).filter(|verdict| verdict.is_derived || is_dry_run());
-        let warning = verdict.and_then(|verdict| verdict.warning);
 
-        let refusal = match warning {
-            Some(warning) if query.keep_majority && !is_dry_run() => not_drained(warning),
+    loop {
+        let is_last_attempt = is_dry_run() || began.elapsed() >= wait;
+        let query = DrainQuery {
+            keep_majority: !(force && is_last_attempt),
+        };
+
+        // The server's own check passes the only voter and a broken node, because waiting cannot help them, and a dry
+        // run never reaches that check.
+        let verdict = if force && !is_dry_run() {
+            None
+        } else {
+            verdict(url, token)
+        };
+        let is_only_voter = verdict.as_ref().is_some_and(|verdict| verdict.voter_count == 1);
+
+        let cause = match verdict.and_then(|verdict| verdict.warning) {
+            Some(warning) if !force => warning,
             warning => {
                 warn(warning.as_deref());
                 match send::<DrainServer>(url, token, &query, &Nothing {}) {
-                    Err(failure) if failure.kind == Kind::Precondition => failure,
+                    Err(failure) if failure.kind == Kind::Precondition => failure.cause,
                     drained => return drained.inspect(|drained| warn(drained.warning.as_deref())),
                 }
             }
         };
 
-        if wait.is_none_or(|wait| began.elapsed() >= wait) {
-            return Err(refusal);
+        if is_last_attempt || is_only_voter {
+            return Err(not_drained(cause));
         }
         if !std::mem::replace(&mut has_complained, true) {
-            complain(format!("waiting, because {}", refusal.cause));
+            complain(format!("waiting, because {cause}"));
         }
         thread::sleep(RETRY_DELAY + RETRY_DELAY * (began.elapsed().subsec_nanos() % 100) / 100);
     }
@@ -83,6 +91,7 @@ fn warn(warning: Option<&str>) {
 }
 
 fn not_drained(cause: String) -> Failure {
-    let hint = "bring back the missing nodes first: holdfast cluster status URL";
+    let hint =
+        "add --force to stop the cluster, or bring back the missing nodes first: holdfast cluster status URL";
     Failure::new(Kind::Precondition, "the node was not drained", cause, hint)
 }

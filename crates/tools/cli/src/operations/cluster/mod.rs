@@ -49,16 +49,19 @@ enum Verb {
     Status(Box<StatusOptions>),
     /// Drains this node: it hands over leadership and finishes accepted requests, and serves again after a restart.
     #[command(after_help = "\
-Warns if the cluster cannot commit without this node. `holdfast check stop` only asks.
+Changes nothing, and exits with 5, if the cluster cannot commit without this node. `holdfast check stop` only asks.
 
 Examples:
   holdfast cluster drain http://10.0.1.12:4101 --wait 5m")]
     Drain {
         #[command(flatten)]
         options: NodeOptions,
-        /// First waits up to this long until the cluster can commit without this node, and otherwise exits with 5.
+        /// First waits up to this long until the cluster can commit without this node.
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         wait: Option<u64>,
+        /// Drains it even if the remaining nodes cannot commit.
+        #[arg(long)]
+        force: bool,
     },
     /// Transfers leadership to another node.
     Transfer {
@@ -284,8 +287,8 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
             let list = nodes()?;
             Ok(text_or_json(json, &list.document, status::table(&list)))
         }
-        Verb::Drain { wait, .. } => {
-            let drain = drain::drain(url, token, wait.map(Duration::from_secs))?;
+        Verb::Drain { wait, force, .. } => {
+            let drain = drain::drain(url, token, Duration::from_secs(wait.unwrap_or(0)), *force)?;
             let left = drain.in_flight_requests;
             let text = format!(
                 "{url} is draining: {left} requests in progress; it accepts no others until it is restarted\n"

@@ -23,8 +23,9 @@ Examples:
   holdfast partition move shop --to 2
   holdfast partition rebalance --dry-run
 
-Exit codes: 0 done, 1 the move was cancelled, 2 invalid argument, 3 only some moves were done, 4 no such partition or account name,
-5 not possible in the current state or not confirmed, 6 token not accepted, 7 the server or a partition is unavailable.";
+Exit codes: 0 done, 1 the move was cancelled, 2 invalid argument, 3 only some moves were done or a list is incomplete,
+4 no such partition or account name, 5 not possible in the current state or not confirmed, 6 token not accepted,
+7 the server or a partition is unavailable.";
 
 #[derive(Debug, Parser)]
 struct Arguments {

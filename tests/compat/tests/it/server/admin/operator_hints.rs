@@ -81,16 +81,16 @@ fn hints_keep_the_account() -> Result<()> {
 }
 
 #[test]
-fn a_subscriptions_own_queue_as_dlq_gets_a_warning() -> Result<()> {
+fn a_subscriptions_own_queue_is_rejected_as_its_dlq() -> Result<()> {
     let server = two_accounts()?;
-    for (line, warns) in [
-        ("set ev billing --dlq billing", true),
-        ("create ev new --create --dlq dead", false),
-        ("create ev dead --dlq dead", true),
-    ] {
-        let text = run(&server, &format!("sub {line} --tenant shop"), 0)?;
-        ensure!(text.contains("own queue") == warns, "{text}");
+    run(&server, "sub create ev new --create --dlq dead --tenant shop", 0)?;
+    let before = run(&server, "sub list ev --tenant shop --json", 0)?;
+
+    for line in ["set ev billing --dlq billing", "create ev dead --dlq dead"] {
+        let text = run(&server, &format!("sub {line} --tenant shop"), 2)?;
+        ensure!(text.contains("own queue"), "{text}");
     }
+    assert_eq!(run(&server, "sub list ev --tenant shop --json", 0)?, before);
     Ok(())
 }
 

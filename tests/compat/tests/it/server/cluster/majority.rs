@@ -5,7 +5,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use harness::cluster::{LIMIT, QUEUE, patiently};
+use harness::cluster::{LIMIT, QUEUE, SECRET, own_addresses, patiently};
 use harness::{Launch, Scratch, Server, Shell, eventually, list, wait_for};
 use serde_json::json;
 
@@ -120,7 +120,7 @@ fn a_healthy_node_cannot_be_removed_while_another_has_halted() -> Result<()> {
 }
 
 #[test]
-fn every_command_and_the_console_warn_before_a_stop_ends_the_majority() -> Result<()> {
+fn a_drain_that_ends_the_majority_needs_force_and_every_view_warns() -> Result<()> {
     let mut cluster = FaultyCluster::form()?;
     let [_, follower, down] = roles(&cluster)?;
     let address = address_of(&cluster.trio.nodes[down])?;
@@ -139,8 +139,14 @@ fn every_command_and_the_console_warn_before_a_stop_ends_the_majority() -> Resul
     let warning = format!("{WARNING}: {address} is not in reach");
 
     check(node, "check stop", 2, &warning)?;
-    check(node, &format!("cluster drain {url} --dry-run"), 0, &warning)?;
-    check(node, &format!("cluster drain {url} --wait 1s"), 5, &warning)?;
+    for (options, code) in [
+        ("", 5),
+        (" --dry-run", 5),
+        (" --wait 1s", 5),
+        (" --force --dry-run", 0),
+    ] {
+        check(node, &format!("cluster drain {url}{options}"), code, &warning)?;
+    }
     let (report, _) = Shell::of(node).without_path().run("doctor")?;
     ensure!(report.contains(&warning), "{report}");
 
@@ -155,7 +161,7 @@ fn every_command_and_the_console_warn_before_a_stop_ends_the_majority() -> Resul
     })?;
     send(node, "nothing has drained the node")?;
 
-    check(node, &format!("cluster drain {url}"), 0, &warning)?;
+    check(node, &format!("cluster drain {url} --force"), 0, &warning)?;
     ensure!(node.get("/ready")?.status == 503);
     Ok(())
 }
@@ -180,6 +186,25 @@ fn a_drain_waits_until_the_missing_node_is_back() -> Result<()> {
     check(&nodes[leader], "check stop", 2, "is drained")?;
     nodes[follower].stop()?;
     send(&nodes[leader], "after the stop")
+}
+
+#[test]
+fn the_only_voter_is_drained_only_by_force_and_without_waiting() -> Result<()> {
+    let [address, ..] = own_addresses();
+    let launch = Launch::dev()
+        .variable("HOLDFAST_CLUSTER_LISTEN", &address)
+        .variable("HOLDFAST_CLUSTER_SEEDS", &address)
+        .variable("HOLDFAST_CLUSTER_SECRET", SECRET);
+    let mut node = Server::start(launch)?;
+    node.wait_until_ready()?;
+    let line = format!("cluster drain {} --wait 1h", node.control_url());
+
+    check(&node, &line, 5, "it is the only voter")?;
+    ensure!(node.get("/ready")?.status == 200);
+
+    check(&node, &format!("{line} --force"), 0, "it is the only voter")?;
+    ensure!(node.get("/ready")?.status == 503);
+    Ok(())
 }
 
 #[test]

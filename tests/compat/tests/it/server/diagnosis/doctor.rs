@@ -99,6 +99,21 @@ fn a_doctor_fails_while_the_seal_key_locks_clients_out() -> Result<()> {
 }
 
 #[test]
+fn doctor_exits_with_3_if_it_cannot_read_the_findings() -> Result<()> {
+    let server = Server::managed()?;
+    server.admin().create_account("shop", "111122223333")?;
+    let key = server.admin().create_key("shop", json!({}))?;
+
+    let printed = Shell::of(&server).key(&key).without_path().exits("doctor", 3)?;
+    ensure!(printed.contains("that needs an operator token"), "{printed}");
+    Shell::operator(&server)
+        .key(&key)
+        .without_path()
+        .done("doctor")
+        .map(drop)
+}
+
+#[test]
 fn a_doctor_says_what_operators_have_closed() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);
@@ -197,8 +212,10 @@ fn a_check_answers_with_its_exit_code() -> Result<()> {
 #[test]
 fn doctor_notes_unencrypted_bodies_outside_development() -> Result<()> {
     let external = Server::start(Launch::managed().variable("HOLDFAST_ENCRYPTION", "external"))?;
+    let off = Server::start(Launch::managed().variable("HOLDFAST_ENCRYPTION", "off"))?;
     for (server, expected) in [
-        (Server::managed()?, true),
+        (off, true),
+        (Server::managed()?, false),
         (external, false),
         (Server::dev()?, false),
     ] {

@@ -88,9 +88,9 @@ fn troubled_queues_are_listed_worst_first_and_the_terminal_says_the_same() -> Re
         let rows = shown.lines().filter(|line| line.ends_with("no consumers"));
         ensure!(shown.contains("OUTLOOK") && rows.count() == 4, "{shown}");
     }
-    // A backlog does not make doctor fail.
-    let doctor = shell.done("doctor")?;
-    ensure!(doctor.contains(&format!("warning  {sentence}")), "{doctor}");
+    // The finding is critical, because a message is about to expire.
+    let doctor = shell.exits("doctor", 1)?;
+    ensure!(doctor.contains(&format!("FAILED   {sentence}")), "{doctor}");
     ensure!(doctor.matches("queue held of").count() == 1, "{doctor}");
 
     shell.done("queue delete a --yes")?;

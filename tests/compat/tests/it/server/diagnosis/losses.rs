@@ -233,10 +233,12 @@ fn dropped_deliveries_name_their_topic_queue_and_cause() -> Result<()> {
             "sub create events saved --create --raw --dlq dead",
             "queue delete gone --yes",
             &format!("queue set analytics --attribute Policy={policy}"),
-            "topic publish events m",
-            &format!("topic publish events m {attributes}"),
         ],
     )?;
+    let shell = Shell::operator(&server);
+    shell.exits("topic publish events m", 3)?;
+    shell.exits(&format!("topic publish events m {attributes}"), 3)?;
+
     for (finding, queue) in [
         (check_shown(&server, "delivery_no_queue", 2)?, "gone"),
         (check_shown(&server, "delivery_denied", 2)?, "analytics"),

@@ -151,25 +151,26 @@ fn verbs_say_which_partition_is_missing_and_conclude_nothing_from_it() -> Result
     cluster.nodes[node].kill()?;
 
     let status: Value = eventually(|| {
-        let status = shell.json("status")?;
+        let status: Value = serde_json::from_str(&shell.exits("status --json", 3)?)?;
         ensure!(status["missing_partitions"][0] == 1, "{status}");
         Ok(status)
     })?;
     ensure!(status["partitions"][1]["available"] == false, "{status}");
     for look in ["status", "top --count 1", "tenant list", "find orders"] {
-        let text = shell.done(look)?;
+        let text = shell.exits(look, 3)?;
         let warnings = text
             .matches("incomplete, because partition 1 is unavailable")
             .count();
         ensure!(warnings == 1 && text.contains(&served.number), "{look}: {text}");
     }
-    let text = shell.done("tenant list")?;
+    shell.exits("tenant list --json", 3)?;
+    let text = shell.exits("tenant list", 3)?;
     ensure!(
         has_row(&text, &[&lost.number, &lost.name, "unavailable", "1", "?", "?"])
             && has_row(&text, &[&served.number, &served.name, "ok", "1", "1", "0"]),
         "{text}"
     );
-    let text = shell.done("partition list")?;
+    let text = shell.exits("partition list", 3)?;
     ensure!(
         has_row(&text, &["1", "unavailable"]) && text.contains("partition 1 is unavailable: "),
         "{text}"
@@ -181,6 +182,10 @@ fn verbs_say_which_partition_is_missing_and_conclude_nothing_from_it() -> Result
         code == 1 && text.contains("partition 1 is unavailable"),
         "{code}: {text}"
     );
+
+    // A change is complete, although the usage that it looks up is not.
+    shell.done(&["tenant", "suspend", &lost.name, "--yes"])?;
+    shell.done(&["tenant", "resume", &lost.name])?;
 
     doctor_tells_a_part_from_the_whole(&instances[0], &lost)?;
     shell.fails("find invoices", 7, "partition 1")?;

@@ -49,18 +49,18 @@ fn totals_count_each_result_with_its_cause() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);
     run(&shell, SETUP)?;
-    says(
-        &shell,
-        MATCHING,
-        "delivered to 1 of 3, 1 dead-lettered, 1 dropped\n",
-    )?;
+    let printed = shell.exits(MATCHING, 3)?;
+    ensure!(
+        printed.contains("delivered to 1 of 3, 1 dead-lettered, 1 dropped\n"),
+        "{printed}"
+    );
     says(&shell, FILTERED, "delivered to 0 of 3, 3 filtered out\n")?;
     run(
         &shell,
         "sub create t late --create --raw\ntopic publish t m --dry-run\nsub test t",
     )?;
     let attributes: String = (0..11).map(|number| format!(" --attr a{number}=v")).collect();
-    run(&shell, &format!("topic publish t third{attributes}"))?;
+    shell.exits(&format!("topic publish t third{attributes}"), 3)?;
     assert_eq!(
         totals(&shell)?,
         json!([[1, 2, 0, 0], [0, 2, 1, 0], [0, 2, 0, 1], [0, 0, 0, 1]])
@@ -108,7 +108,8 @@ fn every_node_shows_the_totals_of_all_and_a_new_leader_says_when_it_began() -> R
         run(&shells[0], &format!("topic delete t --yes\n{SETUP}"))?;
         let began = since(&shells[0])?;
         for shell in &shells {
-            run(shell, &format!("{MATCHING}\n{FILTERED}"))?;
+            shell.exits(MATCHING, 3)?;
+            shell.done(FILTERED)?;
         }
         let seen: Vec<_> = shells.iter().map(totals).collect::<Result<_>>()?;
         Ok((since(&shells[0])? == began).then_some((began, seen)))
@@ -126,10 +127,9 @@ fn every_node_shows_the_totals_of_all_and_a_new_leader_says_when_it_began() -> R
 fn recent_publishes_keep_the_causes_of_their_time() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);
-    run(
-        &shell,
-        &format!("{SETUP}\n{MATCHING}\n{FILTERED}\nsub set t open --filter {{}}"),
-    )?;
+    run(&shell, SETUP)?;
+    shell.exits(MATCHING, 3)?;
+    run(&shell, &format!("{FILTERED}\nsub set t open --filter {{}}"))?;
     let recent = &shell.json("topic recent t")?["publishes"];
     assert_eq!(
         rows(recent, "/body /delivered"),

@@ -217,7 +217,7 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
         json!(["delivered", "filtered", "dead_lettered", "dropped", "dropped"])
     );
     assert_eq!(tested[1]["reason"], "no attribute kind");
-    run(&shell, &format!("topic publish t {message}"))?;
+    shell.exits(&format!("topic publish t {message}"), 3)?;
     let page = server.get("/metrics")?.text();
     let labels = r#"tenant="000000000000",topic="t""#;
     ensure!(

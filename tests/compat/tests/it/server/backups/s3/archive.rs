@@ -36,7 +36,7 @@ fn archived_objects_are_a_warning_unless_they_are_needed() -> Result<()> {
     let created = check(CREATE, 0, ".pack is archived")?;
     ensure!(created.contains("3 of them new"), "{created}");
     let warning = format!("warning: s3://backups/prod/{old}.manifest is archived");
-    let listed = check(LIST, 0, &warning)?;
+    let listed = check(LIST, 3, &warning)?;
     ensure!(listed.lines().count() == 3, "{listed}");
     let restored = check(&format!("{RESTORE} new"), 0, &warning)?;
     ensure!(restored.contains("with 3 messages"), "{restored}");

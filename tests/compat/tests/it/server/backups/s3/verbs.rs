@@ -164,7 +164,7 @@ fn pruning_spares_a_lost_history_and_a_refused_delete_is_a_warning() -> Result<(
     site.check(
         &prune,
         &[(ENDPOINT, &protected.url())],
-        0,
+        3,
         "warning: cannot delete all old backups",
     )?;
     ensure!(site.objects(".manifest")?.len() == 3);

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Launch, Scratch, wait_for};
+use harness::{Launch, Scratch, Shell, wait_for};
 use serde_json::json;
 
 use super::queue::{DAY, Queue};
@@ -42,11 +42,8 @@ fn submissions_behind_a_quarantined_job_are_a_finding() -> Result<()> {
     queue.report(&queue.claim()?, "fail", json!({ "class": "permanent" }))?;
     queue.advance(30 * DAY)?;
     for _ in 0..2 {
-        ensure!(
-            queue
-                .run("jobs submit q --unique-key doc")?
-                .contains("warning: nothing will run until a")
-        );
+        let printed = Shell::of(&queue.0).exits("jobs submit q --unique-key doc", 3)?;
+        ensure!(printed.contains("warning: nothing will run until a"), "{printed}");
     }
     ensure!(queue.get("/jobs/q/a")?["blocked_submissions"] == 2);
     let wait_until = |text, is_shown| {

@@ -125,8 +125,12 @@ fn row_security_stops_the_outbox_or_gets_a_warning() -> Result<()> {
     table.sql("create policy tenant on holdfast_outbox as restrictive using (job_id <> 'c')")?;
     table.insert("c")?;
     dispatcher.wait_for("may hide rows from app")?;
-    ensure!(shell.done("outbox status")?.contains("see the policy tenant"));
-    ensure!(shell.json("outbox status")?["warning"].is_string());
+    ensure!(shell.exits("outbox status", 3)?.contains("see the policy tenant"));
+    ensure!(
+        shell
+            .exits("outbox status --json", 3)?
+            .contains(r#""warning":"row security"#)
+    );
     drop(dispatcher);
 
     table.sql("alter table holdfast_outbox owner to app")?;
@@ -137,7 +141,7 @@ fn row_security_stops_the_outbox_or_gets_a_warning() -> Result<()> {
         "alter table holdfast_outbox rename to stored;
         create view holdfast_outbox as table stored; alter view holdfast_outbox owner to app",
     )?;
-    ensure!(shell.done("outbox status")?.contains("behind the view"));
+    ensure!(shell.exits("outbox status", 3)?.contains("behind the view"));
     Ok(())
 }
 
