@@ -6,13 +6,14 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::response::Response;
 use axum::routing::get;
-use http::{Method, StatusCode};
+use http::{Method, StatusCode, Uri};
 use serde_json::Value;
 
 use crate::parts::{PendingAnswer, Question, answer_relayed};
 use crate::protocol::answer::{AdminAnswer, AdminError, answer, json};
 use crate::protocol::request_context::RequestContext;
-use crate::routing::endpoint::Entry;
+use crate::routing::endpoint::{Entry, Nothing};
+use crate::routing::parameters::check_query;
 use crate::state::server_state::ServerState;
 
 /// Defines `TABLE` from a list of endpoint types.
@@ -171,7 +172,12 @@ pub(crate) fn router(state: ServerState) -> Router {
     // Built lazily, because few servers are ever asked for the description, and generating the schemas would slow down
     // every start.
     static DESCRIPTION: LazyLock<String> = LazyLock::new(|| description().to_string());
-    let describe = || async { json((StatusCode::OK, DESCRIPTION.clone())) };
+    let describe = |uri: Uri| async move {
+        match check_query::<Nothing>(&uri) {
+            Ok(()) => json((StatusCode::OK, DESCRIPTION.clone())),
+            Err(refused) => answer(refused),
+        }
+    };
     routes()
         .route("/api/v1/openapi.json", get(describe))
         .method_not_allowed_fallback(no_such_method)
@@ -228,6 +234,7 @@ mod tests {
 The `holdfast` command line uses this API on the control port, and your programs can too. [openapi.json](openapi.json) describes every
 field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Bearer` with `admin.token`, and `X-Holdfast-Actor` with a
 name for the audit log, or send a [personal token](../operations/operators.md). With `--dev`, no token is needed.
+Every endpoint rejects an unknown query parameter with 400.
 
 `GET /api/v1/queues` answers in pages of `?max=` queues. Pass `next` as `?after=` for the following page, even if that queue was deleted.
 [Rates, outlooks and history](queue-samples.md) explains its numbers.

@@ -42,7 +42,6 @@ impl<Document: 'static> Route for ImportDefinitions<Document> {
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct ImportQuery {
     /// Only shows the differences
     #[serde(default)]

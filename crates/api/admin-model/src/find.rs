@@ -21,7 +21,6 @@ impl Route for Find {
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct FindQuery {
     /// Part of the name of a queue, topic or schedule, or part of a job id, ignoring case; or a whole message id
     pub text: String,

@@ -45,7 +45,6 @@ impl Route for CancelOperation {
     type Reply = Operation;
 }
 
-// Unknown query parameters are ignored, because existing clients send them.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct OperationsQuery {
     /// Only operations of this account

@@ -46,7 +46,6 @@ pub struct SchedulePath {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct SchedulesQuery {
     /// Only schedules of this account
     pub tenant: Option<String>,

@@ -90,6 +90,11 @@ impl CallParams<'_> {
     }
 }
 
+/// The query of a call that has no query parameters.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NoQuery {}
+
 /// An entry in the routing table: the constants and the handler of a [`Call`].
 #[derive(Debug)]
 pub(crate) struct Route {
@@ -126,6 +131,11 @@ impl Route {
                     // Wait until the feature level is known, because several calls drop fields or apply smaller limits
                     // at a low level.
                     context.broker.await_level().await?;
+
+                    // A call that has query parameters rejects unknown names when it parses the query.
+                    if !path.query.is_empty() && !C::TAKES.starts_with("`?") {
+                        path.query::<NoQuery>()?;
+                    }
                     C::run(context, path, C::read(body)?).await
                 })
             },

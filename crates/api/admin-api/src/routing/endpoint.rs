@@ -34,6 +34,7 @@ use crate::protocol::answer::{JSON, answer, encode, json};
 use crate::protocol::caller::{Caller, Role};
 use crate::protocol::refusals::{read, refused, too_large, unreadable};
 use crate::protocol::request_context::RequestContext;
+use crate::routing::parameters::{check_no_members, check_query};
 use crate::state::clock::seconds_until;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::{FromState, ServerState};
@@ -302,6 +303,8 @@ async fn run<E: Endpoint>(
     let (mut parts, body) = request.into_parts();
     let path = Path::from_request_parts(&mut parts, &()).await;
     let Path(path) = path.map_err(|refused| unreadable(refused.body_text()))?;
+
+    check_query::<E::Query>(&parts.uri)?;
     let query = Query::try_from_uri(&parts.uri);
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
 
@@ -310,7 +313,7 @@ async fn run<E: Endpoint>(
     let bytes_max = (E::ACCESS == Access::Anyone).then_some(E::ANONYMOUS_BODY_BYTES_MAX);
     let mut body = read_body(Request::from_parts(parts, body), bytes_max).await?;
     if TypeId::of::<E::Body>() == TypeId::of::<Nothing>() {
-        // An endpoint that takes no body ignores any body that is sent.
+        check_no_members(&body)?;
         body.clear();
     }
     let body = read(&body)?;

@@ -4,4 +4,5 @@ pub(crate) mod description;
 pub(crate) mod dry_run;
 pub(crate) mod endpoint;
 pub(crate) mod endpoints;
+pub(crate) mod parameters;
 pub(crate) mod rest_calls;

@@ -33,7 +33,6 @@ impl Route for ListActivity {
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct ActivityQuery {
     /// Maximum number of accounts
     pub max: Option<usize>,

@@ -21,7 +21,6 @@ impl Route for ListNotes {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct NotesQuery {
     /// Maximum number of notes; all by default
     pub max: Option<usize>,

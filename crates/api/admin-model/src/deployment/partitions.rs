@@ -19,7 +19,6 @@ impl Route for ListPartitions {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct PartitionsQuery {
     /// Maximum age of the counts, in seconds; cached counts cost the server less
     pub max_age: Option<u32>,

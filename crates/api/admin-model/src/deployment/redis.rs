@@ -91,7 +91,6 @@ impl Route for AcceptLoss {
     type Reply = AcceptedLoss;
 }
 
-// Unknown query parameters are ignored, for compatibility with clients of earlier versions.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct LossQuery {
     /// The partition whose log is lost; 0 by default

@@ -21,7 +21,6 @@ impl Route for ShowServer {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct ServerQuery {
     /// Maximum age of a cached response, in seconds
     pub max_age: Option<u32>,

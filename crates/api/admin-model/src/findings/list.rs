@@ -21,7 +21,6 @@ impl Route for ListFindings {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct FindingsQuery {
     /// Only findings about this account, given by number or name, and findings that affect all accounts
     pub tenant: Option<String>,

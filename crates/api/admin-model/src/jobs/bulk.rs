@@ -39,7 +39,6 @@ impl Route for CountJobs {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct JobMatchesQuery {
     /// Only jobs whose state allows this action
     pub action: Option<BulkJobAction>,

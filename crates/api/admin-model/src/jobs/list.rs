@@ -27,7 +27,6 @@ impl<Status: 'static> Route for ListJobs<Status> {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct JobsQuery {
     /// Only jobs of this account
     pub tenant: Option<String>,

@@ -20,7 +20,6 @@ impl Route for ListQuarantine {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct QuarantineQuery {
     /// Only jobs of this account
     pub tenant: Option<String>,

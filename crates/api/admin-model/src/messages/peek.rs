@@ -26,7 +26,6 @@ impl Route for PeekMessages {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct MessagesQuery {
     /// any, visible, delayed or in_flight
     pub state: Option<String>,
@@ -91,7 +90,6 @@ impl Route for ShowMessage {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct MessageQuery {
     /// Shows the whole body and all attributes, binary ones in base64; the audit log records it
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

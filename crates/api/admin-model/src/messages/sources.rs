@@ -28,7 +28,6 @@ impl Route for ListSources {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct SourcesQuery {
     /// Accepts a cached count that is up to 10 s old, or up to this many seconds old while an operation runs on the
     /// queue

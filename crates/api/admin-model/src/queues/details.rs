@@ -24,7 +24,6 @@ impl Route for ShowQueue {
     type Reply = QueueDetails;
 }
 
-// Unknown query parameters are ignored, for compatibility with clients of earlier versions.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct QueueQuery {
     /// Maximum age of the statistics, in seconds; cached statistics cost the server less

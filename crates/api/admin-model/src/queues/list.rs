@@ -21,7 +21,6 @@ impl Route for ListQueues {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct QueuesQuery {
     /// Only queues of this account
     pub tenant: Option<String>,

@@ -147,7 +147,6 @@ impl Route for SuggestQueues {
 
 /// The query for queue name suggestions.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct QueueSuggestionsQuery {
     /// Part of a queue name, or a misspelt queue name
     #[serde(default)]

@@ -24,7 +24,6 @@ impl Route for ListTopics {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct TopicsQuery {
     /// Only topics of this account
     pub tenant: Option<String>,

@@ -42,7 +42,6 @@ pub(crate) struct JobPath {
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct JobQuery {
     /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of errors and progress; needs the right to read bodies, and the audit log records it
     #[serde(default)]

@@ -19,7 +19,6 @@ use crate::state::resolver::Resolver;
 pub(crate) struct ShowHistory;
 
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct HistoryQuery {
     /// Only the queues of this account
     tenant: Option<String>,

@@ -15,7 +15,6 @@ use crate::sampler::Sampler;
 pub(crate) struct ShowQueueHistory;
 
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct QueueHistoryQuery {
     /// The period to show; one hour by default
     #[serde(default, rename = "for")]

@@ -61,7 +61,6 @@ const OP_PROGRESS: &str = "op.progress";
 pub(crate) struct StreamEvents;
 
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct EventsQuery {
     /// queues, queues:NAME, operations, jobs:QUEUE and job:QUEUE/ID, separated by commas; by default, all queues and operations
     #[serde(default = "all_topics")]

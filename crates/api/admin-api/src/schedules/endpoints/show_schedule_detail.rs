@@ -17,7 +17,6 @@ use crate::state::resolver::Resolver;
 pub(crate) struct ShowScheduleDetail;
 
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct ScheduleQuery {
     /// Shows payload, metadata and unique key; needs the right to read bodies, and the audit log records it
     #[serde(default)]

@@ -9,3 +9,4 @@ mod operators;
 mod serving_console;
 mod shared_dead_letters;
 mod topic_replays;
+mod unknown_parameters;

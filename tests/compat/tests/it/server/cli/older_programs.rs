@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, SECRET, Trio, create_queue};
-use harness::{Connection, Launch, Port, Redis, Scratch, Server, Shell, Signer, run_to_end};
+use harness::{Launch, Port, Redis, Scratch, Server, Shell, Signer, run_to_end};
 use serde_json::{Value, json};
 
 const DEFAULT_ACCOUNT: &str = "000000000000";
@@ -353,34 +353,6 @@ fn a_key_that_expires_within_the_grace_period_is_rotated() -> Result<()> {
     let expiry = json!({ "expires_in_seconds": 0 });
     server.admin().patch(&format!("/keys/{}", rotate[2]), expiry)?;
     shell.fails(&rotate, 2, "which has passed")
-}
-
-#[test]
-fn routes_ignore_the_parameters_and_bodies_that_they_always_ignored() -> Result<()> {
-    let server = Server::dev()?;
-    Shell::of(&server).done("queue create orders")?;
-    Shell::of(&server).done(&["tenant", "create", "acme", "--account", ACME])?;
-    let queue = format!("/queues/{DEFAULT_ACCOUNT}/orders");
-    let read = [
-        "/operations",
-        "/tenants",
-        "/tenants/acme",
-        "/tenants/acme/keys",
-        "/definitions",
-        "/config",
-        &queue,
-    ];
-    let changed = [format!("{queue}/pause"), format!("{queue}/resume")];
-    let calls = read.map(|path| ("GET", path)).into_iter();
-    for (method, path) in calls.chain(changed.iter().map(|path| ("POST", &**path))) {
-        for body in ["", "null", "reason=deploy"] {
-            let mut connection = Connection::open(server.control_address())?;
-            let reply = connection.request(method, &format!("/api/v1{path}?_=1"), &[], body.as_bytes())?;
-            ensure!(reply.status == 200, "{method} {path} {body}: {}", reply.text());
-        }
-    }
-    ensure!(server.get("/api/v1/operations?_=1&tenant=nobody")?.status == 404);
-    Ok(())
 }
 
 #[test]
