@@ -242,13 +242,13 @@ impl ApiCore {
         if let AuthError::InvalidSession(cause) = &error
             && may_log_refusal()
         {
-            let address = request.client.map(tracing::field::display);
+            let address = request.address().map(tracing::field::display);
             tracing::warn!(%cause, address, "refused a role session");
         }
         if let AuthError::ExpiredKey(key) = &error
             && may_log_expired_key()
         {
-            let address = request.client.map(tracing::field::display);
+            let address = request.address().map(tracing::field::display);
             tracing::warn!(%key, address, "refused an expired access key; `holdfast status` shows how to renew it");
         }
 

@@ -39,8 +39,10 @@ pub struct Context<'a> {
     pub path: &'a str,
     /// The `X-Amzn-Trace-Id` header.
     pub trace_header: Option<&'a str>,
-    /// The client's IP address, if known.
+    /// The client's IP address for policies, as in [`Request::client`].
     pub client: Option<IpAddr>,
+    /// The address for logs, as in [`Request::address`].
+    pub address: Option<IpAddr>,
     /// Whether the client used TLS, if known.
     pub is_https: Option<bool>,
 }
@@ -70,6 +72,7 @@ impl<'a> Context<'a> {
             path: core.options().path_below_public(request.path),
             trace_header: request.headers.text(TRACE_HEADER),
             client: request.client,
+            address: request.address(),
             is_https: request.is_https,
         }
         .admitted()
@@ -104,6 +107,7 @@ impl<'a> Context<'a> {
             path: "/",
             trace_header: None,
             client: None,
+            address: None,
             is_https: None,
         }
     }
@@ -118,7 +122,7 @@ impl<'a> Context<'a> {
                 None => "operator".into(),
             },
             account: Some(self.principal.tenant),
-            address: self.client,
+            address: self.address,
         }
     }
 

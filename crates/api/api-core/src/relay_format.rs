@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use admission::Client;
-use auth::{Header, Headers, Principal};
+use auth::{Header, Headers, Principal, UNKNOWN_ADDRESS};
 use bytes::Bytes;
 use http::StatusCode;
 use types::TenantId;
@@ -20,6 +20,9 @@ const VERSION: u8 = 1;
 /// Tag bytes that identify the `RelayReply` variants with fields.
 const ANSWER: u8 = 1;
 const PART: u8 = 2;
+/// Name of the last header of a call whose client has the [`UNKNOWN_ADDRESS`]. The value is the address for logs and
+/// limits.
+const PEER_HEADER: &str = "x-holdfast-peer";
 /// Buffer capacity that usually fits a call or a response without its body.
 const HEAD_BYTES: usize = 1_024;
 /// Maximum number of interned labels. One Holdfast version has a few hundred: its actions, codes, content types and
@@ -119,10 +122,15 @@ impl<'a> RelayedCall<'a> {
             out.optional(text);
         }
 
-        out.number(request.headers.0.len());
+        let is_hidden = request.client == Some(UNKNOWN_ADDRESS);
+        out.number(request.headers.0.len() + usize::from(is_hidden));
         for header in request.headers.0 {
             out.block(header.name);
             out.block(header.value);
+        }
+        if is_hidden {
+            out.block(PEER_HEADER);
+            out.block(request.requester.address.to_string());
         }
 
         out.block(body);
@@ -150,7 +158,7 @@ impl<'a> RelayedCall<'a> {
         };
 
         let client = fields.optional_text()?.map(str::parse::<IpAddr>);
-        let head = Request {
+        let mut head = Request {
             client: client.transpose().ok()?,
             method: fields.text()?,
             path: fields.text()?,
@@ -170,6 +178,11 @@ impl<'a> RelayedCall<'a> {
             let name = fields.text()?;
             let value = fields.block()?;
             headers.push(Header { name, value });
+        }
+        if head.client == Some(UNKNOWN_ADDRESS)
+            && let Some(peer) = headers.pop_if(|last| last.name == PEER_HEADER)
+        {
+            head.requester.address = str::from_utf8(peer.value).ok()?.parse().ok()?;
         }
 
         Some(Self {
@@ -432,6 +445,21 @@ mod tests {
         assert_eq!(waited.as_millis(), 1_500);
         assert_eq!(RelayedCall::encode(7, &request, call.body, call.may_relay), CALL);
         assert_eq!(RelayVerb::decode(CALL), Some((RelayVerb::Call, 7)));
+    }
+
+    #[test]
+    fn a_client_behind_an_unlisted_proxy_stays_unknown_and_keeps_the_peer() {
+        let call = RelayedCall::decode(CALL).unwrap();
+        let mut sent = call.request();
+        sent.client = Some(UNKNOWN_ADDRESS);
+        sent.requester.address = IpAddr::from([10, 0, 0, 5]);
+
+        let bytes = RelayedCall::encode(7, &sent, b"", false);
+        let relayed = RelayedCall::decode(&bytes).unwrap();
+        let request = relayed.request();
+        assert_eq!(request.client, Some(UNKNOWN_ADDRESS));
+        assert_eq!(request.address(), Some(sent.requester.address));
+        assert_eq!(request.headers.0.len(), sent.headers.0.len());
     }
 
     #[test]

@@ -96,7 +96,7 @@ impl Context<'_> {
                 Caller::Operator(_) | Caller::Anonymous => self.user().into(),
             },
             account: self.account().ok(),
-            address: self.request.and_then(|request| request.client),
+            address: self.request.and_then(|request| request.address()),
         }
     }
 

@@ -56,9 +56,9 @@ and `?`. An Action is a whole name or `sqs:*`; patterns such as `sqs:Send*` are 
 Conditions are evaluated where their key is known: `aws:SecureTransport`, `aws:SourceIp`, `aws:PrincipalAccount`,
 `aws:PrincipalArn`, `aws:CurrentTime` and `aws:EpochTime`. Keys that only calls of AWS services, users, roles and private
 networks have (`aws:SourceArn`, `aws:SourceAccount`, `aws:PrincipalTag/...`, `aws:SourceVpc` and the like) count as missing.
-Behind a proxy, the first two need [`server.trusted_proxies`](../operations/proxy.md): without it, `aws:SourceIp` is the proxy's
-address, and calls are secure if the server or its `server.public_url` speaks HTTPS. With `--dev` all are secure. A statement with another key, or about a
-single user or role, never allows and always denies, and the log says so when the policy is set.
+Behind a proxy, the first two need [`server.trusted_proxies`](../operations/proxy.md): without it, the `aws:SourceIp` of a forwarded
+call is unknown, so a statement that tests it never allows and always denies. With `--dev` all calls are secure. A statement with another key, or about a
+single user or role, also never allows and always denies, and the log says so when the policy is set.
 
 - An action is asked for under the name in its own section; batch actions under that of the single one.
 - An account that a policy does not allow gets the answer of a missing queue, so that nobody learns which queues others

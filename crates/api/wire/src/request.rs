@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use admission::Client;
-use auth::{Headers, Principal};
+use auth::{Headers, Principal, UNKNOWN_ADDRESS};
 use types::{QueueKey, TenantId};
 
 /// Maximum length of a host: a name of 253 characters, a colon and a port.
@@ -24,7 +24,8 @@ pub struct Request<'a> {
     pub authority: Option<&'a str>,
     /// All headers.
     pub headers: Headers<'a>,
-    /// The client's IP address, if known. Policies are evaluated against this address.
+    /// The client's IP address, or [`UNKNOWN_ADDRESS`] if a proxy hides the address. Policies are evaluated against this
+    /// address.
     pub client: Option<IpAddr>,
     /// Whether the client used TLS, to this server or to a trusted proxy. If `None`, the scheme must be derived from
     /// the server's options.
@@ -63,6 +64,13 @@ pub enum LongPoll {
 }
 
 impl<'a> Request<'a> {
+    /// Returns the address for logs and limits: the client's, or else the address of the untrusted proxy that hides the
+    /// client.
+    pub fn address(&self) -> Option<IpAddr> {
+        let addresses = [self.client?, self.requester.address];
+        addresses.into_iter().find(|address| *address != UNKNOWN_ADDRESS)
+    }
+
     /// Returns the host and port that the client used. The value appears in the URLs of responses, so a missing or
     /// implausible value is replaced by `localhost`.
     pub fn host(&self) -> &'a str {

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -13,12 +13,16 @@ use crate::pattern::is_like;
 use crate::requester::{Requester, TOPIC_SERVICE};
 use crate::sign_date::SignDate;
 
+/// Stand-in for the address of a client that the server cannot determine, because a proxy is not trusted or reports no
+/// address. No connection comes from this address.
+pub const UNKNOWN_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
 /// The request context that conditions can test, besides the requester and the action.
 #[derive(Debug, Clone, Copy)]
 pub struct ConditionContext {
     /// Whether the request arrived over TLS, as far as the server can determine.
     pub is_secure: bool,
-    /// Address of the client. `None` for a request by an operator or a delivery from a topic.
+    /// Address of the client, which may be [`UNKNOWN_ADDRESS`]. `None` for a request by an operator or a delivery from a topic.
     pub client: Option<IpAddr>,
     /// Time of the request.
     pub now: WallTime,
@@ -320,14 +324,17 @@ impl Conditions {
     /// Returns whether all conditions hold, or `None` if the result depends on a condition that this server cannot
     /// evaluate.
     pub(crate) fn hold(&self, who: Requester<'_>, circumstances: &ConditionContext) -> Option<bool> {
-        if self
-            .known
-            .iter()
-            .any(|condition| !condition.holds(who, circumstances))
-        {
-            return Some(false);
+        let is_address_unknown = circumstances.client == Some(UNKNOWN_ADDRESS);
+        let mut is_decided = !self.has_unknown;
+
+        for condition in &self.known {
+            if is_address_unknown && condition.key == Key::SourceIp {
+                is_decided = false;
+            } else if !condition.holds(who, circumstances) {
+                return Some(false);
+            }
         }
-        (!self.has_unknown).then_some(true)
+        is_decided.then_some(true)
     }
 
     /// Returns the heap size of the conditions in bytes.
@@ -397,7 +404,7 @@ mod tests {
 
     const CIRCUMSTANCES: ConditionContext = ConditionContext {
         is_secure: false,
-        client: Some(IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3))),
+        client: Some(IpAddr::V4(Ipv4Addr::new(10, 1, 2, 3))),
         now: WallTime::from_millis(1_767_225_600_000),
     };
 
@@ -486,6 +493,35 @@ mod tests {
         ] {
             check(written, Some(expected));
         }
+    }
+
+    #[test]
+    fn no_operator_can_be_decided_for_an_unknown_address() {
+        let circumstances = ConditionContext {
+            client: Some(UNKNOWN_ADDRESS),
+            ..CIRCUMSTANCES
+        };
+        let hold = |written: &str| {
+            let conditions = Conditions::read(&serde_json::from_str(written).unwrap());
+            conditions.hold(Requester::Account(TenantId::DEV), &circumstances)
+        };
+
+        for (operator, value) in [
+            ("IpAddress", "10.0.0.0/8"),
+            ("IpAddress", "0.0.0.0/0"),
+            ("NotIpAddress", "10.0.0.0/8"),
+            ("IpAddressIfExists", "10.0.0.0/8"),
+            ("NotIpAddressIfExists", "10.0.0.0/8"),
+            ("ForAllValues:IpAddress", "10.0.0.0/8"),
+            ("StringNotLike", "10.*"),
+            ("Null", "true"),
+        ] {
+            let written = format!(r#"{{"{operator}":{{"aws:SourceIp":"{value}"}}}}"#);
+            assert_eq!(hold(&written), None, "{written}");
+        }
+
+        let over_tls = r#"{"Bool":{"aws:SecureTransport":"true"},"IpAddress":{"aws:SourceIp":"10.0.0.0/8"}}"#;
+        assert_eq!(hold(over_tls), Some(false));
     }
 
     #[test]

@@ -38,7 +38,7 @@ mod verifier;
 mod published_vectors;
 
 pub use claimed_region::ClaimedRegion;
-pub use condition::{ConditionContext, root_of};
+pub use condition::{ConditionContext, UNKNOWN_ADDRESS, root_of};
 pub use directory::{AccountRules, ManagedKey};
 pub use error::{AuthError, SessionFault};
 pub use headers::{Header, Headers};

@@ -137,7 +137,8 @@ impl<T> OneOrMany<T> {
 enum Match {
     Yes,
     No,
-    /// The statement cannot be evaluated, because it names a user or role or has an unsupported condition.
+    /// The statement cannot be evaluated, because it names a user or role, has an unsupported condition, or tests an
+    /// address that the server cannot determine.
     Unknown,
 }
 

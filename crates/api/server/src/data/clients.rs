@@ -3,14 +3,16 @@
 //! A connection keeps its [`Client`] as long as its keys are accepted. A trusted proxy sends the requests of many
 //! clients over one connection, so each proxied request starts with the forwarded address and without a key.
 
+use std::net::IpAddr;
 use std::time::Instant;
 
 use admission::{Client, Proof, Rank};
 use api_core::{ApiCore, Request};
+use auth::{Headers, UNKNOWN_ADDRESS};
 use types::TenantId;
 
 use crate::net::http1::{Framing, Head};
-use crate::net::{Addresses, Connection, CpuShares, Origin, Tries};
+use crate::net::{Addresses, Connection, CpuShares, Origin, Tries, is_forwarded, reports_plain_hop};
 
 /// Maximum size of a request head that is treated as a health probe.
 const PROBE_BYTES_MAX: usize = 512;
@@ -56,6 +58,26 @@ impl Clients {
         let origin = proxies.origin(head.request().headers);
         connection.forward_for(origin.as_ref().map(Origin::limited_as));
         origin
+    }
+
+    /// Returns the client's address, and whether the client used TLS, for a request that no trusted proxy forwarded.
+    pub(super) fn without_origin(
+        &self,
+        connection: &Connection,
+        headers: Headers<'_>,
+    ) -> (IpAddr, Option<bool>) {
+        // If trusted proxies are configured, a direct client's scheme is the listener's scheme, even if the public URL
+        // is `https`.
+        let is_direct = self.addresses.proxies.are_configured() && !connection.is_proxy;
+        let is_https = is_direct.then_some(self.api.options().is_https);
+
+        if !is_forwarded(headers) {
+            (connection.peer, is_https)
+        } else if reports_plain_hop(headers) {
+            (UNKNOWN_ADDRESS, Some(false))
+        } else {
+            (UNKNOWN_ADDRESS, is_https)
+        }
     }
 
     /// Classifies a connection's client by the rank (trust level) of its address alone, without an access key.

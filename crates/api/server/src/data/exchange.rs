@@ -312,26 +312,21 @@ impl DataPlane {
         connection: &Connection,
         origin: Option<&'a Origin>,
     ) -> Request<'a> {
+        let request = head.request();
         let (client, is_https, forwarded_host) = match origin {
-            Some(origin) => (origin.client, origin.is_https, origin.host.as_deref()),
+            Some(origin) => (origin.limited_as(), origin.is_https, origin.host.as_deref()),
             None => {
-                // If trusted proxies are configured, a direct client's scheme is the listener's scheme, even if the
-                // public URL is `https`.
-                let is_direct = self.clients.addresses.proxies.are_configured() && !connection.is_proxy;
-                (
-                    Some(connection.peer),
-                    is_direct.then_some(self.api.core.options().is_https),
-                    None,
-                )
+                let (client, is_https) = self.clients.without_origin(connection, request.headers);
+                (client, is_https, None)
             }
         };
 
         Request {
-            client,
+            client: Some(client),
             is_https,
             forwarded_host,
             requester: connection.client(),
-            ..head.request()
+            ..request
         }
     }
 

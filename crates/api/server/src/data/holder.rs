@@ -331,7 +331,7 @@ async fn run_relayed_call(plane: &DataPlane, bytes: Bytes, poll: &OnceLock<LongP
 
 fn relayed_sender(plane: &DataPlane, request: &Request<'_>) -> Client {
     let client = Client {
-        address: request.client.unwrap_or(Client::ANONYMOUS.address),
+        address: request.address().unwrap_or(Client::ANONYMOUS.address),
         ..Client::ANONYMOUS
     };
     if let Some(caller) = request.relayed.and_then(|relayed| relayed.caller.as_ref()) {

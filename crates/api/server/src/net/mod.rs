@@ -27,7 +27,7 @@ pub(crate) use listener::tests as listener_tests;
 pub(crate) use listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, Listener, RECEIVE_BUFFER_BYTES};
 pub(crate) use lock::lock;
 pub(crate) use open_files::OpenFiles;
-pub(crate) use proxies::{Origin, Proxies};
+pub(crate) use proxies::{Origin, Proxies, is_forwarded, reports_plain_hop};
 pub(crate) use throttle::{Step, Throttle};
 pub(crate) use tls::Tls;
 pub use tls::TlsError;

@@ -3,11 +3,11 @@
 //! A client can forge any of these headers, and proxies append their entry at the end. So lists are read from the
 //! right, and only as far as trusted proxies have written them.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use auth::Headers;
+use auth::{Headers, UNKNOWN_ADDRESS};
 use http::uri::Authority;
 use ipnet::IpNet;
 use tracing::warn;
@@ -41,9 +41,9 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Returns the address to which limits apply. Clients without an address share `0.0.0.0`.
+    /// Returns the address to which limits apply. Clients without an address share [`UNKNOWN_ADDRESS`].
     pub(crate) fn limited_as(&self) -> IpAddr {
-        self.client.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+        self.client.unwrap_or(UNKNOWN_ADDRESS)
     }
 }
 
@@ -78,8 +78,8 @@ impl Proxies {
         if !warned.load(Ordering::Relaxed) && is_forwarded(headers) && !warned.swap(true, Ordering::Relaxed) {
             warn!(
                 peer = %peer.to_canonical(),
-                "ignoring forwarded headers from a peer that is not in server.trusted_proxies: policies and limits see the peer's \
-                 address instead of the client's. If it is your proxy, add it there; to change only queue URLs, set server.public_url"
+                "ignoring forwarded headers from a peer that is not in server.trusted_proxies: limits see the peer's address, \
+                 and policies see an unknown aws:SourceIp. If it is your proxy, add it there; to change only queue URLs, set server.public_url"
             );
         }
     }
@@ -103,7 +103,7 @@ impl Proxies {
 
         if hop.client.is_none() && !self.has_warned_unnamed.swap(true, Ordering::Relaxed) {
             warn!(
-                "a proxy in server.trusted_proxies forwarded a request without a valid client address, so it has no aws:SourceIp; \
+                "a proxy in server.trusted_proxies forwarded a request without a valid client address, so its aws:SourceIp is unknown; \
                  make the proxy set X-Forwarded-For"
             );
         }
@@ -134,8 +134,18 @@ impl Proxies {
     }
 }
 
-fn is_forwarded(headers: Headers<'_>) -> bool {
-    FORWARDING.iter().any(|name| headers.contains(name))
+/// Returns whether a request claims to come through a proxy.
+pub(crate) fn is_forwarded(headers: Headers<'_>) -> bool {
+    let is_forwarding = |name: &str| FORWARDING.iter().any(|known| name.eq_ignore_ascii_case(known));
+    headers.0.iter().any(|header| is_forwarding(header.name))
+}
+
+/// Returns whether any hop of a forwarded request reports a scheme other than HTTPS. Even an untrusted peer is believed
+/// in this, because the claim only takes rights away.
+pub(crate) fn reports_plain_hop(headers: Headers<'_>) -> bool {
+    let standard = entries(headers, STANDARD).filter_map(|entry| element(entry)?.proto);
+    let mut schemes = entries(headers, PROTO).chain(standard);
+    schemes.any(|scheme| !scheme.eq_ignore_ascii_case("https"))
 }
 
 /// Returns the entries of all lines of a header, in reverse order. An entry that is not UTF-8 is returned as `?`.

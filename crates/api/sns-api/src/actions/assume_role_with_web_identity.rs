@@ -280,7 +280,7 @@ fn refusal(context: &Context<'_>, request: &Request<'_>, code: Code, cause: &dyn
     if may_log_refusal() {
         let address = context
             .request
-            .and_then(|request| request.client)
+            .and_then(|request| request.address())
             .map(tracing::field::display);
         let request_id = context.request_id.as_str();
         let role = quoted(request.arn);

@@ -5,7 +5,7 @@ use harness::cluster::LIMIT;
 use harness::{ACCOUNT, Connection, Launch, Redis, Reply, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use super::{only_from, only_over_tls};
+use super::{denying, only_from, only_over_tls};
 
 const TRUSTED: &str = "HOLDFAST_TRUSTED_PROXIES";
 
@@ -171,6 +171,66 @@ fn headers_of_other_peers_are_ignored_with_one_warning() -> Result<()> {
     let names_both =
         |line: &&str| line.contains("server.trusted_proxies") && line.contains("server.public_url");
     ensure!(log.lines().filter(names_both).count() == 1, "{log}");
+    Ok(())
+}
+
+#[test]
+fn the_address_behind_an_unlisted_proxy_is_unknown() -> Result<()> {
+    let server = Server::start(Launch::with_keys())?;
+    let cases = [
+        ("", 200),
+        ("X-Forwarded-For: 203.0.113.9", 403),
+        ("X-Forwarded-For: 127.0.0.1", 403),
+        ("Forwarded: for=203.0.113.9", 403),
+        ("X-Real-IP: 203.0.113.9", 403),
+        ("", 200),
+    ];
+    check_sends(&server, "near", &only_from(&["127.0.0.0/8"]), &cases)?;
+
+    let banning = denying(&json!({ "IpAddress": { "aws:SourceIp": "198.51.100.0/24" } }));
+    check_sends(&server, "banning", &banning, &cases)?;
+    check_sends(
+        &server,
+        "open",
+        &json!({}),
+        &[("X-Forwarded-For: 203.0.113.9", 200)],
+    )?;
+
+    // A forwarded header must not hide the peer from the log of destructive calls.
+    let input = json!({ "QueueUrl": "open" });
+    call(
+        &mut server.connect()?,
+        "X-Real-IP: 203.0.113.9",
+        "PurgeQueue",
+        &input,
+    )?;
+    wait_for("the peer's address in the log", LIMIT, || {
+        let log = String::from_utf8(server.log())?;
+        let names_peer = |line: &str| line.contains("queue purged") && line.contains("127.0.0.1");
+        Ok(log.lines().any(names_peer).then_some(()))
+    })
+}
+
+#[test]
+fn an_unlisted_proxy_that_reports_plain_http_is_believed() -> Result<()> {
+    let server = Server::start(Launch::with_keys().variable("HOLDFAST_PUBLIC_URL", "https://queue.test"))?;
+    let cases = [
+        ("X-Forwarded-Proto: https", 200),
+        ("X-Forwarded-Proto: http", 403),
+        ("X-Forwarded-Proto: http, https", 403),
+        ("Forwarded: for=203.0.113.9;proto=http", 403),
+    ];
+    check_sends(&server, "q", &only_over_tls(), &cases)
+}
+
+#[test]
+fn an_unlisted_proxy_on_loopback_does_not_make_a_password_private() -> Result<()> {
+    let server = Server::start(Launch::with_keys())?;
+    let password = Signer::configured().basic();
+    let headers = [("authorization", &*password), ("x-forwarded-for", "203.0.113.9")];
+
+    let reply = server.connect()?.request("GET", "/api/topics", &headers, b"")?;
+    ensure!(reply.text().contains("needs HTTPS"), "{}", reply.text());
     Ok(())
 }
 
