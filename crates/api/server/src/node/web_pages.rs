@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use admin_api::{AdminAnswer, AdminError, answer};
 use axum::extract::Request;
-use axum::http::header::{HOST, ORIGIN};
+use axum::http::header::{HOST, ORIGIN, USER_AGENT};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -25,25 +25,50 @@ pub(crate) fn is_private_origin(origin: &str) -> bool {
 /// Returns whether a request comes from a foreign web page: by its `Origin`, by `Sec-Fetch-Site` for requests without
 /// an origin such as images, or by a public name in `Host`. Clients other than browsers may use any host name.
 pub(crate) fn is_foreign<'a>(header: impl Fn(&str) -> Option<&'a str>) -> bool {
-    let is_browser = header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
     header("origin").is_some_and(|page| !is_private_origin(page))
         || header("sec-fetch-site").is_some_and(|site| site == "cross-site")
-        || is_browser && header("host").is_some_and(|host| !is_private(host))
+        || is_browser(header("user-agent")) && header("host").is_some_and(|host| !is_private(host))
 }
 
-/// Returns whether a host, with an optional port, is an IP address or a name that cannot be registered publicly.
+/// Returns whether a host, with an optional port, is a private address or a name that cannot be registered publicly.
 fn is_private(host: &str) -> bool {
+    let name = name_of(host);
+    match name.parse::<IpAddr>() {
+        Ok(address) => is_private_address(address),
+        Err(_) => !name.contains('.') || PRIVATE.iter().any(|end| name.ends_with(end)),
+    }
+}
+
+fn is_private_address(address: IpAddr) -> bool {
+    let address = address.to_canonical();
+    let is_in_private_range = match address {
+        IpAddr::V4(address) => address.is_private() || address.is_link_local(),
+        IpAddr::V6(address) => address.is_unique_local() || address.is_unicast_link_local(),
+    };
+    // The unspecified address leads to this machine.
+    is_in_private_range || address.is_loopback() || address.is_unspecified()
+}
+
+/// Returns a host in lower case, without its port, brackets or final dot.
+fn name_of(host: &str) -> String {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),
     };
-    let name = name.trim_end_matches('.').to_ascii_lowercase();
-    name.parse::<IpAddr>().is_ok() || !name.contains('.') || PRIVATE.iter().any(|end| name.ends_with(end))
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+fn is_browser(user_agent: Option<&str>) -> bool {
+    user_agent.is_some_and(|agent| agent.starts_with("Mozilla/"))
 }
 
 fn comes_from_near(headers: &HeaderMap) -> bool {
     let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?."));
-    text(ORIGIN).is_none_or(is_private_origin) && text(HOST).is_none_or(is_private)
+    // Clients other than browsers may reach the server at any address, because DNS rebinding needs a name.
+    let is_allowed_host = |host: &str| {
+        is_private(host) || !is_browser(text(USER_AGENT)) && name_of(host).parse::<IpAddr>().is_ok()
+    };
+    text(ORIGIN).is_none_or(is_private_origin) && text(HOST).is_none_or(is_allowed_host)
 }
 
 /// Middleware that rejects requests from foreign web pages on the control port.
@@ -82,6 +107,10 @@ mod tests {
             "host.docker.internal:4101",
             "a.LOCALHOST.",
             "10.0.0.7",
+            "172.16.0.7",
+            "192.168.1.7:3000",
+            "0.0.0.0:4101",
+            "[fd00::7]",
         ] {
             assert!(is_private(host), "{host}");
         }
@@ -91,6 +120,10 @@ mod tests {
             "localhost.evil.example",
             "[x.example]",
             "evil.example.",
+            "203.0.113.9",
+            "172.32.0.7",
+            "[2001:db8::9]:80",
+            "[::ffff:cb00:7109]",
         ] {
             assert!(!is_private(host), "{host}");
         }

@@ -261,6 +261,25 @@ fn a_proxy_on_loopback_does_not_make_a_password_private() -> Result<()> {
 }
 
 #[test]
+fn a_development_server_refuses_a_page_at_a_public_address() -> Result<()> {
+    let server = Server::dev()?;
+    for (address, method, path) in [
+        (server.sqs_address(), "GET", "/?Action=ListQueues"),
+        (server.control_address(), "POST", "/_holdfast/clock/advance?by=1s"),
+    ] {
+        for (origin, status) in [
+            ("http://192.168.1.7:3000", 200),
+            ("http://203.0.113.9", 403),
+            ("http://[2001:db8::9]", 403),
+        ] {
+            let reply = Connection::open(address)?.request(method, path, &[("origin", origin)], b"")?;
+            ensure!(reply.status == status, "{path} {origin}: {}", reply.text());
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn a_development_server_refuses_a_browser_under_a_forwarded_public_name() -> Result<()> {
     let server = Server::start(Launch::dev().variable(TRUSTED, "127.0.0.1"))?;
     for (address, path) in [
