@@ -26,6 +26,10 @@ class Sqs(Peer):
     best_shapes: tuple[Shape, ...] = (Shape(64, 10), Shape(256, 10))
 
 
+# None of the other brokers encrypts what it stores. A new store needs a seal key all the same.
+UNENCRYPTED = {"HOLDFAST_SEAL_KEY": "the seal key of a benchmark", "HOLDFAST_ENCRYPTION": "off"}
+
+
 class Holdfast(Sqs):
     only = ""
 
@@ -52,7 +56,7 @@ class Holdfast(Sqs):
             self.spawn(
                 *(*self.wrapper, self.binary, "serve", "--config", config, *self.flags, *tls),
                 *("--bind", "127.0.0.1", "--port", port, "--control-port", 0, "--data-dir", self.folder / str(port)),
-                env={f"HOLDFAST_CLUSTER_{name}": value for name, value in cluster.items()},
+                env=UNENCRYPTED | {f"HOLDFAST_CLUSTER_{name}": value for name, value in cluster.items()},
             )
 
 

@@ -30,6 +30,7 @@ class Deployment:
 
         # The journal's sizes are below the defaults, so that a short run also rolls segments and takes snapshots.
         self.environment = {"HOLDFAST_SEGMENT_BYTES": "8MiB", "HOLDFAST_SNAPSHOT_LOG_BYTES": "16MiB"}
+        self.environment.update(HOLDFAST_SEAL_KEY=secrets.token_hex(), HOLDFAST_ENCRYPTION="seal" if is_encrypted else "off")
         if "LLVM_PROFILE_FILE" in os.environ:
             self.environment["LLVM_PROFILE_FILE"] = os.environ["LLVM_PROFILE_FILE"]
         # The number of reactors is always given, because its default would make the profile depend on the machine.
@@ -39,7 +40,6 @@ class Deployment:
         if is_encrypted:
             certificate, key = generate_certificate(folder)
             shared += ["--tls-cert", certificate, "--tls-key", key]
-            self.environment.update(HOLDFAST_ENCRYPTION="seal", HOLDFAST_SEAL_KEY=secrets.token_hex())
             self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             self.tls.load_verify_locations(certificate)
 

@@ -266,6 +266,7 @@ impl Machine {
             name: site.name.to_owned(),
             may_move_clock: false,
             prefers_to_lead: false,
+            may_form: true,
         }
     }
 

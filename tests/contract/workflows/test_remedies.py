@@ -69,7 +69,7 @@ def test_a_restore_keeps_keys_and_the_dates_of_sleeps(deployment: Deployment) ->
     worker = deployment.start("before")
     wait_for("the sleep", lambda: "wait_started" in deployment.events("order"))
     worker.stop()
-    deployment.holdfast("backup", "create", "--to", "backups")
+    deployment.holdfast("backup", "create", "--unencrypted", "--to", "backups")
     deployment.signal("order", "go")
     worker = deployment.start("between")
     deployment.wait_for_successes(3)

@@ -63,7 +63,8 @@ pub use rerun::run_over_redis;
 pub use scratch::{Scratch, repository};
 pub use seaweedfs::SeaweedFs;
 pub use server::{
-    ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SECRET_ACCESS_KEY, Server, TOKEN, VIEWER_TOKEN, holdfast,
+    ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SEAL_KEY, SECRET_ACCESS_KEY, Server, TOKEN, VIEWER_TOKEN,
+    holdfast,
 };
 pub use shell::{Arguments, Shell};
 pub use signer::Signer;

@@ -16,7 +16,9 @@ use serde_json::{Value, json};
 
 pub(crate) use self::launch::TOKEN_VARIABLE;
 use self::launch::data_dir;
-pub use self::launch::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, TOKEN, VIEWER_TOKEN, holdfast};
+pub use self::launch::{
+    ACCESS_KEY_ID, ACCOUNT, Launch, SEAL_KEY, SECRET_ACCESS_KEY, TOKEN, VIEWER_TOKEN, holdfast,
+};
 use crate::api::{Admin, Rest, list};
 use crate::balancer::Balancer;
 use crate::cluster::LIMIT;

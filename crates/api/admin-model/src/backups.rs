@@ -40,6 +40,11 @@ pub struct BackupQuery {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(!skip_serializing_if)]
     pub adopted: String,
+    /// Sends the data keys decrypted, so that the bodies need no seal key. A server always does that, unless it already
+    /// encrypted before feature level 27
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(!skip_serializing_if)]
+    pub data_keys: bool,
 }
 
 /// Lists the file systems that hold the data of the nodes.
@@ -59,6 +64,9 @@ impl Route for ListDataDisks {
 pub struct DataDiskList {
     /// One item for each node that responds; empty over Redis
     pub disks: Vec<DataDisk>,
+    /// Whether every node accepts the parameter `data_keys` of a backup
+    #[serde(default)]
+    pub sends_data_keys: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

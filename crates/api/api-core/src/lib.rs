@@ -45,7 +45,7 @@ pub use emulation::{Emulation, Forwards, LOCALSTACK_DOMAIN, QueueTemplate, Queue
 pub use error::{ApiError, Code, JobRefusal, Subject, THROTTLED, WireCode};
 pub use exchange::{Exchange, UNKNOWN_ACTION, check_body_size};
 pub use log_limits::{may_log_refusal, may_warn};
-pub use options::ApiOptions;
+pub use options::{ApiOptions, NOT_ENCRYPTED};
 pub use parameter::{Parameter, optional, required};
 pub use queue_url::{queue_named, topic_named};
 pub use refusal::{OperatorRefusal, Refusal};

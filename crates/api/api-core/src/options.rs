@@ -23,13 +23,24 @@ pub struct ApiOptions {
     pub requests_max: Option<u32>,
     /// Whether this is a development server, which accepts ARNs of any region.
     pub is_dev: bool,
+    /// Whether queues and topics count as encrypted even if the server does not encrypt: on a development server, and
+    /// if the operator states that the disks are encrypted.
+    pub assumes_encryption: bool,
     /// The options for topics.
     pub topics: TopicOptions,
     /// The options for emulating other programs.
     pub emulation: Emulation,
 }
 
+/// The reason that a request for encryption is rejected, with the fix.
+pub const NOT_ENCRYPTED: &str = "This server does not encrypt messages. Its operator can set auth.seal_key, or set store.encryption to external if the disks are encrypted.";
+
 impl ApiOptions {
+    /// Returns whether queues and topics may report that their messages are encrypted at rest.
+    pub fn is_encrypted(&self, broker: &broker::Broker) -> bool {
+        self.assumes_encryption || broker.encrypts_contents()
+    }
+
     /// Returns the region for ARNs in responses: the server's region, or on a development server the region that the
     /// caller signed for.
     pub fn region_for<'a>(&'a self, claimed: Option<&'a ClaimedRegion<'_>>) -> &'a Region {

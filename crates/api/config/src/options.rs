@@ -144,6 +144,10 @@ pub struct StoreOptions {
     pub cache_bytes: u64,
     /// The encryption of message contents at rest.
     pub encryption: Encryption,
+    /// Whether [`StoreOptions::encryption`] has its default value, because the operator has set none.
+    pub is_encryption_default: bool,
+    /// Whether the server may create a store. Otherwise it lacks a seal key, and only opens or joins an existing store.
+    pub may_create: bool,
     /// Maximum time that the contents of a deleted message remain in the journal.
     pub erase_after: Duration,
 }
@@ -323,7 +327,7 @@ fn load_with_journal_check(
     let server = server_options(&raw, auth.dev, memory_bytes)?;
     let admin = admin_options(&raw, environment, read_file)?;
     check_exposure(&raw, server.bind, &auth, &admin)?;
-    let store = store_options(&raw, data_dir, &auth)?;
+    let store = store_options(&mut raw, data_dir, &auth, layer.compat.preset)?;
     let broker = broker_options(&raw)?;
 
     let faults = raw.text(&table::FAULTS).map(PathBuf::from);
@@ -445,10 +449,14 @@ fn find_file(raw: &RawOptions, is_dev: bool, read_file: ReadFile<'_>) -> Result<
 }
 
 fn store_options(
-    raw: &RawOptions,
+    raw: &mut RawOptions,
     data_dir: PathBuf,
     auth: &AuthOptions,
+    preset: Option<Preset>,
 ) -> Result<StoreOptions, ConfigError> {
+    if auth.seal_key.is_none() {
+        raw.replace_default(&table::ENCRYPTION, "off".to_owned());
+    }
     let encryption = raw.choice(
         &table::ENCRYPTION,
         [Encryption::Off, Encryption::External, Encryption::Seal],
@@ -462,7 +470,12 @@ fn store_options(
         return Err(error.at(raw.origin(&table::ENCRYPTION)));
     }
 
+    // TinyMQ and shared-sqs have no seal key, and their settings must work unchanged.
+    let replaces_program = preset.is_some() || raw.has_variable_of_replaced_program();
+
     Ok(StoreOptions {
+        is_encryption_default: raw.given(&table::ENCRYPTION).is_none(),
+        may_create: auth.seal_key.is_some() || auth.dev || replaces_program,
         data_dir,
         fsync: raw.choice(&table::FSYNC, [Fsync::Always, Fsync::Off])?,
         segment_bytes: raw.number(&table::SEGMENT_BYTES)?,

@@ -117,6 +117,17 @@ impl RawOptions {
         (setting.origin != Origin::Default).then_some(setting.text.as_str())
     }
 
+    /// Returns whether an option is set through a variable of TinyMQ or shared-sqs.
+    pub(crate) fn has_variable_of_replaced_program(&self) -> bool {
+        let is_theirs = |name: &str| {
+            ["TINYMQ_", "SHARED_SQS_", "REDIS_ADDR"]
+                .iter()
+                .any(|start| name.starts_with(start))
+        };
+        let mut origins = self.settings.iter().map(|setting| &setting.origin);
+        origins.any(|origin| matches!(origin, Origin::Environment(name) if is_theirs(name)))
+    }
+
     /// Returns the options of a section that were explicitly set to a non-default value.
     pub(crate) fn non_default(&self, section: &str) -> impl Iterator<Item = &'static DeclaredOption> {
         let is_non_default = move |setting: &&Setting| {

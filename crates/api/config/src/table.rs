@@ -422,11 +422,12 @@ pub(crate) static CACHE_BYTES: DeclaredOption = DeclaredOption {
 pub(crate) static ENCRYPTION: DeclaredOption = DeclaredOption {
     name: "store.encryption",
     kind: Kind::Choice(&["off", "external", "seal"]),
-    default: Some("off"),
+    default: Some("seal"),
+    default_dev: Some("off"),
     variable: Some("HOLDFAST_ENCRYPTION"),
     doc: "Whether message bodies are encrypted at rest. `seal` encrypts new bodies and free texts with data keys that `auth.seal_key` \
-          protects; they are lost if that key is. `external` states that the disks are encrypted, and otherwise acts \
-          like `off`. Give all nodes the same value.",
+          protects; without that key, the default is `off`. `external` states that the disks are encrypted, so the server does not \
+          encrypt, but lets queues report encryption. Give all nodes the same value.",
     ..DeclaredOption::BLANK
 };
 

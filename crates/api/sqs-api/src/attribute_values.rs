@@ -197,6 +197,30 @@ pub(crate) fn refuse_two_encryptions(changes: &[AttributeChange]) -> Result<(), 
     Ok(())
 }
 
+/// Rejects a change that turns encryption on, for a server that does not encrypt. `present` holds the attributes of the
+/// queue, if the queue exists; a change that repeats one of them is accepted.
+pub(crate) fn reject_new_encryption(
+    changes: &[AttributeChange],
+    present: Option<&QueueAttributes>,
+) -> Result<(), ApiError> {
+    let is_new = |change: &&AttributeChange| {
+        if let AttributeChange::KmsMasterKeyId(id @ Some(_)) = change {
+            return present.is_none_or(|present| present.kms_master_key_id != *id);
+        }
+        let is_stored = present.is_some_and(|present| present.sqs_managed_sse);
+        **change == AttributeChange::SqsManagedSseEnabled(true) && !is_stored
+    };
+
+    match changes.iter().find(is_new) {
+        Some(change) => Err(ApiError::InvalidAttributeValue(format!(
+            "Invalid value for the parameter {}. Reason: {}",
+            change.name().as_str(),
+            api_core::NOT_ENCRYPTED
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Returns the settable attributes that a queue shows, with their values.
 pub(crate) fn shown<'a>(
     attributes: &QueueAttributes,
@@ -290,6 +314,7 @@ mod tests {
     fn parsed(queue: &str, attributes: &[(&str, &str)]) -> Result<PassedAttributes, ApiError> {
         let options = ApiOptions {
             region: "us-east-1".parse().unwrap(),
+            assumes_encryption: true,
             public_url: None,
             is_https: false,
             requests_per_tenant_max: None,

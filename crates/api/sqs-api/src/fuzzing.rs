@@ -57,6 +57,7 @@ pub fn redrive_policy(text: &str, source: &QueueKey, region: &Region) -> Option<
 fn options(region: &Region) -> ApiOptions {
     ApiOptions {
         region: region.clone(),
+        assumes_encryption: true,
         public_url: None,
         is_https: false,
         requests_per_tenant_max: None,

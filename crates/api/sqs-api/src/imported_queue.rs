@@ -152,6 +152,13 @@ impl<'a> Import<'a> {
             attribute_values::refuse_two_encryptions(&changes),
         );
 
+        if !options.is_encrypted(self.context.broker) {
+            self.tolerate(
+                "encryption",
+                attribute_values::reject_new_encryption(&changes, Some(&present)),
+            );
+        }
+
         let mut wanted = present.clone();
         changes.iter().for_each(|change| wanted.change(change));
         if wanted.fifo != present.fifo {

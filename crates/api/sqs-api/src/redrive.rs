@@ -211,6 +211,7 @@ mod tests {
     fn options(is_dev: bool) -> ApiOptions {
         ApiOptions {
             region: "us-east-1".parse().unwrap(),
+            assumes_encryption: true,
             public_url: None,
             is_https: false,
             requests_per_tenant_max: None,

@@ -107,8 +107,8 @@ const DIFFERENCES: [&str; 13] = [
      source queues. On AWS, a policy can grant it.",
     "Users and roles in policies, and conditions about them, never allow and always deny, since there is no IAM to ask.",
     "A message of 2 MiB is refused with the reason; AWS answers 413 without one.",
-    "`KmsMasterKeyId`, `KmsDataKeyReusePeriodSeconds` and `SqsManagedSseEnabled` are stored and shown; they encrypt \
-     nothing, so a key that does not exist refuses nothing. [`store.encryption`](../operations/encryption.md) encrypts the bodies of all queues.",
+    "`KmsMasterKeyId`, `KmsDataKeyReusePeriodSeconds` and `SqsManagedSseEnabled` select no key: the server \
+     [encrypts](../operations/encryption.md) all queues with its own keys, so a KMS key that does not exist causes no error.",
     "`FifoThroughputLimit` is shown and limits nothing; what an account may use is what operators say (`RequestThrottled`).",
     "`SenderId` is the id of the access key; AWS has the id of an IAM user or role there.",
     "A message move task without a rate moves as fast as it can; AWS chooses a rate.",

@@ -34,6 +34,8 @@ pub struct Directory {
     pub(crate) prefetched: RefCell<Option<Vec<Pack>>>,
     pub(crate) reuse: Reuse,
     pub(crate) scrub: RefCell<Scrub>,
+    /// The value of [`Manifest::unencrypted`] for new backups.
+    pub(crate) is_unencrypted: bool,
 }
 
 impl Directory {
@@ -50,6 +52,7 @@ impl Directory {
             prefetched: RefCell::default(),
             reuse: Reuse::default(),
             scrub: RefCell::default(),
+            is_unencrypted: false,
         })
     }
 
@@ -70,6 +73,28 @@ impl Directory {
     pub fn scrubbing_at_least(mut self, bytes: u64) -> Self {
         self.reuse.scrub_bytes_min = bytes;
         self
+    }
+
+    /// Returns whether the next backup must carry the server's data keys, so that its bodies need no seal key, and
+    /// records that choice in the backup's manifest. The first backup decides for a directory without a key, because
+    /// the bodies in a directory of an earlier version may have no other protection than the seal key.
+    pub fn choose_data_keys(&mut self) -> Result<bool, Error> {
+        if self.location.has_key() {
+            return Ok(true);
+        }
+
+        let backups = self.backups()?;
+        let mut intact = backups.iter().flat_map(|(_, manifest)| manifest);
+        self.is_unencrypted = backups.is_empty() || intact.any(|manifest| manifest.unencrypted);
+        Ok(self.is_unencrypted)
+    }
+
+    /// Returns whether a location holds a finished backup.
+    pub fn is_begun(location: &Location) -> Result<bool, Error> {
+        match ids(location) {
+            Err(error) if error.is_not_found() => Ok(false),
+            ids => Ok(!ids?.is_empty()),
+        }
     }
 
     /// Returns the ids of all backups, oldest first, each with its manifest or the error from reading the manifest.

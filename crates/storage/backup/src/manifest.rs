@@ -55,6 +55,10 @@ pub struct Manifest {
     /// The partitions that were unavailable, and so are missing from the backup.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<u32>,
+    /// Whether the operator chose to keep the bodies in this directory without any key. Never set in a directory that
+    /// version 0.4.0 or an earlier one began.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) unencrypted: bool,
 }
 
 /// The portion of a backup that belongs to one partition.
@@ -175,6 +179,7 @@ impl Manifest {
             first,
             others: Vec::new(),
             left_out: BTreeSet::new(),
+            unencrypted: false,
         }
     }
 

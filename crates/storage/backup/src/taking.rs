@@ -180,6 +180,7 @@ impl Directory {
         moved: TransferTotals,
     ) -> Result<FinishedBackup, Error> {
         manifest.key_id = self.location.key.as_ref().map(Key::id);
+        manifest.unencrypted = self.is_unencrypted;
         self.commit(&manifest)?;
         let manifests = self.backups().unwrap_or_default().into_iter();
         let manifests = manifests.filter_map(|(_, manifest)| manifest.err());

@@ -282,18 +282,14 @@ impl Spool {
 /// Decrypts the backup's data keys with the seal keys from this machine's server configuration, and returns them as a
 /// keyring.
 fn keyring(operations: &[Operations]) -> Result<Keyring, Failure> {
-    if operations.iter().all(|one| one.sealing.data_keys.is_empty()) {
-        return Ok(Keyring::new(Encryption::default()));
+    let mut encryption = Encryption::default();
+    let mut data_keys = operations.iter().flat_map(|one| one.sealing.data_keys.values());
+    if data_keys.any(|key| key.plain_material().is_none()) {
+        let options = server::load_options(&config::Flags::default());
+        let options = options.map_err(|error| wrong_seal_key(&error.to_string()))?;
+        encryption.wrap = Some(Arc::new(server::secret_box(&options)));
     }
-
-    let options = server::load_options(&config::Flags::default());
-    let wrap = Arc::new(server::secret_box(
-        &options.map_err(|error| wrong_seal_key(&error.to_string()))?,
-    ));
-    let keyring = Keyring::new(Encryption {
-        is_on: false,
-        wrap: Some(wrap),
-    });
+    let keyring = Keyring::new(encryption);
 
     for one in operations {
         // Keys that cannot be decrypted are skipped here, and cause an error only if this queue needs them.

@@ -93,7 +93,10 @@ fn measure(bench: &Bench, messages: u32) -> Result<Costs> {
     let mebibytes = |server: &Server| peak_bytes(server.pid()).map(|bytes| bytes as f64 / f64::from(1 << 20));
     backlog::fill(&source, "orders", messages, BODY_BYTES)?;
     run(
-        &format!("backup create {} --to backups", source.control_url()),
+        &format!(
+            "backup create --unencrypted {} --to backups",
+            source.control_url()
+        ),
         "/sent/contents",
     )?;
     let sending_mebibytes = mebibytes(&source)?;

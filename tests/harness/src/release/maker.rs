@@ -104,7 +104,7 @@ impl Maker<'_> {
         let mut site = self.new_site()?;
         site.serve("data")?;
         let filled = FilledServer::new(&mut site, self.abilities)?;
-        site.verb(None, "backup create $CONTROL --to backup")?;
+        site.verb(None, "backup create --unencrypted $CONTROL --to backup")?;
         if self.abilities.has_level_21 {
             self.s3_backup(&mut site, &filled)?;
         }
@@ -192,7 +192,7 @@ impl Maker<'_> {
             transcript::remove(&mut filled.inventory[0].answer, &["bytes"]);
         }
 
-        site.verb(None, "backup create $CONTROL --to backup")?;
+        site.verb(None, "backup create --unencrypted $CONTROL --to backup")?;
         site.kill();
         // Restored into one partition, the accounts must be as they were before they moved.
         self.keep_filled(Store::PartitionsBackup, &site, &["backup"], &filled)

@@ -23,6 +23,9 @@ pub const TOKEN: &str = "the token of operators";
 /// The viewer token of every server, with which the harness reads metrics.
 pub const VIEWER_TOKEN: &str = "the token of the monitoring";
 
+/// The seal key of every server without `--dev`, unless the test sets another one or none.
+pub const SEAL_KEY: &str = "the seal key of the test servers";
+
 pub(crate) const TOKEN_VARIABLE: &str = "HOLDFAST_ADMIN_TOKEN";
 
 /// The settings with which a server is started.
@@ -33,6 +36,7 @@ pub struct Launch {
     pub(super) arguments: Vec<String>,
     pub(super) variables: Vec<(String, String)>,
     with_keys: bool,
+    with_seal_key: bool,
     control_port: u16,
     pub(super) disk_mebibytes: Option<u32>,
     pub(super) is_in_memory: bool,
@@ -68,6 +72,7 @@ impl Launch {
             arguments: Vec::new(),
             variables: Vec::new(),
             with_keys: true,
+            with_seal_key: true,
             control_port: 0,
             disk_mebibytes: None,
             is_in_memory: false,
@@ -75,6 +80,19 @@ impl Launch {
             wrapper: Vec::new(),
             trust: None,
         }
+    }
+
+    /// Leaves out the default [`SEAL_KEY`]. A server without `--dev` then needs an existing store.
+    #[must_use]
+    pub fn without_seal_key(mut self) -> Self {
+        self.with_seal_key = false;
+        self
+    }
+
+    /// Stores message bodies unencrypted, so that a test can find them in the files.
+    #[must_use]
+    pub fn unencrypted(self) -> Self {
+        self.variable("HOLDFAST_ENCRYPTION", "off")
     }
 
     /// Starts this program instead of the binary of this build. The program inherits the whole environment, also `HOLDFAST_*`.
@@ -190,6 +208,9 @@ impl Launch {
 
         command.args(&self.arguments).current_dir(home);
         command.env("HOLDFAST_VIEWER_TOKEN", VIEWER_TOKEN);
+        if self.with_seal_key && !self.arguments.iter().any(|argument| argument == "--dev") {
+            command.env("HOLDFAST_SEAL_KEY", SEAL_KEY);
+        }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         Ok(match self.wrapper.split_first() {
             Some((program, arguments)) => wrapped(&command, program, arguments),

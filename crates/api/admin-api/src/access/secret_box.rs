@@ -37,6 +37,7 @@ pub struct SecretBox {
     /// Whether new secrets store the id of their seal key, which requires that all nodes can read that format.
     writes_ids: AtomicBool,
     is_shared: Mutex<Option<bool>>,
+    has_keyless_peer: AtomicBool,
 }
 
 /// The protection of a stored secret: none, or a seal key.
@@ -79,6 +80,7 @@ impl SecretBox {
             is_rotated: AtomicBool::new(false),
             writes_ids: AtomicBool::new(false),
             is_shared: Mutex::new(None),
+            has_keyless_peer: AtomicBool::new(false),
         }
     }
 
@@ -92,6 +94,11 @@ impl SecretBox {
     /// [`KeyWrap::is_shared`] to return.
     pub(crate) fn set_shared(&self, is_shared: Option<bool>) {
         *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner) = is_shared;
+    }
+
+    /// Records whether another node has no seal key, for [`KeyWrap::has_keyless_peer`] to return.
+    pub(crate) fn set_keyless_peer(&self, exists: bool) {
+        self.has_keyless_peer.store(exists, Ordering::SeqCst);
     }
 
     /// Returns the key that seals new secrets.
@@ -244,6 +251,10 @@ impl KeyWrap for SecretBox {
 
     fn is_shared(&self) -> Option<bool> {
         *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn has_keyless_peer(&self) -> bool {
+        self.has_keyless_peer.load(Ordering::SeqCst)
     }
 
     fn follow_level(&self, level: u32) {

@@ -98,7 +98,9 @@ impl SealKeyCheck {
 
             if self.deployment.has_peers() && self.broker.awaits_data_key() {
                 let nodes = self.poll.ask_nodes().await;
-                let found = own.is_shared_by(nodes.iter().map(|node| node.vitals.seal.as_ref()));
+                let reports = || nodes.iter().map(|node| node.vitals.seal.as_ref());
+                secrets.set_keyless_peer(reports().flatten().any(|report| report.held.is_empty()));
+                let found = own.is_shared_by(reports());
                 secrets.set_shared(found.or_else(|| share_waits.next().is_none().then_some(true)));
             }
 

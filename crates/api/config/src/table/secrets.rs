@@ -49,8 +49,8 @@ pub(crate) static SEAL_KEY: DeclaredOption = DeclaredOption {
     kind: Kind::Secret,
     variable: Some("HOLDFAST_SEAL_KEY"),
     doc: "The key that encrypts stored secrets, such as those of access keys and the data keys of `store.encryption`: any \
-          long text, the same on all nodes. Without it, the secrets are stored unencrypted, in files that only the server's \
-          user can read.",
+          long text, the same on all nodes. A new store needs it, except under `--dev` and with the settings of \
+          TinyMQ or shared-sqs. A store without it keeps secrets and bodies unencrypted.",
     ..DeclaredOption::BLANK
 };
 

@@ -76,6 +76,7 @@ fn plane(broker: &Broker) -> DataPlane {
     let address = "127.0.0.1:1".parse().unwrap();
     let options = ApiOptions {
         region: "us-east-1".parse().unwrap(),
+        assumes_encryption: true,
         public_url: None,
         is_https: false,
         requests_per_tenant_max: None,

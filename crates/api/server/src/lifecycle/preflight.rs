@@ -84,7 +84,24 @@ pub fn check_start(options: &Options) -> Result<(), ServeError> {
     }
 
     check_addresses(options)?;
-    check_data_dir(options)
+    check_data_dir(options)?;
+    check_seal_key(options)
+}
+
+/// Rejects a single server that would create its store without a seal key. A cluster node or an instance over Redis
+/// learns only from its peers or from Redis whether the store is new.
+pub(crate) fn check_seal_key(options: &Options) -> Result<(), ServeError> {
+    if options.store.may_create || options.cluster.is_some() || options.redis.is_some() {
+        return Ok(());
+    }
+
+    // An unusable directory fails later, with its own cause.
+    let path = &options.store.data_dir;
+    let is_unused = |disk: OsDisk| matches!(has_journal(&disk), Ok(false)) && !has_marker(&disk);
+    if matches!(path.try_exists(), Ok(false)) || existing(path).is_some_and(is_unused) {
+        return Err(ServeError::NoSealKey);
+    }
+    Ok(())
 }
 
 /// Returns a warning for each unusable file or proxy of an issuer. These problems do not prevent a start, because the

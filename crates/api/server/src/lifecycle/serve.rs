@@ -22,7 +22,7 @@ use tracing::{info, warn};
 
 use super::faults::Machine;
 use super::observer::MetricsObserver;
-use super::preflight::check_directory;
+use super::preflight::{check_directory, check_seal_key};
 use super::service::{self, State};
 use super::webhook_sender;
 use crate::control::{ControlPlane, ControlPort, MetricsPageKinds};
@@ -80,6 +80,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let tls = files.map(|pem| Tls::open(pem, &mut certificates)).transpose()?;
 
     // Take the data directory and the ports.
+    check_seal_key(options)?;
     let machine = Machine::new(options);
     let mut data_dir = open_data_dir(options, &machine)?;
     let disk = data_dir.as_ref().map(|(disk, _)| disk.clone());
@@ -408,6 +409,7 @@ async fn run(
         () = terminated => info!("SIGTERM: stopping"),
         _ = interrupt.recv() => info!("SIGINT: stopping"),
         () = broker.ended() => return Err(ServeError::CommitThread),
+        () = health.deployment.declined_to_form() => return Err(ServeError::NoSealKey),
     }
 
     service::notify(State::Stopping);
@@ -540,6 +542,7 @@ fn api_options(options: &Options, health: &Health, open_files: OpenFiles) -> Api
             .requests_max
             .map(|max| open_files.for_connections(max)),
         is_dev: options.auth.dev,
+        assumes_encryption: options.auth.dev || options.store.encryption == config::Encryption::External,
         emulation: emulation::api_emulation(options, port, health.scripts.takeover()),
         topics: webhook_sender::topic_options(options, health.directory.secrets.clone()),
     }

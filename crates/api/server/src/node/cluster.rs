@@ -40,7 +40,7 @@ pub(crate) fn runtime(reactors: usize) -> io::Result<Runtime> {
 /// Creates a cluster node, which starts when its journal is opened.
 pub(crate) fn prepare(
     options: &ClusterOptions,
-    is_dev: bool,
+    server: &config::Options,
     clock: Arc<dyn Clock>,
     runtime: &Runtime,
     watch: &mut CertificateWatch,
@@ -57,7 +57,8 @@ pub(crate) fn prepare(
         },
         replicate_timeout: options.replicate_timeout,
         entries_kept: ENTRIES_KEPT,
-        may_move_clock: is_dev,
+        may_move_clock: server.auth.dev,
+        may_form: server.store.may_create,
         prefers_to_lead: options.preferred_leader,
     };
 

@@ -42,7 +42,7 @@ impl Deployment {
             return Ok((Self::Alone, None));
         };
         let runtime = cluster::runtime(reactors.metrics().num_workers())?;
-        let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime, watch)?;
+        let node = cluster::prepare(cluster, options, clock.clone(), &runtime, watch)?;
         Ok((Self::Cluster(node), Some(runtime)))
     }
 
@@ -75,6 +75,15 @@ impl Deployment {
     pub(crate) async fn wait_for_complete_log(&self) {
         if let Some(redis) = self.redis() {
             redis.wait_for_complete_log().await;
+        }
+    }
+
+    /// Waits until this node has found that its cluster is new, although the node may not form one. Never returns in the
+    /// other deployments.
+    pub(crate) async fn declined_to_form(&self) {
+        match self.cluster() {
+            Some(node) => node.declined_to_form().await,
+            None => std::future::pending().await,
         }
     }
 

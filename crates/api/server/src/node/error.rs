@@ -52,6 +52,14 @@ pub enum ServeError {
         /// The directory.
         directory: String,
     },
+    /// The server would have to create a store, but has no seal key.
+    #[error(
+        "a new store needs a seal key, which encrypts messages and secrets. Make one outside the data directory, give the same \
+         key to all nodes, and keep a copy on another machine:\n  \
+         (umask 077; set -C; openssl rand -hex 32 > seal.key); export HOLDFAST_SEAL_KEY=file:$PWD/seal.key\n\
+         For development, add --dev instead"
+    )]
+    NoSealKey,
     /// An interrupted repair may have dropped entries without recording the loss.
     #[error("the repair of {directory} was interrupted: run `holdfast repair` again")]
     IsRepairing {

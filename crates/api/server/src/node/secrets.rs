@@ -41,6 +41,7 @@ pub(crate) fn gate(options: &Options, directory: &Arc<Directory>, broker: &Broke
 pub(crate) fn encryption(options: &Options, directory: &Directory) -> Encryption {
     Encryption {
         is_on: options.store.encryption == config::Encryption::Seal,
+        is_default: options.store.is_encryption_default,
         wrap: Some(directory.secrets.clone()),
     }
 }

@@ -219,6 +219,7 @@ pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u
 fn api_options(requests_per_tenant_max: Option<u32>) -> ApiOptions {
     ApiOptions {
         region: "us-east-1".parse().unwrap(),
+        assumes_encryption: true,
         public_url: None,
         is_https: false,
         requests_per_tenant_max,

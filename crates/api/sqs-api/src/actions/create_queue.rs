@@ -97,6 +97,10 @@ impl Action for CreateQueue {
 
         let mut tags = tags::parse(&request.tags.unwrap_or_default(), &key.name)?;
         check_redrive(context, &key, &changes, &attributes).await?;
+        if !context.options.is_encrypted(context.broker) {
+            // Boxed, so that other calls do not reserve memory for this future.
+            Box::pin(leave_unencrypted(context, &key, &mut changes)).await?;
+        }
         context.note_policy(&key, &changes);
 
         // An init script may overwrite the settings of a queue from an earlier run.
@@ -215,6 +219,28 @@ pub(crate) async fn check_redrive(
         name,
         "The value for the dead-letter queue's RedriveAllowPolicy attribute prevents you from completing this request.",
     ))
+}
+
+/// Rejects a request for encryption on a server that does not encrypt, and makes a new queue record that it is not
+/// encrypted.
+async fn leave_unencrypted(
+    context: &Context<'_>,
+    key: &QueueKey,
+    changes: &mut Vec<AttributeChange>,
+) -> Result<(), ApiError> {
+    let present = match context.broker.describe_queue(key.clone()).await {
+        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => None,
+        described => Some(described?.attributes),
+    };
+    attribute_values::reject_new_encryption(changes, present.as_ref())?;
+
+    // An existing queue reports `false` whatever it stores, so a request with that value must not conflict.
+    let unencrypted = AttributeChange::SqsManagedSseEnabled(false);
+    changes.retain(|change| *change != unencrypted);
+    if present.is_none() {
+        changes.push(unencrypted);
+    }
+    Ok(())
 }
 
 /// Overwrites an existing queue's attributes and tags with the requested values, for an init script that expects an

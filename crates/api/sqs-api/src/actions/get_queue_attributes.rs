@@ -91,7 +91,8 @@ impl Action for GetQueueAttributes {
             return Err(attribute_values::unknown(unknown));
         }
 
-        let queue = context.broker.describe_queue(key.clone()).await?;
+        let mut queue = context.broker.describe_queue(key.clone()).await?;
+        queue.attributes.sqs_managed_sse &= context.options.is_encrypted(context.broker);
         let mut shown = attribute_values::shown(&queue.attributes, context.arns());
         shown.extend([
             (QUEUE_ARN, context.arns().queue(&key)),

@@ -48,7 +48,8 @@ impl Action for SetQueueAttributes {
              then it has the ARN instead, and its members are sorted.",
             "A new `DelaySeconds` of a FIFO queue holds for messages whose delay still runs, counted from when they \
              were sent; on a standard queue it holds for later messages.",
-            "The attributes of encryption are stored and shown; they encrypt nothing.",
+            "The server [encrypts](../operations/encryption.md) all queues or none, and uses no KMS key. A server that does not \
+             encrypt reports `SqsManagedSseEnabled` as `false`, and rejects a change that turns either kind of encryption on.",
             "`RedriveAllowPolicy` is enforced when a queue names this one as its dead-letter queue, and again when a message \
              is due to move: a message of a queue that is no longer allowed stays where it is.",
             "A later change of `DeduplicationScope` counts for the messages that are sent from then on. \
@@ -96,6 +97,11 @@ impl Action for SetQueueAttributes {
             .any(|change| change.name() != AttributeName::Policy)
         {
             context.check_denial(Self::NAME, &key)?;
+        }
+
+        if !context.options.is_encrypted(context.broker) {
+            let present = context.broker.describe_queue(key.clone()).await?.attributes;
+            attribute_values::reject_new_encryption(&changes, Some(&present))?;
         }
 
         check_redrive(context, &key, &changes, &attributes).await?;

@@ -423,6 +423,7 @@ fn api(broker: &Broker, mode: Mode, public_url: Option<&str>, requests_per_tenan
     let verifier = Arc::new(Verifier::new(mode, region.clone(), [key]));
     let options = ApiOptions {
         region,
+        assumes_encryption: true,
         public_url: public_url.map(str::to_owned),
         is_https: false,
         requests_per_tenant_max,

@@ -5,7 +5,9 @@ use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use queue_core::{Command, DataKey, DeploymentKeys, EncryptedHead, SealChange};
+use queue_core::{
+    Command, DataKey, DeploymentKeys, EncryptedHead, KEYS_LEVEL, SAFE_DEFAULTS_LEVEL, SealChange,
+};
 
 use crate::encryption::cipher::{Cipher, KEY_BYTES};
 use crate::protocol::{BrokerError, OsRandom, Random};
@@ -22,15 +24,22 @@ pub trait KeyWrap: Debug + Send + Sync {
     fn is_shared(&self) -> Option<bool> {
         Some(true)
     }
+    /// Returns whether another node has reported that it has no seal key at all.
+    fn has_keyless_peer(&self) -> bool {
+        false
+    }
     /// Records the deployment's feature level, which determines the format of sealed keys.
     fn follow_level(&self, _level: u32) {}
 }
 
-/// The encryption settings of a process. With the default, contents can be neither encrypted nor decrypted.
+/// The encryption settings of a process. With the default, the process has no seal key and does not encrypt.
 #[derive(Debug, Clone, Default)]
 pub struct Encryption {
     /// Whether the configuration enables encryption.
     pub is_on: bool,
+    /// Whether encryption is on only because the process has a seal key. An existing deployment then keeps serving
+    /// without encryption until all of its nodes are upgraded and have a seal key.
+    pub is_default: bool,
     /// The wrapper that seals and opens data keys.
     pub wrap: Option<Arc<dyn KeyWrap>>,
 }
@@ -115,6 +124,15 @@ impl Keyring {
         self.encrypts.load(Ordering::Relaxed)
     }
 
+    /// Returns whether a deployment without a data key, at this feature level, stores contents unencrypted for now.
+    pub(crate) fn postpones(&self, level: u32) -> bool {
+        if !self.encryption.is_default {
+            return level < KEYS_LEVEL;
+        }
+        let wrap = self.encryption.wrap.as_ref();
+        level < SAFE_DEFAULTS_LEVEL || wrap.is_some_and(|wrap| wrap.has_keyless_peer())
+    }
+
     /// Returns whether the first partition has a data key that this process cannot decrypt.
     #[inline]
     pub(crate) fn is_locked(&self) -> bool {
@@ -144,24 +162,27 @@ impl Keyring {
     }
 
     /// Generates the next data key after the current one in `sealing`, and returns the change that stores the new key.
-    pub(crate) fn generate(&self, sealing: &DeploymentKeys) -> Result<SealChange, BrokerError> {
+    pub(crate) fn generate(&self, sealing: &DeploymentKeys, level: u32) -> Result<SealChange, BrokerError> {
         let id = u32::from_le_bytes(random());
         Ok(SealChange::AddDataKey {
             id,
-            generation: sealing
-                .current()
-                .map_or(1, |key| key.generation.saturating_add(1)),
+            generation: sealing.next_generation(level),
             sealed: self.wrap(id, &random())?,
         })
     }
 
     /// Returns a copy of a data key, sealed with the current seal key.
-    pub(crate) fn reseal(&self, key: &DataKey) -> Result<DataKey, BrokerError> {
+    pub fn reseal(&self, key: &DataKey) -> Result<DataKey, BrokerError> {
         Ok(DataKey {
             revision: key.revision.saturating_add(1),
             sealed: self.wrap(key.id, &self.unwrap(key)?)?,
             ..*key
         })
+    }
+
+    /// Returns a copy of a data key that needs no seal key.
+    pub(crate) fn unseal(&self, key: &DataKey) -> Result<DataKey, BrokerError> {
+        Ok(key.with_plain_material(&self.unwrap(key)?))
     }
 
     pub(super) fn cipher(&self, id: u32) -> Option<Cipher> {
@@ -177,7 +198,10 @@ impl Keyring {
 
     fn unwrap(&self, key: &DataKey) -> Result<[u8; KEY_BYTES], BrokerError> {
         let wrap = self.encryption.wrap.as_ref();
-        let opened = wrap.and_then(|wrap| wrap.unwrap(&DataKey::name(key.id), &key.sealed));
+        let opened = match key.plain_material() {
+            Some(material) => Some(material.to_vec()),
+            None => wrap.and_then(|wrap| wrap.unwrap(&DataKey::name(key.id), &key.sealed)),
+        };
         opened
             .and_then(|bytes| bytes.try_into().ok())
             .ok_or(BrokerError::Locked)

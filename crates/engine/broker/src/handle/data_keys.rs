@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use queue_core::{
     Command, DataKey, DeploymentKeys, KEYS_LEVEL, LockedQueues, OperatorChange, QueueError, RESTORES_LEVEL,
-    SealChange,
+    SAFE_DEFAULTS_LEVEL, SealChange,
 };
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, error, info, warn};
@@ -36,9 +36,24 @@ impl Broker {
         self.resources().keyring.is_on()
     }
 
-    /// Returns whether this node is configured to encrypt, but the deployment has no data key yet.
+    /// Returns whether the contents that this node accepts now are stored encrypted.
+    pub fn encrypts_contents(&self) -> bool {
+        self.resources().keyring.encrypts() && !self.postpones_encryption()
+    }
+
+    /// Returns whether this node is configured to encrypt, but the deployment has no data key yet, or a restored data
+    /// key that is not sealed yet.
     pub fn awaits_data_key(&self) -> bool {
-        self.resources().keyring.is_on() && self.first().data_key().is_none() && !self.is_below_keys_level()
+        self.is_set_to_encrypt() && (self.first().data_key().is_none() || self.has_plain_data_key())
+    }
+
+    /// Returns the data key in the form that needs no seal key, or unchanged if this node cannot decrypt the key.
+    pub(super) fn unsealed(&self, key: &DataKey) -> DataKey {
+        // A partition's copy may still be sealed with a former seal key, so the first partition's copy is tried too.
+        let first = self.first().sealing();
+        let copies = std::iter::once(key).chain(first.data_keys.get(&key.id));
+        let mut unsealed = copies.filter_map(|copy| self.resources().keyring.unseal(copy).ok());
+        unsealed.next().unwrap_or_else(|| key.clone())
     }
 
     /// Returns whether a stored content is encrypted with a data key that this node lacks.
@@ -61,6 +76,7 @@ impl Broker {
                 logged = trouble;
 
                 let mut done = self.follow_setting().await;
+                done = done.and(self.seal_restored_keys().await);
                 for id in self.held().into_iter().skip(1) {
                     done = done.and(self.exchange_data_keys(id).await);
                 }
@@ -113,7 +129,10 @@ impl Broker {
             .await?;
 
         let mut done = self
-            .change_keys(PartitionId::FIRST, keyring.generate(&before)?)
+            .change_keys(
+                PartitionId::FIRST,
+                keyring.generate(&before, self.first().level())?,
+            )
             .await;
 
         let after = self.first().sealing();
@@ -144,7 +163,15 @@ impl Broker {
                 .get(&key.id)
                 .is_none_or(|known| known.created != key.created)
             {
-                let key = self.resources().keyring.reseal(key)?;
+                let key = match self.resources().keyring.reseal(key) {
+                    // A deployment without a seal key stores the data key as plain as its other secrets.
+                    Err(_)
+                        if key.plain_material().is_some() && self.first().level() >= SAFE_DEFAULTS_LEVEL =>
+                    {
+                        key.clone()
+                    }
+                    resealed => resealed?,
+                };
                 foreign.push(DataKey {
                     generation: 0,
                     revision: 0,
@@ -249,12 +276,12 @@ impl Broker {
     }
 
     /// Ensures that a partition has a data key, by creating the key or copying it from the first partition, and returns
-    /// the key's id. Returns `None` while the cluster has older nodes that could not decrypt.
+    /// the key's id. Returns `None` while encryption is [postponed](Self::postpones_encryption).
     async fn await_data_key(&self, home: &PartitionHandle) -> Result<Option<u32>, BrokerError> {
         let _turn = home.key_turn().await;
 
         let mut tries = Retries::begin();
-        while home.data_key().is_none() && !self.is_below_keys_level() {
+        while home.data_key().is_none() && !self.postpones_encryption() {
             let provided = async {
                 self.require_data_key().await?;
                 self.copy_data_keys(&self.first().sealing(), home.id()).await
@@ -283,19 +310,21 @@ impl Broker {
             return Ok(());
         }
 
-        if self.lacks_data_keys()
-            || !self
-                .resources()
-                .keyring
-                .is_seal_key_shared()
-                .ok_or(BrokerError::Unknown)?
-        {
+        let is_shared = self.resources().keyring.is_seal_key_shared();
+        // Check again, because the other nodes may have reported while this node caught up.
+        if self.postpones_encryption() {
+            return Err(BrokerError::Unknown);
+        }
+        if self.lacks_data_keys() || !is_shared.ok_or(BrokerError::Unknown)? {
             // Do not create the key here: sealed with this node's seal key, it would lock out the nodes that have the
             // correct seal key.
             return Err(BrokerError::Locked);
         }
 
-        let add = self.resources().keyring.generate(&sealing)?;
+        let add = self
+            .resources()
+            .keyring
+            .generate(&sealing, self.first().level())?;
         self.change_keys(PartitionId::FIRST, add).await
     }
 
@@ -304,7 +333,9 @@ impl Broker {
         let first = self.first();
         let is_on = self.resources().keyring.is_on();
         let differs = first.sealing().encrypted_since.is_some() != is_on;
-        if !differs || !first.leads() || first.level() < KEYS_LEVEL || self.lacks_data_keys() {
+        let is_possible =
+            first.level() >= KEYS_LEVEL && !self.postpones_encryption() && !self.lacks_data_keys();
+        if !differs || !first.leads() || !is_possible {
             return Ok(());
         }
 
@@ -320,6 +351,26 @@ impl Broker {
             warn!("new message bodies are no longer encrypted, because store.encryption is not `seal`");
         }
         Ok(())
+    }
+
+    /// Seals the data keys that a restore without a seal key has stored plain. New contents get a new data key, because
+    /// the restored snapshot keeps the plain keys until it is deleted.
+    async fn seal_restored_keys(&self) -> Result<(), BrokerError> {
+        let keyring = &self.resources().keyring;
+        let may_seal = keyring.is_on() && self.first().leads() && keyring.is_seal_key_shared() == Some(true);
+        if may_seal && self.has_plain_data_key() && !keyring.postpones(self.first().level()) {
+            let count = self.rotate_data_keys().await?;
+            info!(count, "sealed the data keys of a restored backup");
+        }
+        Ok(())
+    }
+
+    fn has_plain_data_key(&self) -> bool {
+        let sealing = self.first().sealing();
+        sealing
+            .data_keys
+            .values()
+            .any(|key| key.plain_material().is_some())
     }
 
     /// Syncs data keys between the first partition and partition `id`. Keys are copied in both directions, because the
@@ -342,25 +393,31 @@ impl Broker {
             );
         }
 
-        if self.awaits_data_key() && self.resources().keyring.is_seal_key_shared() == Some(false) {
+        let keyring = &self.resources().keyring;
+        if !keyring.is_on() {
+            return None;
+        }
+        if self.postpones_encryption() {
+            return Some(
+                "message bodies are not encrypted until all nodes have this version and auth.seal_key",
+            );
+        }
+        if self.first().data_key().is_none() && keyring.is_seal_key_shared() == Some(false) {
             return Some(
                 "other nodes lack this node's auth.seal_key, so it creates no data key and accepts no messages: see `holdfast seal status`",
             );
-        }
-
-        if !self.resources().keyring.is_on() {
-            return None;
-        }
-        if self.is_below_keys_level() {
-            return Some("message bodies are not encrypted until all nodes have this version");
         }
         (KEYS_LEVEL..RESTORES_LEVEL).contains(&self.first().level()).then_some(
             "texts of jobs, payloads of schedules and endpoints are not encrypted until all nodes have this version",
         )
     }
 
-    fn is_below_keys_level(&self) -> bool {
-        self.first().has_caught_up() && (1..KEYS_LEVEL).contains(&self.first().level())
+    /// Returns whether the deployment has never encrypted, and cannot begin yet because some node could not decrypt.
+    fn postpones_encryption(&self) -> bool {
+        let first = self.first();
+        // A node that is still catching up may not have seen the data key, and level 0 means that the level is unknown.
+        let is_known = first.has_caught_up() && first.level() > 0;
+        is_known && first.data_key().is_none() && self.resources().keyring.postpones(first.level())
     }
 
     /// Changes a partition's keys. If this node holds the partition, also waits until this node has applied the change.

@@ -90,6 +90,11 @@ impl Broker {
             self.own().pause(CATCH_UP_CHECK_INTERVAL).await;
         }
     }
+
+    /// Decrypts the data keys in a captured state, so that the state's contents can be read without the seal key.
+    pub fn unseal_data_keys(&self, frozen: &mut FrozenState) {
+        frozen.state.convert_data_keys(|key| self.unsealed(key));
+    }
 }
 
 impl Driver {

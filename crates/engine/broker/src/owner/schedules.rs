@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use job_core::{Advance, MissedTicks, Overlap, SubmissionSource, Word};
 use queue_core::{
-    Command, EntryEncoder, KEYS_LEVEL, Outcome, OverdueTick, Queue, QueueError, Schedule, ScheduleAnswer,
-    ScheduleChange, ScheduleError, ScheduleKey, ScheduleStep, WORKERS_LEVEL,
+    Command, EntryEncoder, Outcome, OverdueTick, Queue, QueueError, Schedule, ScheduleAnswer, ScheduleChange,
+    ScheduleError, ScheduleKey, ScheduleStep, WORKERS_LEVEL,
 };
 use timetable::{Plan, Timetable, TimingError, tick_id};
 use tracing::{debug, field, info, warn};
@@ -197,7 +197,8 @@ impl<R> Owner<R> {
         let sealing = &self.partition.operations().sealing;
         // Check the state as well as the keyring, which is not up to date in the first turn after a start.
         let encrypts = self.keyring.encrypts() || sealing.encrypted_since.is_some();
-        if !encrypts || self.partition.level() < KEYS_LEVEL {
+        let is_postponed = sealing.current().is_none() && self.keyring.postpones(self.partition.level());
+        if !encrypts || is_postponed {
             return Ok(());
         }
 

@@ -50,6 +50,7 @@ pub(crate) fn start_encrypting(log: &SharedLog, seal_keys: [u8; 2]) -> [RunningB
     [0, 1].map(|node| {
         log.set_encryption(Encryption {
             is_on: true,
+            is_default: false,
             wrap: Some(Arc::new(NumberedKey(seal_keys[node]))),
         });
         log.start(node)

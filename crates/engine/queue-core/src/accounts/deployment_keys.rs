@@ -9,10 +9,16 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use types::{TenantId, WallTime};
 
+use crate::SAFE_DEFAULTS_LEVEL;
 use crate::queues::retention_pause::LockedQueues;
 
 /// Maximum number of data keys in a deployment, low enough that all keys fit into one command.
 pub const DATA_KEYS_MAX: usize = 4_096;
+
+/// Generation of the first data key in a deployment that begins to encrypt at
+/// [`SAFE_DEFAULTS_LEVEL`](crate::SAFE_DEFAULTS_LEVEL) or later. Other deployments began at 1, and cannot have this many
+/// keys, so every copy of a current key shows which kind of deployment it belongs to.
+const FIRST_GENERATION: u32 = DATA_KEYS_MAX as u32 + 1;
 
 /// The keys of a deployment. Partitions other than the first have only copies of the data keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +37,22 @@ impl DeploymentKeys {
     pub fn current(&self) -> Option<&DataKey> {
         let own = self.data_keys.values().filter(|key| key.generation > 0);
         own.max_by_key(|key| key.generation)
+    }
+
+    /// Returns the generation of the next data key, for a deployment at this feature level.
+    pub fn next_generation(&self, level: u32) -> u32 {
+        match self.current() {
+            Some(key) => key.generation.saturating_add(1),
+            None if level >= SAFE_DEFAULTS_LEVEL => FIRST_GENERATION,
+            None => 1,
+        }
+    }
+
+    /// Returns whether the deployment encrypted before [`SAFE_DEFAULTS_LEVEL`], when the bodies in every backup needed
+    /// the seal key.
+    pub fn predate_safe_defaults(&self) -> bool {
+        self.current()
+            .is_some_and(|key| key.generation < FIRST_GENERATION)
     }
 
     /// Returns whether `key` is missing here, or is a newer version of the stored key.
@@ -55,18 +77,36 @@ pub struct DataKey {
     /// The id by which encrypted contents refer to the key. Ids are random, so that the keys of several deployments can
     /// be stored together.
     pub id: u32,
-    /// The key's position in the deployment's sequence of data keys, starting at 1. A key imported with a restored
-    /// account has generation 0, and is used only for decryption.
+    /// The key's position in the deployment's sequence of data keys: see [`DeploymentKeys::next_generation`]. A key
+    /// imported with a restored account has generation 0, and is used only for decryption.
     pub generation: u32,
     /// Number of times that this key was resealed (encrypted again with another seal key).
     pub revision: u32,
     /// Time at which the key was created.
     pub created: WallTime,
-    /// The key material, encrypted with a seal key.
+    /// The key material, encrypted with a seal key. The material is plain in a backup that needs no seal key, and after
+    /// the restore of such a backup until the key is sealed again.
     pub sealed: Box<[u8]>,
 }
 
 impl DataKey {
+    /// The first byte of [`DataKey::sealed`] if the key material follows unencrypted.
+    const PLAIN: u8 = 0;
+
+    /// Returns a copy of this key whose material needs no seal key.
+    #[must_use]
+    pub fn with_plain_material(&self, material: &[u8]) -> Self {
+        Self {
+            sealed: [&[Self::PLAIN], material].concat().into(),
+            ..*self
+        }
+    }
+
+    /// Returns the key material, unless a seal key protects the material.
+    pub fn plain_material(&self) -> Option<&[u8]> {
+        self.sealed.strip_prefix(&[Self::PLAIN])
+    }
+
     /// Returns the label that must be passed when sealing or unsealing the data key with this id.
     pub fn name(id: u32) -> String {
         format!("data key {id:08x}")

@@ -402,6 +402,14 @@ fn read_operator_block(block: &[u8]) -> Result<(Operations, BTreeSet<QueueId>), 
 }
 
 impl PartitionSnapshot {
+    /// Replaces each data key in the snapshot with the copy that `convert` returns.
+    pub fn convert_data_keys(&mut self, convert: impl Fn(&crate::DataKey) -> crate::DataKey) {
+        let sealing = Arc::make_mut(&mut self.operations.sealing);
+        for key in sealing.data_keys.values_mut() {
+            *key = convert(key);
+        }
+    }
+
     /// Returns the hash of the whole state, as [`Partition::state_hash`] does.
     pub fn hash(&self) -> u64 {
         let mut hash = HashWriter(xxhash_rust::xxh3::Xxh3::new());

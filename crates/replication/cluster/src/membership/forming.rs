@@ -173,6 +173,11 @@ async fn ask_seeds(cluster: &Cluster, skipped: usize) -> Result<(), String> {
         ));
     }
 
+    if !cluster.settings().may_form {
+        cluster.0.declined_forming.notify_one();
+        return Err("all seeds are new, and this node may not form a cluster".to_owned());
+    }
+
     match fresh.first_key_value() {
         Some((lowest, _)) if *lowest != own => Err(format!("waiting for {lowest} to form the cluster")),
         _ => form_cluster(cluster, fresh).await,

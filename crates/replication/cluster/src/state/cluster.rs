@@ -9,7 +9,7 @@ use broker::{Broker, Clock, Process, Random};
 use bytes::Bytes;
 use link::{Links, Network, NodeId, Request, Security, Target};
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
@@ -55,6 +55,8 @@ pub struct Settings {
     pub may_move_clock: bool,
     /// Whether this node requests leadership while it is healthy and another node is the leader.
     pub prefers_to_lead: bool,
+    /// Whether this node may form a new cluster with its seeds. Otherwise it only joins an existing cluster.
+    pub may_form: bool,
 }
 
 /// A node's external dependencies, other than its disk.
@@ -104,6 +106,8 @@ pub(crate) struct ClusterInner {
     /// Number of drains that have announced that this node is about to stop.
     pub(crate) announced_stops: AtomicU32,
     pub(crate) vitals: watch::Sender<Bytes>,
+    /// Signal that all seeds are new, although this node may not form a cluster.
+    pub(crate) declined_forming: Notify,
 }
 
 impl Cluster {
@@ -131,7 +135,13 @@ impl Cluster {
             avoids_leading: AtomicBool::new(false),
             announced_stops: AtomicU32::new(0),
             vitals: watch::Sender::default(),
+            declined_forming: Notify::new(),
         }))
+    }
+
+    /// Waits until this node finds that all seeds are new, if [`Settings::may_form`] is off.
+    pub async fn declined_to_form(&self) {
+        self.0.declined_forming.notified().await;
     }
 
     /// Sets the broker that serves requests forwarded by other nodes.

@@ -44,6 +44,7 @@ pub(crate) fn one_of_three(
         name: String::new(),
         may_move_clock: false,
         prefers_to_lead: false,
+        may_form: true,
     };
     let world = World {
         network: network.clone(),

@@ -80,6 +80,7 @@ impl Site {
             name: String::new(),
             may_move_clock: false,
             prefers_to_lead: false,
+            may_form: true,
         };
         let world = World {
             network: boot.route.clone(),

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ::backup::{Directory, Error, FinishedBackup, Location, Manifest, PruneReport, TransferTotals};
+use admin_model::backups::ListDataDisks;
+use admin_model::route::Nothing;
 use clap::{ArgMatches, Args};
 use client::Endpoint;
 use serde::Serialize;
@@ -16,7 +18,7 @@ use super::failure::{NO_SPACE, failure, warn_of_files};
 use super::location::locate;
 use super::report::{check_access, report};
 use super::reserve::reserve_at;
-use super::take::take;
+use super::take::{Coverage, take};
 use crate::connection::access::Target;
 use crate::connection::operator::Operator;
 use crate::display::output::{complain, counted, print_line};
@@ -38,7 +40,7 @@ pub(super) struct Create {
     /// Reads all stored bodies that it reuses, instead of a share of them, and sends damaged ones again.
     #[arg(long)]
     read_all: bool,
-    /// Allows a backup to S3 without a key.
+    /// Stores backups without a key, so that whoever has the files can read all messages. Needed for the first backup in a directory, and for each one to S3.
     #[arg(long)]
     unencrypted: bool,
     /// Leaves out partitions that are unavailable, instead of failing. Partition 0 is always needed.
@@ -139,10 +141,14 @@ impl Create {
     ) -> Result<(FinishedBackup, Vec<String>), Failure> {
         let of_directory = |error| failure(error, &self.to);
         let mut deleted = Vec::new();
+        let coverage = Coverage {
+            skips_unavailable: self.skip_unavailable,
+            has_data_keys: directory.choose_data_keys().map_err(of_directory)? && sends_data_keys(server)?,
+        };
 
         loop {
             let id = directory.new_id(now).map_err(of_directory)?;
-            let no_space = match take(server, directory, &self.to, &id, self.skip_unavailable) {
+            let no_space = match take(server, directory, &self.to, &id, coverage) {
                 Ok(finished) => return Ok((finished, deleted)),
                 Err(failed) if failed.code() == NO_SPACE => failed,
                 Err(failed) => return Err(failed),
@@ -166,20 +172,30 @@ impl Create {
     }
 
     fn location(&self, matches: &ArgMatches) -> Result<Location, Failure> {
-        let location = locate(&self.to, matches).map_err(|error| failure(error, &self.to))?;
+        let of_directory = |error| failure(error, &self.to);
+        let location = locate(&self.to, matches).map_err(of_directory)?;
+        let make_key = "run `(umask 077; set -C; openssl rand -base64 32 > backup.key)`, keep a copy of that file on another \
+                        machine, and pass --key file:backup.key; or add --unencrypted";
+
         let (cause, hint) = match (location.has_key(), self.unencrypted) {
             (true, true) => (
                 "both a key and --unencrypted were given",
                 "remove --unencrypted, or --key and HOLDFAST_BACKUP_KEY",
             ),
-            (false, false) if !location.is_local() => (
-                "a backup to S3 needs a key",
-                "save the output of `openssl rand -base64 32` and pass --key file:PATH, or add --unencrypted",
-            ),
+            (false, false) if !location.is_local() => ("a backup to S3 needs a key", make_key),
+            (false, false) if !Directory::is_begun(&location).map_err(of_directory)? => {
+                ("the first backup in a directory needs a key", make_key)
+            }
             _ => return Ok(location),
         };
         Err(Failure::new(Kind::Usage, "no backup was taken", cause, hint))
     }
+}
+
+/// Returns whether the server can be told to send its data keys, which it cannot until a rolling upgrade is finished.
+fn sends_data_keys(server: &Operator) -> Result<bool, Failure> {
+    let listed = server.fetch::<ListDataDisks>(&Nothing {}, &Nothing {})?;
+    Ok(listed.reply.sends_data_keys)
 }
 
 fn warn_of_shared_disk(directory: &Path) {

@@ -59,7 +59,7 @@ Exit codes: 0 done, 1 failed, 2 invalid argument, 3 a partition is left out or s
 enum Verb {
     /// Backs up a running server. After an interruption, run it again to continue.
     #[command(
-        after_help = "Examples:\n  holdfast backup create http://127.0.0.1:4101 --to /backups/prod --keep 7d"
+        after_help = "Examples:\n  holdfast backup create http://127.0.0.1:4101 --to /backups/prod --key file:backup.key --keep 7d"
     )]
     Create(Box<Create>),
     /// Lists the backups in a directory, oldest first.

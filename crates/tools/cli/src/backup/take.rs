@@ -16,21 +16,30 @@ use crate::invocation::failure::{Failure, Kind};
 /// The error code with which a partitioned server rejects a request that names no partition.
 const PARTITIONED: &str = "partitioned";
 
+/// The choices that decide the contents of a backup.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Coverage {
+    /// Whether unavailable partitions are left out, instead of failing the backup.
+    pub(super) skips_unavailable: bool,
+    /// Whether the server must send its data keys decrypted.
+    pub(super) has_data_keys: bool,
+}
+
 /// Takes a backup into the directory at `root`.
 pub(super) fn take(
     server: &Operator,
     directory: &Directory,
     root: &Path,
     id: &str,
-    skips_unavailable: bool,
+    coverage: Coverage,
 ) -> Result<FinishedBackup, Failure> {
     let of_directory = |error| failure(error, root);
     let mut after = directory.through().map_err(of_directory)?;
     loop {
         // Older servers reject a request that names a partition, so the first request names none.
-        let answer = match request_backup(server, None, &WantedContents::new(after)) {
+        let answer = match request_backup(server, None, &WantedContents::new(after), coverage) {
             Err(refused) if refused.code() == PARTITIONED => {
-                return take_partitions(server, directory, root, id, skips_unavailable);
+                return take_partitions(server, directory, root, id, coverage);
             }
             answer => answer?,
         };
@@ -49,7 +58,7 @@ fn take_partitions(
     directory: &Directory,
     root: &Path,
     id: &str,
-    skips_unavailable: bool,
+    coverage: Coverage,
 ) -> Result<FinishedBackup, Failure> {
     let of_directory = |error| failure(error, root);
     let mut gathering = directory.gather(id).map_err(of_directory)?;
@@ -59,11 +68,11 @@ fn take_partitions(
             ..failure
         };
 
-        let answer = request_backup(server, Some(partition), &wanted);
+        let answer = request_backup(server, Some(partition), &wanted, coverage);
         let answer = match answer {
             // A JSON error body shows that the server is up, and that only this partition is unavailable.
             Err(mut refused) if refused.kind == Kind::Unavailable && refused.document.is_some() => {
-                if skips_unavailable && gathering.leave_out(partition) {
+                if coverage.skips_unavailable && gathering.leave_out(partition) {
                     continue;
                 }
                 if partition != 0 {
@@ -88,11 +97,13 @@ fn request_backup(
     server: &Operator,
     partition: Option<u32>,
     wanted: &WantedContents,
+    coverage: Coverage,
 ) -> Result<Download, Failure> {
     let query = BackupQuery {
         after: wanted.after,
         partition,
         adopted: wanted.adopted_text(),
+        data_keys: coverage.has_data_keys,
     };
     let request = Request::new::<TakeBackup>(&Nothing {}, &query, &Nothing {});
     let path = format!("api/v1{}", request.target);

@@ -33,7 +33,7 @@ pub(super) enum Verb {
         #[arg(long, default_value = "16")]
         concurrency: String,
     },
-    /// Backs up the running server with `holdfast backup create`
+    /// Backs up the running server with `holdfast backup create`, unencrypted unless HOLDFAST_BACKUP_KEY is set
     Backup {
         /// Directory for backups
         #[arg(long, default_value = "backups")]

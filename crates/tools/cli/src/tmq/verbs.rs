@@ -51,7 +51,8 @@ pub fn run(arguments: Vec<OsString>, holdfast: fn(Vec<OsString>) -> ExitCode) ->
             &["bench", "send", "--messages", &total, "--connections"],
             &[concurrency],
         ),
-        Verb::Backup { to } => pass(&["backup", "create", "--to"], &[to]),
+        Verb::Backup { to } if has_backup_key() => pass(&["backup", "create", "--to"], &[to]),
+        Verb::Backup { to } => pass(&["backup", "create", "--unencrypted", "--to"], &[to]),
         Verb::Restore { file, data_dir } => pass(&["restore", &file, "--data-dir"], &[data_dir]),
         Verb::Shell => Err(Failure::new(
             Kind::Usage,
@@ -62,6 +63,11 @@ pub fn run(arguments: Vec<OsString>, holdfast: fn(Vec<OsString>) -> ExitCode) ->
     };
 
     done.unwrap_or_else(|failure| failure.report(false))
+}
+
+/// Returns whether a backup key is set. TinyMQ has no such key, and its backups are unencrypted.
+fn has_backup_key() -> bool {
+    std::env::var_os("HOLDFAST_BACKUP_KEY").is_some_and(|key| !key.is_empty())
 }
 
 fn with_server(

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backup::{Manifest, Part};
+use broker::{Encryption, KeyWrap, Keyring};
 use clap::ArgMatches;
-use queue_core::{Operations, Partition, Topic};
+use queue_core::{Command, Operations, OperatorChange, Partition, SealChange, Topic};
 use serde_json::{Value, json};
 use server::{NeededKeys, SecretBox};
 use types::TenantId;
@@ -15,7 +16,7 @@ use crate::directory::locked_directory::count;
 
 /// The seal keys that stored data needs, and the keys that this process has from its environment or configuration file.
 pub(crate) struct SealKeys {
-    given: SecretBox,
+    given: Arc<SecretBox>,
     needed: NeededKeys,
 }
 
@@ -28,7 +29,7 @@ impl Default for SealKeys {
             Err(_) => SecretBox::new(None, None),
         };
         Self {
-            given,
+            given: Arc::new(given),
             needed: NeededKeys::default(),
         }
     }
@@ -39,6 +40,25 @@ impl SealKeys {
     pub(crate) fn add_manifest(&mut self, manifest: &Manifest) {
         for id in manifest.seal_keys() {
             self.needed.add_id(&self.given, &id);
+        }
+    }
+
+    /// Seals the data keys that a backup carries, if a seal key is configured here. Otherwise the restored server does
+    /// that when it starts.
+    pub(crate) fn seal_data_keys(&self, state: &mut Partition) {
+        self.given.follow_level(state.level());
+        let keyring = Keyring::new(Encryption {
+            wrap: Some(self.given.clone()),
+            ..Encryption::default()
+        });
+
+        let stored = state.operations().sealing.data_keys.values();
+        let plain = stored.filter(|key| key.plain_material().is_some());
+        let sealed: Vec<_> = plain.filter_map(|key| keyring.reseal(key).ok()).collect();
+        if !sealed.is_empty() {
+            let change = OperatorChange::Seal(SealChange::MergeDataKeys(sealed));
+            let merged = state.amend(&Command::Operate(Box::new(change)));
+            merged.expect("a state takes newer copies of its own data keys");
         }
     }
 
@@ -68,7 +88,7 @@ impl SealKeys {
         (!self.needed.is_complete()).then(|| {
             format!(
                 "{what} needs {}, which is not set here. Without it as auth.seal_key or auth.seal_key_previous, a server cannot \
-                 decrypt the message bodies, access keys or webhook secrets that depend on it",
+                 decrypt the access keys, webhook secrets or data keys that depend on it",
                 self.needed.missing_text()
             )
         })

@@ -59,6 +59,7 @@ impl Notices {
     pub(crate) fn prepare(&mut self, state: &mut Partition) -> Result<(), Failure> {
         let begun = state.amend(&new_history(&OsRandom));
         begun.expect("every state takes a further key");
+        self.seal_keys.get_or_insert_default().seal_data_keys(state);
 
         let operations = state.operations();
         self.access_keys += operations

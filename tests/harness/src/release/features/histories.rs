@@ -16,7 +16,7 @@ pub(in crate::release) const FOLDER: &str = "backup";
 
 /// Takes a backup, restores the backup into a new data directory, and takes a second backup of the restored server.
 pub(in crate::release) fn add(site: &mut Site) -> Result<()> {
-    let backup = format!("backup create $CONTROL --to {FOLDER}");
+    let backup = format!("backup create --unencrypted $CONTROL --to {FOLDER}");
 
     site.serve("data")?;
     let account = create_account(site, FIRST)?;

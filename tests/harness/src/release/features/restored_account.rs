@@ -15,7 +15,7 @@ pub(in crate::release) fn add(site: &mut Site) -> Result<()> {
     account.create_queue(site, "orders", json!({}))?;
     account.send(site, "orders", json!({ "MessageBody": "from a backup" }))?;
 
-    site.verb(None, "backup create $CONTROL --to before-the-loss")?;
+    site.verb(None, "backup create --unencrypted $CONTROL --to before-the-loss")?;
     site.sqs(&account.key, "DeleteQueue", "orders", json!({}))?;
     site.wait_until_caught_up()?;
 

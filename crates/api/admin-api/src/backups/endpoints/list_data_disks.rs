@@ -3,6 +3,8 @@
 
 use admin_model::backups::DataDiskList;
 pub(crate) use admin_model::backups::ListDataDisks;
+use broker::Broker;
+use queue_core::SAFE_DEFAULTS_LEVEL;
 
 use crate::checkup::NodePoll;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
@@ -12,18 +14,22 @@ impl Endpoint for ListDataDisks {
     const SUMMARY: &'static str =
         "Lists the file systems with data, and the space that a backup must leave free there";
     const ACCESS: Access = Access::Backup;
-    type Services = (Deployment, NodePoll);
+    type Services = (Broker, Deployment, NodePoll);
 
-    async fn run((deployment, poll): &Self::Services, _: Call<Self>) -> Result<DataDiskList, AdminAnswer> {
+    async fn run(
+        (broker, deployment, poll): &Self::Services,
+        _: Call<Self>,
+    ) -> Result<DataDiskList, AdminAnswer> {
         // Instances over Redis keep no messages on their disks.
-        if deployment.instance().is_some() {
-            return Ok(DataDiskList { disks: Vec::new() });
-        }
+        let nodes = match deployment.instance() {
+            Some(_) => Vec::new(),
+            None => poll.ask_nodes().await,
+        };
 
-        let nodes = poll.ask_nodes().await;
         let disks = nodes.into_iter().filter_map(|node| node.vitals.data_disk);
         Ok(DataDiskList {
             disks: disks.collect(),
+            sends_data_keys: broker.feature_level() >= SAFE_DEFAULTS_LEVEL,
         })
     }
 }

@@ -99,14 +99,8 @@ impl Endpoint for TakeBackup {
         let home = broker.in_partition(partition.unwrap_or(PartitionId::FIRST));
         let home = home.map_err(|error| refused(&error))?;
 
-        let turn = timeout(TURN_TIMEOUT, backup_turn.take()).await;
-        let turn = turn.ok().and_then(Result::ok).ok_or_else(|| {
-            let cause = "another backup of this server is under way".to_owned();
-            let hint = "try again when it is done";
-            not_taken(StatusCode::CONFLICT, "precondition", cause, hint)
-        })?;
-
-        let frozen = home.freeze().await.map_err(|error: BrokerError| {
+        let turn = take_turn(backup_turn).await?;
+        let mut frozen = home.freeze().await.map_err(|error: BrokerError| {
             let hint = "try again when the server is ready";
             let status = StatusCode::SERVICE_UNAVAILABLE;
             not_taken(status, "unavailable", error.to_string(), hint)
@@ -115,6 +109,11 @@ impl Endpoint for TakeBackup {
         // Check again, because this instance may have learned of other partitions only while catching up.
         if partition.is_none() && frozen.operations().placement.count() > 1 {
             return Err(partitioned());
+        }
+
+        // Existing directories of such a deployment rely on the seal key to protect their bodies.
+        if call.query.data_keys || !frozen.operations().sealing.predate_safe_defaults() {
+            broker.unseal_data_keys(&mut frozen);
         }
 
         let space = partition.map(|id| {
@@ -169,6 +168,16 @@ impl Reply for BackupStream {
         ];
         ([(header::CONTENT_TYPE, Self::CONTENT_TYPE)], origin, self.body).into_response()
     }
+}
+
+/// Waits briefly for the previous backup to end, and returns the permit for the next one.
+async fn take_turn(backup_turn: &BackupTurn) -> Result<OwnedSemaphorePermit, AdminAnswer> {
+    let turn = timeout(TURN_TIMEOUT, backup_turn.take()).await;
+    turn.ok().and_then(Result::ok).ok_or_else(|| {
+        let cause = "another backup of this server is under way".to_owned();
+        let hint = "try again when it is done";
+        not_taken(StatusCode::CONFLICT, "precondition", cause, hint)
+    })
 }
 
 /// Logs who requested a backup, because a backup exposes all message bodies. A person is recorded in the audit log.

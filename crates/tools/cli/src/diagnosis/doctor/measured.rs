@@ -58,7 +58,7 @@ pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
 
 /// Returns a note if message bodies are stored unencrypted. This is not a warning, because the disks may be encrypted.
 fn unencrypted(mode: Option<&str>) -> Option<Check> {
-    let found = "store.encryption is off: message bodies are stored unencrypted, regardless of SqsManagedSseEnabled and KmsMasterKeyId";
-    let next = "set it to seal, or to external if the disks are encrypted: holdfast docs encryption";
+    let found = "store.encryption is off: message bodies are stored unencrypted";
+    let next = "set auth.seal_key and leave it at its default, or set it to external if the disks are encrypted: holdfast docs encryption";
     (mode? == "off").then(|| Check::warning("encryption", found, next).at(Level::Note))
 }

@@ -94,7 +94,14 @@ fn a_label_outlasts_rotation_a_restart_and_the_restore_of_its_account() -> Resul
 
     let backups = Scratch::new("backups")?;
     let to = backups.path().display().to_string();
-    Shell::operator(&server).done(&["backup", "create", &server.control_url(), "--to", &to])?;
+    Shell::operator(&server).done(&[
+        "backup",
+        "create",
+        "--unencrypted",
+        &server.control_url(),
+        "--to",
+        &to,
+    ])?;
     let target = Server::managed()?;
     Shell::operator(&target).done(&["restore", &to, "--account", "shop", "--with-keys"])?;
     ensure!(listed(&target, &key.id)?["label"] == "billing worker");

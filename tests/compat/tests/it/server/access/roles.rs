@@ -423,7 +423,14 @@ fn the_command_line_manages_operators_and_a_backup_keeps_them() -> Result<()> {
     let to = backups.path().display().to_string();
     let (_, said, code) = run_with(
         Some(TOKEN),
-        &["backup", "create", &server.control_url(), "--to", &to],
+        &[
+            "backup",
+            "create",
+            "--unencrypted",
+            &server.control_url(),
+            "--to",
+            &to,
+        ],
     )?;
     ensure!(code == 0, "{said}");
     admin.done("operator remove ana --yes")?;

@@ -279,7 +279,10 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "role create old --tenant acme --issuer k8s --subject worker",
         &format!("context add prod --endpoint {url}"),
         &format!("context add other --endpoint {url}"),
-        &format!("backup create --to {backups} --endpoint {}", server.sqs_url()),
+        &format!(
+            "backup create --unencrypted --to {backups} --endpoint {}",
+            server.sqs_url()
+        ),
         &format!("restore {backups} --data-dir {folder}/restored"),
         &format!("export orders --to {folder}/messages"),
     ] {
@@ -371,7 +374,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         &format!("cluster init --data-dir {folder}/restored --advertise 127.0.0.1:9"),
         &format!("cluster recover --data-dir {folder}/restored --advertise 127.0.0.1:9"),
         &format!("cluster join {url} --token {token} --data-dir {folder}/new --advertise 127.0.0.1:9"),
-        &format!("backup create --to {folder}/new"),
+        &format!("backup create --unencrypted --to {folder}/new"),
         &format!("backup delete {backups} {backup}"),
         &format!("restore {backups} --data-dir {folder}/new"),
         &format!("repair {folder}/restored"),

@@ -82,7 +82,7 @@ fn check_damage(harm: impl FnOnce(&Path) -> Result<()>, lost: usize) -> Result<(
     ensure!([export(0, "orders")?, export(8, "failed")?] == [3, 0]);
     ensure!(export(0, "failed --drop-damaged")? == 5 - lost);
 
-    let (_, said) = operator.exits(0, "backup create --to backups")?;
+    let (_, said) = operator.exits(0, "backup create --unencrypted --to backups")?;
     ensure!(said.contains("warning") && said.contains(&*name), "{said}");
     let document = operator.run("restore backups --data-dir whole")?;
     ensure!(
@@ -166,7 +166,7 @@ fn damage_in_one_account_of_encrypted_partitions_spares_the_other_and_ends_its_j
 /// Takes backups with a short `--keep` until all of some packs are gone.
 fn back_up_until_gone(operator: &Operator, keep: &str, old: &[PathBuf]) -> Result<()> {
     wait_for("old packs to be pruned", LIMIT, || {
-        operator.run(&format!("backup create --to backups --keep {keep}"))?;
+        operator.run(&format!("backup create --unencrypted --to backups --keep {keep}"))?;
         Ok(old.iter().all(|pack| !pack.exists()).then_some(()))
     })
 }

@@ -120,7 +120,7 @@ fn expired_backups_make_space_on_a_disk_without_a_free_byte() -> Result<()> {
     fill(&backups)?;
     let before = file_names(&backups)?;
 
-    let create = "backup create --to backups --keep 0s";
+    let create = "backup create --unencrypted --to backups --keep 0s";
     site.operator.exits(0, &format!("{create} --dry-run"))?;
     ensure!(file_names(&backups)? == before, "a dry run changed the directory");
 
@@ -141,7 +141,9 @@ fn a_backup_that_still_does_not_fit_keeps_the_newest_and_names_the_remedy() -> R
     let backups = site.operator.home.path().join("backups");
     replace_messages(&site.server, BACKUP_MEBIBYTES.into())?;
 
-    let (_, said) = site.operator.exits(1, "backup create --to backups --keep 0s")?;
+    let (_, said) = site
+        .operator
+        .exits(1, "backup create --unencrypted --to backups --keep 0s")?;
     ensure!(said.contains("deleted 2 expired backups"), "{said}");
     ensure!(said.contains("holdfast backup delete"), "{said}");
     ensure!(site.listed_ids()? == site.ids[2..]);
@@ -161,7 +163,7 @@ fn backups_that_have_not_expired_stay_on_a_full_disk_until_they_are_deleted() ->
     replace_messages(&site.server, 1)?;
     fill(&site.operator.home.path().join("backups"))?;
 
-    let create = "backup create --to backups --keep 7d";
+    let create = "backup create --unencrypted --to backups --keep 7d";
     site.operator.exits(1, create)?;
     ensure!(site.listed_ids()? == site.ids);
 
@@ -184,7 +186,10 @@ fn check_stopped_by_reserve(operator: &Operator, line: &str, node: &Server) -> R
 
 /// Returns the command that takes a backup into the folder `backups` on the disk of `node`.
 fn create_beside(node: &Server) -> String {
-    format!("backup create --to {}/backups", node.data_dir().display())
+    format!(
+        "backup create --unencrypted --to {}/backups",
+        node.data_dir().display()
+    )
 }
 
 #[test]
@@ -279,7 +284,10 @@ fn another_file_system_of_the_same_size_is_usable_to_its_end() -> Result<()> {
     send(&server, 4)?;
     leave_free(other.path(), 5)?;
 
-    let (_, said) = operator.exits(0, &format!("backup create --to {}", other.path().display()))?;
+    let (_, said) = operator.exits(
+        0,
+        &format!("backup create --unencrypted --to {}", other.path().display()),
+    )?;
     ensure!(!said.contains("warning"), "{said}");
     Ok(())
 }
@@ -295,7 +303,10 @@ fn a_server_that_does_not_report_its_disks_is_backed_up() -> Result<()> {
         _ => request.forward(control),
     })?;
 
-    let create = format!("backup create --control-endpoint {} --to backups", older.url());
+    let create = format!(
+        "backup create --unencrypted --control-endpoint {} --to backups",
+        older.url()
+    );
     let (_, said) = Operator::of(&server)?.exits(0, &create)?;
     ensure!(!said.contains("warning"), "{said}");
     Ok(())

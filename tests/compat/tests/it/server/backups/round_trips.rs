@@ -272,7 +272,14 @@ fn an_interrupted_backup_goes_on_and_holds_nobody_up() -> Result<()> {
     ])?;
     wait_for("a pack", LIMIT, || Ok(packs(backups.path())?.pop()))?;
     let to = other.path().display().to_string();
-    let (output, said, code) = run(&["backup", "create", &server.control_url(), "--to", &to])?;
+    let (output, said, code) = run(&[
+        "backup",
+        "create",
+        "--unencrypted",
+        &server.control_url(),
+        "--to",
+        &to,
+    ])?;
     ensure!(code == 5 && said.contains("under way"), "{code}: {output}{said}");
     interrupt(&held.process)?;
     ensure!(!held.wait_for_exit()?.success());
@@ -349,7 +356,7 @@ fn only_operators_take_backups() -> Result<()> {
     let backups = Scratch::new("backups")?;
     let url = server.control_url();
     let to = backups.path().join("new").display().to_string();
-    let create = ["backup", "create", &url, "--to", &to];
+    let create = ["backup", "create", "--unencrypted", &url, "--to", &to];
     for token in [None, Some("t1")] {
         let (output, said, code) = run_with(token, &create)?;
         ensure!(code == 6 && said.contains("token"), "{code}: {output}{said}");

@@ -61,7 +61,7 @@ fn a_hint_leads_to_what_the_user_was_looking_for() -> Result<()> {
     )?;
     done(
         &shell,
-        &format!("context add local --endpoint {url}; backup create --to {backups}"),
+        &format!("context add local --endpoint {url}; backup create --unencrypted --to {backups}"),
     )?;
     for (line, code, expected) in [
         ("queue create orders --visibility 1s", 5, "1m30s"),

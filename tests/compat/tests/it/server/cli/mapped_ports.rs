@@ -106,7 +106,10 @@ fn no_call_and_no_token_reaches_another_server_at_the_reported_ports() -> Result
     let mine = server_with("mine")?;
     let other = server_with("other")?;
     let home = Scratch::new("home")?;
-    let backup = format!("backup create --to {}/backups", home.path().display());
+    let backup = format!(
+        "backup create --unencrypted --to {}/backups",
+        home.path().display()
+    );
     for (is_mine_older, is_other_older) in [(false, false), (true, true), (true, false), (false, true)] {
         let others = ports(&other, None, is_other_older)?;
         let [sqs, control] = ports(&mine, Some(addresses(&others)), is_mine_older)?;

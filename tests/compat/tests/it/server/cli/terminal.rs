@@ -185,7 +185,7 @@ fn long_verbs_show_one_kind_of_bar_and_erase_it() -> Result<()> {
         ("export a --to a.jsonl", "exporting ["),
         ("import a.jsonl b", "importing ["),
         ("move a b", "moving ["),
-        ("backup create --to backups", "backing up"),
+        ("backup create --unencrypted --to backups", "backing up"),
         ("verify backups", "verifying ["),
         ("restore backups --data-dir restored", "restoring ["),
         ("verify restored --deep", "verifying ["),

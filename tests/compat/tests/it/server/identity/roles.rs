@@ -330,7 +330,10 @@ fn a_restore_brings_roles_back_and_says_so() -> Result<()> {
     }
     narrow(ROLE)?;
     let session = assume_role(server, ROLE_ARN, &issuer.token(SUBJECT))?;
-    run(server, &format!("backup create --to {}", backups.display()))?;
+    run(
+        server,
+        &format!("backup create --unencrypted --to {}", backups.display()),
+    )?;
     run(server, "role delete deleted --tenant shop --yes")?;
     narrow("replaced")?;
 

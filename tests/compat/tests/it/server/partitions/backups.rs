@@ -35,7 +35,7 @@ pub(super) fn fail(arguments: &[&str], expected: i32, text: &str) -> Result<()> 
 }
 
 pub(super) fn back_up(url: &str, to: &str) -> Result<Value> {
-    let output = succeed(&["backup", "create", url, "--to", to, "--json"])?;
+    let output = succeed(&["backup", "create", "--unencrypted", url, "--to", to, "--json"])?;
     Ok(serde_json::from_str(&output)?)
 }
 
@@ -260,7 +260,14 @@ fn a_restore_spreads_accounts_over_shards_and_a_missing_shard_stops_backups() ->
         ensure!(instances.partitions()?[2]["available"] == false);
         Ok(())
     })?;
-    let create = ["backup", "create", &instance.control_url(), "--to", &to];
+    let create = [
+        "backup",
+        "create",
+        "--unencrypted",
+        &instance.control_url(),
+        "--to",
+        &to,
+    ];
     fail(&create, 7, "partition 2 is missing")?;
     let listed = succeed(&["backup", "list", &to])?;
     ensure!(listed.lines().count() == 3, "{listed}");

@@ -139,10 +139,17 @@ fn the_account_of_a_lost_shard_is_restored_while_the_others_go_on() -> Result<()
 fn check_partial_backup(instance: &Server, to: &str, whole: &str) -> Result<()> {
     let shell = Shell::operator(instance);
     let new = format!("{to}/new");
-    let (said, code) = shell.run(&["backup", "create", "--to", to])?;
+    let (said, code) = shell.run(&["backup", "create", "--unencrypted", "--to", to])?;
     ensure!(code == 7 && said.contains("--skip-unavailable"), "{said}");
     for verb in [
-        &["backup", "create", "--to", to, "--skip-unavailable"][..],
+        &[
+            "backup",
+            "create",
+            "--unencrypted",
+            "--to",
+            to,
+            "--skip-unavailable",
+        ][..],
         &["backup", "list", to],
         &["verify", "--deep", to],
         &["restore", to, "--data-dir", &new, "--dry-run"],

@@ -148,7 +148,7 @@ fn a_restored_webhook_whose_key_is_gone_is_reported_and_keeps_its_messages() -> 
     let webhook = json!({ "url": endpoint.url, "secret": "Jefe" });
     nodes[0].rest().key(&key).call("POST /webhook/events", webhook)?;
     let shell = Shell::operator(&nodes[0]);
-    shell.done(&["backup", "create", "--to", &to])?;
+    shell.done(&["backup", "create", "--unencrypted", "--to", &to])?;
     shell.done("topic delete events --tenant shop --yes")?;
     shell.done("queue delete events --tenant shop --yes")?;
     rotate_and_drop_the_old_key(&mut nodes)?;
@@ -196,7 +196,7 @@ fn every_command_names_the_key_of_a_backup_from_before_a_rotation() -> Result<()
     let old = key_id(&nodes[0])?;
     let to = backups.path().display().to_string();
     fill(&nodes[0], ACCOUNTS[0])?;
-    Shell::operator(&nodes[0]).done(&["backup", "create", "--to", &to])?;
+    Shell::operator(&nodes[0]).done(&["backup", "create", "--unencrypted", "--to", &to])?;
     rotate_and_drop_the_old_key(&mut nodes)?;
     let shell = || Shell::operator(&nodes[0]);
     let lacking = shell().variable(KEY, NEW);

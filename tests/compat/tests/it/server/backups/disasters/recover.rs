@@ -188,7 +188,10 @@ fn nodes_that_ran_empty_join_a_restored_one_and_get_votes() -> Result<()> {
     fill(&nodes[0], 20)?;
     eventually(|| {
         check(
-            &format!("backup create {} --to {backups}", nodes[0].control_url()),
+            &format!(
+                "backup create --unencrypted {} --to {backups}",
+                nodes[0].control_url()
+            ),
             0,
             &[],
         )

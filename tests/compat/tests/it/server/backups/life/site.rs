@@ -129,7 +129,7 @@ impl Site {
     }
 
     fn create(&self, options: &str) -> Result<String> {
-        let created = self.json(&format!("backup create --to backups{options}"))?;
+        let created = self.json(&format!("backup create --unencrypted --to backups{options}"))?;
         Ok(created["backup"]["id"].as_str().context("no id")?.to_owned())
     }
 
