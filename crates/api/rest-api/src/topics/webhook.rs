@@ -18,7 +18,6 @@ const PROTOCOL: &str = "webhook";
 /// Maximum length of a webhook's URL, and of a webhook's secret.
 const TEXT_BYTES_MAX: usize = 2_048;
 
-const SIGNING_OFF_WARNING: &str = "This call had no secret, so requests are no longer signed. To sign them, register the webhook again with its secret.";
 const BLOCKED_WARNING: &str = "The address is not public, so its messages wait. To deliver them, add its network to topics.webhook_allow.";
 
 pub(crate) struct AddWebhook;
@@ -27,14 +26,14 @@ pub(crate) struct AddWebhook;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Webhook {
     url: String,
-    #[serde(default)]
-    secret: String,
+    /// The key that signs requests. If absent, a registered webhook keeps its secret. An empty text turns signing off.
+    secret: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
 struct Registered {
     status: &'static str,
-    /// Present if the address is blocked, or if this call has turned signing off.
+    /// Present if the address is blocked.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
 }
@@ -43,7 +42,7 @@ impl Call for AddWebhook {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/webhook/{topic}";
     const SUMMARY: &'static str = "Adds a webhook that receives each message as a POST, and creates the topic if it is missing: 201. With a secret, requests carry \
-        `X-TinyMQ-Signature: sha256=...`. A second call replaces the secret. The response has a `warning` if that turns signing off, or if the address is blocked.";
+        `X-TinyMQ-Signature: sha256=...`. A second call changes the secret only if it has one, and `\"\"` turns signing off. The response has a `warning` if the address is blocked.";
     const TAKES: &'static str = "`url`, `secret`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Webhook, Registered>(&[201]);
@@ -59,6 +58,8 @@ impl Call for AddWebhook {
             matches!(url.scheme_str(), Some("http" | "https"))
                 && url.host().is_some_and(|host| !host.is_empty())
         };
+        let sets_secret = secret.is_some();
+        let secret = secret.unwrap_or_default();
         if !url.parse().is_ok_and(is_http) || url.len().max(secret.len()) > TEXT_BYTES_MAX {
             return Err(invalid(
                 "A webhook needs an http or https URL. URL and secret can have 2,048 bytes each.",
@@ -91,16 +92,10 @@ impl Call for AddWebhook {
         };
         let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, None).await?;
 
-        let known = &topic.subscriptions[&number];
-        let mut warnings = Vec::new();
-        if wanted.secret.is_empty() && !known.secret.is_empty() {
-            warnings.push(SIGNING_OFF_WARNING);
-        }
-        if context.options.topics.is_blocked(&wanted.endpoint).await {
-            warnings.push(BLOCKED_WARNING);
-        }
+        let is_blocked = context.options.topics.is_blocked(&wanted.endpoint).await;
 
-        if known.secret != wanted.secret {
+        let known = &topic.subscriptions[&number];
+        if sets_secret && known.secret != wanted.secret {
             let subscription = Subscription {
                 secret: wanted.secret,
                 ..Subscription::clone(known)
@@ -113,7 +108,7 @@ impl Call for AddWebhook {
 
         let registered = Registered {
             status: "webhook_registered",
-            warning: (!warnings.is_empty()).then(|| warnings.join(" ")),
+            warning: is_blocked.then(|| BLOCKED_WARNING.to_owned()),
         };
         Ok(reply(context, StatusCode::CREATED, &registered))
     }

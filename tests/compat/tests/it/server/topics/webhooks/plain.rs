@@ -88,6 +88,29 @@ fn a_body_arrives_as_it_was_published_with_its_hmac() -> Result<()> {
 }
 
 #[test]
+fn a_webhook_keeps_its_secret_until_it_is_set_to_empty() -> Result<()> {
+    let server = open_server()?;
+    let endpoint = Endpoint::new()?;
+    let account = Account::new(&server, "shop", "200000000001")?;
+    account.subscribe(&endpoint.url)?;
+
+    for (input, is_signed) in [
+        (json!({ "url": endpoint.url }), true),
+        (json!({ "url": endpoint.url, "secret": null }), true),
+        (json!({ "url": endpoint.url, "secret": "" }), false),
+    ] {
+        account.post("/webhook/events", input.to_string().as_bytes())?;
+        account.publish(b"m")?;
+        let request = endpoint.next()?.answer(OK)?;
+        ensure!(
+            request.headers.contains_key("x-tinymq-signature") == is_signed,
+            "{input}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn stalled_endpoints_hold_up_no_other_account_and_a_suspended_account_sends_nothing() -> Result<()> {
     let server = open_server()?;
     let stalled = Endpoint::new()?;

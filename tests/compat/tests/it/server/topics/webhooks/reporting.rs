@@ -71,23 +71,3 @@ fn a_viewer_does_not_see_the_path_of_a_failing_webhook() -> Result<()> {
     }
     Ok(())
 }
-
-#[test]
-fn registering_again_without_the_secret_warns_that_signing_is_off() -> Result<()> {
-    let server = Server::dev()?;
-    let receiver = Receiver::start(|_| status(200))?;
-    let signed = json!({ "url": receiver.url(), "secret": "Jefe" });
-
-    assert_eq!(
-        server.rest().post("/webhook/events", signed)?,
-        json!({ "status": "webhook_registered" })
-    );
-
-    let unsigned = receiver.register(&server)?;
-    ensure!(
-        unsigned["warning"].to_string().contains("no longer signed"),
-        "{unsigned}"
-    );
-    assert_eq!(receiver.register(&server)?["warning"], json!(null));
-    Ok(())
-}
