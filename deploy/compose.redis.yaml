@@ -12,7 +12,9 @@ x-instance: &instance
     HOLDFAST_REDIS_PASSWORD: "${HOLDFAST_REDIS_PASSWORD:?set a password for Redis}"
     HOLDFAST_CLUSTER_LISTEN: "0.0.0.0:7901"
     HOLDFAST_ADMIN_TOKEN: "${HOLDFAST_ADMIN_TOKEN:?set an operator token}"
-    HOLDFAST_SEAL_KEY: "${HOLDFAST_SEAL_KEY:?set a long text that encrypts access keys, and keep it}"
+    HOLDFAST_SEAL_KEY: "${HOLDFAST_SEAL_KEY:?set the key that encrypts the data, from openssl rand -hex 32, and keep it}"
+    # Optional: the token with which Prometheus reads /metrics.
+    HOLDFAST_VIEWER_TOKEN:
   # Life, not readiness: an instance must not be restarted while Redis is away.
   healthcheck:
     test: ["CMD", "holdfast", "health"]
@@ -25,7 +27,7 @@ x-instance: &instance
 services:
   redis:
     image: docker.io/library/redis:7.2
-    # Every answer is on disk. Holdfast refuses sends before maxmemory is reached.
+    # Holdfast needs every answer on disk. It refuses sends before maxmemory is reached.
     command: [
       redis-server, --dir, /data, --appendonly, "yes", --appendfsync, always, --maxmemory, 1gb, --maxmemory-policy, noeviction,
       --requirepass, "${HOLDFAST_REDIS_PASSWORD:?set a password for Redis}",

@@ -23,7 +23,9 @@ x-environment: &environment
   HOLDFAST_CLUSTER_SEEDS: "node-1:7901,node-2:7901,node-3:7901"
   HOLDFAST_CLUSTER_SECRET: "${HOLDFAST_CLUSTER_SECRET:?set a secret of 32 bytes or more}"
   HOLDFAST_ADMIN_TOKEN: "${HOLDFAST_ADMIN_TOKEN:?set an operator token}"
-  HOLDFAST_SEAL_KEY: "${HOLDFAST_SEAL_KEY:?set a long text that encrypts access keys, and keep it}"
+  HOLDFAST_SEAL_KEY: "${HOLDFAST_SEAL_KEY:?set the key that encrypts the data, from openssl rand -hex 32, and keep it}"
+  # Optional: the token with which Prometheus reads /metrics.
+  HOLDFAST_VIEWER_TOKEN:
 
 services:
   node-1:

@@ -1,5 +1,6 @@
 # Alerts for servers of Holdfast. They take whatever job has these metrics: one job is one server, or one cluster.
 # `up` says nothing of what it belongs to, so HoldfastNodeGone wants a job whose name begins with "holdfast".
+# The job must send the servers' HOLDFAST_VIEWER_TOKEN: see docs/operations/monitoring.md.
 # Check with: promtool check rules alerts.yaml && promtool test rules alerts_test.yaml
 groups:
   - name: holdfast-queues

@@ -20,8 +20,10 @@ dev: false
 # With `url`, equal instances keep everything in your Redis or Valkey: a Deployment without volumes. `nodes` and `storage` are ignored.
 redis:
   # Such as redis://redis:6379. List several nodes of a Redis Cluster with commas. docs/operations/redis.md has the other forms.
+  # Redis needs `appendonly yes` with `appendfsync always`, or a replica that confirms writes.
   url: ""
-  # Any number; an upgrade or `kubectl scale` can change it.
+  # Any number, which an upgrade can change. null leaves the number to `kubectl scale` or an autoscaler; a new release then
+  # starts with one instance.
   instances: 3
   # A Secret of yours with the key redis-password.
   passwordSecret: ""
@@ -47,8 +49,8 @@ resources:
   requests: { cpu: 250m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# A Secret of yours with the keys cluster-secret, admin-token and seal-key. Without it, `helm install` generates one, which
-# upgrades and `helm uninstall` keep. `helm template` and Argo CD generate none.
+# A Secret of yours with the keys cluster-secret, admin-token, seal-key and, for the metrics, viewer-token. Without it,
+# `helm install` generates one, which upgrades and `helm uninstall` keep. `helm template` and Argo CD generate none.
 existingSecret: ""
 
 # Queues and topics that are created if they are missing, with the fields of [[queue]] and [[topic]] in holdfast.toml:
@@ -111,7 +113,8 @@ backup:
   # s3://BUCKET/PREFIX
   to: ""
   # A Secret of yours whose keys become the job's variables: HOLDFAST_ADMIN_TOKEN (of an operator with the role backup),
-  # HOLDFAST_BACKUP_KEY, and AWS_* for the bucket.
+  # HOLDFAST_BACKUP_KEY, and AWS_* for the bucket. The chart generates no backup key, because a key that exists only in this
+  # cluster would be lost with it.
   existingSecret: ""
   # Older backups are deleted after each success. "" keeps all.
   keep: 7d
@@ -125,6 +128,7 @@ backup:
 
 # Both need the Prometheus Operator. `labels` are those by which your Prometheus selects such objects.
 serviceMonitor:
+  # Prometheus sends the Secret's viewer-token. If `existingSecret` has none, Helm generates one in a second Secret.
   enabled: false
   interval: 15s
   labels: {}

@@ -90,7 +90,7 @@ check(container["readinessProbe"]["httpGet"] == {"path": "/ready", "port": "sqs"
 (settings,) = nodes["spec"]["template"]["spec"]["volumes"]
 check(settings["secret"]["defaultMode"] & 0o007 == 0, "the keys of clients are a secret that others cannot read")
 drain = container["lifecycle"]["preStop"]["exec"]["command"]
-check(drain == ["holdfast", "cluster", "drain", "http://127.0.0.1:4101", "--wait", "60s"], "a node drains before it stops")
+check(drain == ["holdfast", "cluster", "drain", "http://127.0.0.1:4101", "--wait", "60s", "--force"], "a node drains before it stops")
 
 compose = yaml.safe_load((deploy / "compose.yaml").read_text())
 check(len(compose["services"]) == 3, "three nodes")

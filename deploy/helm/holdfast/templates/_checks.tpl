@@ -65,13 +65,18 @@ It counts seeds, because `kubectl scale` changes the replicas but not the cluste
 {{- if regexMatch "://[^/@]*:[^@]*@" .Values.redis.url -}}
   {{- fail "whoever can read the pods could read a password in `redis.url`: use `redis.passwordSecret`" -}}
 {{- end -}}
+{{- range .Values.extraEnv -}}
+  {{- if and $.Values.serviceMonitor.enabled (eq .name "HOLDFAST_VIEWER_TOKEN") -}}
+    {{- fail "the monitor would not know a HOLDFAST_VIEWER_TOKEN in `extraEnv`: use the key viewer-token of the Secret, see `existingSecret`" -}}
+  {{- end -}}
+{{- end -}}
 {{- $fixed := "the chart sets it" -}}
 {{- $secret := "it comes from the Secret, see `existingSecret`" -}}
 {{- $reasons := dict
   "server.bind" "use HOLDFAST_BIND in `extraEnv`" "server.stop_delay" "use `shutdown.delaySeconds`"
   "server.port" $fixed "server.control_port" $fixed "store.data_dir" $fixed
   "cluster.listen" $fixed "cluster.advertise" $fixed "cluster.seeds" $fixed
-  "cluster.secret" $secret "admin.token" $secret "auth.seal_key" $secret
+  "cluster.secret" $secret "admin.token" $secret "admin.viewer_token" $secret "auth.seal_key" $secret
   "server.priority_networks" "use `priorityNetworks`"
   "server.tls_cert" "use `tlsSecret`" "server.tls_key" "use `tlsSecret`"
   "server.tls_client_ca" "the probes of Kubernetes have no client certificate"

@@ -8,12 +8,42 @@
 {{- .Values.existingSecret | default (include "holdfast.name" .) -}}
 {{- end -}}
 
+{{/* The Secret with the key viewer-token. The monitor needs a token, so it gets a Secret of its own if the user's has none. */}}
+{{- define "holdfast.viewerSecretName" -}}
+{{- $name := include "holdfast.secretName" . -}}
+{{- if and .Values.existingSecret .Values.serviceMonitor.enabled (include "holdfast.isConnected" .) -}}
+  {{- if not (dig "data" "viewer-token" "" (lookup "v1" "Secret" .Release.Namespace $name)) -}}
+    {{- $name = print (include "holdfast.name" .) "-viewer-token" -}}
+  {{- end -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
 {{- define "holdfast.image" -}}
 {{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
 {{- end -}}
 
 {{- define "holdfast.nodes" -}}
 {{- if .Values.redis.url }}{{ int .Values.redis.instances }}{{ else }}{{ .Values.dev | ternary 1 (int .Values.nodes) }}{{ end -}}
+{{- end -}}
+
+{{/*
+The `replicas` of the Deployment; empty if they are left to others. While Helm still manages the field, the installed number is
+repeated, because Kubernetes would reset a field that its only manager drops to 1.
+*/}}
+{{- define "holdfast.instances" -}}
+{{- if .Values.redis.instances -}}
+  {{- int .Values.redis.instances -}}
+{{- else -}}
+  {{- $installed := lookup "apps/v1" "Deployment" .Release.Namespace (include "holdfast.name" .) -}}
+  {{- $replicas := "" -}}
+  {{- range dig "metadata" "managedFields" list $installed -}}
+    {{- if and (hasPrefix "helm" .manager) (hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas") -}}
+      {{- $replicas = $installed.spec.replicas -}}
+    {{- end -}}
+  {{- end -}}
+  {{- $replicas -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Instances over Redis need neither stable names nor volumes. */}}

@@ -75,8 +75,8 @@ containers:
     lifecycle:
       preStop:
         exec:
-          # If the hook fails, SIGTERM follows: the server then also serves for its stop delay, and hands over.
-          command: ["holdfast", "cluster", "drain", {{ quote $url }}{{ with int $shutdown.waitSeconds }}, "--wait", "{{ . }}s"{{ end }}]
+          # The pod stops in any case, so the drain is forced. If the hook fails, the server still hands over at SIGTERM.
+          command: ["holdfast", "cluster", "drain", {{ quote $url }}{{ with int $shutdown.waitSeconds }}, "--wait", "{{ . }}s"{{ end }}, "--force"]
     {{- end }}
     securityContext:
       allowPrivilegeEscalation: false

@@ -65,6 +65,9 @@
   valueFrom: { secretKeyRef: { name: {{ $secret }}, key: seal-key } }
 - name: HOLDFAST_SEAL_KEY_PREVIOUS
   valueFrom: { secretKeyRef: { name: {{ $secret }}, key: seal-key-previous, optional: true } }
+{{- /* With a monitor, a missing token stops the rollout at its first pod. Otherwise the alerts would end unnoticed. */}}
+- name: HOLDFAST_VIEWER_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ include "holdfast.viewerSecretName" . | quote }}, key: viewer-token{{ if not .Values.serviceMonitor.enabled }}, optional: true{{ end }} } }
 {{- end }}
 {{- if .Values.tlsSecret }}
 - { name: HOLDFAST_TLS_CERT, value: /etc/holdfast-tls/tls.crt }

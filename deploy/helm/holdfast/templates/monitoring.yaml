@@ -14,6 +14,10 @@ spec:
     # Only the headless Service has this port. It also lists nodes that are not ready.
     - port: control
       interval: {{ .Values.serviceMonitor.interval | quote }}
+      {{- if not .Values.dev }}
+      authorization:
+        credentials: { name: {{ include "holdfast.viewerSecretName" . | quote }}, key: viewer-token }
+      {{- end }}
       {{- if .Values.tlsSecret }}
       scheme: https
       tlsConfig:

@@ -29,7 +29,9 @@ metadata:
   {{- end }}
 spec:
   {{- if .Values.redis.url }}
-  replicas: {{ include "holdfast.nodes" . }}
+  {{- with include "holdfast.instances" . }}
+  replicas: {{ . }}
+  {{- end }}
   strategy:
     {{- if eq .Values.podAntiAffinity "required" }}
     # An extra pod might find no machine of its own.

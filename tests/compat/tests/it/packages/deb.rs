@@ -18,6 +18,7 @@ const SETTINGS: &str = "etc/holdfast/holdfast.toml";
 const UNIT: &str = "lib/systemd/system/holdfast.service";
 /// Where systemd keeps the state of a dynamic user.
 const DATA: &str = "var/lib/private/holdfast";
+const BODY: &str = "a-confidential-body";
 
 #[test]
 fn the_package_installs_and_its_binary_survives_a_kill() -> Result<()> {
@@ -87,8 +88,15 @@ fn keys_settings_and_messages_outlive_an_upgrade_a_removal_and_a_purge() -> Resu
         let value = created[field].as_str().unwrap_or_default();
         (format!("AWS_{}", field.to_uppercase()), value.to_owned())
     });
-    call("send orders --create --body kept", &key).with_context(|| created.to_string())?;
+    call(&format!("send orders --create --body {BODY}"), &key).with_context(|| created.to_string())?;
     drop(service);
+
+    let mut grep = system.home.command("grep");
+    let search = run_to_end(grep.args(["-ralF", BODY]).arg(system.path(DATA)), LIMIT)?;
+    ensure!(
+        search.status.code() == Some(1),
+        "the body is not encrypted: {search:?}"
+    );
 
     let settings = fs::read_to_string(system.path(SETTINGS))? + "# Changed by the operator.\n";
     fs::write(system.path(SETTINGS), &settings)?;
@@ -106,7 +114,23 @@ fn keys_settings_and_messages_outlive_an_upgrade_a_removal_and_a_purge() -> Resu
 
     system.install()?;
     let _service = system.start_service(&ports)?;
-    ensure!(call("receive orders", &key)?.contains("kept"));
+    ensure!(call("receive orders", &key)?.contains(BODY));
+    Ok(())
+}
+
+#[test]
+fn backups_get_no_generated_key_and_keep_their_seal_key_through_a_purge() -> Result<()> {
+    let system = System::new()?;
+    system.install()?;
+    let secrets = system.secrets()?;
+    fs::create_dir_all(system.path("var/lib/private/holdfast-backup"))?;
+    fs::write(system.path("var/lib/private/holdfast-backup/a.pack"), "")?;
+
+    system.install()?;
+    ensure!(!system.path("etc/holdfast/backup.env").exists());
+
+    succeed(&mut system.dpkg(&["--purge", "holdfast"]))?;
+    ensure!(system.secrets()? == secrets);
     Ok(())
 }
 

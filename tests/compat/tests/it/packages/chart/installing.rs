@@ -6,12 +6,28 @@ use anyhow::{Context, Result};
 use harness::{list, repository, skip};
 use serde_json::{Value, json};
 
+use super::pod_settings::viewer_token;
 use crate::fixtures::api_server::ApiServer;
 use crate::fixtures::documents::{script, section_of};
 use crate::fixtures::helm::{CHART, Helm, NEEDS, blocks, secret_value, text};
 
 /// The manifest of the last release, which had no chart.
 const RELEASED: &str = include_str!("released.yaml");
+/// The kind that the Prometheus Operator installs, without its schema.
+const MONITOR_DEFINITION: &str = "
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: servicemonitors.monitoring.coreos.com }
+spec:
+  group: monitoring.coreos.com
+  scope: Namespaced
+  names: { kind: ServiceMonitor, plural: servicemonitors, singular: servicemonitor }
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema: { openAPIV3Schema: { type: object, x-kubernetes-preserve-unknown-fields: true } }
+";
 
 #[test]
 fn an_api_server_takes_the_chart_through_its_life() -> Result<()> {
@@ -22,6 +38,7 @@ fn an_api_server_takes_the_chart_through_its_life() -> Result<()> {
     enter_restricted_namespace(&helm, "chart")?;
     let secret = an_installation_makes_a_secret_and_restricted_pods(&helm)?;
     an_upgrade_keeps_the_secret_and_the_nodes(&helm, &secret)?;
+    let secret = an_upgrade_adds_a_missing_viewer_token(&helm, &secret)?;
     a_survivor_is_recovered_as_the_runbook_says(&helm)?;
     a_backup_is_restored_as_the_runbook_says(&helm)?;
     the_cluster_is_resized_as_the_page_says(&helm)?;
@@ -29,6 +46,10 @@ fn an_api_server_takes_the_chart_through_its_life() -> Result<()> {
     a_development_server_installs_beside_it(&helm)?;
     enter_restricted_namespace(&helm, "redis")?;
     instances_over_redis_are_a_deployment_of_any_size(&helm)?;
+    enter_restricted_namespace(&helm, "scaled")?;
+    the_number_of_instances_can_be_left_to_kubectl(&helm)?;
+    enter_restricted_namespace(&helm, "monitored")?;
+    the_monitor_gets_a_token_that_an_existing_secret_lacks(&helm)?;
     enter_restricted_namespace(&helm, "manifest")?;
     the_released_manifest_leads_to_the_new_one_and_to_helm(&helm)
 }
@@ -78,6 +99,63 @@ fn an_upgrade_keeps_the_secret_and_the_nodes(helm: &Helm, secret: &Value) -> Res
         "cannot set or clear",
     )?;
     assert_eq!(helm.get("statefulset holdfast")?["spec"]["replicas"], 3);
+    Ok(())
+}
+
+fn an_upgrade_adds_a_missing_viewer_token(helm: &Helm, before: &Value) -> Result<Value> {
+    helm.run(r#"kubectl patch secret holdfast -p '{"data":{"viewer-token":null}}'"#)?;
+    helm.run(&format!("helm upgrade holdfast {CHART} -f values.yaml"))?;
+
+    let secret = helm.get("secret holdfast")?;
+    assert_eq!(secret_value(&secret, "viewer-token")?.len(), 64);
+    assert_eq!(secret["data"]["seal-key"], before["seal-key"]);
+    Ok(secret["data"].clone())
+}
+
+fn the_number_of_instances_can_be_left_to_kubectl(helm: &Helm) -> Result<()> {
+    let release = format!("holdfast {CHART} --set redis.url=redis://redis");
+    let upgrade = |tag| {
+        helm.run(&format!(
+            "helm upgrade {release},redis.instances=null,image.tag={tag}"
+        ))
+    };
+    let replicas = || anyhow::Ok(helm.get("deployment holdfast")?["spec"]["replicas"].take());
+
+    helm.run(&format!("helm install {release}"))?;
+    upgrade("a")?;
+    assert_eq!(replicas()?, 3);
+
+    helm.run("kubectl scale deployment holdfast --replicas 5")?;
+    upgrade("b")?;
+    assert_eq!(replicas()?, 5);
+    Ok(())
+}
+
+fn the_monitor_gets_a_token_that_an_existing_secret_lacks(helm: &Helm) -> Result<()> {
+    helm.write("monitors.yaml", MONITOR_DEFINITION)?;
+    helm.run("kubectl create -f monitors.yaml")?;
+    helm.run("kubectl wait crd servicemonitors.monitoring.coreos.com --for condition=established")?;
+    helm.run("kubectl create secret generic own --from-literal=seal-key=mine")?;
+
+    let upgrade_and_read_token = || {
+        let values = "existingSecret=own,serviceMonitor.enabled=true";
+        helm.run(&format!("helm upgrade --install holdfast {CHART} --set {values}"))?;
+
+        let monitor = helm.get("servicemonitor holdfast")?;
+        let sent = &monitor["spec"]["endpoints"][0]["authorization"]["credentials"];
+        let set = helm.get("statefulset holdfast")?;
+        assert_eq!(viewer_token(&set["spec"]["template"]["spec"]), Some(sent));
+
+        let secret = helm.get(&format!("secret {}", text(&sent["name"])?))?;
+        secret_value(&secret, text(&sent["key"])?)
+    };
+
+    let generated = upgrade_and_read_token()?;
+    assert_eq!(generated.len(), 64);
+    assert_eq!(upgrade_and_read_token()?, generated);
+
+    helm.run(r#"kubectl patch secret own -p '{"stringData":{"viewer-token":"my token"}}'"#)?;
+    assert_eq!(upgrade_and_read_token()?, "my token");
     Ok(())
 }
 
@@ -158,7 +236,7 @@ fn instances_over_redis_are_a_deployment_of_any_size(helm: &Helm) -> Result<()> 
     let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "instance" }, "spec": spec });
     helm.write("pod.json", &pod.to_string())?;
     helm.run("kubectl create --dry-run=server -f pod.json; kubectl delete secret holdfast")?;
-    helm.refused(&upgrade, "the access keys in Redis")
+    helm.refused(&upgrade, "messages and access keys in Redis")
 }
 
 fn the_released_manifest_leads_to_the_new_one_and_to_helm(helm: &Helm) -> Result<()> {

@@ -18,9 +18,10 @@ fn the_grace_period_covers_the_wait_and_the_delay_of_each_mode() -> Result<()> {
         return skip(NEEDS);
     };
     let drain = "holdfast cluster drain http://127.0.0.1:4101";
-    let default_hook = format!("{drain} --wait 60s");
-    let long_hook = format!("{drain} --wait 300s");
-    let tls_hook = "holdfast cluster drain https://localhost:4101 --wait 60s";
+    let default_hook = format!("{drain} --wait 60s --force");
+    let long_hook = format!("{drain} --wait 300s --force");
+    let immediate_hook = format!("{drain} --force");
+    let tls_hook = "holdfast cluster drain https://localhost:4101 --wait 60s --force";
     let long = "--set shutdown.waitSeconds=300,shutdown.delaySeconds=20";
     let none = "--set shutdown.waitSeconds=0,shutdown.delaySeconds=0";
 
@@ -34,7 +35,7 @@ fn the_grace_period_covers_the_wait_and_the_delay_of_each_mode() -> Result<()> {
             95,
         ),
         (long, long_hook.as_str(), Some("20s"), 350),
-        (none, drain, Some("0s"), 30),
+        (none, immediate_hook.as_str(), Some("0s"), 30),
         ("--set tlsSecret=tls", tls_hook, Some("5s"), 95),
         (REDIS, "", Some("5s"), 35),
         ("--set dev=true", "", None, 30),
@@ -47,6 +48,35 @@ fn the_grace_period_covers_the_wait_and_the_delay_of_each_mode() -> Result<()> {
         assert_eq!(variable(&pod, "HOLDFAST_STOP_DELAY"), delay, "{options}");
         assert_eq!(pod["terminationGracePeriodSeconds"], grace, "{options}");
     }
+    Ok(())
+}
+
+#[test]
+fn the_monitor_sends_the_viewer_token_of_the_pods() -> Result<()> {
+    let Some(helm) = Helm::new()? else {
+        return skip(NEEDS);
+    };
+
+    for (options, secret) in [
+        ("", "holdfast"),
+        (REDIS, "holdfast"),
+        ("--set existingSecret=own", "own"),
+    ] {
+        let options = format!("--set serviceMonitor.enabled=true {options}");
+        let expected = json!({ "name": secret, "key": "viewer-token" });
+
+        let objects = helm.render(&options)?;
+        let endpoint = &of_kind(&objects, "ServiceMonitor")?["spec"]["endpoints"][0];
+        assert_eq!(endpoint["authorization"]["credentials"], expected, "{options}");
+        assert_eq!(
+            viewer_token(&render_pod(&helm, &options)?),
+            Some(&expected),
+            "{options}"
+        );
+    }
+
+    let unmonitored = render_pod(&helm, "--set existingSecret=own")?;
+    assert_eq!(viewer_token(&unmonitored).context("no token")?["optional"], true);
     Ok(())
 }
 
@@ -132,6 +162,15 @@ fn render_pod(helm: &Helm, options: &str) -> Result<Value> {
     let objects = helm.render(options)?;
     let workload = of_kind(&objects, "StatefulSet").or_else(|_| of_kind(&objects, "Deployment"))?;
     Ok(workload["spec"]["template"]["spec"].clone())
+}
+
+/// Returns the key of a Secret from which a pod gets its viewer token.
+pub(super) fn viewer_token(pod: &Value) -> Option<&Value> {
+    let variables = list(&pod["containers"][0]["env"]);
+    let found = variables
+        .iter()
+        .find(|variable| variable["name"] == "HOLDFAST_VIEWER_TOKEN")?;
+    Some(&found["valueFrom"]["secretKeyRef"])
 }
 
 fn variable<'a>(pod: &'a Value, name: &str) -> Option<&'a str> {

@@ -109,7 +109,8 @@ fn pods_over_redis_share_partitions_and_need_no_volume() -> Result<()> {
         return Ok(());
     };
     // It runs in the engine's own network, which has only loopback and the containers.
-    let redis = Redis::start(&["--bind", "0.0.0.0", "--requirepass", "password"])?;
+    let arguments = "--bind 0.0.0.0 --requirepass password --appendonly yes --appendfsync always";
+    let redis = Redis::start(&arguments.split(' ').collect::<Vec<_>>())?;
     let url = format!("redis://{NODE_IP}:{}", redis.port());
     let mut objects = render(
         &helm,
@@ -157,7 +158,7 @@ fn the_runbook_restores_the_backups_of_the_cron_job_when_all_volumes_are_lost() 
         )
     };
     helm.write("backups.yaml", &own_names(blocks("Backups", "yaml")?.concat()))?;
-    let objects = render(&helm, "-f backups.yaml --set config.store.encryption=seal")?;
+    let objects = render(&helm, "-f backups.yaml")?;
     let mut kubelet = Kubelet::new(&podman, objects)?;
     let start_all = |kubelet: &Kubelet<'_>| {
         (0..3).rev().try_for_each(|number| kubelet.start(number))?;

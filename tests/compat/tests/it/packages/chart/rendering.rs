@@ -14,7 +14,7 @@ const MANIFEST_HEADER: &str = r#"# Three nodes of one cluster. Make the secrets 
 #
 #   kubectl create secret generic holdfast \
 #     --from-literal=cluster-secret="$(openssl rand -hex 32)" --from-literal=admin-token="$(openssl rand -hex 32)" \
-#     --from-literal=seal-key="$(openssl rand -hex 32)"
+#     --from-literal=seal-key="$(openssl rand -hex 32)" --from-literal=viewer-token="$(openssl rand -hex 32)"
 #   kubectl create secret generic holdfast-config --from-file=holdfast.toml
 #
 # holdfast.toml has the keys of clients ([[key]]) and options. See docs/operations/kubernetes.md.
@@ -24,6 +24,8 @@ const MANIFEST_HEADER: &str = r#"# Three nodes of one cluster. Make the secrets 
 /// Installations of the manifest have these Secrets and this tag, and may use more memory than the chart's limit.
 const MANIFEST_VALUES: &str = "--set existingSecret=holdfast --set existingConfigSecret=holdfast-config \
     --set image.tag=latest --set resources=null";
+const UNKNOWN_TO_THE_MONITOR: &str =
+    "{ serviceMonitor: { enabled: true }, extraEnv: [{ name: HOLDFAST_VIEWER_TOKEN, value: a }] }";
 /// Has a meaning in TOML, YAML, JSON and Helm's templates.
 const AWKWARD: &str = "a\"b'c\\u0041 # é😀\n[[key]]\n---\n{{ fail 1 }} <no value> $(POD_NAME)\t, x";
 
@@ -143,6 +145,7 @@ fn bad_values_are_refused_by_name() -> Result<()> {
             "use `shutdown.delaySeconds`",
         ),
         ("backup: { to: /backups }", "/backup/to"),
+        (UNKNOWN_TO_THE_MONITOR, "use the key viewer-token"),
         ("redis: { url: redis }", "/redis/url"),
         (
             "redis: { url: \"redis://:secret@redis\" }",

@@ -100,6 +100,10 @@ fn local_command(words: &[String], root: &Path) -> Result<Command> {
     let mut command = holdfast()?;
     command.args(arguments.iter().map(|word| relocate(word, root)));
     command.envs([("HOLDFAST_PORT", "0"), ("HOLDFAST_CONTROL_PORT", "0")]);
+    command.env(
+        "HOLDFAST_SEAL_KEY",
+        "the seal key in the environment file of the unit",
+    );
     command.current_dir(root);
     Ok(command)
 }
