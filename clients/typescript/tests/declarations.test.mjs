@@ -87,10 +87,17 @@ describe("declarations", { concurrency: true }, () => {
     assert.deepEqual(lines.map((line) => line.includes("quarantined job holder")), [true, true]);
   });
 
-  test("w21_the_warning_about_an_ambiguous_schedule_is_logged", async () => {
+  test("a misleading schedule is rejected with the right spelling", async () => {
+    const set = new Client().setSchedule(await newQueue(), "s", { kind: "k", cron: "0 0 */1 * 1" });
+    await assert.rejects(set, /`0 0 \* \* 1`/);
+  });
+
+  test("the warning about a stored schedule is logged", async (t) => {
     const lines = [];
-    const { warning } = await new Client({ log: (line) => lines.push(line) }).setSchedule(await newQueue(), "s", { kind: "k", cron: "0 0 */1 * 1" });
-    assert.ok(lines.length === 1 && lines[0].endsWith(warning.message));
+    const client = new Client({ log: (line) => lines.push(line) });
+    t.mock.method(client, "call", async () => ({ name: "s", warning: { message: "write it otherwise" } }));
+    await client.setSchedule("q", "s", { kind: "k", cron: "0 0 */1 * 1" });
+    assert.deepEqual(lines, ["schedule q/s: write it otherwise"]);
   });
 
   test("a run serves only the chosen queues", async (t) => {

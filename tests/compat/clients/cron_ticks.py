@@ -6,7 +6,7 @@ Known differences:
 
 - If daylight saving skips a time of an expression such as `0 */2 * * *` or `*/15 2 * * *`, Holdfast ticks at the end of the gap, and
   cronsim leaves the run out. `made_up_tick` expects exactly that tick.
-- cronsim requires both day and weekday if one of them starts with `*/`. Holdfast warns, and the spelling that it offers for
+- cronsim requires both day and weekday if one of them starts with `*/`. Holdfast rejects such an expression, and its spelling for
   both must tick as cronsim does.
 - cronsim searches in steps of up to an hour. After a change that does not go from one full hour to another, it passes over some local
   times that exist and match. `KNOWN_DIFFERENCES` lists each such tick of this seed.
@@ -90,7 +90,7 @@ def changes_of(zone: ZoneInfo, year: int) -> list[datetime]:
 def draw(chance: random.Random, near: datetime) -> str:
     """Returns an expression that is likely to tick around a local time."""
     minute, hour = chance.randrange(60), (near.hour + chance.randint(-1, 1)) % 24
-    minutes = ["*/15", "*/20", "*/45", "0", "30", f"{minute}", f"0,{minute}", "10-50/20"]
+    minutes = ["*/15", "*/20", "0-59/45", "0", "30", f"{minute}", f"0,{minute}", "10-50/20"]
     hours = ["*", "*", "*/1", "*/2", "*/3", f"{hour}", f"{hour}", f"{hour},{(hour + 1) % 24}", "0-23", "0-4"]
     days = ["* * *"] * 6 + ["* * sun", "* * 6", f"{near.day} {near.month} *", "15 * 0", "*/2 * 0", "1-14 * */7"]
     return " ".join(chance.choice(field) for field in (minutes, hours, days))
@@ -111,9 +111,8 @@ def expected_ticks(cron: str, zone: ZoneInfo, change: datetime) -> set[datetime]
 
 
 def create(name: str, cron: str, zone: ZoneInfo) -> None:
-    schedule = call("PUT", f"{SQS_URL}/schedules/ticks/{name}", {"cron": cron, "timezone": zone.key, "missed": "all"})
-    if "warning" in schedule and schedule["warning"]["both"] != cron:
-        create(name, schedule["warning"]["both"], zone)
+    cron = cron.replace("*/2 * 0", "1-31/2 * +0").replace("1-14 * */7", "1-14 * +0")
+    call("PUT", f"{SQS_URL}/schedules/ticks/{name}", {"cron": cron, "timezone": zone.key, "missed": "all"})
 
 
 def ticks_of(name: str) -> set[datetime]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from front import older_server
-from holdfast import Client, HoldfastError, JobFailed, NewJob, Permanent, RetryAfter, Snooze, Worker, current_job, run_twice
+from holdfast import AsyncClient, Client, HoldfastError, JobFailed, NewJob, Permanent, RetryAfter, Snooze, Worker, current_job, run_twice
 from waiting import LIMIT, events, until, until_state
 
 
@@ -328,6 +328,15 @@ def test_w19_a_submission_that_a_quarantined_job_blocks_is_logged(client, start,
     assert caplog.text.count("the quarantined job ended holds its unique key") == 2
 
 
-def test_w21_the_servers_warning_about_a_schedule_is_logged(client, caplog):
-    schedule = client.set_schedule("q", "weekly", "report", cron="0 0 */1 * 1", paused=True)
-    assert schedule["warning"]["message"] in caplog.text
+def test_a_misleading_schedule_is_rejected_with_the_right_spelling(client):
+    with pytest.raises(HoldfastError, match=r"`0 0 \* \* 1`"):
+        client.set_schedule("q", "weekly", "report", cron="0 0 */1 * 1", paused=True)
+
+
+def test_the_servers_warning_about_a_stored_schedule_is_logged(client, caplog, monkeypatch):
+    async def stored(*_):
+        return {"name": "weekly", "warning": {"message": "write it otherwise"}}
+
+    monkeypatch.setattr(AsyncClient, "_ask", stored)
+    client.set_schedule("q", "weekly", "report", cron="0 0 */1 * 1")
+    assert "write it otherwise" in caplog.text

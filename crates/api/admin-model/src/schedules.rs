@@ -119,7 +119,7 @@ pub struct ScheduleRow {
     pub last: Option<LastRun>,
     /// Number of runs that submitted no job, because the run was missed or was blocked by another job
     pub skipped: u64,
-    /// Present if the schedule probably does not run as its author expects
+    /// Present if a stored schedule probably does not run as its author expects; a new schedule with such times is rejected
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<ScheduleWarning>,
 }

@@ -34,7 +34,7 @@ mod view;
 
 pub use api::{RestApi, failure};
 pub use calls::job_limits::QueueLimits;
-pub use calls::schedule_fields::schedule_body;
+pub use calls::schedule_fields::{schedule_body, timing_rejection};
 pub use job_fields::BackoffJson;
 pub use openapi::{JobCalls, JobOperation};
 pub use part_view::WorkflowJson;

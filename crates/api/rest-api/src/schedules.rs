@@ -4,6 +4,7 @@
 use api_core::{ApiError, Context};
 use job_core::Word;
 use queue_core::{OverdueTick, Schedule, ScheduleDefinition};
+use timetable::Warning;
 use types::QueueKey;
 use wire::Protocol;
 
@@ -11,10 +12,11 @@ use crate::RestApi;
 use crate::call::read;
 use crate::calls::schedule_fields::{CheckedSchedule, ScheduleInput, ScheduleView};
 
-/// Validates a schedule, as far as is possible without a running server. Returns the schedule's warning, if any.
+/// Validates a schedule, as far as is possible without a running server. Returns the reason for which
+/// [`crate::timing_rejection`] rejects the schedule unless the schedule is already stored, if there is one.
 pub fn check_schedule(key: &QueueKey, name: &str, body: &str) -> Result<Option<String>, ApiError> {
     let (_, schedule) = checked(key, name, body)?;
-    Ok(schedule.warning().map(|warning| warning.to_string()))
+    Ok(Warning::detect(schedule.timing()).map(|warning| warning.to_string()))
 }
 
 fn checked<'a>(key: &QueueKey, name: &str, body: &'a str) -> Result<(Word, CheckedSchedule<'a>), ApiError> {
@@ -38,7 +40,8 @@ impl RestApi {
         serde_json::to_value(view).expect("plain values always encode")
     }
 
-    /// Returns the name and the definition that a `PUT` of this schedule would store.
+    /// Returns the name and the definition that a `PUT` of this schedule would store. The caller checks
+    /// the timing with [`crate::timing_rejection`].
     pub async fn read_schedule(
         &self,
         key: &QueueKey,
@@ -47,12 +50,7 @@ impl RestApi {
     ) -> Result<(Word, ScheduleDefinition), ApiError> {
         let (name, schedule) = checked(key, name, body)?;
         let context = Context::for_operator(&self.core, key.tenant, "", Protocol::Rest, "PutSchedule");
-        let warning = schedule.warning();
         let definition = schedule.into_definition(&context, key).await?;
-
-        if let Some(advice) = warning {
-            tracing::warn!(target: "jobs", queue = %key, schedule = %name, %advice, "a schedule may not tick as intended");
-        }
         Ok((name, definition))
     }
 }

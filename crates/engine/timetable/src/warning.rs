@@ -1,7 +1,7 @@
 //! Warnings about valid timings that probably do not tick as their author expects.
 //!
-//! Such timings are never rejected, because stored schedules and released programs use them. A warning shows how to
-//! write the likely intent, and how to keep the present meaning without a warning.
+//! A new timing of this kind is rejected. A stored timing keeps ticking, and shows the warning. The text shows how to
+//! write the likely intent, and how to write the present meaning.
 
 use std::fmt;
 
@@ -37,6 +37,12 @@ impl Warning {
         };
 
         (warning.ambiguity.is_some() || !warning.advice.is_empty()).then_some(warning)
+    }
+
+    /// Returns whether a schedule with the `stored` timing already has the rule of `timing` and this warning, so that
+    /// storing `timing` adds no surprise.
+    pub fn is_repeated(&self, timing: &Timing, stored: &Timing) -> bool {
+        timing.rule == stored.rule && Self::detect(stored).as_ref() == Some(self)
     }
 
     fn from_cron(text: &str) -> Option<Self> {

@@ -6,7 +6,7 @@ use api_core::ApiError;
 use broker::{Broker, BrokerError};
 use job_core::Word;
 use queue_core::{QueueError, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep};
-use rest_api::{RestApi, schedule_body};
+use rest_api::{RestApi, schedule_body, timing_rejection};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -44,6 +44,32 @@ impl DefinedSchedule {
         }
     }
 
+    /// Returns the name and the definition to store, if a `PUT` of this schedule would accept them.
+    async fn validate(
+        &self,
+        broker: &Broker,
+        rest: &RestApi,
+        key: &QueueKey,
+    ) -> Result<(Word, ScheduleDefinition), AdminAnswer> {
+        let reject = |cause: String| invalid("the schedule is not valid", cause, "correct it in the file");
+
+        let body = Value::Object(self.settings.clone()).to_string();
+        let read = rest.read_schedule(key, &self.name, &body).await;
+        let (name, wanted) = read.map_err(|error| {
+            if error == ApiError::FeatureLevelTooLow {
+                refused(&QueueError::LevelTooLow.into())
+            } else {
+                reject(error.to_string())
+            }
+        })?;
+
+        let rejection = timing_rejection(broker, key, &name, &wanted.timing).await;
+        match rejection.map_err(|error| refused(&error))? {
+            Some(reason) => Err(reject(reason)),
+            None => Ok((name, wanted)),
+        }
+    }
+
     /// Compares this definition with the stored schedule. `is_queue_defined` is true if the import creates the
     /// schedule's queue when the queue is missing.
     pub(crate) async fn difference(
@@ -53,20 +79,7 @@ impl DefinedSchedule {
         key: &QueueKey,
         is_queue_defined: bool,
     ) -> Result<Option<ScheduleDifference>, AdminAnswer> {
-        let body = Value::Object(self.settings.clone()).to_string();
-        let read = rest.read_schedule(key, &self.name, &body).await;
-
-        let (name, wanted) = read.map_err(|error| {
-            if error == ApiError::FeatureLevelTooLow {
-                refused(&QueueError::LevelTooLow.into())
-            } else {
-                invalid(
-                    "the schedule is not valid",
-                    error.to_string(),
-                    "correct it in the file",
-                )
-            }
-        })?;
+        let (name, wanted) = self.validate(broker, rest, key).await?;
 
         let old = match broker.schedule(key.clone(), name.clone()).await {
             Ok(old) => old,

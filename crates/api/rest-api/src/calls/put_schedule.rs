@@ -6,8 +6,8 @@ use broker::BrokerError;
 use http::StatusCode;
 use queue_core::{QueueError, ScheduleStep};
 
-use super::schedule_fields::{ScheduleInput, ScheduleView, named};
-use super::{Access, ApiError, Call, CallParams, Context, Reply, Shape};
+use super::schedule_fields::{ScheduleInput, ScheduleView, named, timing_rejection};
+use super::{Access, ApiError, Call, CallParams, Context, Reply, Shape, invalid};
 
 pub(crate) struct PutSchedule;
 
@@ -31,6 +31,9 @@ impl Call for PutSchedule {
     ) -> Result<Reply, ApiError> {
         let (key, name) = named(context, path)?;
         let definition = body.check(&key, &name)?.into_definition(context, &key).await?;
+        if let Some(reason) = timing_rejection(context.broker, &key, &name, &definition.timing).await? {
+            return Err(invalid(&reason));
+        }
 
         let step = ScheduleStep::Put(Arc::new(definition));
         let answer = context

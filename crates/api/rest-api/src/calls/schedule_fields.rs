@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use api_core::message::PAYLOAD_VERSION;
+use broker::{Broker, BrokerError};
 use job_core::limits::SCHEDULE_JOB_BYTES_MAX;
 use job_core::{MissedTicks, Overlap, Rule, SubmissionSource, Timing, Word};
 use queue_core::{
-    JOBS_2_LEVEL, JobTemplate, OverdueTick, Schedule, ScheduleDefinition, ScheduleStep, WORKERS_LEVEL,
+    JOBS_2_LEVEL, JobTemplate, OverdueTick, QueueError, Schedule, ScheduleDefinition, ScheduleError,
+    ScheduleStep, WORKERS_LEVEL,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -146,8 +148,8 @@ impl<'a> ScheduleInput<'a> {
 }
 
 impl CheckedSchedule<'_> {
-    pub(crate) fn warning(&self) -> Option<Warning> {
-        Warning::detect(&self.timing)
+    pub(crate) fn timing(&self) -> &Timing {
+        &self.timing
     }
 
     /// Returns the definition to store. The job template is built by the same code as a submitted job.
@@ -168,6 +170,31 @@ impl CheckedSchedule<'_> {
             job: JobTemplate::from_entry(&entry).ok_or(ApiError::Internal)?,
         })
     }
+}
+
+/// Returns the reason to reject a timing that would not tick as it seems to. A stored schedule may repeat its timing,
+/// because applications declare their schedules at every start.
+pub async fn timing_rejection(
+    broker: &Broker,
+    key: &QueueKey,
+    name: &Word,
+    timing: &Timing,
+) -> Result<Option<String>, BrokerError> {
+    let Some(warning) = Warning::detect(timing) else {
+        return Ok(None);
+    };
+
+    broker.require_level(JOBS_2_LEVEL)?;
+    let is_repeated = match broker.schedule(key.clone(), name.clone()).await {
+        Ok(stored) => warning.is_repeated(timing, &stored.definition.timing),
+        Err(BrokerError::Queue(missing))
+            if missing == ScheduleError::Missing.into() || missing == QueueError::NoSuchQueue =>
+        {
+            false
+        }
+        Err(error) => return Err(error),
+    };
+    Ok((!is_repeated).then(|| warning.to_string()))
 }
 
 fn bad_timing(error: TimingError) -> ApiError {
@@ -310,7 +337,7 @@ pub(crate) struct ScheduleView<'a> {
     warning: Option<CronWarning>,
 }
 
-/// Present if the schedule probably does not tick as its author expects.
+/// Present if a stored schedule probably does not tick as its author expects. A new schedule with such times is rejected.
 #[derive(Serialize, JsonSchema)]
 struct CronWarning {
     message: String,

@@ -15,7 +15,7 @@ use socket2::{Domain, Socket, Type};
 
 use super::writable::{check_files, check_writable};
 use crate::net::{CertificateWatch, Tls};
-use crate::node::declared_schedules::check_schedules;
+use crate::node::declared_schedules::{check_schedules, misleading_schedules, timing_error};
 use crate::node::declared_topics::check_filters;
 use crate::node::secrets::warn_of_weak_secrets;
 use crate::node::{ServeError, cluster, redis};
@@ -84,6 +84,7 @@ pub fn check_start(options: &Options) -> Result<(), ServeError> {
     }
 
     check_addresses(options)?;
+    check_schedules_of_new_store(options)?;
     check_data_dir(options)?;
     check_seal_key(options)
 }
@@ -114,18 +115,26 @@ pub fn issuer_warnings(options: &Options) -> Vec<String> {
     warnings.collect()
 }
 
-/// Returns a warning for each declared schedule that probably does not tick as its author expects. A server logs these
-/// warnings when it stores the schedules.
+/// Returns a warning for each declared schedule that a server accepts only if its store already has the schedule.
 pub fn schedule_warnings(options: &Options) -> Vec<String> {
-    let warnings = options.declared_schedules.iter().filter_map(|schedule| {
-        let checked = rest_api::check_schedule(&schedule.key, &schedule.name, &schedule.body);
-        let warning = checked.ok().flatten()?;
-        Some(format!(
-            "the schedule \"{}\" ({}): {warning}",
+    let warnings = misleading_schedules(options).map(|(schedule, reason)| {
+        format!(
+            "the schedule \"{}\" ({}) is rejected unless it is already stored: {reason}",
             schedule.name, schedule.origin
-        ))
+        )
     });
     warnings.collect()
+}
+
+/// Rejects a schedule that would not tick as it seems to, unless an earlier start may have stored the schedule.
+fn check_schedules_of_new_store(options: &Options) -> Result<(), ServeError> {
+    let is_used = |disk: OsDisk| has_journal(&disk).unwrap_or(true) || has_marker(&disk);
+    match misleading_schedules(options).next() {
+        Some((schedule, reason)) if !existing(&options.store.data_dir).is_some_and(is_used) => {
+            Err(timing_error(schedule, reason))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Rejects a listen address that does not belong to this machine. The port is not tested, because a running server may

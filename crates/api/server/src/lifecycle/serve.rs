@@ -34,7 +34,7 @@ use crate::net::{
 use crate::node::health::durability;
 use crate::node::{
     Deployment, Endpoints, Health, MeasuredProcess, Reset, ServeError, Visitor, cluster, declared_queues,
-    emulation, secrets,
+    declared_schedules, emulation, secrets,
 };
 
 /// Maximum time to finish accepted requests during a shutdown.
@@ -390,6 +390,7 @@ async fn run(
     }
 
     let visitor = Visitor::new(&broker, health.deployment.instance());
+    declared_schedules::check_timings(api, &visitor, options).await?;
     declared_queues::make(api, &broker, visitor, options, &health.queues).await;
 
     let serving = async {

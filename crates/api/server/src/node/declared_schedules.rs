@@ -8,7 +8,10 @@ use api_router::Api;
 use broker::BrokerError;
 use config::{ConfigError, DeclaredSchedule, Options};
 use queue_core::{QueueError, ScheduleStep};
+use rest_api::timing_rejection;
 use tracing::{error, info};
+
+use super::{ServeError, Visitor};
 
 /// Returns the options if all their schedules are valid.
 pub(crate) fn check_schedules(options: Options) -> Result<Options, ConfigError> {
@@ -25,19 +28,62 @@ pub(crate) fn check_schedules(options: Options) -> Result<Options, ConfigError> 
     Ok(options)
 }
 
+/// Returns the schedules whose times a server accepts only if they are already stored, each with the reason.
+pub(crate) fn misleading_schedules(options: &Options) -> impl Iterator<Item = (&DeclaredSchedule, String)> {
+    options.declared_schedules.iter().filter_map(|schedule| {
+        let checked = rest_api::check_schedule(&schedule.key, &schedule.name, &schedule.body);
+        Some((schedule, checked.ok().flatten()?))
+    })
+}
+
+/// Returns the error for a new schedule that would not tick as it seems to.
+pub(crate) fn timing_error(schedule: &DeclaredSchedule, reason: String) -> ServeError {
+    ServeError::Schedule {
+        name: schedule.name.clone(),
+        origin: schedule.origin.to_string(),
+        reason,
+    }
+}
+
+/// Rejects a start with a new schedule that would not tick as it seems to. If the stored schedules cannot be read yet,
+/// as in a cluster without a leader, [`declare`] rejects the schedule later.
+pub(crate) async fn check_timings(api: &Api, visitor: &Visitor, options: &Options) -> Result<(), ServeError> {
+    let misleading: Vec<_> = misleading_schedules(options).collect();
+    for (schedule, _) in misleading {
+        let DeclaredSchedule { key, name, body, .. } = schedule;
+        if visitor.reach(key.tenant).await.is_ok()
+            && let Ok((name, definition)) = api.rest.read_schedule(key, name, body).await
+            && let Ok(Some(reason)) =
+                timing_rejection(api.core.broker(), key, &name, &definition.timing).await
+        {
+            return Err(timing_error(schedule, reason));
+        }
+    }
+    Ok(())
+}
+
 /// Stores a schedule, or logs the reason for a rejection. Returns an error only if the caller should retry, for example
 /// after an election or an upgrade.
 pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<(), BrokerError> {
     let DeclaredSchedule { key, name, body, .. } = declared;
     let reason = match api.rest.read_schedule(key, name, body).await {
         Ok((word, definition)) => {
-            let step = ScheduleStep::Put(Arc::new(definition));
-            match api.core.broker().change_schedule(key.clone(), word, step).await {
-                Ok(answer) if answer.is_new => {
-                    info!(queue = %key, schedule = name, "created a schedule from the configuration file");
-                    return Ok(());
+            let broker = api.core.broker();
+            let store = async {
+                if let Some(reason) = timing_rejection(broker, key, &word, &definition.timing).await? {
+                    return Ok(Some(reason));
                 }
-                Ok(_) => return Ok(()),
+
+                let step = ScheduleStep::Put(Arc::new(definition));
+                if broker.change_schedule(key.clone(), word, step).await?.is_new {
+                    info!(queue = %key, schedule = name, "created a schedule from the configuration file");
+                }
+                Ok::<_, BrokerError>(None)
+            };
+
+            match store.await {
+                Ok(None) => return Ok(()),
+                Ok(Some(reason)) => reason,
                 Err(BrokerError::Queue(reason)) if reason != QueueError::LevelTooLow => reason.to_string(),
                 Err(wait) => return Err(wait),
             }

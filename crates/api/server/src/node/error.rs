@@ -66,6 +66,16 @@ pub enum ServeError {
         /// The directory.
         directory: String,
     },
+    /// A new schedule of the configuration file would not tick as it seems to.
+    #[error("the schedule \"{name}\" ({origin}) would not tick as it seems to: {reason}")]
+    Schedule {
+        /// The schedule's name.
+        name: String,
+        /// The place of the schedule in the file.
+        origin: String,
+        /// The explanation, with the spellings that are accepted.
+        reason: String,
+    },
     /// The commit thread ended unexpectedly.
     #[error("the commit thread has ended")]
     CommitThread,

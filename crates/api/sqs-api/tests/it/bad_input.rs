@@ -159,3 +159,25 @@ proptest! {
         assert_is_an_answer(&world.form("/", bytes));
     }
 }
+
+#[test]
+fn only_a_stored_schedule_may_repeat_misleading_times() {
+    let world = with_queue();
+    let hourly = r#"{"cron":"*/120 * * * *"}"#;
+    world.store_schedule("q", "old", hourly);
+    let put = |name: &str, body: &str| {
+        let request = http::Request::put(format!("/schedules/q/{name}"));
+        world.call(request.body(body.into()).unwrap())
+    };
+
+    let repeated = put("old", hourly);
+    assert_eq!(repeated.status, 200, "{}", repeated.body);
+    assert!(repeated.value()["warning"]["message"].is_string());
+    assert_eq!(
+        put("old", r#"{"cron":"*/120 * * * *","kind":"other"}"#).status,
+        200
+    );
+
+    assert_eq!(put("old", r#"{"cron":"*/180 * * * *"}"#).status, 400);
+    assert_eq!(put("new", hourly).status, 400);
+}

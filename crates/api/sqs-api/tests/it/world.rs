@@ -16,7 +16,7 @@ use broker::{
 use http::Request;
 use http::request::Parts;
 use journal::{Disk, LocalJournal, LocalOptions};
-use queue_core::{HostChange, OperatorChange, PlacementChange, Quotas};
+use queue_core::{HostChange, OperatorChange, PlacementChange, Quotas, ScheduleStep};
 use simulator::SimDisk;
 use types::{PartitionId, Region, Timestamp, WallTime};
 use wire::{Dialect, Protocol};
@@ -205,6 +205,19 @@ impl World {
         for change in changes {
             self.runtime.block_on(self.broker.operate(change)).unwrap();
         }
+    }
+
+    /// Stores a schedule without checking whether its times mislead.
+    pub(crate) fn store_schedule(&self, queue: &str, name: &str, body: &str) {
+        let key = types::QueueKey {
+            tenant: types::TenantId::DEV,
+            name: queue.parse().unwrap(),
+        };
+        self.runtime.block_on(async {
+            let (name, definition) = self.api.rest.read_schedule(&key, name, body).await.unwrap();
+            let step = ScheduleStep::Put(Arc::new(definition));
+            self.broker.change_schedule(key, name, step).await.unwrap();
+        });
     }
 
     /// Adds a second partition, whose commits this observer hears.

@@ -151,3 +151,20 @@ fn an_interval_gets_a_warning_if_its_time_zone_would_move_the_ticks() {
         assert_eq!(interval_warning(seconds, zone), None, "{seconds} in {zone}");
     }
 }
+
+#[test]
+fn a_warning_is_repeated_only_if_the_stored_timing_has_the_same_surprise() {
+    let is_repeated = |new: &Timing, stored: &Timing| Warning::detect(new).unwrap().is_repeated(new, stored);
+    let daily = |zone: &str| Timing {
+        rule: Rule::Every(86_400),
+        timezone: zone.into(),
+    };
+    let stored = timing("*/120 * * * *", "UTC");
+
+    assert!(is_repeated(&stored, &stored));
+    assert!(is_repeated(&timing("*/120 * * * *", "Asia/Tokyo"), &stored));
+    assert!(!is_repeated(&timing("*/180 * * * *", "UTC"), &stored));
+    assert!(is_repeated(&daily("Asia/Tokyo"), &daily("Asia/Tokyo")));
+    assert!(!is_repeated(&daily("Asia/Tokyo"), &daily("UTC")));
+    assert!(!is_repeated(&daily("Asia/Tokyo"), &daily("Europe/Berlin")));
+}

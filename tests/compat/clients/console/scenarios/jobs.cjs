@@ -150,16 +150,22 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.sees("No schedules yet");
 }, { failing: /400|404/ });
 
-visit("w21: a schedule with ambiguous days shows a spelling for each meaning", async (page) => {
+visit("a stored schedule with misleading times shows the right spellings", async (page) => {
   await shop.sqs("CreateQueue", { QueueName: "sundays" });
-  await shop.rest("PUT", "/schedules/sundays/first", { cron: "0 0 1-7 * */7" });
+  await shop.rest("PUT", "/schedules/sundays/first", { cron: "0 0 1-7 * 0", paused: true });
+  const list = await api.call("GET", "/schedules?queue=sundays");
+  list.schedules[0].warning = { message: "", either: "0 0 1-7 * 0", both: "0 0 1-7 * +0", advice: ["Write `0 */2 * * *`."] };
+  await page.route(/\/api\/v1\/schedules(\?|$)/, (route) => route.fulfill({ json: list }));
   await page.open("/schedules/shop/sundays");
-  for (const text of ["matches: 0 0 1-7 * 0.", "requires both: 0 0 1-7 * +0."]) await page.sees(text, page.rows("Schedules"));
+  for (const text of ["matches: 0 0 1-7 * 0.", "requires both: 0 0 1-7 * +0.", "0 */2 * * *"]) await page.sees(text, page.rows("Schedules"));
 });
 
-visit("a schedule whose step exceeds its field shows the right spelling", async (page) => {
+visit("a schedule whose step exceeds its field is rejected with the right spelling", async (page) => {
   await shop.sqs("CreateQueue", { QueueName: "steps" });
-  await shop.rest("PUT", "/schedules/steps/sync", { cron: "*/120 * * * *", paused: true });
-  await page.open("/schedules/shop/steps");
-  await page.sees("0 */2 * * *", page.rows("Schedules"));
-});
+  await shop.rest("PUT", "/schedules/steps/sync", { cron: "@daily", paused: true });
+  await page.open("/schedules/shop/steps/sync");
+  await page.push("Edit…");
+  await page.field("Cron").fill("*/120 * * * *");
+  await page.push("Save", page.dialog);
+  await page.sees("0 */2 * * *", page.dialog);
+}, { failing: /400/ });

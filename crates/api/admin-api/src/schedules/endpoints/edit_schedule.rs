@@ -11,7 +11,7 @@ use admin_model::schedules::{ScheduleDetail, ScheduleEdit};
 use api_core::ApiError;
 use broker::Broker;
 use queue_core::{QueueError, ScheduleDefinition, ScheduleStep};
-use rest_api::{RestApi, schedule_body};
+use rest_api::{RestApi, schedule_body, timing_rejection};
 use serde_json::value::to_raw_value;
 
 use crate::access::directory::Directory;
@@ -59,6 +59,11 @@ impl Endpoint for EditSchedule {
                 refuse(&error.to_string(), "correct the field and try again")
             }
         })?;
+
+        let rejection = timing_rejection(broker, &key, &name, &definition.timing).await;
+        if let Some(reason) = rejection.map_err(|error| refused(&error))? {
+            return Err(refuse(&reason, "use one of these spellings"));
+        }
 
         // Keep the `paused` value that the application declared. If the declared value changed here, the application's
         // next start could undo an operator's pause.

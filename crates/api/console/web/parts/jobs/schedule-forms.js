@@ -23,7 +23,8 @@ function settingFields(typed, old) {
 
 /** Returns the schedule's settings. Fields that the form does not show are undefined, and so are not sent. @param {Values} typed */
 function settingsOf({ cron, timezone, every, missed, overlap, kind, group }) {
-  return { cron, timezone, every_seconds: every && Number(every), missed, overlap, kind: kind || null, group };
+  // An interval counts in UTC, so it replaces the zone of a cron expression.
+  return { cron, timezone: every ? "UTC" : timezone, every_seconds: every && Number(every), missed, overlap, kind: kind || null, group };
 }
 
 /** @type {(tenant?: string, queue?: string) => void} */

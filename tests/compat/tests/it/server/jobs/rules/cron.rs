@@ -1,10 +1,9 @@
-//! Schedules through a change of the clocks, with ambiguous days, and under the test clock.
+//! Schedules through a change of the clocks, with misleading times, and under the test clock.
 
 use std::fs;
 
 use anyhow::{Result, ensure};
-use harness::cluster::LIMIT;
-use harness::{Launch, Scratch, Server, Shell, wait_for};
+use harness::{Launch, Scratch, Server, Shell};
 use serde_json::json;
 
 use super::queue::{DAY, Queue};
@@ -33,44 +32,28 @@ fn a_wildcard_ticks_through_the_repeated_hour_from_level_18() -> Result<()> {
 }
 
 #[test]
-fn ambiguous_days_keep_their_meaning_and_get_a_warning() -> Result<()> {
+fn ambiguous_days_are_rejected_with_a_spelling_for_each_meaning() -> Result<()> {
     let queue = Queue::new()?;
     // A Thursday.
     queue.advance_to("2060-01-01T12:00:00Z")?;
     let put = |cron: &str| queue.call("PUT /schedules/q/s", json!({ "cron": cron }));
+
     for (cron, either, both, days) in [
         ("0 0 */1 * 1", "0 0 * * *", "0 0 * * 1", ["01-05", "01-12"]),
         ("0 0 1-7 * */7", "0 0 1-7 * 0", "0 0 1-7 * +0", ["01-04", "02-01"]),
     ] {
-        let given = put(cron)?;
+        let body = json!({ "cron": cron }).to_string();
+        let error = queue.expect("PUT /schedules/q/s", &body, 400, &format!("`{either}`"))?;
+        ensure!(error.contains(&format!("`{both}`")), "{error}");
+
         let same = put(either)?;
+        ensure!(same["next"][0] == "2060-01-02T00:00:00.000Z", "{same}");
+
         let other = put(both)?;
-        ensure!(
-            given["warning"]["either"] == either && given["warning"]["both"] == both,
-            "{given}"
-        );
-        ensure!(
-            given["next"][0] == "2060-01-02T00:00:00.000Z" && given["next"] == same["next"],
-            "{given}"
-        );
-        ensure!(same["warning"].is_null() && other["warning"].is_null());
         for (at, day) in days.iter().enumerate() {
             ensure!(
                 other["next"][at] == format!("2060-{day}T00:00:00.000Z"),
                 "{other}"
-            );
-        }
-        let set = Shell::of(&queue.0).done(&["schedule", "set", "q/s", "--cron", cron])?;
-        for printed in [
-            set,
-            queue.run("schedule show q/s")?,
-            queue.run("schedule list q")?,
-        ] {
-            ensure!(
-                ["warning: q/s", either, both]
-                    .iter()
-                    .all(|part| printed.contains(part)),
-                "{printed}"
             );
         }
     }
@@ -78,27 +61,43 @@ fn ambiguous_days_keep_their_meaning_and_get_a_warning() -> Result<()> {
 }
 
 #[test]
-fn a_step_beyond_its_field_and_an_ignored_time_zone_get_a_warning() -> Result<()> {
+fn a_step_beyond_its_field_and_an_ignored_time_zone_are_rejected_by_every_interface() -> Result<()> {
     let queue = Queue::new()?;
     let shell = Shell::of(&queue.0);
+    let admin = queue.0.admin();
+    let step = json!({ "cron": "*/120 * * * *" });
+    let spelling = "`0 */2 * * *`";
 
-    let stored = queue.call("PUT /schedules/q/step", json!({ "cron": "*/120 * * * *" }))?;
-    let message = stored["warning"]["message"].as_str().unwrap_or_default();
-    ensure!(message.contains("`0 */2 * * *`"), "{stored}");
-    ensure!(stored["warning"]["advice"] == json!([message]), "{stored}");
-    ensure!(stored["warning"]["either"] == "*/120 * * * *", "{stored}");
+    queue.expect("PUT /schedules/q/new", &step.to_string(), 400, spelling)?;
+    shell.fails(
+        "schedule set q/new --every 24h --timezone Asia/Tokyo",
+        2,
+        "`0 0 * * *`",
+    )?;
 
-    let set = shell.done("schedule set q/zone --every 24h --timezone Asia/Tokyo")?;
-    ensure!(set.contains("warning: q/zone"), "{set}");
-    ensure!(set.contains("`0 0 * * *`"), "{set}");
+    shell.done("schedule set q/s --cron @daily --timezone Asia/Tokyo")?;
+    shell.fails("schedule edit q/s --every 24h", 2, "`0 0 * * *`")?;
 
-    let listed = shell.done("schedule list")?;
-    ensure!(listed.matches("warning: q/").count() == 2, "{listed}");
+    let mut definitions = admin.get("/definitions")?;
+    definitions["schedules"][0]["settings"] = step.clone();
+    for (request, body) in [
+        ("PUT /tenants/000000000000/schedules/q/s", &step),
+        ("PATCH /schedules/000000000000/q/s", &step),
+        ("POST /definitions", &definitions),
+    ] {
+        let (status, error) = admin.try_call(request, body)?;
+        ensure!(status == 400, "{request}: {status} {error}");
+        ensure!(error.to_string().contains(spelling), "{request}: {error}");
+    }
+
+    let stored = queue.get("/schedules/q")?["schedules"].take();
+    ensure!(stored[0]["cron"] == "@daily", "{stored}");
+    ensure!(stored[1].is_null(), "{stored}");
     Ok(())
 }
 
 #[test]
-fn a_declared_schedule_gets_its_warning_from_validate_and_in_the_log() -> Result<()> {
+fn a_server_does_not_start_with_a_new_declared_schedule_that_would_mislead() -> Result<()> {
     let folder = Scratch::new("job-rules")?;
     let path = folder.path().join("holdfast.toml");
     fs::write(
@@ -106,15 +105,24 @@ fn a_declared_schedule_gets_its_warning_from_validate_and_in_the_log() -> Result
         "[[schedule]]\nname = 's'\nqueue = 'q'\ncron = '*/120 * * * *'",
     )?;
     let path = path.to_string_lossy();
+    let spelling = "`0 */2 * * *`";
 
-    let server = Server::start(Launch::dev().variable("HOLDFAST_CONFIG", &path))?;
-    wait_for("the warning", LIMIT, || {
-        Ok(server.logged("`0 */2 * * *`").then_some(()))
-    })?;
+    let mut server = Server::start_unready(Launch::dev().variable("HOLDFAST_CONFIG", &path))?;
+    ensure!(!server.wait_for_exit()?.success());
+    ensure!(server.logged(spelling), "{}", server.log_tail());
 
-    let printed = Shell::of(&server).done(&["config", "validate", "--dev", "--config", &path])?;
-    ensure!(printed.contains("warning: the schedule \"s\""), "{printed}");
-    ensure!(printed.contains("`0 */2 * * *`"), "{printed}");
+    let new = folder.path().join("data");
+    let validate = [
+        "config",
+        "validate",
+        "--dev",
+        "--config",
+        &path,
+        "--data-dir",
+        &new.to_string_lossy(),
+    ];
+    let printed = Shell::of(&server).exits(&validate, 2)?;
+    ensure!(printed.contains(spelling), "{printed}");
     Ok(())
 }
 
