@@ -121,6 +121,10 @@ impl Shell {
             .args(arguments.words());
         // Clearing huge pages takes a third of the CPU time of a short command.
         command.env("MIMALLOC_ALLOW_THP", "0");
+        // The tests' Redis servers do not sync, so a restore into them must accept that.
+        if arguments.words().contains(&"--redis") {
+            command.env("HOLDFAST_FSYNC", "off");
+        }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }

@@ -11,7 +11,7 @@ use crate::raw_options::RawOptions;
 use crate::redis_url::{PasswordFile, RedisUrl};
 use crate::secret;
 use crate::sources::{Environment, ReadFile};
-use crate::table::{DATA_DIR, DEV, FSYNC, redis as table, secrets::SEAL_KEY};
+use crate::table::{DATA_DIR, DEV, redis as table, secrets::SEAL_KEY};
 
 const PREFIX_BYTES_MAX: usize = 64;
 
@@ -113,11 +113,6 @@ pub(crate) fn check(
     let (leader_ttl, leader_interval) = lease_times(raw)?;
     if raw.given(&SEAL_KEY).is_none() && !raw.is_set(&DEV) {
         warnings.push("the secrets of access keys are stored unencrypted in Redis: set auth.seal_key, the same on every instance".to_owned());
-    }
-    if raw.given(&FSYNC).is_some() {
-        warnings.push(
-            "store.fsync has no effect: appendfsync in Redis decides when changes reach a disk".to_owned(),
-        );
     }
 
     let url = url(raw, environment, read_file)?;

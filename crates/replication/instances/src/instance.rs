@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use broker::{Broker, BrokerOptions, Clock};
 use bytes::Bytes;
 use journal_redis::{
-    AcceptError, Connector, Options, Problem, RedisLog, Registration, SalvagedState, Status,
+    AcceptError, Connector, Mode, Options, Problem, RedisLog, Registration, SalvagedState, Status,
 };
 use link::Security;
 use tokio::runtime::Handle;
@@ -454,5 +454,18 @@ impl Instance {
         let placement = self.0.broker.get().map(Broker::placement).unwrap_or_default();
         let used: Vec<_> = placement.partitions.values().map(|entry| entry.tag).collect();
         self.0.settings.connector.new_tags(&used, count)
+    }
+
+    /// Returns the error message for the first shard of these tags on which a new log would not meet `store.fsync`.
+    /// Blocks.
+    pub fn find_weak_shard(&self, tags: &[u32]) -> Result<Option<String>, String> {
+        if self.0.options.mode != Mode::Durable {
+            return Ok(None);
+        }
+
+        let connector = &self.0.settings.connector;
+        connector
+            .find_weak_shard(tags, self.0.options.replicas)
+            .map_err(|error| error.to_string())
     }
 }

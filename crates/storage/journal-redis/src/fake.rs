@@ -14,6 +14,7 @@ use crate::contract::store::{
     Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
 };
 use crate::format::key::Key;
+use crate::format::marks::Marks;
 use crate::format::record::{End, TRAILER_BYTES};
 use crate::format::term_starts::TermStarts;
 use crate::server::redis_server::Server;
@@ -290,12 +291,24 @@ impl Store for FakeRedis {
                 manifest: Vec::new(),
                 replicas: 0,
                 starts: TermStarts::default(),
+                marks: Marks::default(),
             });
             if head.identity.log == identity.log {
                 head.floor = head.floor.max(floor);
             }
             Ok(())
         })
+    }
+
+    /// Raises the marks without consulting the network hook, because no write of the log depends on the outcome.
+    fn mark(&mut self, log: u128, marks: Marks) -> Result<(), StoreError> {
+        let mut servers = self.servers();
+        if let Some(head) = &mut servers.primary.head
+            && head.identity.log == log
+        {
+            head.marks = head.marks.merged(marks);
+        }
+        Ok(())
     }
 
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {

@@ -31,7 +31,7 @@ mod topology;
 
 pub use client::archive::Archive;
 pub use client::connector::Connector;
-pub use contract::options::{Machine, NoPeers, Options, OsMachine, Peers, Replicas};
+pub use contract::options::{Machine, Mode, NoPeers, Options, OsMachine, Peers, Replicas};
 pub use contract::registry::Registration;
 pub use contract::store::{
     Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, Sibling, Store, StoreError,
@@ -42,6 +42,7 @@ pub use driver::redis_journal::RedisJournal;
 pub use format::excerpt::Excerpt;
 pub use format::key::Key;
 pub use format::marker::Marker;
+pub use format::marks::{Marks, Purpose, Safeguard};
 pub use format::record::End;
 pub use format::term_starts::TermStarts;
 pub use format::voucher::Vouchers;

@@ -183,8 +183,11 @@ fn stop(server: &mut Server) -> Result<()> {
     Ok(())
 }
 
+/// Returns a start that accepts any persistence of Redis, which each section chooses.
 fn over(redis: &Redis, launch: Launch) -> Launch {
-    launch.variable("HOLDFAST_REDIS_URL", &redis.url())
+    launch
+        .variable("HOLDFAST_REDIS_URL", &redis.url())
+        .variable("HOLDFAST_FSYNC", "off")
 }
 
 /// Ends one owner after another. Returns the longest gap that a client saw each time, in seconds and sorted.

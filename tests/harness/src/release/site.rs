@@ -165,6 +165,7 @@ impl Site {
         let variables = [
             ("HOLDFAST_REDIS_URL", url.as_str()),
             ("HOLDFAST_REDIS_READY", "owner"),
+            ("HOLDFAST_FSYNC", "off"),
             ("HOLDFAST_CLUSTER_LISTEN", INSTANCE_ADDRESS),
         ];
 

@@ -211,6 +211,10 @@ impl Launch {
         if self.with_seal_key && !self.arguments.iter().any(|argument| argument == "--dev") {
             command.env("HOLDFAST_SEAL_KEY", SEAL_KEY);
         }
+        // Most tests use a Redis that does not sync, because it is quicker and can be made to lose data.
+        if self.value_of("HOLDFAST_REDIS_URL").is_some() {
+            command.env("HOLDFAST_FSYNC", "off");
+        }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         Ok(match self.wrapper.split_first() {
             Some((program, arguments)) => wrapped(&command, program, arguments),

@@ -7,11 +7,11 @@ use std::time::Duration;
 use broker::{Broker, Clock};
 use certificates::{RenewableValue, Verify};
 use client::ClientTls;
-use config::{Options, PasswordFile, RedisOptions};
+use config::{Fsync, Options, PasswordFile, RedisOptions};
 use http::StatusCode;
 use instances::{Instance, PartitionStatus, Settings, Shard, Shards};
 use journal::Disk;
-use journal_redis::{Connector, Endpoint, Marker, Password, Problem, Replicas, Status, TLS_SETTINGS};
+use journal_redis::{Connector, Endpoint, Marker, Mode, Password, Problem, Replicas, Status, TLS_SETTINGS};
 use serde::Serialize;
 use serde_json::json;
 use telemetry::{Info, Metrics};
@@ -96,11 +96,8 @@ impl OverRedis {
             ttl: redis.leader_ttl,
             interval: redis.leader_interval,
             timeout: redis.timeout,
-            replicas: match redis.replicas {
-                Some(count) => Replicas::Exactly(count),
-                None if redis.requires_majority => Replicas::Majority,
-                None => Replicas::Auto,
-            },
+            replicas: redis_replicas(redis),
+            mode: redis_mode(options),
             segment_bytes: options.store.segment_bytes.min(usual.segment_bytes.into()) as u32,
             marker: marker
                 .map_err(|error| ServeError::Redis(error.to_string()))?
@@ -352,6 +349,24 @@ fn measure_partitions(partitions: &[PartitionStatus], metrics: &Metrics) {
     set(&metrics.partition_owned, |partition| partition.is_owned.into());
     set(&metrics.partition_held, |partition| partition.is_held.into());
     set(&metrics.partition_bytes, |partition| partition.redis_bytes);
+}
+
+/// Returns the conditions under which a server with these options joins a log in Redis.
+pub const fn redis_mode(options: &Options) -> Mode {
+    match options.store.fsync {
+        _ if options.auth.dev => Mode::Development,
+        Fsync::Always => Mode::Durable,
+        Fsync::Off => Mode::Production,
+    }
+}
+
+/// Returns the number of replicas that must confirm a write.
+pub const fn redis_replicas(redis: &RedisOptions) -> Replicas {
+    match redis.replicas {
+        Some(count) => Replicas::Exactly(count),
+        None if redis.requires_majority => Replicas::Majority,
+        None => Replicas::Auto,
+    }
 }
 
 /// Starts a [`Connector`] for the Redis that the options name.

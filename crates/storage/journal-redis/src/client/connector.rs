@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, Once};
 use tracing::info;
 
 use crate::client::redis::Redis;
-use crate::contract::store::{Connect, Sibling, Store, StoreError};
+use crate::client::safeguard::DurabilityCheck;
+use crate::contract::options::Replicas;
+use crate::contract::store::{Connect, Sibling, SiblingConnector, Store, StoreError};
 use crate::format::excerpt::Excerpt;
 use crate::format::key::Names;
 use crate::format::voucher::Vouchers;
@@ -87,6 +89,29 @@ impl Connector {
             tag.ok_or_else(|| "Redis serves too few unused hash slots: check it with CLUSTER INFO".to_owned())
         };
         (0..count).map(choose).collect()
+    }
+
+    /// Checks that new logs with these tags would meet `store.fsync = always`. Returns the error message for the first
+    /// shard that could lose acknowledged writes. This call blocks.
+    pub fn find_weak_shard(&self, tags: &[u32], replicas: Replicas) -> Result<Option<String>, StoreError> {
+        let mut checked = BTreeSet::new();
+        for (tag, address) in tags.iter().zip(self.shards_of(tags)?) {
+            if address.is_some_and(|address| !checked.insert(address)) {
+                continue;
+            }
+
+            let mut redis = self.for_tag(*tag).open_primary()?;
+            let server = redis.server()?;
+            let check = DurabilityCheck {
+                server: &server,
+                replicas,
+            };
+            let found = check.probe(&mut redis)?;
+            if let Some(message) = server.eviction_refusal().or_else(|| check.rejection(found, None)) {
+                return Ok(Some(message));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the address of each tag's primary, or `None` while the tag's slot is migrating or unassigned.
@@ -176,6 +201,20 @@ impl Connect for Connector {
             Some(failure) if newest.is_none() => Err(failure),
             Some(_) | None => Ok(newest),
         }
+    }
+
+    fn sibling_connectors(&self) -> Result<Vec<SiblingConnector>, StoreError> {
+        let with_connector = |sibling: Sibling| -> SiblingConnector {
+            let connector: Arc<dyn Connect> = self.for_tag(sibling.tag);
+            (sibling, connector)
+        };
+        Ok(self.scan()?.found.into_iter().map(with_connector).collect())
+    }
+
+    fn development_mark_command(&self) -> String {
+        let database = self.topology.dialer.endpoint.database;
+        let head = self.names(self.tag).key("head");
+        format!("-n {database} HSET '{head}' purpose development")
     }
 
     fn recall(&self, vouchers: &Vouchers) -> Result<(), StoreError> {

@@ -3,4 +3,5 @@
 pub(crate) mod archive;
 pub(crate) mod connector;
 pub(crate) mod redis;
+pub(crate) mod safeguard;
 pub(crate) mod siblings;

@@ -12,13 +12,14 @@ use crate::contract::store::{
     Append, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
 };
 use crate::format::key::{Key, Names};
+use crate::format::marks::Marks;
 use crate::format::record::End;
 use crate::format::term_starts::TermStarts;
 use crate::protocol::refusal::refusal;
 use crate::protocol::resp::{Command, Reply};
 use crate::protocol::scripts::{
-    APPEND, BEGIN_SEGMENT, CHECK_PIECES, DEMAND, ERASE, LABEL, LOOK, PUBLISH, PUT, REGISTER, RELEASE, REMOVE,
-    RENEW, TAKE, TRUNCATE,
+    APPEND, BEGIN_SEGMENT, CHECK_PIECES, DEMAND, ERASE, LABEL, LOOK, MARK, PUBLISH, PUT, REGISTER, RELEASE,
+    REMOVE, RENEW, TAKE, TRUNCATE,
 };
 use crate::protocol::survey::Survey;
 use crate::server::caveat::Caveat;
@@ -250,6 +251,11 @@ impl Store for Redis {
         .map(drop)
     }
 
+    fn mark(&mut self, log: u128, marks: Marks) -> Result<(), StoreError> {
+        let mark = self.script(MARK, &[]).text(format!("{log:032x}"));
+        self.call(mark.texts(marks.words())).map(drop)
+    }
+
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
         // Check with Sentinel first: the lease may be free only because its holder has moved to a new primary, and
         // writes to the old primary would be lost.
@@ -445,7 +451,7 @@ fn wait(replicas: u32, within: Duration) -> Command {
 
 fn parse_head(parts: Vec<Reply>) -> Option<Head> {
     let [fields, secret, lease, manifest, length, trailer]: [Reply; 6] = parts.try_into().ok()?;
-    let fields: [String; 12] = fields.into_texts().try_into().ok()?;
+    let fields: [String; 14] = fields.into_texts().try_into().ok()?;
     let [
         format,
         log,
@@ -459,6 +465,8 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
         last,
         replicas,
         starts,
+        purpose,
+        safeguard,
     ] = fields;
     if format != FORMAT {
         return None;
@@ -499,5 +507,6 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
         manifest: manifest.into_bytes(),
         replicas: replicas.parse().unwrap_or(0),
         starts: TermStarts::parse(&starts),
+        marks: Marks::parse(&purpose, &safeguard),
     })
 }

@@ -12,6 +12,7 @@ use types::{LogIndex, PartitionId};
 use crate::contract::registry::Registration;
 use crate::contract::store::{Connect, Identity};
 use crate::format::marker::Marker;
+use crate::format::marks::Purpose;
 use crate::format::voucher::Vouchers;
 
 /// The settings of one instance.
@@ -43,6 +44,8 @@ pub struct Options {
     pub timeout: Duration,
     /// Policy for the number of replicas that must acknowledge an entry.
     pub replicas: Replicas,
+    /// The instance's conditions for joining a log.
+    pub mode: Mode,
     /// Target size of a segment. Segments are smaller if Redis has little memory.
     pub segment_bytes: u32,
     /// Number of bytes at the end of the log that are kept in memory.
@@ -72,11 +75,33 @@ impl Options {
             interval: Duration::from_millis(800),
             timeout: Duration::from_secs(5),
             replicas: Replicas::Auto,
+            mode: Mode::Production,
             segment_bytes: 4 << 20,
             tail_bytes: 64 << 20,
             spill_bytes_max: 1 << 30,
             disk: None,
             marker: None,
+        }
+    }
+}
+
+/// An instance's conditions for joining a log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// `--dev`: any Redis will do, but no log that may be production's.
+    Development,
+    /// Production with `store.fsync = off`: any Redis will do, but no log that development instances are using.
+    Production,
+    /// Like [`Mode::Production`], and Redis must sync each write or have a replica that confirms writes.
+    Durable,
+}
+
+impl Mode {
+    /// Returns the purpose with which an instance in this mode marks a log.
+    pub const fn purpose(self) -> Purpose {
+        match self {
+            Self::Development => Purpose::Development,
+            Self::Production | Self::Durable => Purpose::Production,
         }
     }
 }

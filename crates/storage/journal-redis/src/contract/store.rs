@@ -3,6 +3,7 @@
 
 use std::fmt::{self, Debug};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use journal::LogLocation;
@@ -11,6 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::format::excerpt::Excerpt;
 use crate::format::key::Key;
+use crate::format::marks::Marks;
 use crate::format::record::End;
 use crate::format::term_starts::TermStarts;
 use crate::format::voucher::Vouchers;
@@ -21,6 +23,9 @@ pub(crate) const REPLICA_WAIT: Duration = Duration::from_secs(1);
 /// Placeholder instance id that a backup restore uses while it holds the lease.
 pub(crate) const NO_INSTANCE: u64 = 0;
 
+/// The log of another partition, with the factory for connections to that log.
+pub(crate) type SiblingConnector = (Sibling, Arc<dyn Connect>);
+
 /// A factory for connections to a log's primary, which also reads data about the log from other shards.
 pub trait Connect: Debug + Send + Sync {
     /// Opens a connection to the log's primary.
@@ -30,6 +35,16 @@ pub trait Connect: Debug + Send + Sync {
     /// every shard responded and no shard has such a log.
     fn newest_sibling(&self) -> Result<Option<Sibling>, StoreError> {
         Ok(None)
+    }
+
+    /// Returns the logs of the partitions other than the first, in all reachable shards.
+    fn sibling_connectors(&self) -> Result<Vec<SiblingConnector>, StoreError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the arguments of `redis-cli` with which an operator marks the log for development.
+    fn development_mark_command(&self) -> String {
+        String::new()
     }
 
     /// Reads the vouchers (each log's acknowledged position) that reachable shards have archived, and merges them into
@@ -61,6 +76,8 @@ pub trait Store: Debug + Send {
     /// Raises [`Head::floor`], the last entry that an instance must have in order to take over, to `floor`. Creates the
     /// head (the log's metadata) if it is missing. `segment` is the newest segment that the caller knows.
     fn demand(&mut self, identity: &Identity, segment: u32, floor: LogIndex) -> Result<(), StoreError>;
+    /// Raises [`Head::marks`] to `marks`, without a fence. Does nothing unless the head belongs to `log`.
+    fn mark(&mut self, log: u128, marks: Marks) -> Result<(), StoreError>;
     /// Takes the lease and begins a term. Fails if the head's `fence`, `beat` or `floor` has changed since `seen` was
     /// read, or if another program holds the lease.
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError>;
@@ -271,4 +288,6 @@ pub struct Head {
     pub replicas: u32,
     /// The start positions of the most recent terms.
     pub starts: TermStarts,
+    /// The marks that decide which instances may join the log.
+    pub marks: Marks,
 }

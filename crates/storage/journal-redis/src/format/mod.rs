@@ -5,6 +5,7 @@ pub(crate) mod excerpt;
 pub(crate) mod key;
 pub(crate) mod manifest;
 pub(crate) mod marker;
+pub(crate) mod marks;
 pub(crate) mod record;
 pub(crate) mod ring;
 pub(crate) mod tail;

@@ -21,6 +21,7 @@ use crate::format::marker::Marker;
 use crate::format::tail::LogComparison;
 use crate::format::term_starts::TermStarts;
 use crate::format::voucher::Reach;
+use crate::lease::admission::Admission;
 use crate::lease::repair_state::{Fork, Rescue};
 use crate::log::garbage::Garbage;
 use crate::log::reader::{LoadedState, read_next};
@@ -38,6 +39,8 @@ const INSPECT_EVERY: Duration = Duration::from_secs(1);
 /// Server inspection interval for a follower whose log is not growing, in partitions other than the first. An instance
 /// may follow many such logs.
 const INSPECT_IDLE_EVERY: Duration = Duration::from_secs(5);
+/// Interval at which an instance that may not join the log repeats its checks.
+const ADMISSION_RETRY: Duration = Duration::from_millis(500);
 /// Delay before an instance that finds no log creates a new log.
 const CREATE_AFTER: Duration = Duration::from_millis(300);
 /// Limit on the total size of the records queued for the owner's thread. At this limit, a follower pauses reading the
@@ -56,6 +59,8 @@ pub(crate) enum Stop {
     Store(StoreError),
     /// The instance may not begin a term for now. The text gives the reason.
     Blocked(String),
+    /// The instance may not join the log. The text gives the reason and the fix.
+    Rejected(String),
     /// The primary may have been replaced, so the instance must not serve from that primary.
     Unconfirmed(String),
     /// Redis lacks data that this instance cannot rewrite. Another instance may still be able to.
@@ -87,6 +92,7 @@ pub(crate) struct Session {
     pub(crate) writer: Writer,
     pub(crate) garbage: Garbage,
     registry: Registry,
+    pub(super) admission: Admission,
     pub(crate) rescue: Rescue,
     pub(crate) fork: Fork,
     /// The start positions of recent terms, as this instance recorded them in its last term.
@@ -131,6 +137,7 @@ impl Session {
             role: Role::Follower,
             garbage: Garbage::default(),
             registry: Registry::default(),
+            admission: Admission::default(),
             rescue: Rescue::default(),
             fork: Fork::Unknown,
             starts: TermStarts::default(),
@@ -191,6 +198,7 @@ impl Session {
 
         if self.is_inspection_due() {
             self.inspect(store)?;
+            self.review_admission(store)?;
         }
 
         match self.role {
@@ -257,6 +265,10 @@ impl Session {
                 self.report(Some(Problem::Waiting(text)));
             }
             Stop::Blocked(text) => self.report(Some(Problem::Waiting(text))),
+            Stop::Rejected(text) => {
+                self.report(Some(Problem::Waiting(text)));
+                pause = ADMISSION_RETRY;
+            }
             Stop::Lost(text) => {
                 let since = *self.lost_since.insert(lost_since.unwrap_or(now));
                 if now - since >= 2 * self.shared.options.ttl {
@@ -359,6 +371,8 @@ impl Session {
 
     /// Rejects a server on which an owner could not keep its durability promise.
     fn check_server(&self) -> Result<(), Stop> {
+        self.check_still_durable()?;
+
         let state = self.shared.lock();
         let Some(server) = &state.status.server else {
             return Ok(());
@@ -582,6 +596,8 @@ impl Session {
             return Ok(None);
         };
 
+        // This check precedes the report of a loss, which a development instance would accept by itself.
+        self.keep_out_of_production(store, &head)?;
         if let Some(known) = self.marker().filter(|known| known.log != head.identity.log) {
             return Err(Stop::Lost(format!(
                 "Redis has the log {:032x}, but this instance knows the log {:032x}, up to entry {}. Check redis.url and \
@@ -594,6 +610,7 @@ impl Session {
             )));
         }
 
+        self.admit(store, &head)?;
         self.join(store, &head)?;
         self.note_acknowledgements(&head);
 
@@ -711,10 +728,13 @@ impl Session {
             .as_ref()
             .map_or_else(fresh, |(identity, _)| identity.clone());
 
+        let marks = self.admit_creation(identity.log, known.is_some())?;
+
         // The segments may still exist even though the head is gone.
         let stored = store.keys()?.into_iter().filter_map(Key::segment).max();
         let segment = stored.unwrap_or(self.shared.lock().tail.cursor().end.place.segment);
         store.demand(&identity, segment, known.map_or(LogIndex(0), |known| known.index))?;
+        store.mark(identity.log, marks)?;
         self.demanded = None;
         Ok(Duration::ZERO)
     }

@@ -24,7 +24,7 @@ if term ~= ARGV[1] then return redis.error_reply('FENCED term') end",
 /// declared the wrong last segment, the script returns just the correct segment number for a retry.
 pub(crate) const LOOK: &str = "#!lua flags=no-writes
 local head = redis.call('HMGET', KEYS[1], 'format', 'log', 'term', 'instance', 'holder', 'address', 'since', 'beat', 'floor', 'last',
-  'replicas', 'starts')
+  'replicas', 'starts', 'purpose', 'safeguard')
 if not head[1] then return {} end
 if head[10] ~= ARGV[1] then return {head[10]} end
 return {head, redis.call('HGET', KEYS[1], 'link_secret'), redis.call('GET', KEYS[2]), redis.call('GET', KEYS[3]),
@@ -38,6 +38,14 @@ pub(crate) const DEMAND: &str = writing!(
 end
 local log, floor = unpack(redis.call('HMGET', KEYS[1], 'log', 'floor'))
 if log == ARGV[1] and tonumber(floor) < tonumber(ARGV[4]) then redis.call('HSET', KEYS[1], 'floor', ARGV[4]) end"
+);
+
+/// The script that raises the marks of a log, and never lowers one.
+pub(crate) const MARK: &str = writing!(
+    "local log, purpose, safeguard = unpack(redis.call('HMGET', KEYS[1], 'log', 'purpose', 'safeguard'))
+if log ~= ARGV[1] then return end
+if ARGV[2] == 'production' or (ARGV[2] ~= '' and not purpose) then redis.call('HSET', KEYS[1], 'purpose', ARGV[2]) end
+if ARGV[3] == 'replica' or (ARGV[3] ~= '' and not safeguard) then redis.call('HSET', KEYS[1], 'safeguard', ARGV[3]) end"
 );
 
 pub(crate) const TAKE: &str = fenced!(

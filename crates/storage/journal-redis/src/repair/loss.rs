@@ -106,6 +106,7 @@ impl Session {
     ) -> Result<(), AcceptError> {
         let head = self.read_head(store)?.ok_or(AcceptError::NoState)?;
         if self.marker().is_some_and(|known| known.log != head.identity.log) {
+            self.admit(store, &head)?;
             self.step_down();
             self.load(store, &head)?;
             self.adopt(&head);
@@ -170,7 +171,9 @@ impl From<Stop> for AcceptError {
     fn from(stop: Stop) -> Self {
         Self::Store(match stop {
             Stop::Store(error) => error,
-            Stop::Blocked(text) | Stop::Unconfirmed(text) | Stop::Lost(text) => StoreError::Unavailable(text),
+            Stop::Blocked(text) | Stop::Rejected(text) | Stop::Unconfirmed(text) | Stop::Lost(text) => {
+                StoreError::Unavailable(text)
+            }
         })
     }
 }

@@ -14,6 +14,7 @@ use crate::client::connector::Connector;
 use crate::contract::options::{Machine, OsMachine, fresh_identity};
 use crate::contract::store::{Connect, Fence, Head, Holder, Identity, NO_INSTANCE, Store, StoreError};
 use crate::format::key::Key;
+use crate::format::marks::{Marks, Purpose};
 use crate::format::record::Cursor;
 use crate::log::snapshot::{Upload, read_whole};
 
@@ -65,6 +66,7 @@ impl RestoredPartition {
 #[derive(Debug)]
 pub struct Restore {
     store: Box<dyn Store>,
+    log: u128,
     fence: Fence,
     index: LogIndex,
     /// The segment that is being filled.
@@ -197,11 +199,22 @@ impl Restore {
         // Segment 1 stays empty, so the log appears empty until the restore finishes.
         Ok(Some(Self {
             store,
+            log: head.identity.log,
             fence,
             index,
             number: 2,
             segment: Vec::new(),
         }))
+    }
+
+    /// Records the kind of instances that the log is restored for. Development instances join only a log that is marked
+    /// for them.
+    pub fn mark(&mut self, purpose: Purpose) -> Result<(), StoreError> {
+        let marks = Marks {
+            purpose: Some(purpose),
+            safeguard: None,
+        };
+        self.store.mark(self.log, marks)
     }
 
     /// Stores one message's content, and returns its position in the log.

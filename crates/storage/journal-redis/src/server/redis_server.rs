@@ -142,6 +142,14 @@ impl Server {
         self.caveats.contains(&caveat)
     }
 
+    /// Returns the start of a `redis-cli` command for the server.
+    pub(crate) fn redis_cli(&self) -> String {
+        match self.address.rsplit_once(':') {
+            Some((host, port)) => format!("redis-cli -h {} -p {port}", host.trim_matches(['[', ']'])),
+            None => "redis-cli".to_owned(),
+        }
+    }
+
     pub(crate) fn note(&mut self, caveat: Caveat, applies: bool) {
         self.caveats.extend(applies.then_some(caveat));
     }
@@ -275,7 +283,9 @@ impl Server {
             ""
         };
         Some(format!(
-            "Redis has maxmemory-policy {policy}, which can evict messages: set it to noeviction or to a volatile policy{or}"
+            "Redis has maxmemory-policy {policy}, which can evict messages: set it to noeviction or to a volatile policy, \
+             as with `{} CONFIG SET maxmemory-policy noeviction`{or}",
+            self.redis_cli()
         ))
     }
 }

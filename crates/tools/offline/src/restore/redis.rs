@@ -7,7 +7,7 @@ use backup::StoredBackup;
 use broker::{IncompleteState, StateInspection};
 use cli::Progress;
 use config::Flags;
-use journal_redis::{Connector, Restore, RestoredPartition};
+use journal_redis::{Connector, Mode, Replicas, Restore, RestoredPartition};
 use queue_core::PayloadId;
 
 use crate::backups::states::{Contents, Parts, pack_bytes};
@@ -17,6 +17,15 @@ use crate::restore::notices::Notices;
 /// Maximum number of partitions, besides the first, that are written in one pass over the backup's pack files. Each
 /// partition needs a connection and memory for one log segment.
 const OTHERS_AT_ONCE: usize = 64;
+
+/// The Redis to restore into, with the settings of the servers that will use the restored log.
+struct Destination {
+    connector: Arc<Connector>,
+    /// The amount of memory that a server would keep free in Redis.
+    reserve_bytes: Option<u64>,
+    mode: Mode,
+    replicas: Replicas,
+}
 
 /// The states to restore, and the Redis partitions to write them to.
 struct Plan<'a> {
@@ -41,14 +50,15 @@ pub(crate) fn restored(
     notices: &mut Notices,
     is_silent: bool,
 ) -> Result<Vec<StateInspection>, Failure> {
-    let (connector, reserve) = connector(url)?;
+    let destination = destination(url)?;
+    let connector = &destination.connector;
     let parts = Parts::read(stored, failed)?;
-    Restore::undo_interrupted(&connector).map_err(failed)?;
+    Restore::undo_interrupted(connector).map_err(failed)?;
     let Plan {
         others,
         states,
         contents,
-    } = plan(stored, parts, &connector, reserve, partitions, notices)?;
+    } = plan(stored, parts, &destination, partitions, notices)?;
 
     let passes = others.len().div_ceil(OTHERS_AT_ONCE).max(1);
     let progress =
@@ -57,18 +67,16 @@ pub(crate) fn restored(
     let mut found = Vec::new();
 
     let (state, bytes) = states.next().expect("there is always a first partition");
-    let begun = Restore::begin(&connector, &others, state.index(), bytes).map_err(failed)?;
-    let log = begun.ok_or_else(conflict)?;
-    let mut first = Target { state, log };
+    let begun = Restore::begin(connector, &others, state.index(), bytes).map_err(failed)?;
+    let mut first = Target::new(state, begun, destination.mode)?;
 
     let mut waiting = others.into_iter().zip(states);
     let place = stored.path().display().to_string();
     for _ in 0..passes {
         let mut targets = Vec::new();
         for (other, (state, bytes)) in waiting.by_ref().take(OTHERS_AT_ONCE) {
-            let begun = Restore::begin_other(&connector, other, state.index(), bytes).map_err(failed)?;
-            let log = begun.ok_or_else(conflict)?;
-            targets.push(Target { state, log });
+            let begun = Restore::begin_other(connector, other, state.index(), bytes).map_err(failed)?;
+            targets.push(Target::new(state, begun, destination.mode)?);
         }
 
         contents.read(&|bytes| progress.add(bytes), &mut |id, bytes| {
@@ -93,26 +101,26 @@ pub(crate) fn check(
     partitions: usize,
     notices: &mut Notices,
 ) -> Result<(), Failure> {
-    let (connector, reserve) = connector(url)?;
+    let destination = destination(url)?;
     let parts = Parts::read(stored, failed)?;
-    plan(stored, parts, &connector, reserve, partitions, notices).map(drop)
+    plan(stored, parts, &destination, partitions, notices).map(drop)
 }
 
-/// Assigns each account to a partition, and checks that Redis can hold the partitions.
+/// Assigns each account to a partition, and checks that Redis can hold and keep the partitions.
 fn plan<'a>(
     stored: &'a StoredBackup,
     parts: Parts,
-    connector: &Arc<Connector>,
-    reserve_bytes: Option<u64>,
+    destination: &Destination,
     partitions: usize,
     notices: &mut Notices,
 ) -> Result<Plan<'a>, Failure> {
+    let connector = &destination.connector;
     let others = RestoredPartition::choose(connector, partitions - 1).map_err(failed)?;
     let layout: Vec<_> = others.iter().map(|other| (other.tag, other.log)).collect();
     let tags: Vec<_> = std::iter::once(0)
         .chain(others.iter().map(|other| other.tag))
         .collect();
-    let sites = server::sites_for_restore(connector, &tags, reserve_bytes).map_err(failed)?;
+    let sites = server::sites_for_restore(connector, &tags, destination.reserve_bytes).map_err(failed)?;
 
     let (mut states, contents) = parts.arrange(stored, &layout, Some(sites)).map_err(failed)?;
     notices.dropped = contents.drop_lost(&mut states)?;
@@ -133,21 +141,37 @@ fn plan<'a>(
     let states: Vec<_> = states.into_iter().map(with_bytes).collect();
 
     let logs: Vec<_> = tags
-        .into_iter()
+        .iter()
+        .copied()
         .zip(states.iter().map(|(_, bytes)| *bytes))
         .collect();
-    if Restore::check(connector, &logs).map_err(failed)? {
-        Ok(Plan {
-            others,
-            states,
-            contents,
-        })
-    } else {
-        Err(conflict())
+    if !Restore::check(connector, &logs).map_err(failed)? {
+        return Err(conflict());
     }
+
+    if destination.mode == Mode::Durable
+        && let Some(cause) = connector
+            .find_weak_shard(&tags, destination.replicas)
+            .map_err(failed)?
+    {
+        return Err(failed(cause));
+    }
+
+    Ok(Plan {
+        others,
+        states,
+        contents,
+    })
 }
 
 impl Target {
+    /// Marks a begun log for production or development. `begun` is `None` if Redis already has a log.
+    fn new(state: IncompleteState, begun: Option<Restore>, mode: Mode) -> Result<Self, Failure> {
+        let mut log = begun.ok_or_else(conflict)?;
+        log.mark(mode.purpose()).map_err(failed)?;
+        Ok(Self { state, log })
+    }
+
     /// Writes a message's content to the partition's log, if the partition's state refers to that content.
     fn content(&mut self, id: PayloadId, content: &[u8]) -> Result<(), Failure> {
         let slots = self
@@ -173,16 +197,22 @@ impl Target {
     }
 }
 
-/// Returns the Redis connector, and the amount of memory that a server would keep free in Redis.
-fn connector(url: &str) -> Result<(Arc<Connector>, Option<u64>), Failure> {
+/// Reads the settings that a server would have with the Redis at `url`.
+fn destination(url: &str) -> Result<Destination, Failure> {
     let mut flags = Flags::default();
     flags.set("store", "redis");
     if !url.is_empty() {
         flags.set("redis", url);
     }
     let options = server::load_options(&flags).map_err(failed)?;
-    let connector = server::connector(&options.redis.expect("the store is Redis")).map_err(failed)?;
-    Ok((connector, options.store.reserve_bytes))
+    let redis = options.redis.as_ref().expect("the store is Redis");
+
+    Ok(Destination {
+        connector: server::connector(redis).map_err(failed)?,
+        reserve_bytes: options.store.reserve_bytes,
+        mode: server::redis_mode(&options),
+        replicas: server::redis_replicas(redis),
+    })
 }
 
 fn conflict() -> Failure {

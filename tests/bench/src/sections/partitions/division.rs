@@ -170,7 +170,10 @@ pub(crate) fn previous_version(bench: &Bench, report: &mut Report) -> Result<()>
         let measure = |program: &Path| -> Result<f64> {
             let redis = is_over_redis.then(|| Redis::start(EVERY_SECOND)).transpose()?;
             let launch = match &redis {
-                Some(redis) => bench.signed().variable("HOLDFAST_REDIS_URL", &redis.url()),
+                Some(redis) => bench
+                    .signed()
+                    .variable("HOLDFAST_REDIS_URL", &redis.url())
+                    .variable("HOLDFAST_FSYNC", "off"),
                 None => bench.signed().in_memory(),
             };
             let scenario = Scenario::Send {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 pub(crate) use admin_model::deployment::partitions::AddPartitions;
 use admin_model::deployment::partitions::PartitionList;
 use broker::{Broker, BrokerError};
+use instances::Instance;
 use queue_core::{PARTITIONS_MAX, PlacementChange};
 use tokio::task::spawn_blocking;
 use types::PartitionId;
@@ -14,7 +15,7 @@ use crate::accounts::account::AccountStore;
 use crate::accounts::placement::Placements;
 use crate::deployment::partition_list::partition_list;
 use crate::parts::pause;
-use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::routing::endpoint::{AdminAnswer, AdminError, Call, Endpoint, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::deployment::Deployment;
@@ -50,11 +51,7 @@ impl Endpoint for AddPartitions {
             return Err(invalid(REFUSED, cause, r#"send {"count": 1}"#));
         }
 
-        let tags = spawn_blocking(move || instance.new_tags(count)).await;
-        let tags = tags.unwrap_or_else(|panic| Err(panic.to_string()));
-        let tags =
-            tags.map_err(|cause| unavailable(REFUSED, cause, "check Redis: holdfast redis status", true))?;
-
+        let tags = choose_tags(instance, count).await?;
         let change = PlacementChange::AddPartitions {
             known: known as u32,
             tags,
@@ -103,6 +100,32 @@ impl Endpoint for AddPartitions {
         partition_list(placements, account_store, deployment, context, None)
             .await
             .map_err(|refusal| unfinished(refusal.cause()))
+    }
+}
+
+/// Returns the hash tags for `count` new partitions. Fails if one of their shards could lose acknowledged messages.
+async fn choose_tags(instance: Instance, count: usize) -> Result<Vec<u32>, AdminAnswer> {
+    let choose = move || -> Result<_, String> {
+        let tags = instance.new_tags(count)?;
+        let weakness = instance.find_weak_shard(&tags)?;
+        Ok((tags, weakness))
+    };
+
+    let chosen = spawn_blocking(choose).await;
+    match chosen.unwrap_or_else(|panic| Err(panic.to_string())) {
+        Ok((tags, None)) => Ok(tags),
+        Ok((_, Some(cause))) => Err(conflict(
+            "precondition",
+            REFUSED.to_owned(),
+            cause,
+            "fix that shard, and add the partitions again",
+        )),
+        Err(cause) => Err(unavailable(
+            REFUSED,
+            cause,
+            "check Redis: holdfast redis status",
+            true,
+        )),
     }
 }
 

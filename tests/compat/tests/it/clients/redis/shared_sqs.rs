@@ -5,12 +5,13 @@ use harness::{Flavor, Port, Redis, Scratch, run_script};
 
 /// Runs one function of the script.
 fn run(function: &str, password: Option<&str>) -> Result<()> {
-    let redis = Redis::start(
-        &password
+    let mut arguments = vec!["--appendonly", "yes", "--appendfsync", "always"];
+    arguments.extend(
+        password
             .into_iter()
-            .flat_map(|password| ["--requirepass", password])
-            .collect::<Vec<_>>(),
-    )?;
+            .flat_map(|password| ["--requirepass", password]),
+    );
+    let redis = Redis::start(&arguments)?;
     let ports = [
         Port::reserve()?,
         Port::reserve()?,

@@ -6,7 +6,8 @@ use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, QUEUE, patiently};
 use harness::topic::{create_topic, numbers};
 use harness::{
-    ACCOUNT, Flavor, Launch, Redis, Scratch, Server, Signer, TOKEN, eventually, in_parallel, list, wait_for,
+    ACCOUNT, Flavor, Launch, Redis, Scratch, Server, Shell, Signer, TOKEN, eventually, in_parallel, list,
+    wait_for,
 };
 use serde_json::{Value, json};
 
@@ -225,16 +226,13 @@ fn topics_work_through_any_instance_and_shared_contents_are_restored_into_redis(
     subscribe_then_publish(&instances, 12)?;
     create_topic(&instances[1], 3)?.call("Publish&Message=7")?;
     back_up(&instances[2].control_url(), backups.path())?;
-    let (output, errors, code) = run_with(
-        None,
-        &[
-            "restore",
-            &backups.path().display().to_string(),
-            "--redis",
-            &empty.url(),
-        ],
-    )?;
-    ensure!(code == 0, "{output}{errors}");
+    let from = backups.path().display().to_string();
+    Shell::of(&instances[0]).variable("HOLDFAST_DEV", "true").done(&[
+        "restore",
+        &from,
+        "--redis",
+        &empty.url(),
+    ])?;
     let restored = start(&empty)?;
     for queue in ["q0", "q1", "q2"] {
         ensure!(numbers(&restored, queue)? == [7].into());

@@ -1,5 +1,6 @@
 //! Holdfast over real Redis and Valkey servers.
 
+mod admission;
 mod failover;
 mod fleet;
 mod guide;

@@ -13,8 +13,8 @@ use journal::{Journal, JournalError, LogLocation, Replay};
 use journal_redis::StoreError::{Fenced, Length};
 use journal_redis::fake::FakeRedis;
 use journal_redis::{
-    Append, Connect, Connector, Endpoint, Fence, Head, Holder, Identity, Key, Links, Options, OsMachine,
-    RedisLog, Store, StoreError,
+    Append, Connect, Connector, Endpoint, Fence, Head, Holder, Identity, Key, Links, Marks, Options,
+    OsMachine, Purpose, RedisLog, Safeguard, Store, StoreError,
 };
 use types::{LogIndex, Term};
 
@@ -152,7 +152,7 @@ fn the_scripts_and_the_fake_agree() -> Result<()> {
         let redis = Redis::start_as(*flavor, &[])?;
         let fake = FakeRedis::new(Arc::new(OsMachine));
         let mut pair = Pair([connector(redis.address(), "ssq")?.connect()?, fake.connect()?]);
-        for part in [first_term, appends, snapshots, second_term, registry] {
+        for part in [first_term, marks, appends, snapshots, second_term, registry] {
             part(&mut pair)?;
         }
         // A head that is created again continues in the segment that is still there.
@@ -192,6 +192,27 @@ fn check_fenced(pair: &mut Pair, fence: Fence, end: LogLocation) -> Result<()> {
     ensure!(pair.call(|store| store.put(fence, PIECES[0], b"late")) == Err(Fenced));
     ensure!(pair.call(|store| store.publish(fence, b"late", &[], end)) == Err(Fenced));
     ensure!(pair.call(|store| store.remove(fence, b"", &[Key::Segment(end.segment)])) == Err(Fenced));
+    Ok(())
+}
+
+fn marks(pair: &mut Pair) -> Result<()> {
+    let marks = |purpose, safeguard| Marks { purpose, safeguard };
+    let development = marks(Some(Purpose::Development), None);
+    let synced = marks(Some(Purpose::Production), Some(Safeguard::Sync));
+    let replicated = marks(Some(Purpose::Production), Some(Safeguard::Replica));
+
+    // The marks only rise, and only for the same log.
+    for (log, written, expected) in [
+        (2, replicated, Marks::default()),
+        (1, development, development),
+        (1, synced, synced),
+        (1, development, synced),
+        (1, replicated, replicated),
+        (1, synced, replicated),
+    ] {
+        pair.call(|store| store.mark(log, written))?;
+        ensure!(pair.head()?.marks == expected);
+    }
     Ok(())
 }
 

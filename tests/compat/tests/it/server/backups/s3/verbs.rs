@@ -81,7 +81,7 @@ fn partitions_in_redis_are_restored_from_s3_and_backed_up_to_it() -> Result<()> 
     site.json(CREATE)?;
     site.check(
         &format!("restore s3://backups/prod --redis {} --partitions 2", redis.url()),
-        &[],
+        &[("HOLDFAST_DEV", "true")],
         0,
         "3 messages",
     )?;
