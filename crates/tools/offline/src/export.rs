@@ -68,7 +68,7 @@ pub fn run_transfer(name: &str, matches: &ArgMatches) -> ExitCode {
 fn messages(
     asked: &SavedQueue<'_>,
     matches: &ArgMatches,
-) -> Result<impl ExactSizeIterator<Item = io::Result<Value>> + use<>, Failure> {
+) -> Result<(impl ExactSizeIterator<Item = io::Result<Value>> + use<>, u64), Failure> {
     let scope = Scope {
         account: asked.account,
         queue: Some(asked.name),
@@ -77,12 +77,12 @@ fn messages(
 
     let stored = chosen(asked.directory, matches, &[scope])?;
     let mut found = find(&stored, asked)?;
-    found.check(&stored, asked.drops_damaged, matches.get_flag("json"))?;
+    let dropped = found.check(&stored, asked.drops_damaged, matches.get_flag("json"))?;
     let spool = Spool::fill(&stored, &found, asked, matches.get_flag("json"))?;
 
     let name = found.key.name;
     let topics = TopicOptions::default();
-    Ok(found.messages.into_iter().map(move |message| {
+    let documents = found.messages.into_iter().map(move |message| {
         let recipient = Recipient {
             queue: &name,
             base: ENVELOPE_BASE,
@@ -93,7 +93,8 @@ fn messages(
             &message,
             &Content::decode(&shown).map_err(io::Error::other)?,
         ))
-    }))
+    });
+    Ok((documents, dropped))
 }
 
 /// Finds the queue in the given account. Without an account, exactly one account must have a queue with this name.
@@ -176,8 +177,9 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
 }
 
 impl FoundQueue<'_> {
-    /// Checks the bodies of the messages, and warns of damage that does not stop the export.
-    fn check(&mut self, stored: &StoredBackup, drops_damaged: bool, is_silent: bool) -> Result<(), Failure> {
+    /// Checks the bodies of the messages, and warns of damage that does not stop the export. Returns the number of
+    /// messages that are left out.
+    fn check(&mut self, stored: &StoredBackup, drops_damaged: bool, is_silent: bool) -> Result<u64, Failure> {
         let name = |message: &MessageView| name_of(message.payload, message.content_bytes);
         let needed = self.messages.iter().map(name).collect();
         let all = self.messages.len();
@@ -194,7 +196,7 @@ impl FoundQueue<'_> {
         for warning in dropped.warnings() {
             cli::complain(format_args!("warning: {warning}"));
         }
-        Ok(())
+        Ok(messages)
     }
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn handles(messages: &[SqsMessage]) -> impl Iterator<Item = &Member> 
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct SystemAttributes {
     pub(crate) approximate_receive_count: Member,
+    pub(crate) dead_letter_queue_source_arn: Member,
     pub(crate) message_group_id: Member,
     pub(crate) sequence_number: Member,
     #[serde(rename = "AWSTraceHeader")]

@@ -6,7 +6,8 @@ use admin_model::messages::{
     DeleteMessages, DisposalResult, ListSources, MessageFilter, MessageRelease, MessageSelection,
     MoveMessages, ReleaseMessage, SkipReason, SkippedMessage, Source, SourceList, SourcesQuery,
 };
-use admin_model::operations::OperationState;
+use admin_model::operations::{OperationPath, OperationState, ShowOperation};
+use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 
 use crate::connection::operator::{OperatorOptions, with_schema};
@@ -35,8 +36,8 @@ Examples:
   holdfast messages move orders-dlq --until 340 --from returns --to returns-v2 --rate 50/s --wait
   holdfast messages delete orders-dlq --until 340
 
-Exit codes: 0 done, 1 some messages were skipped, 2 invalid argument, 3 resent but the original was not deleted, 4 not found, 5 not
-possible in the current state or not confirmed, 6 token not accepted, 7 the server is unavailable.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were skipped or a resent original was not deleted, 4 not found,
+5 not possible in the current state or not confirmed, 6 token not accepted, 7 the server is unavailable.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -145,7 +146,7 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         access,
     } = arguments;
     let open = |queue: &str| AdminQueue::open(queue, account, access);
-    let (choice, disposal, name) = match verb {
+    let (choice, disposal) = match verb {
         Verb::Sources { queue } => {
             let list = list_sources(&open(queue)?)?;
             return Ok(if access.json {
@@ -158,8 +159,23 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         Verb::Show(show) => return show.run(&open(&show.queue)?, access.json),
         Verb::Resend(edits) => return edits.run(&open(&edits.queue)?, access.json),
         Verb::Release { queue, message } => return release(&open(queue)?, *message, access.json),
-        Verb::Move { choice, to } => (choice, Disposal::Move(to.as_deref()), "move"),
-        Verb::Delete { choice } => (choice, Disposal::Delete, "delete"),
+        Verb::Move { choice, to } => (choice, Disposal::Move(to.as_deref())),
+        Verb::Delete { choice } => (choice, Disposal::Delete),
+    };
+
+    dispose_and_report(choice, disposal, account, access)
+}
+
+/// Moves or deletes the chosen messages, and returns the report. If messages were skipped, prints the report and fails.
+pub(crate) fn dispose_and_report(
+    choice: &Choice,
+    disposal: Disposal<'_>,
+    account: &Account,
+    access: &OperatorOptions,
+) -> Result<String, Failure> {
+    let name = match disposal {
+        Disposal::Move(_) => "move",
+        Disposal::Delete => "delete",
     };
 
     let result = dispose(choice, disposal, account, access)?;
@@ -177,6 +193,11 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         skipped.push("they were in flight, already gone, or had no source queue".to_owned());
     }
 
+    if result.left > 0 {
+        count += result.left;
+        skipped.push("they have no queue to return to, so they need --to".to_owned());
+    }
+
     if skipped.is_empty() {
         return Ok(shown);
     }
@@ -187,7 +208,7 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         "list the remaining messages: holdfast peek {}",
         queue_name(&choice.queue)
     );
-    Err(Failure::new(Kind::Failed, what, skipped.join(", "), hint))
+    Err(Failure::new(Kind::Partial, what, skipped.join(", "), hint))
 }
 
 fn release(queue: &AdminQueue, message: MessageArg, as_json: bool) -> Result<String, Failure> {
@@ -248,7 +269,7 @@ impl Choice {
 
 /// Resolves the selection, prompts for confirmation, and sends the move or delete request. With `--wait`, the returned
 /// response has the final state of the operation.
-pub(crate) fn dispose(
+fn dispose(
     choice: &Choice,
     disposal: Disposal<'_>,
     account: &Account,
@@ -275,10 +296,22 @@ pub(crate) fn dispose(
     if let Some(operation) = &mut result.reply.operation
         && (choice.wait || operation.progress.state == OperationState::Failed)
     {
-        let ended = watch(&queue.operator, &operation.progress.id, access.json)?;
+        let id = &operation.progress.id;
+        let ended =
+            watch(&queue.operator, id, access.json).map_err(|failure| as_partial(&queue, id, failure))?;
         (*operation, result.document["operation"]) = (ended.reply, ended.document);
     }
     Ok(result)
+}
+
+/// Turns the failure of an operation into an incomplete result if the operation has handled some messages.
+fn as_partial(queue: &AdminQueue, id: &str, mut failure: Failure) -> Failure {
+    let path = OperationPath { id: id.to_owned() };
+    let ended = || queue.fetch::<ShowOperation>(&path, &Nothing {});
+    if failure.kind == Kind::Failed && ended().is_ok_and(|operation| operation.progress.done > 0) {
+        failure.kind = Kind::Partial;
+    }
+    failure
 }
 
 /// Formats the number of messages that a move or delete will affect, from the queue's counts per source queue. Says "up
@@ -301,12 +334,12 @@ fn selection(shown: &SourceList, from: Option<&str>, until: Option<u64>) -> Stri
 }
 
 /// Summarizes the result of a move or delete, or the operation that was started for it.
-pub(crate) fn summary(result: &DisposalResult, disposal: Disposal<'_>) -> String {
+fn summary(result: &DisposalResult, disposal: Disposal<'_>) -> String {
     let (done, doing) = match disposal {
         Disposal::Move(_) => ("moved", "moving"),
         Disposal::Delete => ("deleted", "deleting"),
     };
-    let line = match result.operation.as_ref().map(|operation| &operation.progress) {
+    match result.operation.as_ref().map(|operation| &operation.progress) {
         None => format!("{done} {}\n", counted(result.done, "message")),
         Some(progress) if progress.state == OperationState::Completed => {
             format!("{done} {}\n", counted(progress.done, "message"))
@@ -315,14 +348,6 @@ pub(crate) fn summary(result: &DisposalResult, disposal: Disposal<'_>) -> String
             let total = counted(progress.total, "message");
             format!("{doing} {total}; see `holdfast ops watch {}`\n", progress.id)
         }
-    };
-
-    match result.left {
-        0 => line,
-        left => format!(
-            "{line}skipped {} without a source queue\n",
-            counted(left, "message")
-        ),
     }
 }
 

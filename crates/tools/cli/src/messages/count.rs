@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::connection::operator::with_schema;
 use crate::display::output::counted;
 use crate::display::table::table;
-use crate::invocation::failure::Failure;
+use crate::invocation::failure::{Failure, Kind};
+use crate::messages::peek::{needs_bodies, report_id_search};
 use crate::transfer::{AdminQueue, Search};
 
 #[derive(Debug, Args)]
@@ -30,6 +31,18 @@ pub(super) struct Count {
 
 impl Count {
     pub(super) fn run(&self, queue: &AdminQueue, as_json: bool) -> Result<String, Failure> {
+        let shown = self.report(queue, as_json)?;
+        if !self.search.text.as_deref().is_some_and(needs_bodies) {
+            return Ok(shown);
+        }
+
+        match queue.check_reads_bodies() {
+            Err(failure) if failure.kind == Kind::Auth => Err(report_id_search(&shown)),
+            checked => checked.map(|()| shown),
+        }
+    }
+
+    fn report(&self, queue: &AdminQueue, as_json: bool) -> Result<String, Failure> {
         let mut filter = self.search.filter(self.from.as_deref());
         filter.state = self.state.clone();
         filter.by = self.by.clone();

@@ -5,14 +5,15 @@ use std::process::ExitCode;
 use admin_model::messages::{Message, MessageList, MessagesQuery, PeekMessages};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use serde_json::Value;
+use types::MessageId;
 
 use crate::connection::operator::{EXIT_CODES, OperatorOptions, with_schema};
 use crate::connection::request::Answer;
 use crate::connection::session::Account;
-use crate::display::output::{complain, or_dash};
+use crate::display::output::{or_dash, print_part};
 use crate::display::table::Table;
 use crate::display::terminal::escape;
-use crate::invocation::failure::{Failure, finish};
+use crate::invocation::failure::{Failure, Kind, finish};
 use crate::invocation::queue_arg::queue_name;
 use crate::queues::queue::pair;
 use crate::transfer::{AdminQueue, MessageArg};
@@ -93,22 +94,46 @@ fn peek(arguments: &Peek) -> Result<String, Failure> {
 
     let list = search(&queue, query, *limit as usize)?;
 
-    if access.json {
-        return Ok(with_schema("peek", list.document));
-    }
+    let is_complete = list.searched_bodies || !text.as_deref().is_some_and(needs_bodies);
+    let shown = if access.json {
+        with_schema("peek", list.document)
+    } else {
+        listing(&list)
+    };
 
+    if is_complete {
+        Ok(shown)
+    } else {
+        Err(report_id_search(&shown))
+    }
+}
+
+/// Returns whether a search for `text` is incomplete without bodies, which it is unless `text` is a whole message ID.
+pub(super) fn needs_bodies(text: &str) -> bool {
+    !text.is_empty() && text.to_ascii_lowercase().parse::<MessageId>().is_err()
+}
+
+/// Prints the result of a search that has covered only IDs, and returns the failure.
+pub(super) fn report_id_search(shown: &str) -> Failure {
+    print_part(shown);
+    Failure::new(
+        Kind::Partial,
+        "only IDs were searched",
+        "this token may not read bodies",
+        "use an operator token that may read bodies",
+    )
+}
+
+fn listing(list: &MessageList) -> String {
     let rows: Vec<_> = list.messages.iter().map(message_cells).collect();
     let header = ["#", "MESSAGE ID", "STATE", "SENT", "RECEIVES", "BYTES", "BODY"];
     let optional = ["RECEIVES", "MESSAGE ID", "SENT", "BYTES"];
     let mut shown = Table::new(header, &rows).optional(&optional).text();
 
-    if list.searched.is_some() && !list.searched_bodies {
-        complain("note: only ids were searched, because this token may not read bodies");
-    }
     if let Some(next) = list.next {
         shown += &format!("more: --after {next}\n");
     }
-    Ok(shown)
+    shown
 }
 
 /// Returns up to `limit` messages as one page. A search may take several requests, because the server limits how many

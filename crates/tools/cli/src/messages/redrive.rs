@@ -8,25 +8,28 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::connection::member::{Member, read_object};
-use crate::connection::operator::{OperatorOptions, with_schema};
+use crate::connection::operator::OperatorOptions;
 use crate::connection::session::{Session, SessionOptions, confirm};
 use crate::connection::sqs::QueueAttributes;
 use crate::display::output::text_or_json;
-use crate::display::output::{counted, or_dash, print};
+use crate::display::output::{counted, or_dash, print, print_part};
 use crate::display::table::table;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::hints::with_account;
 use crate::invocation::queue_arg::queue_name;
 use crate::messages::chosen::{self, Choice, Disposal};
+use crate::transfer::dead_letters::leftovers::of_other_subscribers;
 use crate::transfer::dead_letters::move_task::{
     StartInput, Task, completed, explain, has_failed, tasks_of, watch,
 };
+use crate::transfer::dead_letters::sharing::{Sharing, misrouted};
 use crate::transfer::rate;
 
 const AFTER_HELP: &str = "\
 The server moves the messages, so a redrive continues after this command has ended, even if it is interrupted during --wait.
 Each message returns to its source queue or its subscriber. A message that cannot return stays, and the redrive fails after it has moved
-all others. If --to names one of the subscribers that share the dead-letter queue, the messages of the others stay.
+all others. If --to names one of the subscribers that share the dead-letter queue, the messages of the others stay. If it names one
+of the queues that share it, --from is required.
 
 Examples:
   holdfast redrive start orders-dlq
@@ -34,8 +37,8 @@ Examples:
   holdfast redrive start orders-dlq --from returns
   holdfast redrive list orders-dlq
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or redrive, 5 not possible in the current state or not
-confirmed, 6 key not accepted, 7 the server is unavailable or throttling.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages stayed, 4 no such queue or redrive, 5 not possible in the current
+state or not confirmed, 6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -142,14 +145,12 @@ fn start_from_source(Arguments { verb, common }: &Arguments) -> Option<Result<St
     };
 
     let disposal = Disposal::Move(to.as_deref());
-    let answer = chosen::dispose(&choice, disposal, &common.account, &access);
-    Some(answer.map(|result| {
-        if common.json {
-            with_schema("messages.move", result.document)
-        } else {
-            chosen::summary(&result, disposal)
-        }
-    }))
+    Some(chosen::dispose_and_report(
+        &choice,
+        disposal,
+        &common.account,
+        &access,
+    ))
 }
 
 fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, Failure> {
@@ -171,6 +172,7 @@ fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, F
                 max_number_of_messages_per_second: *rate,
             };
 
+            let others = other_subscribers(&mut session, queue, to.as_deref())?;
             let given = queue;
             let queue = queue_name(queue);
             let messages = counted(or_dash(source.visible), "message");
@@ -197,12 +199,37 @@ fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, F
                 let moved = completed(&mut session, given, &task)?;
                 report.moved = Some(moved);
                 text = format!("moved {} out of {queue}\n", counted(moved, "message"));
+
+                let left = task.to_move.as_u64().unwrap_or_default().saturating_sub(moved);
+                if let (Some(others), 1..) = (others, left) {
+                    print_part(text_or_json(as_json, &json!(report), text));
+                    return Err(of_other_subscribers(queue, Some(left), &others));
+                }
             }
 
             Ok(text_or_json(as_json, &json!(report), text))
         }
         Verb::List { queue } => list(&mut session, queue, as_json),
         Verb::Cancel { queue } => cancel(&mut session, queue, as_json),
+    }
+}
+
+/// Returns the other subscribers whose messages a redrive to `to` passes over. Fails if `to` would get the dead letters
+/// of others instead.
+fn other_subscribers(
+    session: &mut Session,
+    queue: &str,
+    to: Option<&str>,
+) -> Result<Option<String>, Failure> {
+    let Some(to) = to.map(queue_name) else {
+        return Ok(None);
+    };
+
+    let url = session.queue_url(queue)?;
+    match Sharing::find(session, &url, to)? {
+        Sharing::Subscribers(others) => Ok(Some(others)),
+        Sharing::Queues(others) => Err(misrouted(queue_name(queue), to, &others)),
+        Sharing::Unshared | Sharing::Unlisted | Sharing::Unknown { .. } => Ok(None),
     }
 }
 

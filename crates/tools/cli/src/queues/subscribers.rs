@@ -1,5 +1,7 @@
 //! Finds the subscriptions that use a dead-letter queue. The SNS calls for this need only an access key.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::json;
 
@@ -37,35 +39,25 @@ pub(crate) fn is_used_by_subscription(session: &mut Session, dead: &str) -> Resu
     Ok(false)
 }
 
-/// Returns the queue names and webhook URLs of the subscribers that share the dead-letter queue `dead` with the
-/// subscriber `queue`. The list is empty if `queue` is not a subscriber with that dead-letter queue.
-pub(crate) fn sharing_with(session: &mut Session, dead: &str, queue: &str) -> Result<Vec<String>, Failure> {
-    let (own, others): (Vec<_>, Vec<_>) = list(session)?
-        .into_iter()
-        .partition(|entry| queue_of(entry) == queue);
-
-    let mut is_user = false;
-    for entry in &own {
-        is_user |= has_dead_letter_queue(session, entry, dead)?;
-    }
-    if !is_user {
-        return Ok(Vec::new());
-    }
-
-    let mut names = Vec::new();
-    for entry in others {
+/// Returns the subscribers that have the dead-letter queue `dead`: the name of each one's queue, with that name or the
+/// webhook's URL for display.
+pub(crate) fn with_dead_letter_queue(
+    session: &mut Session,
+    dead: &str,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let mut subscribers = BTreeMap::new();
+    for entry in list(session)? {
         if has_dead_letter_queue(session, &entry, dead)? {
-            names.push(if entry.is_of_queue() {
-                queue_of(&entry)
+            let queue = queue_of(&entry);
+            let shown = if entry.is_of_queue() {
+                queue.clone()
             } else {
                 entry.endpoint
-            });
+            };
+            subscribers.insert(queue, shown);
         }
     }
-
-    names.sort();
-    names.dedup();
-    Ok(names)
+    Ok(subscribers)
 }
 
 fn list(session: &mut Session) -> Result<Vec<SubscriptionEntry>, Failure> {

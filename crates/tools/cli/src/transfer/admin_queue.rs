@@ -178,6 +178,15 @@ impl AdminQueue {
         Ok(page.map_err(explain_refused_name)?.reply)
     }
 
+    /// Fails unless the token may read the bodies of the queue's messages. Reads none.
+    pub(crate) fn check_reads_bodies(&self) -> Result<(), Failure> {
+        let nothing = MessageFilter {
+            until: Some(0),
+            ..MessageFilter::default()
+        };
+        self.export_page(&nothing).map(drop)
+    }
+
     pub(crate) fn export_page(&self, filter: &MessageFilter) -> Result<ExportPage, Failure> {
         let page = self.fetch::<ExportMessages>(&self.path, filter);
         Ok(page.map_err(explain_refused_name)?.reply)

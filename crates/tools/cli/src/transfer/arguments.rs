@@ -27,12 +27,15 @@ pub(super) struct Move {
     /// Keeps moving messages as they arrive, until it is stopped.
     #[arg(long)]
     pub(super) follow: bool,
-    /// Maximum number of messages [default: all that can be received at the start; with --follow, no limit].
+    /// Maximum number of messages [default: all that are there at the start; with --follow, no limit].
     #[arg(long, value_name = "N")]
     pub(super) limit: Option<u64>,
     /// Maximum rate [default: as fast as possible].
     #[arg(long, value_name = "N/s", value_parser = rate)]
     pub(super) rate: Option<u64>,
+    /// Skips the confirmation, and moves quarantined jobs as plain messages.
+    #[arg(long)]
+    pub(super) yes: bool,
     #[command(flatten)]
     pub(super) common: SessionOptions,
 }
@@ -52,7 +55,7 @@ pub(super) struct Export {
     /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     pub(super) from: Option<String>,
-    /// Only messages in this state [default: visible].
+    /// Only messages in this state [default: any].
     #[arg(long, value_parser = ["any", "visible", "delayed", "in-flight"])]
     pub(super) state: Option<String>,
     /// Appends to an existing file, and skips messages that it already has.
@@ -67,9 +70,12 @@ pub(super) struct Export {
     /// Leaves out the messages whose bodies are damaged in the backup, instead of failing.
     #[arg(long, requires = "from_backup", conflicts_with = "delete")]
     pub(super) drop_damaged: bool,
-    /// Maximum number of messages [default: all that are visible at the start].
+    /// Maximum number of messages [default: all that are there at the start].
     #[arg(long, value_name = "N")]
     pub(super) limit: Option<u64>,
+    /// Skips the confirmation of an export that must receive the messages.
+    #[arg(long)]
+    pub(super) yes: bool,
     #[command(flatten)]
     pub(super) common: SessionOptions,
 }
@@ -80,6 +86,9 @@ pub(super) struct Import {
     pub(super) file: PathBuf,
     /// The queue.
     pub(super) queue: String,
+    /// Skips the confirmation of an import that ignores or changes fields.
+    #[arg(long)]
+    pub(super) yes: bool,
     #[command(flatten)]
     pub(super) common: SessionOptions,
 }

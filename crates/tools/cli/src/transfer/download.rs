@@ -1,6 +1,5 @@
 //! `holdfast export` through the admin API, which does not receive the messages and keeps only one page in memory.
 
-use admin_model::messages::MessageFilter;
 use serde_json::json;
 
 use super::admin_queue::AdminQueue;
@@ -10,6 +9,7 @@ use super::draft::Draft;
 use super::outcome::Outcome;
 use super::sender::{Queue, Sender};
 use crate::backup::reserve::reserve_at;
+use crate::connection::access::Target;
 use crate::connection::operator::Operator;
 use crate::connection::session::account_of;
 use crate::display::output::counted;
@@ -18,10 +18,10 @@ use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
 
 /// Opens the queue through the admin API. The outer error means that the server is unavailable. The inner error
-/// explains why the admin API cannot be used, in which case an export without filters falls back to receiving the
+/// explains why the admin API cannot be used, in which case an export without filters offers to receive the
 /// messages.
 pub(super) fn connect(
-    arguments: &Export,
+    target: &Target,
     sender: &Sender,
     queue: &Queue,
 ) -> Result<Result<AdminQueue, Failure>, Failure> {
@@ -36,31 +36,15 @@ pub(super) fn connect(
         )));
     }
 
-    let source = match Operator::find(&arguments.common.target, None) {
+    let source = match Operator::find(target, None) {
         Ok(operator) => AdminQueue::new(operator, account_of(&queue.url), &queue.name),
         Err(failure) => return Ok(Err(failure)),
     };
 
-    let nothing = MessageFilter {
-        until: Some(0),
-        ..MessageFilter::default()
-    };
-    match source.export_page(&nothing) {
+    match source.check_reads_bodies() {
         // A temporary outage must not cause a fallback to receiving.
         Err(failure) if failure.kind == Kind::Unavailable => Err(failure),
-        probed => Ok(probed.map(|_| source)),
-    }
-}
-
-/// Returns a line about the in-flight and delayed messages that are skipped without `--state`, or an empty string.
-fn left_out(arguments: &Export, queue: &Queue) -> String {
-    if arguments.state.is_none() && queue.hidden > 0 {
-        format!(
-            "skipped {} in flight or delayed; include them with --state any\n",
-            queue.hidden
-        )
-    } else {
-        String::new()
+        probed => Ok(probed.map(|()| source)),
     }
 }
 
@@ -75,7 +59,7 @@ pub(super) fn run(
     archive::check(to, arguments.append, false).map_err(|error| cannot_export(to, &error))?;
 
     let mut filter = arguments.search.filter(arguments.from.as_deref());
-    filter.state = Some(arguments.state.as_deref().unwrap_or("visible").to_owned());
+    filter.state = arguments.state.clone();
     let limit = arguments.limit.unwrap_or(u64::MAX);
     let (total, mut filters) = source.plan_export(filter)?;
     let total = total.min(limit);
@@ -129,7 +113,7 @@ pub(super) fn run(
             "schema": "holdfast.export/v1", "queue": queue, "file": to, "written": written, "of": total, "deleted": false,
             "received": false, "left_visible": counts.visible, "left_hidden": counts.hidden,
         }),
-        text: what("wrote", written) + "\n" + &left_out(arguments, counts),
+        text: what("wrote", written) + "\n",
         failure: (unreadable > 0).then(|| {
             let what = format!("the export is missing {}", counted(unreadable, "message"));
             Failure::new(

@@ -1,15 +1,19 @@
 //! `holdfast export`: writes messages to a file. With `--delete`, a message is deleted only after it is synced to disk.
 
+use std::collections::HashSet;
+
 use serde_json::json;
 
 use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
+use super::delayed::DelayedMessages;
 use super::download;
 use super::outcome::Outcome;
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};
 use crate::connection::member::Member;
-use crate::connection::sqs_message::handles;
-use crate::display::output::{complain, counted};
+use crate::connection::session::confirm;
+use crate::connection::sqs_message::{SqsMessage, handles};
+use crate::display::output::counted;
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
@@ -19,13 +23,24 @@ const MESSAGES_PER_SECOND_MIN: u64 = 200;
 /// Maximum visibility timeout of SQS.
 const HIDDEN_SECONDS_MAX: u64 = 43_200;
 
+/// An export that receives its messages.
+struct Exporter<'a> {
+    sender: &'a mut Sender,
+    queue: &'a Queue,
+    archive: Archive,
+    progress: Progress,
+    /// Number of messages read from the queue, including those that an appended file already had.
+    taken: u64,
+}
+
 pub(super) fn run(arguments: &Export) -> Result<Outcome, Failure> {
     let mut sender = Sender::new(&arguments.common)?;
     let mut obstacle = None;
     if !arguments.delete {
         let queue = sender.own_queue(&arguments.queue)?;
-        let has_filter = arguments.search.is_set() || arguments.from.is_some() || arguments.state.is_some();
-        match download::connect(arguments, &sender, &queue)? {
+        let has_state = arguments.state.as_ref().is_some_and(|state| state != "any");
+        let has_filter = arguments.search.is_set() || arguments.from.is_some() || has_state;
+        match download::connect(&arguments.common.target, &sender, &queue)? {
             Ok(source) => return download::run(arguments, &sender, &source, &queue),
             Err(failure) if has_filter => return Err(failure),
             Err(failure) => obstacle = Some(failure),
@@ -34,21 +49,45 @@ pub(super) fn run(arguments: &Export) -> Result<Outcome, Failure> {
 
     let queue = sender.source(&arguments.queue)?;
     check(arguments, &queue)?;
-    if let Some(Failure { what, cause, .. }) = obstacle {
-        complain(
-            "warning: this export receives each message, which raises its receive count and can move it to a dead-letter queue",
-        );
-        complain(format_args!(
-            "  reading without receiving needs the admin API, but {what}: {cause}"
-        ));
+    if let Some(obstacle) = obstacle {
+        confirm_receiving(arguments, &queue, &obstacle)?;
     }
 
-    by_receiving(arguments, sender, queue)
+    by_receiving(arguments, &mut sender, &queue)
 }
 
-fn by_receiving(arguments: &Export, mut sender: Sender, queue: Queue) -> Result<Outcome, Failure> {
+/// Prompts before an export that only copies messages uses up their receives. `obstacle` is the reason why the admin
+/// API cannot be used.
+fn confirm_receiving(arguments: &Export, queue: &Queue, obstacle: &Failure) -> Result<(), Failure> {
+    let receivable = arguments.limit.unwrap_or(queue.visible);
+    if receivable == 0 {
+        return Ok(());
+    }
+
+    let Failure { what, cause, .. } = obstacle;
+    let mut question = format!(
+        "Reading without receiving needs the admin API, but {what}: {cause}. This will receive {} of {}, which raises their \
+         receive counts",
+        counted(receivable, "message"),
+        queue.name
+    );
+    if let Some(dead) = &queue.dead_letter_queue {
+        question += &format!(" and can move them to {dead}");
+    }
+    confirm(&question, arguments.yes)
+}
+
+fn by_receiving(arguments: &Export, sender: &mut Sender, queue: &Queue) -> Result<Outcome, Failure> {
     let Export { to, delete, .. } = arguments;
-    let limit = arguments.limit.unwrap_or(queue.visible);
+    let delayed = if *delete {
+        DelayedMessages::open(&arguments.common.target, sender, queue)
+    } else {
+        None
+    };
+    let receivable = arguments.limit.unwrap_or(queue.visible);
+    let all = queue.visible + delayed.as_ref().map_or(0, |delayed| delayed.count);
+    let limit = arguments.limit.unwrap_or(all);
+
     let what = |done: &str, messages: u64| {
         let messages = counted(messages, "message");
         format!("{done} {messages} of {} to {}", queue.name, shown(to))
@@ -57,67 +96,88 @@ fn by_receiving(arguments: &Export, mut sender: Sender, queue: Queue) -> Result<
         let change = json!({
             "action": "export", "queue": queue.name, "file": to, "messages": limit, "delete": delete,
         });
-        let then = if *delete { ", and delete them" } else { "" };
+        let then = if *delete {
+            ", and delete them"
+        } else {
+            ", and raise their receive counts"
+        };
         (what("write", limit) + then, change)
     })?;
 
-    let mut archive = Archive::open(to, arguments.append).map_err(|error| cannot_export(to, &error))?;
-    let progress = Progress::new("exporting", limit, arguments.common.json);
-    let mut held = Vec::new();
-    let result = export(
-        &mut sender,
-        &queue,
-        limit,
-        *delete,
-        &mut archive,
-        &mut held,
-        &progress,
-    );
-
-    drop(progress);
-    sender.release(&queue, held.iter());
-
-    let written = archive.written;
-    // Report the number of written messages even if reading the queue's counts fails.
-    let (left, unseen) = match delete.then(|| sender.queue(&queue.url)) {
-        Some(Ok(left)) => (Some(left), None),
-        Some(Err(failure)) => (None, Some(failure)),
-        None => (None, None),
+    let mut exporter = Exporter {
+        sender,
+        queue,
+        archive: Archive::open(to, arguments.append).map_err(|error| cannot_export(to, &error))?,
+        progress: Progress::new("exporting", limit, arguments.common.json),
+        taken: 0,
     };
-    let visible = left.as_ref().map(|queue| queue.visible);
-    let hidden = left.as_ref().map(|queue| queue.hidden);
+    let result = if *delete {
+        exporter.take_visible(receivable).and_then(|()| match delayed {
+            Some(delayed) => exporter.take_delayed(delayed, limit),
+            None => Ok(()),
+        })
+    } else {
+        exporter.copy(receivable)
+    };
+
+    let written = exporter.archive.written;
+    let taken = exporter.taken;
+    drop(exporter);
+
+    // Report the number of written messages even if reading the queue's counts fails.
+    let (left, shortfall) = match delete.then(|| sender.queue(&queue.url)) {
+        Some(Ok(left)) => {
+            let shortfall = queue.shortfall(&left, taken, arguments.limit);
+            (Some(left), shortfall)
+        }
+        Some(Err(failure)) => (None, Some(failure)),
+        None => (None, uncopied(queue, taken, arguments.limit)),
+    };
 
     let document = json!({
         "schema": "holdfast.export/v1", "queue": queue.name, "file": to, "written": written, "of": limit, "deleted": delete,
-        "received": true, "left_visible": visible, "left_hidden": hidden,
+        "received": true, "left_visible": left.as_ref().map(|queue| queue.visible),
+        "left_hidden": left.as_ref().map(|queue| queue.hidden),
     });
-    let text = what("wrote", written) + "\n";
+    Ok(Outcome {
+        document,
+        text: what("wrote", written) + "\n",
+        failure: result
+            .err()
+            .or(shortfall)
+            .map(|failure| with_hint(failure, arguments)),
+    })
+}
 
-    let remains = if arguments.limit.is_none() {
-        left.as_ref().and_then(Queue::remains)
-    } else {
-        None
-    };
-    let partial = remains.map(|remains| {
-        let what = format!("{} still has messages", queue.name);
-        Failure::new(Kind::Partial, what, remains, "")
-    });
-
-    let hint = if archive::is_stdout(to) {
+/// Tells how to continue an export, unless the failure is incomplete work that has a hint of its own.
+fn with_hint(failure: Failure, arguments: &Export) -> Failure {
+    let hint = if failure.kind == Kind::Partial && !failure.hint.is_empty() {
+        return failure;
+    } else if archive::is_stdout(&arguments.to) {
         "export again, once all messages can be received"
     } else {
         "run the same command with --append to continue, once the rest can be received"
     };
-    let failure = result.err().or(unseen).or(partial).map(|failure| Failure {
+    Failure {
         hint: hint.to_owned(),
         ..failure
-    });
+    }
+}
 
-    Ok(Outcome {
-        document,
-        text,
-        failure,
-    })
+/// Returns the failure of an export without `--delete` that has received fewer messages than the queue had.
+fn uncopied(queue: &Queue, taken: u64, limit: Option<u64>) -> Option<Failure> {
+    let wanted = (queue.visible + queue.hidden).min(limit.unwrap_or(u64::MAX));
+    let missing = wanted.saturating_sub(taken);
+    if missing == 0 {
+        return None;
+    }
+
+    let mut cause = "a receive does not return messages that are in flight or delayed".to_owned();
+    if let Some(dead) = &queue.dead_letter_queue {
+        cause += &format!(", and moves those without receives left to {dead}");
+    }
+    let what = format!("the export is missing {}", counted(missing, "message"));
+    Some(Failure::new(Kind::Partial, what, cause, ""))
 }
 
 /// Validates the export before any message is received.
@@ -135,46 +195,83 @@ fn check(arguments: &Export, queue: &Queue) -> Result<(), Failure> {
     archive::check(to, arguments.append, *delete).map_err(|error| cannot_export(to, &error))
 }
 
-fn export(
-    sender: &mut Sender,
-    queue: &Queue,
-    limit: u64,
-    is_deleting: bool,
-    archive: &mut Archive,
-    held: &mut Vec<Member>,
-    progress: &Progress,
-) -> Result<(), Failure> {
-    // Messages that stay in the queue must be hidden until the export ends, or they would be received again.
-    let seconds = HIDDEN_SECONDS
-        + if is_deleting {
-            0
-        } else {
-            limit / MESSAGES_PER_SECOND_MIN
-        };
-    let mut seen = 0;
-
-    while seen < limit {
-        sender.check_interrupt()?;
-        let messages = sender.receive_for(queue, limit - seen, seconds.min(HIDDEN_SECONDS_MAX))?;
-        let written = archive.add(&messages, is_deleting).map_err(|error| {
-            sender.release(queue, handles(&messages));
-            let what = format!("cannot write the messages of {}", queue.name);
-            Failure::new(Kind::Failed, what, error.to_string(), "")
-        })?;
-
-        if is_deleting {
-            sender.delete(queue, &messages)?;
-            seen += messages.len() as u64;
-        } else {
-            held.extend(handles(&messages).cloned());
-            seen += written;
-        }
-
-        let is_over = messages.is_empty() || (!is_deleting && written == 0);
-        if is_over {
-            return Ok(());
-        }
-        progress.set_done(seen);
+impl Exporter<'_> {
+    /// Receives and writes up to `limit` messages, and then returns them to the queue.
+    fn copy(&mut self, limit: u64) -> Result<(), Failure> {
+        let mut held = Vec::new();
+        let result = self.hold(limit, &mut held);
+        self.sender.release(self.queue, held.iter());
+        result
     }
-    Ok(())
+
+    fn hold(&mut self, limit: u64, held: &mut Vec<Member>) -> Result<(), Failure> {
+        // The messages must be hidden until the export ends, or they would be received again.
+        let seconds = (HIDDEN_SECONDS + limit / MESSAGES_PER_SECOND_MIN).min(HIDDEN_SECONDS_MAX);
+        let mut ids = HashSet::new();
+
+        while self.taken < limit {
+            self.sender.check_interrupt()?;
+            let messages = self.sender.receive_for(self.queue, limit - self.taken, seconds)?;
+            held.extend(handles(&messages).cloned());
+            self.write(&messages, false)?;
+
+            ids.extend(
+                messages
+                    .iter()
+                    .map(|message| message.message_id.text().to_owned()),
+            );
+            let new = ids.len() as u64 - self.taken;
+            if new == 0 {
+                break;
+            }
+            self.count(new);
+        }
+        Ok(())
+    }
+
+    /// Receives, writes and deletes up to `limit` messages.
+    fn take_visible(&mut self, limit: u64) -> Result<(), Failure> {
+        while self.taken < limit {
+            self.sender.check_interrupt()?;
+            let messages = self.sender.receive(self.queue, limit - self.taken)?;
+            if messages.is_empty() {
+                break;
+            }
+
+            if let Err(failure) = self.write(&messages, true) {
+                self.sender.release(self.queue, handles(&messages));
+                return Err(failure);
+            }
+            self.sender.delete(self.queue, &messages)?;
+            self.count(messages.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// Writes and deletes delayed messages, until the export has `limit` messages.
+    fn take_delayed(&mut self, mut delayed: DelayedMessages, limit: u64) -> Result<(), Failure> {
+        while self.taken < limit {
+            self.sender.check_interrupt()?;
+            let Some((messages, delays)) = delayed.next_batch(self.sender, limit - self.taken)? else {
+                break;
+            };
+
+            self.write(&messages, true)?;
+            delayed.delete(self.sender, &messages, &delays)?;
+            self.count(messages.len() as u64);
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, messages: &[SqsMessage], is_durable: bool) -> Result<(), Failure> {
+        self.archive.add(messages, is_durable).map(drop).map_err(|error| {
+            let what = format!("cannot write the messages of {}", self.queue.name);
+            Failure::new(Kind::Failed, what, error.to_string(), "")
+        })
+    }
+
+    fn count(&mut self, messages: u64) {
+        self.taken += messages;
+        self.progress.set_done(self.taken);
+    }
 }

@@ -1,5 +1,5 @@
 //! Parses a message in the formats of other tools: the AWS CLI and SDKs, Lambda events and `holdfast peek`. Data that
-//! the import changes or ignores is collected in `Notes` and printed as warnings.
+//! the import changes or ignores is collected in `Notes` and needs a confirmation.
 
 use std::collections::BTreeMap;
 

@@ -11,6 +11,7 @@ use super::outgoing::{OutgoingMessage, batch_length};
 use super::records::Position;
 use super::sender::{BATCH, Queue, Sender, is_without_dry_runs};
 use super::source::{FORM, Source};
+use crate::connection::session::confirm;
 use crate::display::output::{complain, counted};
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;
@@ -66,6 +67,12 @@ pub(super) fn run(arguments: &Import) -> Result<Outcome, Failure> {
         });
         (format!("send {} {route}", counted(of, "message")), change)
     })?;
+
+    if !warnings.is_empty() {
+        let messages = counted(of, "message");
+        let question = format!("This will send {messages} {route}, but {}", warnings.join("; "));
+        confirm(&question, arguments.yes)?;
+    }
 
     if let Some(cause) = checkpoint.begin()? {
         warnings.push(format!(

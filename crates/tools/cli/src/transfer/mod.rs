@@ -9,6 +9,7 @@ mod archive;
 mod arguments;
 mod checkpoint;
 pub(crate) mod dead_letters;
+mod delayed;
 mod download;
 mod draft;
 mod export;
@@ -36,8 +37,8 @@ use arguments::{Export, Import, Move};
 use outcome::finish;
 
 const CODES: &str = "\
-Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were skipped, 4 no such queue or file, 5 not possible in
-the current state, 6 key not accepted, 7 the server is unavailable or throttling, 130 stopped by Ctrl-C.";
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were left out, 4 no such queue or file, 5 not possible in
+the current state or not confirmed, 6 key not accepted, 7 the server is unavailable or throttling, 130 stopped by Ctrl-C.";
 
 const AFTER_MOVE: &str = "\
 Each message is sent to the destination before it is deleted from the source, so an interruption loses none: run the command again
@@ -45,11 +46,14 @@ to continue. If the process was killed, up to 40 messages reappear in the source
 FIFO queue detects such duplicates for 5 minutes. Attributes, groups and their order are kept. Message IDs, timestamps and receive
 counts are new.
 
+Messages in flight stay. Delayed messages move only with an operator token that may read bodies and delete messages. If any message
+stays, the exit code is 3.
+
 With --from-context and --to-context the queues are on different servers, such as AWS and Holdfast. With --follow it keeps moving new
 messages, retries while a server is unavailable, and exits with 0 on Ctrl-C or SIGTERM.
 
-For a dead-letter queue, the server can do this itself: `holdfast redrive start QUEUE`. If subscriptions share the source as
-their dead-letter queue and the destination is the queue of one of them, the server moves the messages, and leaves those of the other subscribers.
+For a dead-letter queue, the server can do this itself: `holdfast redrive start QUEUE`. A queue that shares the dead-letter queue with
+others never gets their messages: among subscribers the server moves only its own, and otherwise the move is rejected.
 
 Examples:
   holdfast move orders orders-new
@@ -58,11 +62,13 @@ Examples:
 
 const AFTER_EXPORT: &str = "\
 Each line of the file is one message, as ReceiveMessage returns it. Without --delete, the export reads through the admin API and
-changes no message. It skips later arrivals; --state any adds delayed and in-flight messages. The file appears only when complete.
+changes no message. It takes messages in all states, and skips later arrivals. The file appears only when complete.
 
-That needs an operator token that may read bodies. Without one, or against AWS or an older server, the export warns, then receives the
+That needs an operator token that may read bodies. Without one, or against AWS, the export asks first, then receives the visible
 messages and returns them to the queue. This hides them meanwhile and raises their receive counts, which can move them to a dead-letter
 queue. A queue can have at most 120,000 messages in flight. If such an export is killed, its messages reappear within a minute.
+
+--delete leaves messages in flight, and takes delayed messages only with an operator token that may read bodies and delete messages.
 
 With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
 Encrypted bodies need HOLDFAST_SEAL_KEY. Exit code 8 means that the backup is damaged.
@@ -77,7 +83,7 @@ const AFTER_IMPORT: &str = "\
 Each line of the file is one message, as `holdfast export` writes it; {\"Body\":\"text\"} is enough. It also reads a JSON array, the
 output of `aws sqs receive-message`, the entries of `send-message-batch` and Lambda's SQS events, in UTF-8 or in UTF-16 with a BOM.
 A message may take 8 MiB of the file. MessageGroupId, MessageDeduplicationId and DelaySeconds count as in SendMessage, but a message
-that came out of a queue gets a new deduplication ID. A warning names each field that is ignored.
+that came out of a queue gets a new deduplication ID. The command asks before it ignores or changes a field.
 
 Nothing is sent if a message is malformed or too large. Messages that the server rejects are skipped, with exit code 3; --dry-run finds
 them first. Progress is kept in FILE.import, so the same command continues after an interruption, unless the part that was sent or the

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::arguments::Move;
 use super::dead_letters;
+use super::delayed::DelayedMessages;
 use super::outcome::Outcome;
 use super::route::{Lane, Route, Tally};
 use super::sender::{Queue, Sender};
@@ -36,13 +37,20 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
     let mut target = first.to().queue(destination)?;
     check_distinct(&first, &source, &target)?;
 
-    if first.to.is_none()
-        && let Some(outcome) = dead_letters::shared::try_move(&mut first.from, &source, &target, arguments)?
-    {
+    if let Some(outcome) = dead_letters::shared::try_move(&mut first, &source, &target, arguments)? {
         return Ok(outcome);
     }
 
-    let limit = arguments.limit.or((!arguments.follow).then_some(source.visible));
+    let owner = (target.dead_letter_queue.as_ref() == Some(&source.name)).then(|| target.name.clone());
+    // With `--follow`, a delayed message moves when its delay ends.
+    let delayed = if arguments.follow {
+        None
+    } else {
+        DelayedMessages::open(&from.target, &first.from, &source)
+    };
+    let all = source.visible + delayed.as_ref().map_or(0, |delayed| delayed.count);
+    let limit = arguments.limit.or((!arguments.follow).then_some(all));
+
     let names = [source.name.clone(), target.name.clone()];
     // From here on, the names are only used for display, so append the `--from-context` or `--to-context` name.
     for (queue, context) in [
@@ -66,20 +74,20 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
         )
     })?;
 
-    // Use a single lane (thread) for a FIFO queue, because parallel lanes would reorder the messages, and also with a
-    // rate limit.
-    let is_one_by_one = source.is_fifo || target.is_fifo || arguments.rate.is_some();
     let mut lanes = vec![first];
-    while !is_one_by_one && lanes.len() < LANES {
+    while lanes.len() < lane_count([&source, &target], arguments) {
         let another = lanes[0].from.another(&from)?;
         lanes.push(lane(another)?);
     }
 
-    let (done, failure) = Route::new(&source, &target, limit, arguments).run_lanes(&mut lanes);
+    let (done, failure) =
+        Route::new([&source, &target], limit, owner, arguments).run_lanes(&mut lanes, delayed);
     let sender = &mut lanes[0].from;
     let refused = done.refused.values().map(|refused| &refused.receipt_handle);
-    sender.release(&source, refused);
-    let left = sender.queue(&arguments.source).ok();
+    sender.release(&source, refused.filter(|handle| !handle.is_absent()));
+
+    let left = sender.queue(&arguments.source);
+    let failure = failure.or_else(|| incomplete([&source, &target], &done, &left, arguments));
 
     Ok(outcome(
         [&source, &target],
@@ -87,8 +95,18 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
         limit,
         &done,
         failure,
-        left.as_ref(),
+        left.ok().as_ref(),
     ))
+}
+
+/// Returns the number of lanes. A FIFO queue has one, because parallel lanes would reorder the messages, and so has a
+/// move with a rate limit.
+fn lane_count([source, target]: [&Queue; 2], arguments: &Move) -> usize {
+    if source.is_fifo || target.is_fifo || arguments.rate.is_some() {
+        1
+    } else {
+        LANES
+    }
 }
 
 /// Returns the session options for the source, and separate options for the destination if `--from-context` or
@@ -146,6 +164,48 @@ fn check_distinct(lane: &Lane, source: &Queue, target: &Queue) -> Result<(), Fai
     ))
 }
 
+/// Returns the failure of a move that has left messages behind or duplicated them. `left` is the source after the move.
+fn incomplete(
+    [source, target]: [&Queue; 2],
+    done: &Tally,
+    left: &Result<Queue, Failure>,
+    arguments: &Move,
+) -> Option<Failure> {
+    if let Some(first) = done.refused.values().next() {
+        return Some(Failure::new(
+            Kind::Partial,
+            format!(
+                "{} left in {}",
+                counted(done.refused.len(), "message"),
+                source.name
+            ),
+            format!("they cannot move to {}: {}", target.name, first.reason),
+            "change the destination, or delete them; --json lists them all",
+        ));
+    }
+    if done.doubled > 0 {
+        return Some(Failure::new(
+            Kind::Partial,
+            format!("{} in both queues", counted(done.doubled, "message")),
+            format!("they could not be deleted from {} in time", source.name),
+            "expect duplicates",
+        ));
+    }
+    if arguments.follow {
+        return None;
+    }
+
+    let mut failure = match left {
+        Ok(left) => source.shortfall(left, done.moved, arguments.limit)?,
+        Err(failure) => return Some(failure.clone()),
+    };
+    if failure.hint.is_empty() {
+        "run the same command again once the rest can be received, or add --follow"
+            .clone_into(&mut failure.hint);
+    }
+    Some(failure)
+}
+
 /// Builds the report of a move. The JSON output uses `names`, the queue names without their contexts.
 fn outcome(
     [source, target]: [&Queue; 2],
@@ -178,28 +238,10 @@ fn outcome(
         text += &format!("; {remains}");
     }
     text += "\n";
-    if done.doubled > 0 {
-        text += &format!(
-            "{} of them could not be deleted in time, and are in both queues\n",
-            done.doubled
-        );
-    }
 
-    let partial = done.refused.values().next().map(|first| {
-        Failure::new(
-            Kind::Partial,
-            format!(
-                "{} left in {}",
-                counted(done.refused.len(), "message"),
-                source.name
-            ),
-            format!("{} does not accept them: {}", target.name, first.reason),
-            "change the destination, or delete them; --json lists them all",
-        )
-    });
     Outcome {
         document,
         text,
-        failure: failure.or(partial),
+        failure,
     }
 }

@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::arguments::Move;
-use super::outgoing::{OutgoingMessage, batch_length};
+use super::delayed::{DelayedMessages, Delays};
+use super::outgoing::{JOB_ID, OutgoingMessage, batch_length};
 use super::pace::Pace;
 use super::sender::{BATCH, HIDDEN_SECONDS, Queue, Sender, interrupted};
 use crate::connection::member::Member;
@@ -20,6 +21,9 @@ use crate::invocation::failure::{Failure, Kind};
 /// Minimum interval between two receives from an empty queue. Some servers respond to a long poll immediately.
 const EMPTY_POLL: Duration = Duration::from_millis(500);
 
+/// Maximum delay that SendMessage accepts.
+const DELAY_SECONDS_MAX: u64 = 900;
+
 /// Progress of a move, shared by all lanes (parallel threads).
 #[derive(Debug, Default)]
 pub(super) struct Tally {
@@ -28,7 +32,7 @@ pub(super) struct Tally {
     pub(super) moved: u64,
     /// Number of messages that were sent but not deleted in time, and are therefore in both queues.
     pub(super) doubled: u64,
-    /// Messages that the destination rejected, by message id. They stay in the source queue.
+    /// Messages that cannot move to the destination, by message id. They stay in the source queue.
     pub(super) refused: BTreeMap<String, Refusal>,
     /// The first failure of any lane, which also stops the other lanes.
     failure: Option<Failure>,
@@ -57,7 +61,14 @@ impl Lane {
 pub(super) struct Route<'a> {
     source: &'a Queue,
     target: &'a Queue,
+    /// Maximum number of messages to receive.
     limit: u64,
+    /// Maximum number of messages to move, including delayed ones.
+    total: u64,
+    /// Name of the destination, if the source is its dead-letter queue. Dead letters of other queues then stay.
+    owner: Option<String>,
+    /// Whether jobs move too, and become plain messages.
+    takes_jobs: bool,
     is_following: bool,
     pace: Pace,
     done: Mutex<Tally>,
@@ -65,22 +76,36 @@ pub(super) struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    pub(super) fn new(source: &'a Queue, target: &'a Queue, limit: Option<u64>, arguments: &Move) -> Self {
+    pub(super) fn new(
+        [source, target]: [&'a Queue; 2],
+        total: Option<u64>,
+        owner: Option<String>,
+        arguments: &Move,
+    ) -> Self {
+        let limit = arguments.limit.or((!arguments.follow).then_some(source.visible));
         Self {
             source,
             target,
             limit: limit.unwrap_or(u64::MAX),
+            total: total.unwrap_or(u64::MAX),
+            owner,
+            takes_jobs: arguments.yes,
             is_following: arguments.follow,
             pace: Pace::new(arguments.rate),
             done: Mutex::default(),
-            progress: Progress::new("moving", limit.unwrap_or(0), arguments.common.json),
+            progress: Progress::new("moving", total.unwrap_or(0), arguments.common.json),
         }
     }
 
-    /// Runs each lane on its own thread until the move ends. Returns the totals and the first failure, if any.
-    pub(super) fn run_lanes(self, lanes: &mut [Lane]) -> (Tally, Option<Failure>) {
+    /// Runs each lane on its own thread until no message can be received, and then moves the delayed messages. Returns
+    /// the totals and the first failure, if any.
+    pub(super) fn run_lanes(
+        self,
+        lanes: &mut [Lane],
+        delayed: Option<DelayedMessages>,
+    ) -> (Tally, Option<Failure>) {
         thread::scope(|scope| {
-            for lane in lanes {
+            for lane in &mut *lanes {
                 scope.spawn(|| {
                     if let Err(failure) = self.drive(lane) {
                         self.done().failure.get_or_insert(failure);
@@ -89,8 +114,12 @@ impl<'a> Route<'a> {
             }
         });
 
-        let mut done = self.done.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let failure = done.failure.take();
+        let mut failure = self.done().failure.take();
+        if let (None, Some(delayed)) = (&failure, delayed) {
+            failure = self.move_delayed(&mut lanes[0], delayed).err();
+        }
+
+        let done = self.done.into_inner().unwrap_or_else(PoisonError::into_inner);
         (done, failure)
     }
 
@@ -160,7 +189,7 @@ impl<'a> Route<'a> {
         let mut sent = Vec::new();
         let mut result = Ok(());
         while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done()) {
-            match self.tolerate_outage(self.forward(lane, &mut messages, &mut sent)) {
+            match self.tolerate_outage(self.forward(lane, &mut messages, &mut sent, &Delays::new())) {
                 Ok(Some(())) => {}
                 Ok(None) if lane.from.interrupt.is_requested() => break,
                 // Keep the messages hidden while retrying, because repeated receives would move them to the source's
@@ -182,6 +211,39 @@ impl<'a> Route<'a> {
         result
     }
 
+    /// Sends the delayed messages, and deletes those that the destination acknowledged.
+    fn move_delayed(&self, lane: &mut Lane, mut delayed: DelayedMessages) -> Result<(), Failure> {
+        loop {
+            let max = self
+                .total
+                .saturating_sub(self.done().moved)
+                .min(self.pace.at_once());
+            if max == 0 || self.is_blocked(&self.done()) {
+                return Ok(());
+            }
+
+            lane.from.check_interrupt()?;
+            let Some((mut messages, delays)) = delayed.next_batch(&lane.from, max)? else {
+                return Ok(());
+            };
+
+            let mut sent = Vec::new();
+            let mut result = Ok(());
+            while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done()) {
+                result = self.forward(lane, &mut messages, &mut sent, &delays);
+            }
+
+            self.done().moved += sent.len() as u64;
+            let doubled = delayed.delete(&lane.from, &sent, &delays)?;
+            self.done().doubled += doubled;
+            result?;
+
+            let moved = self.done().moved;
+            self.progress.set_done(moved);
+            self.pace.rest(moved, &lane.from.interrupt);
+        }
+    }
+
     /// Sends the leading messages that fit into one batch to the destination, and moves the acknowledged messages to
     /// `sent`.
     fn forward(
@@ -189,6 +251,7 @@ impl<'a> Route<'a> {
         lane: &mut Lane,
         messages: &mut Vec<SqsMessage>,
         sent: &mut Vec<SqsMessage>,
+        delays: &Delays,
     ) -> Result<(), Failure> {
         // Put at most one message of each FIFO group in a batch. Another server may reject a message that the source
         // accepted, and later messages of the group would then overtake the rejected one.
@@ -201,7 +264,7 @@ impl<'a> Route<'a> {
                     .iter()
                     .any(|other| other.entry.message_group_id == one.entry.message_group_id)
             };
-            match to_send(message, self.target) {
+            match self.to_send(message, delays) {
                 Ok(one) if is_one_of_each_group && is_in_batch(&one) => break,
                 Ok(one) => outgoing.push(one),
                 Err(reason) if outgoing.is_empty() => {
@@ -228,6 +291,43 @@ impl<'a> Route<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Builds the outgoing copy of a message, or returns the reason why the message must stay.
+    ///
+    /// The deduplication id is derived from the message id. A FIFO queue thus drops a message that is sent again because
+    /// this process was killed before the delete. A message that re-enters the source later has a new id, and is
+    /// accepted.
+    fn to_send(&self, message: &SqsMessage, delays: &Delays) -> Result<OutgoingMessage, String> {
+        let system = message.system_attributes();
+        let source_arn = system.dead_letter_queue_source_arn.as_str();
+        if let Some(origin) = source_arn.and_then(|arn| arn.rsplit(':').next())
+            && self.owner.as_ref().is_some_and(|owner| owner != origin)
+        {
+            return Err(format!("it is a dead letter of {origin}"));
+        }
+        if !self.takes_jobs && message.own_attributes().any(|(name, _)| name == JOB_ID) {
+            return Err(
+                "it is a job, and no worker would run its copy; replay the job, or pass --yes".to_owned(),
+            );
+        }
+
+        let id = message.message_id.text();
+        let mut outgoing =
+            OutgoingMessage::from_received(message, self.target.is_fifo, &format!("move-{id}"))?;
+        match delays.get(id).map(|delay| delay.seconds) {
+            None => {}
+            // A FIFO queue has one delay for all messages, so the destination's replaces the source's.
+            Some(_) if self.target.is_fifo && self.source.is_fifo => {}
+            Some(seconds) if self.target.is_fifo || seconds > DELAY_SECONDS_MAX => {
+                return Err(format!(
+                    "it is delayed for another {seconds} s, and its copy would be visible earlier"
+                ));
+            }
+            Some(seconds) => outgoing.entry.delay_seconds = Some(seconds),
+        }
+
+        self.target.check_size(outgoing)
     }
 
     fn refuse(&self, message: &SqsMessage, reason: String) {
@@ -269,15 +369,4 @@ impl<'a> Route<'a> {
             answered => answered.map(Some),
         }
     }
-}
-
-/// Builds the outgoing copy of a message, with a deduplication id derived from the message id. A FIFO queue thus drops
-/// a message that is sent again because this process was killed before the delete. A message that re-enters the source
-/// later has a new id, and is accepted.
-fn to_send(message: &SqsMessage, target: &Queue) -> Result<OutgoingMessage, String> {
-    target.check_size(OutgoingMessage::from_received(
-        message,
-        target.is_fifo,
-        &format!("move-{}", message.message_id.text()),
-    )?)
 }

@@ -34,11 +34,11 @@ pub struct SavedQueue<'a> {
     pub scratch: PathBuf,
 }
 
-/// Checks the arguments, writes the messages that `read` returns, and returns the exit code. `read` reports its own
-/// errors.
+/// Checks the arguments, writes the messages that `read` returns, and returns the exit code. `read` also returns the
+/// number of damaged messages that it left out, and reports its own errors.
 pub fn export_saved<I: ExactSizeIterator<Item = io::Result<Value>>>(
     matches: &ArgMatches,
-    read: impl FnOnce(&SavedQueue<'_>) -> Result<I, ExitCode>,
+    read: impl FnOnce(&SavedQueue<'_>) -> Result<(I, u64), ExitCode>,
 ) -> ExitCode {
     let arguments = Export::from_arg_matches(matches).expect("the matches are those of this command");
     let as_json = arguments.common.json;
@@ -48,8 +48,8 @@ pub fn export_saved<I: ExactSizeIterator<Item = io::Result<Value>>>(
     };
 
     match read(&queue) {
-        Ok(messages) => finish(
-            write(&arguments, queue.name, messages),
+        Ok((messages, dropped)) => finish(
+            write(&arguments, queue.name, messages, dropped),
             as_json,
             archive::is_stdout(&arguments.to),
         ),
@@ -82,6 +82,7 @@ fn write(
     arguments: &Export,
     queue: &str,
     mut messages: impl ExactSizeIterator<Item = io::Result<Value>>,
+    dropped: u64,
 ) -> Result<Outcome, Failure> {
     let to = &arguments.to;
     let total = messages.len() as u64;
@@ -104,20 +105,31 @@ fn write(
     });
     let synced = written.and_then(|()| archive.add(&[], !archive::is_stdout(to)));
 
+    let partial = (dropped > 0).then(|| {
+        Failure::new(
+            Kind::Partial,
+            format!("the export is missing {}", counted(dropped, "message")),
+            "their bodies are damaged in the backup",
+            "look for them in another backup, with --backup",
+        )
+    });
     Ok(Outcome {
         document: json!({
             "schema": "holdfast.export/v1", "queue": queue, "file": to, "written": archive.written, "of": total, "deleted": false,
             "left_visible": null, "left_hidden": null,
         }),
         text: what("wrote", archive.written) + "\n",
-        failure: synced.err().map(|error| {
-            let what = format!("cannot write the messages of {queue}");
-            Failure::new(
-                Kind::Failed,
-                what,
-                error.to_string(),
-                "fix that, and continue the file with --append",
-            )
-        }),
+        failure: synced
+            .err()
+            .map(|error| {
+                let what = format!("cannot write the messages of {queue}");
+                Failure::new(
+                    Kind::Failed,
+                    what,
+                    error.to_string(),
+                    "fix that, and continue the file with --append",
+                )
+            })
+            .or(partial),
     })
 }

@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use super::outgoing::OutgoingMessage;
 use crate::connection::member::{Member, read_object};
 use crate::connection::session::{Session, SessionOptions, name_of};
-use crate::connection::sqs::AttributesOutput;
+use crate::connection::sqs::{AttributesOutput, RedrivePolicy};
 use crate::connection::sqs_message::{
     BatchOutput, EntryResult, ReceiveOutput, SqsMessage, batch_input, handles, receipts_input,
 };
-use crate::display::output::or_dash;
+use crate::display::output::{counted, or_dash};
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::interrupt::Interrupt;
 
@@ -45,6 +45,12 @@ pub(super) struct Queue {
     pub(super) visible: u64,
     /// Number of in-flight and delayed messages when the attributes were read.
     pub(super) hidden: u64,
+    /// Number of delayed messages when the attributes were read.
+    pub(super) delayed: u64,
+    /// Name of the queue's dead-letter queue.
+    pub(super) dead_letter_queue: Option<String>,
+    /// Whether the queue's policy names SNS, as it must at AWS for a subscriber or a subscription's dead-letter queue.
+    pub(super) accepts_topics: bool,
     /// Number of live messages that waited behind a replay when the attributes were read.
     pub(super) withheld: u64,
 }
@@ -58,6 +64,33 @@ impl Queue {
             )),
             _ => Ok(outgoing),
         }
+    }
+
+    /// Returns the failure of a transfer that should have emptied the queue, or taken `limit` messages, and has not.
+    /// `left` is the queue after `taken` messages were taken out.
+    pub(super) fn shortfall(&self, left: &Self, taken: u64, limit: Option<u64>) -> Option<Failure> {
+        if limit.is_some_and(|limit| taken >= limit) {
+            return None;
+        }
+        if let Some(remains) = left.remains() {
+            let what = format!("{} still has messages", self.name);
+            return Some(Failure::new(Kind::Partial, what, remains, ""));
+        }
+
+        let dead = self.dead_letter_queue.as_ref()?;
+        let missing = (self.visible + self.delayed).saturating_sub(taken);
+        (missing > 0).then(|| {
+            Failure::new(
+                Kind::Partial,
+                format!(
+                    "{} left {} in another way",
+                    counted(missing, "message"),
+                    self.name
+                ),
+                format!("a consumer took them, or they had no receives left and moved to {dead}"),
+                format!("check the dead-letter queue: holdfast queue show {dead}"),
+            )
+        })
     }
 
     /// Describes the messages left in the queue, or returns `None` if the queue is empty.
@@ -220,7 +253,15 @@ impl Sender {
         )?;
         let AttributesOutput { attributes } = read_object::<AttributesOutput>(output);
 
+        let redrive_policy = attributes
+            .redrive_policy
+            .as_deref()
+            .and_then(RedrivePolicy::parse);
+        let policy = attributes.policy.unwrap_or_default();
         Ok(Queue {
+            dead_letter_queue: redrive_policy.map(|policy| policy.dead_letter_queue().to_owned()),
+            accepts_topics: policy.contains("sns.amazonaws.com") || policy.contains(":sns:"),
+            delayed: attributes.delayed.unwrap_or(0),
             name: name.to_owned(),
             is_fifo: name.ends_with(".fifo"),
             url,

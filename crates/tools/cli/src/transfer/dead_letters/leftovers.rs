@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::connection::operator::Operator;
 use crate::connection::session::{Session, account_of, name_of};
 use crate::display::output::counted;
+use crate::invocation::failure::{Failure, Kind};
 use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
 use crate::transfer::admin_queue::AdminQueue;
 
@@ -97,6 +98,17 @@ pub(crate) fn remedy(leftovers: &[Leftover], dead: &str) -> String {
     } else {
         choose_destination(dead)
     }
+}
+
+/// Returns the failure of a move to one subscriber that has left the messages of the subscribers `others` in `dead`.
+pub(crate) fn of_other_subscribers(dead: &str, count: Option<u64>, others: &str) -> Failure {
+    let messages = count.map_or_else(|| "any messages".to_owned(), |count| counted(count, "message"));
+    Failure::new(
+        Kind::Partial,
+        format!("{dead} still has messages"),
+        format!("left: {messages} for the other subscribers: {others}"),
+        format!("return them to their own queues: holdfast redrive start {dead}"),
+    )
 }
 
 /// Returns the remedy for messages that have no queue to return to.

@@ -173,7 +173,12 @@ pub(crate) fn completed(session: &mut Session, queue: &str, task: &Task) -> Resu
     };
 
     let what = format!("the redrive of {} did not complete", queue_name(queue));
-    Err(Failure::new(Kind::Failed, what, cause, hint))
+    let kind = if moved(task) > 0 {
+        Kind::Partial
+    } else {
+        Kind::Failed
+    };
+    Err(Failure::new(kind, what, cause, hint))
 }
 
 pub(crate) fn has_failed(task: &Task) -> bool {

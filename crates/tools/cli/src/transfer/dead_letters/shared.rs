@@ -1,45 +1,81 @@
-//! `holdfast move` from a dead-letter queue that subscribers share, to one of these subscribers.
+//! `holdfast move` from a shared dead-letter queue to one of its users, who must get only its own messages.
 //!
-//! A receive does not show which subscriber a message belongs to, so a move task on the server does the work.
+//! A receive does not show which subscriber a message belongs to, so a move task on the server does that work.
 
-use client::Action;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::sharing::{Sharing, misrouted};
 use super::{leftovers, move_task};
-use crate::connection::session::{account_of, name_of};
-use crate::display::output::{complain, counted};
+use crate::connection::session::{account_of, confirm};
+use crate::display::output::counted;
 use crate::invocation::failure::{Failure, Kind};
-use crate::invocation::hints::with_account;
-use crate::queues::subscribers;
 use crate::transfer::arguments::Move;
 use crate::transfer::outcome::Outcome;
+use crate::transfer::route::Lane;
 use crate::transfer::sender::{Queue, Sender};
 
-/// Moves the dead letters of the subscriber `target`, and reports the messages that are left. Returns `None` without
-/// moving anything if `target` does not share the dead-letter queue `source` with another subscriber.
+/// Checks that a move gives `target` no dead letters of others. If subscribers share `source`, moves the dead letters
+/// of `target` and returns the outcome. Returns `None` if the caller can move all messages.
 pub(in crate::transfer) fn try_move(
-    sender: &mut Sender,
+    lane: &mut Lane,
     source: &Queue,
     target: &Queue,
     arguments: &Move,
 ) -> Result<Option<Outcome>, Failure> {
-    let others = other_subscribers(sender, source, target)?;
-    if others.is_empty() {
-        warn_of_other_sources(sender, source, target);
+    // The same queue on another server takes all messages. A queue of another account cannot use the source.
+    let is_one_session = lane.to.is_none();
+    if source.name == target.name || is_one_session && account_of(&source.url) != account_of(&target.url) {
         return Ok(None);
     }
 
-    let others = others.join(", ");
+    let dead = &source.name;
+    let own = &target.name;
+    match Sharing::find(lane.from.session(), &source.url, own)? {
+        Sharing::Unshared => Ok(None),
+        Sharing::Subscribers(others) if is_one_session => {
+            move_by_task(&mut lane.from, source, target, arguments, &others).map(Some)
+        }
+        Sharing::Subscribers(others) | Sharing::Queues(others) => Err(misrouted(dead, own, &others)),
+        Sharing::Unlisted => Err(Failure::new(
+            Kind::Precondition,
+            format!("{own} could get the dead letters of other queues"),
+            format!("several queues or subscribers share {dead}, and this key may not list them"),
+            format!(
+                "use a key without scopes; it can also return each message to its own queue: holdfast redrive start {dead}"
+            ),
+        )),
+        Sharing::Unknown { has_sources } => {
+            let is_source = target.dead_letter_queue.as_ref() == Some(dead);
+            let may_share_with_queues = is_source && !has_sources;
+            let may_share_with_subscribers = source.accepts_topics && (is_source || target.accepts_topics);
+            if may_share_with_queues || may_share_with_subscribers {
+                let question = format!(
+                    "The server does not list all users of {dead} as a dead-letter queue, so {own} may get the dead letters of others"
+                );
+                confirm(&question, arguments.yes)?;
+            }
+            Ok(None)
+        }
+    }
+}
+
+fn move_by_task(
+    sender: &mut Sender,
+    source: &Queue,
+    target: &Queue,
+    arguments: &Move,
+    others: &str,
+) -> Result<Outcome, Failure> {
     let dead = &source.name;
     let subscriber = &target.name;
-    let move_chosen =
-        format!("choose messages by number: holdfast messages move {dead} MESSAGE --to {subscriber}");
     if arguments.follow || arguments.limit.is_some() {
         return Err(Failure::new(
             Kind::Precondition,
             format!("--limit and --follow cannot select the messages of {subscriber}"),
             format!("{dead} is also the dead-letter queue of {others}"),
-            format!("leave out these options, or {move_chosen}"),
+            format!(
+                "leave out these options, or choose messages by number: holdfast messages move {dead} MESSAGE --to {subscriber}"
+            ),
         ));
     }
 
@@ -47,51 +83,9 @@ pub(in crate::transfer) fn try_move(
     let arns = [source.arn.as_str(), target.arn.as_str()];
     let is_silent = arguments.common.json;
     let session = sender.session();
-    let moved = move_task::run_to_end(session, &source.url, arns, arguments.rate, is_silent, &interrupt);
-    let moved = moved.map_err(|mut failure| {
-        if client::parameter_of(failure.code(), &failure.cause) == Some("SourceArn") {
-            failure.cause = format!("it is shared with {others}, and the server runs an earlier version");
-            failure.hint = format!("upgrade all servers, or {move_chosen}");
-        }
-        failure
-    })?;
+    let moved = move_task::run_to_end(session, &source.url, arns, arguments.rate, is_silent, &interrupt)?;
 
-    Ok(Some(report(sender, source, target, moved, &others)))
-}
-
-/// Warns if `target` is one of several queues whose dead-letter queue is `source`, because it gets all their messages.
-fn warn_of_other_sources(sender: &mut Sender, source: &Queue, target: &Queue) {
-    let input = json!({ "QueueUrl": source.url });
-    // Ignore an error: the key may not be allowed to list the sources.
-    let Ok(output) = sender
-        .session()
-        .call("", Action::ListDeadLetterSourceQueues, &input)
-    else {
-        return;
-    };
-
-    let urls = output["queueUrls"].as_array().into_iter().flatten();
-    let names: Vec<_> = urls.filter_map(Value::as_str).map(name_of).collect();
-    if names.len() > 1 && names.contains(&target.name.as_str()) {
-        let dead = &source.name;
-        let own = &target.name;
-        complain(format_args!(
-            "warning: other queues share {dead}, and {own} gets their dead letters too; to move only its own: \
-             holdfast redrive start {dead} --from {own}"
-        ));
-    }
-}
-
-fn other_subscribers(sender: &mut Sender, source: &Queue, target: &Queue) -> Result<Vec<String>, Failure> {
-    if sender.endpoint().aws_region().is_some() || account_of(&source.url) != account_of(&target.url) {
-        return Ok(Vec::new());
-    }
-
-    match subscribers::sharing_with(sender.session(), &source.name, &target.name) {
-        // Other SQS servers have no topics, and a key with narrow scopes may not list them.
-        Err(failure) if failure.kind != Kind::Unavailable => Ok(Vec::new()),
-        found => found,
-    }
+    Ok(report(sender, source, target, moved, others))
 }
 
 fn report(sender: &mut Sender, source: &Queue, target: &Queue, moved: u64, others: &str) -> Outcome {
@@ -99,26 +93,17 @@ fn report(sender: &mut Sender, source: &Queue, target: &Queue, moved: u64, other
     let left = sender.queue(&source.url).ok();
     let left_for = leftovers::count(sender.session(), &source.url);
 
-    let mut text = format!(
-        "moved {} from {dead} to {}\n",
-        counted(moved, "message"),
-        target.name
-    );
-    match (&left_for, left.as_ref().map(|queue| queue.visible + queue.hidden)) {
-        (_, Some(0)) => {}
-        (Some(left_for), _) if left_for.is_empty() => {}
-        (Some(left_for), _) => {
-            text += &format!("left: {}\n", leftovers::describe(left_for));
-            text += &with_account(&format!("{}\n", leftovers::remedy(left_for, dead)));
-        }
-        (None, count) => {
-            let messages = count.map_or_else(|| "any messages".to_owned(), |count| counted(count, "message"));
-            text += &format!("left: {messages} for the other subscribers: {others}\n");
-            text += &with_account(&format!(
-                "return them to their own queues: holdfast redrive start {dead}\n"
-            ));
-        }
-    }
+    let failure = match (&left_for, left.as_ref().map(|queue| queue.visible + queue.hidden)) {
+        (_, Some(0)) => None,
+        (Some(left_for), _) if left_for.is_empty() => None,
+        (Some(left_for), _) => Some(Failure::new(
+            Kind::Partial,
+            format!("{dead} still has messages"),
+            format!("left: {}", leftovers::describe(left_for)),
+            leftovers::remedy(left_for, dead),
+        )),
+        (None, count) => Some(leftovers::of_other_subscribers(dead, count, others)),
+    };
 
     let visible = left.as_ref().map(|queue| queue.visible);
     let hidden = left.as_ref().map(|queue| queue.hidden);
@@ -128,7 +113,11 @@ fn report(sender: &mut Sender, source: &Queue, target: &Queue, moved: u64, other
     });
     Outcome {
         document,
-        text,
-        failure: None,
+        text: format!(
+            "moved {} from {dead} to {}\n",
+            counted(moved, "message"),
+            target.name
+        ),
+        failure,
     }
 }
