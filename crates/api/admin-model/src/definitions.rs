@@ -46,6 +46,9 @@ pub struct ImportQuery {
     /// Only shows the differences
     #[serde(default)]
     pub dry_run: bool,
+    /// Allows changes that delete messages or end sessions. Without it, an import with such a change gets 409 and changes nothing
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confirm: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -56,6 +59,10 @@ pub struct Differences {
     /// sessions
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The warnings about changes that need `confirm`, because they end sessions, or shorten the retention of a queue or
+    /// archive that has messages
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub destructive: Vec<String>,
     /// In a dry run: the errors that a real import would report. Account quotas are not checked
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<String>,

@@ -245,7 +245,8 @@ impl Maker<'_> {
 
     fn definitions(&self, writer: &Site) -> Result<()> {
         let (status, text) = writer.exchange(&Call::verb(None, "definitions export"))?;
-        ensure!(status == 0, "cannot export the definitions: {text}");
+        // An export lacks the pauses and the signed webhooks, for which it exits with 3.
+        ensure!([0, 3].contains(&status), "cannot export the definitions: {text}");
         fs::write(writer.home().join("definitions.json"), &text)?;
         self.keep(Store::Definitions, writer, &["definitions.json"], &[], |site| {
             site.verb(None, "definitions import definitions.json --json")?;

@@ -10,6 +10,7 @@ use topics::FILTER_POLICY_SCOPE;
 use types::TenantId;
 
 use crate::definitions::defined_archives::{ArchiveChange, DefinedArchive};
+use crate::definitions::defined_webhooks::{DefinedWebhook, WEBHOOK};
 use crate::topics::subscriptions::{settings, strings};
 
 /// Name of the one topic attribute that SNS sets through a separate parameter or action. It is stored like any other
@@ -31,14 +32,15 @@ pub(crate) struct DefinedTopic {
     /// Retention of the archive in seconds; 0 deletes the archive. Without this field and an ArchivePolicy, an import leaves the archive as it is
     #[serde(default, skip_serializing_if = "Option::is_none")]
     archive: Option<u32>,
-    /// An export leaves out webhooks with credentials in their URL, and those that were not created through SNS
+    /// An export leaves out webhooks that have a secret, or credentials in their URL
     #[serde(default)]
     subscriptions: Vec<DefinedSubscription>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct DefinedSubscription {
+pub(crate) struct DefinedSubscription {
+    /// A protocol of SNS, or `webhook` as for POST /webhook/{topic}
     protocol: String,
     endpoint: String,
     /// Attributes as for SetSubscriptionAttributes
@@ -57,7 +59,8 @@ pub(crate) struct Step {
 
 fn is_exported(subscription: &Subscription) -> bool {
     let endpoint = &subscription.endpoint;
-    &*subscription.protocol != "webhook" && !endpoint.is_encrypted() && types::masked_url(endpoint).is_none()
+    let is_signed = &*subscription.protocol == WEBHOOK && !subscription.secret.is_empty();
+    !is_signed && !endpoint.is_encrypted() && types::masked_url(endpoint).is_none()
 }
 
 fn stored_archive(topic: &Topic) -> DefinedArchive<'_> {
@@ -87,7 +90,7 @@ pub(crate) fn export_warning(topic: &Topic) -> Option<String> {
         ));
     }
 
-    let why = "created over REST, or with credentials in the URL";
+    let why = "with a secret, or with credentials in the URL";
     (count > 0).then(|| format!("left out {count} of the webhooks of topic {key} ({why})"))
 }
 
@@ -130,6 +133,36 @@ impl DefinedTopic {
         }
     }
 
+    /// Returns this definition reduced to its archive settings, or `None` if it leaves the archive as it is.
+    pub(crate) fn only_archive(&self) -> Option<Self> {
+        let mut attributes = self.attributes.clone();
+        attributes.retain(|name, _| name == ARCHIVE_POLICY);
+
+        (self.archive.is_some() || !attributes.is_empty()).then(|| Self {
+            account: self.account.clone(),
+            name: self.name.clone(),
+            attributes,
+            tags: Strings::new(),
+            archive: self.archive,
+            subscriptions: Vec::new(),
+        })
+    }
+
+    /// Returns the plain webhooks that the stored topic lacks. SNS cannot create them, so they are not among the
+    /// [`steps`](Self::steps).
+    pub(crate) fn missing_webhooks(&self, old: Option<&Topic>) -> Vec<DefinedWebhook<'_>> {
+        let is_missing = |one: &&DefinedSubscription| {
+            one.protocol == WEBHOOK && old.is_none_or(|old| old.find(&one.probe()).is_none())
+        };
+        let missing = self.subscriptions.iter().filter(is_missing);
+        missing
+            .map(|definition| DefinedWebhook {
+                url: &definition.endpoint,
+                definition,
+            })
+            .collect()
+    }
+
     /// Returns whether the definition or the stored topic has an archive. Otherwise no message is at stake, and an
     /// `ArchivePolicy` is set through SNS like any other attribute.
     fn involves_archive(&self, old: Option<&Topic>) -> bool {
@@ -166,7 +199,7 @@ impl DefinedTopic {
     /// Runs the validations of CreateTopic and Subscribe that need no state.
     pub(crate) async fn check(&self, sns: &SnsApi, tenant: TenantId, arn: &str) -> Result<(), String> {
         sns_api::check_topic(&self.name, &self.attributes, &self.tags)?;
-        for one in &self.subscriptions {
+        for one in self.subscriptions.iter().filter(|one| one.protocol != WEBHOOK) {
             sns.check_subscription(tenant, arn, &one.protocol, &one.endpoint, &one.attributes)
                 .await?;
         }
@@ -178,16 +211,9 @@ impl DefinedTopic {
         let mut steps = old.map_or_else(|| vec![self.creation()], |old| self.changes(arn, old));
 
         for wanted in &self.subscriptions {
-            let probe = Subscription {
-                protocol: wanted.protocol.as_str().into(),
-                endpoint: wanted.endpoint.as_str().into(),
-                ..Subscription::default()
-            };
-            match old.and_then(|old| Some((old, old.find(&probe)?))) {
-                Some((old, number)) => {
-                    let arn = format!("{arn}:{}", old.subscription_id(number));
-                    steps.extend(wanted.changes(&arn, &old.subscriptions[&number]));
-                }
+            match old.and_then(|old| Some((old, old.find(&wanted.probe())?))) {
+                Some((old, number)) => steps.extend(wanted.changes(arn, old, number)),
+                None if wanted.protocol == WEBHOOK => {}
                 None => steps.push(wanted.creation(arn)),
             }
         }
@@ -233,6 +259,15 @@ impl DefinedTopic {
 }
 
 impl DefinedSubscription {
+    /// Returns a subscription with which [`Topic::find`] finds the stored one.
+    fn probe(&self) -> Subscription {
+        Subscription {
+            protocol: self.protocol.as_str().into(),
+            endpoint: self.endpoint.as_str().into(),
+            ..Subscription::default()
+        }
+    }
+
     fn creation(&self, topic: &str) -> Step {
         let input = [
             ("TopicArn", topic),
@@ -242,7 +277,11 @@ impl DefinedSubscription {
         self.reported(Step::new("subscribe", "Subscribe", &input).with(ATTRIBUTES, &self.attributes))
     }
 
-    fn changes(&self, arn: &str, old: &Subscription) -> Vec<Step> {
+    /// Returns the steps that give the topic's subscription `number` the defined attributes.
+    pub(crate) fn changes(&self, topic_arn: &str, topic: &Topic, number: u32) -> Vec<Step> {
+        let arn = format!("{topic_arn}:{}", topic.subscription_id(number));
+        let old = &topic.subscriptions[&number];
+
         let mut changes: Vec<_> = differing(&self.attributes, &settings(old)).into_iter().collect();
         // A nested filter policy is valid only in the scope `MessageBody`, so set that scope first. Any other scope is
         // set after the policy.
@@ -250,7 +289,7 @@ impl DefinedSubscription {
 
         let step = |(name, value): &(String, String)| {
             let input = [
-                ("SubscriptionArn", arn),
+                ("SubscriptionArn", arn.as_str()),
                 ("AttributeName", name),
                 ("AttributeValue", value),
             ];

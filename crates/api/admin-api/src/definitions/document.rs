@@ -25,6 +25,9 @@ use crate::definitions::defined_topics::{DefinedTopic, export_warning};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{invalid_field, refused};
 
+/// Queue attribute whose reduction deletes messages.
+pub(crate) const RETENTION: &str = "MessageRetentionPeriod";
+
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Definitions {
@@ -88,6 +91,31 @@ impl Definitions {
             schedules: Vec::new(),
             roles: Vec::new(),
             warnings: Vec::new(),
+        }
+    }
+
+    /// Returns a document with only the retentions of queues and archives, which are the settings that can delete
+    /// messages.
+    pub(crate) fn retentions(&self) -> Self {
+        let queues = self.queues.iter().filter_map(|queue| {
+            let retention = queue.attributes.get(RETENTION)?;
+            Some(DefinedQueue {
+                account: queue.account.clone(),
+                name: queue.name.clone(),
+                attributes: BTreeMap::from([(RETENTION.to_owned(), retention.clone())]),
+                tags: BTreeMap::new(),
+                limits: None,
+            })
+        });
+
+        Self {
+            queues: queues.collect(),
+            topics: self
+                .topics
+                .iter()
+                .filter_map(DefinedTopic::only_archive)
+                .collect(),
+            ..Self::empty()
         }
     }
 
@@ -252,18 +280,13 @@ pub(crate) async fn schedules_of(
 }
 
 /// Returns the current definitions of the existing queues that `other` names.
-pub(crate) async fn existing_queues(
-    broker: &Broker,
-    sqs: &SqsApi,
-    other: &Definitions,
-) -> Result<Definitions, AdminAnswer> {
+pub(crate) fn existing_queues(inventory: &Inventory, sqs: &SqsApi, other: &Definitions) -> Definitions {
     let named: BTreeSet<_> = other
         .queues
         .iter()
         .map(|queue| (&*queue.account, &*queue.name))
         .collect();
 
-    let inventory = take_inventory(broker).await?;
     let mut queues = Vec::new();
     for queue in inventory.queues() {
         if named.contains(&(&*queue.key().tenant.to_string(), queue.key().name.as_str())) {
@@ -271,10 +294,10 @@ pub(crate) async fn existing_queues(
         }
     }
 
-    Ok(Definitions {
+    Definitions {
         queues,
         ..Definitions::empty()
-    })
+    }
 }
 
 /// Returns the definitions of the managed accounts.
@@ -332,6 +355,15 @@ impl Inventory {
             .collect();
         let views = self.views.iter();
         views.filter(|queue| !of_webhooks.contains(queue.key())).collect()
+    }
+
+    /// Returns the keys of the queues that have messages.
+    pub(crate) fn filled_queues(&self) -> BTreeSet<QueueKey> {
+        let filled = self
+            .views
+            .iter()
+            .filter(|queue| queue.counters.total() + queue.withheld > 0);
+        filled.map(|queue| QueueKey::clone(queue.key())).collect()
     }
 
     /// Returns warnings about state that an export omits or that an import cannot recreate.

@@ -6,10 +6,13 @@ use http::{StatusCode, Uri};
 use queue_core::{Subscription, Topic, TopicStep};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use types::TopicKey;
+use wire::Protocol;
 
 use super::name::Name;
 use super::parameters::{NamedQueue, StatusAnswer, reply};
 use super::topic;
+use crate::RestApi;
 use crate::call::{Call, CallParams};
 use crate::calls::{EmptyBody, invalid};
 use crate::shape::Shape;
@@ -54,42 +57,16 @@ impl Call for AddWebhook {
         Webhook { url, secret }: Webhook,
     ) -> Result<Reply, ApiError> {
         let name = Name::in_path(context, params)?;
-        let is_http = |url: Uri| {
-            matches!(url.scheme_str(), Some("http" | "https"))
-                && url.host().is_some_and(|host| !host.is_empty())
-        };
         let sets_secret = secret.is_some();
         let secret = secret.unwrap_or_default();
-        if !url.parse().is_ok_and(is_http) || url.len().max(secret.len()) > TEXT_BYTES_MAX {
-            return Err(invalid(
-                "A webhook needs an http or https URL. URL and secret can have 2,048 bytes each.",
-            ));
-        }
-        if name.topic.name.is_fifo() {
-            return Err(invalid(
-                "A FIFO topic cannot have webhooks, because they do not keep the order.",
-            ));
-        }
+        check(&name.topic, &url, &secret)?;
 
         let topic = topic::open(context, &name, true).await?;
         let scheme = url.split(':').next().unwrap_or_default().to_ascii_lowercase();
         topic::check_subscribe(context, &topic, &scheme, &url)?;
         topics::check_message_size(&topic, PROTOCOL).map_err(|reason| invalid(&reason))?;
 
-        let wanted = Subscription {
-            protocol: PROTOCOL.into(),
-            endpoint: url.into(),
-            owns_queue: true,
-            is_raw: true,
-            secret: if secret.is_empty() {
-                Box::default()
-            } else {
-                context.options.topics.vault.seal(PROTOCOL, &secret)
-            },
-            principal: (*context.principal.access_key_id).into(),
-            address: context.base_url().into(),
-            ..Subscription::default()
-        };
+        let wanted = subscription(context, url, &secret);
         let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, None).await?;
 
         let is_blocked = context.options.topics.is_blocked(&wanted.endpoint).await;
@@ -111,6 +88,52 @@ impl Call for AddWebhook {
             warning: is_blocked.then(|| BLOCKED_WARNING.to_owned()),
         };
         Ok(reply(context, StatusCode::CREATED, &registered))
+    }
+}
+
+impl RestApi {
+    /// Returns the subscription that registering an unsigned webhook would store, for a client that has used `host`.
+    pub fn read_webhook(&self, key: &TopicKey, host: &str, url: &str) -> Result<Subscription, ApiError> {
+        check(key, url, "")?;
+        let context = Context::for_operator(&self.core, key.tenant, host, Protocol::Rest, "AddWebhook");
+        Ok(subscription(&context, url.to_owned(), ""))
+    }
+}
+
+/// Runs the validations that need no state.
+fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), ApiError> {
+    let is_http = |url: Uri| {
+        matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some_and(|host| !host.is_empty())
+    };
+    if !url.parse().is_ok_and(is_http) || url.len().max(secret.len()) > TEXT_BYTES_MAX {
+        return Err(invalid(
+            "A webhook needs an http or https URL. URL and secret can have 2,048 bytes each.",
+        ));
+    }
+
+    if topic.name.is_fifo() {
+        return Err(invalid(
+            "A FIFO topic cannot have webhooks, because they do not keep the order.",
+        ));
+    }
+    Ok(())
+}
+
+/// Builds the subscription of a webhook. With an empty `secret`, its requests are not signed.
+fn subscription(context: &Context<'_>, url: String, secret: &str) -> Subscription {
+    Subscription {
+        protocol: PROTOCOL.into(),
+        endpoint: url.into(),
+        owns_queue: true,
+        is_raw: true,
+        secret: if secret.is_empty() {
+            Box::default()
+        } else {
+            context.options.topics.vault.seal(PROTOCOL, secret)
+        },
+        principal: (*context.principal.access_key_id).into(),
+        address: context.base_url().into(),
+        ..Subscription::default()
     }
 }
 

@@ -24,6 +24,7 @@ use crate::connection::operator::Operator;
 use crate::display::output::{complain, counted, print_line};
 use crate::display::quantity::size;
 use crate::invocation::dry_run;
+use crate::invocation::exit_code::report_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 
 #[derive(Debug, Args)]
@@ -43,7 +44,7 @@ pub(super) struct Create {
     /// Stores backups without a key, so that whoever has the files can read all messages. Needed for the first backup in a directory, and for each one to S3.
     #[arg(long)]
     unencrypted: bool,
-    /// Leaves out partitions that are unavailable, instead of failing. Partition 0 is always needed.
+    /// Leaves out partitions that are unavailable, and exits with 3 instead of failing. Partition 0 is always needed.
     #[arg(long)]
     skip_unavailable: bool,
     #[command(flatten)]
@@ -97,8 +98,8 @@ impl Create {
             warn_of_shared_disk(&self.to);
         }
         if let Some(left_out) = manifest.left_out_text() {
-            complain(format_args!(
-                "warning: backup {id} leaves out {left_out}: keep an earlier backup for the accounts there"
+            report_incomplete(format_args!(
+                "backup {id} leaves out {left_out}: keep an earlier backup for the accounts there"
             ));
         }
         if let Some(leftover) = leftover {
@@ -208,7 +209,7 @@ fn warn_of_shared_disk(directory: &Path) {
 
 fn warn_of_failed_pruning(pruned: &PruneReport) {
     if let Some(error) = &pruned.error {
-        complain(format_args!("warning: cannot delete all old backups: {error}"));
+        report_incomplete(format_args!("cannot delete all old backups: {error}"));
     }
 }
 

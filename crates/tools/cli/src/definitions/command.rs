@@ -2,11 +2,10 @@
 
 use std::process::ExitCode;
 
-use admin_model::definitions::Difference;
+use admin_model::definitions::{Difference, Differences};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
-use serde_json::Value;
 
-use crate::connection::operator::{Operator, OperatorOptions, with_schema};
+use crate::connection::operator::{OperatorOptions, with_schema};
 use crate::connection::request::{Answer, decode_rows};
 use crate::definitions::import::{check_refusals, import};
 use crate::definitions::portable::{Destination, ExportOptions, export};
@@ -16,15 +15,15 @@ use crate::display::terminal::escape;
 use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
-Exit codes: 0 done, or no differences; 1 `diff` found differences; 2 invalid argument; 4 not found; 5 not possible in the current state;
-6 token not accepted; 7 the server is unavailable or throttling.";
+Exit codes: 0 done, or no differences; 1 `diff` found differences; 2 invalid argument; 3 `export` left something out; 4 not found;
+5 not possible in the current state or not confirmed; 6 token not accepted; 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum DefinitionsVerb {
     /// Prints accounts, limits, roles, queues and topics with their settings; no messages, no keys. Also reads AWS and other servers of SQS.
     #[command(after_help = "Examples:\n  holdfast definitions export > definitions.json")]
     Export(ExportOptions),
-    /// Creates what is missing and changes what differs. Deletes no queue; a shorter retention deletes older messages.
+    /// Creates what is missing and changes what differs. Deletes no queue, and asks before it deletes messages or ends sessions.
     #[command(after_help = "\
 Examples:
   holdfast definitions import definitions.json --dry-run
@@ -37,6 +36,9 @@ Examples:
         /// Only shows the differences, and refuses what the import would. Quotas are not checked.
         #[arg(long)]
         dry_run: bool,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
     },
     /// Shows what an import of a file would change. Queues and settings that only the server has are not shown.
     Diff {
@@ -67,10 +69,15 @@ pub fn command() -> Command {
 pub fn run(matches: &ArgMatches) -> ExitCode {
     let Definitions { verb, access } =
         Definitions::from_arg_matches(matches).expect("the matches are those of this command");
-    let (file, into, is_dry, is_diff) = match verb {
+    let (file, into, is_dry, is_diff, yes) = match verb {
         DefinitionsVerb::Export(options) => return finish(export(&options, &access), access.json),
-        DefinitionsVerb::Import { file, into, dry_run } => (file, into, dry_run, false),
-        DefinitionsVerb::Diff { file, into } => (file, into, true, true),
+        DefinitionsVerb::Import {
+            file,
+            into,
+            dry_run,
+            yes,
+        } => (file, into, dry_run, false, yes),
+        DefinitionsVerb::Diff { file, into } => (file, into, true, true, false),
     };
 
     let mut differs = false;
@@ -78,7 +85,8 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
         let (source, document) = Source::read(&file)?;
         let shown = into
             .relocate(document, operator, &access)
-            .and_then(|wanted| definitions(operator, wanted, is_dry, is_diff, access.json))
+            .and_then(|wanted| import(operator, wanted, is_dry, yes))
+            .and_then(|answer| comparison(answer, is_dry && !is_diff, access.json))
             .map_err(|failure| source.locate(failure))?;
         differs = shown.differs;
         Ok(shown.text)
@@ -98,15 +106,14 @@ struct Comparison {
     differs: bool,
 }
 
-fn definitions(
-    operator: &Operator,
-    wanted: Value,
-    is_dry: bool,
-    is_diff: bool,
+/// Formats the server's response. With `fails_on_refusals`, fails if the server would reject part of an import.
+fn comparison(
+    answer: Answer<Differences>,
+    fails_on_refusals: bool,
     as_json: bool,
 ) -> Result<Comparison, Failure> {
-    let Answer { reply, document } = import(operator, wanted, is_dry)?;
-    if is_dry && !is_diff {
+    let Answer { reply, document } = answer;
+    if fails_on_refusals {
         check_refusals(&reply.refusals)?;
     }
 

@@ -10,6 +10,7 @@ use types::Arn;
 
 use crate::connection::operator::Operator;
 use crate::connection::request::{Answer, decode_rows};
+use crate::connection::session::confirm;
 use crate::connection::sns::dead_letter_target;
 use crate::definitions::outline::{
     Identity, QUEUES, REDRIVE, ROLES, SCHEDULES, SUBSCRIPTIONS, TENANTS, TOPICS, redrive_policy,
@@ -22,8 +23,14 @@ const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// Maximum size of one part of an import, unless a single queue or subscription is larger. The server handles such a
 /// part within seconds.
 const PART_BYTES: usize = 256 << 10;
-/// Maximum number of rejection reasons that an error lists.
+/// Maximum number of reasons that an error or a prompt lists.
 const CAUSES_MAX: usize = 5;
+
+/// The query of an import that changes nothing.
+const COMPARE: ImportQuery = ImportQuery {
+    dry_run: true,
+    confirm: false,
+};
 
 /// A set of queues, each identified by account and name.
 type Names = BTreeSet<(String, String)>;
@@ -35,16 +42,48 @@ struct PiecePosition {
 }
 
 /// Imports the definitions, or only compares them if `is_dry`. A large document is sent in several requests, whose
-/// responses are merged into one.
+/// responses are merged into one. Unless `yes` is set, prompts before changes that delete messages or end sessions.
 pub(crate) fn import(
+    operator: &Operator,
+    document: Value,
+    is_dry: bool,
+    yes: bool,
+) -> Result<Answer<Differences>, Failure> {
+    if document.is_object() && bytes(&document) > PART_BYTES {
+        return import_in_parts(operator, document, is_dry, yes);
+    }
+
+    let compared = post(operator, &document, &COMPARE)?;
+    if is_dry {
+        return Ok(compared);
+    }
+    post(operator, &document, &confirmed_query(&compared.destructive, yes)?)
+}
+
+/// Prompts for confirmation of the `destructive` changes, if there are any, and returns the query of the real import.
+fn confirmed_query(destructive: &[String], yes: bool) -> Result<ImportQuery, Failure> {
+    let is_destructive = !destructive.is_empty();
+    if is_destructive {
+        let (listed, others) = destructive.split_at(destructive.len().min(CAUSES_MAX));
+        let mut question = format!("This import cannot be undone: {}", listed.join("; "));
+        if !others.is_empty() {
+            question += &format!("; and {} more, which --dry-run lists", others.len());
+        }
+        confirm(&question, yes)?;
+    }
+
+    Ok(ImportQuery {
+        dry_run: false,
+        confirm: is_destructive,
+    })
+}
+
+fn import_in_parts(
     operator: &Operator,
     mut document: Value,
     is_dry: bool,
+    yes: bool,
 ) -> Result<Answer<Differences>, Failure> {
-    if !document.is_object() || bytes(&document) <= PART_BYTES {
-        return post(operator, &document, is_dry);
-    }
-
     let [tenants, roles, queues, topics, schedules] =
         [TENANTS, ROLES, QUEUES, TOPICS, SCHEDULES].map(|list| take_list(&mut document, list));
     let (positions, topics) = split_topics(topics);
@@ -57,11 +96,12 @@ pub(crate) fn import(
         (TOPICS, &topics),
         (SCHEDULES, &schedules),
     ];
-    let compared =
-        post_all(operator, &document, lists, true).map_err(|failure| in_whole_topic(failure, &positions))?;
+    let compared = post_all(operator, &document, lists, &COMPARE)
+        .map_err(|failure| in_whole_topic(failure, &positions))?;
     if is_dry {
         return compared.finish(true);
     }
+    let query = confirmed_query(&Vec::from_iter(compared.destructive), yes)?;
 
     // Set a new account's quotas last, as the server does, because the account's imported definitions may exceed them.
     let created: BTreeSet<_> = decode_rows(&compared.differences)?
@@ -96,7 +136,7 @@ pub(crate) fn import(
         (SCHEDULES, &schedules),
         (TENANTS, &tenants),
     ];
-    post_all(operator, &document, lists, false)?.finish(false)
+    post_all(operator, &document, lists, &query)?.finish(false)
 }
 
 /// Fails a dry run if the server would reject part of the real import.
@@ -119,6 +159,7 @@ pub(crate) fn check_refusals(refusals: &[String]) -> Result<(), Failure> {
 struct Answers {
     differences: Vec<EncodedJson<Difference>>,
     warnings: Vec<String>,
+    destructive: BTreeSet<String>,
     refusals: BTreeSet<String>,
     /// The rejections that a dry run predicts for the real import. Unlike `refusals`, these do not make `finish` fail.
     foreseen: Vec<String>,
@@ -138,6 +179,7 @@ impl Answers {
                 dry_run: is_dry,
                 differences: self.differences,
                 warnings: self.warnings,
+                destructive: self.destructive.into_iter().collect(),
                 refusals: self.foreseen,
             };
             let document = json!(reply);
@@ -155,8 +197,8 @@ impl Answers {
     }
 }
 
-fn post(operator: &Operator, document: &Value, is_dry: bool) -> Result<Answer<Differences>, Failure> {
-    operator.send::<ImportDefinitions<Value>>(&Nothing {}, &ImportQuery { dry_run: is_dry }, document)
+fn post(operator: &Operator, document: &Value, query: &ImportQuery) -> Result<Answer<Differences>, Failure> {
+    operator.send::<ImportDefinitions<Value>>(&Nothing {}, query, document)
 }
 
 /// Splits each list into request-sized parts, and posts each part together with `rest` (the document without its
@@ -165,8 +207,9 @@ fn post_all(
     operator: &Operator,
     rest: &Value,
     lists: &[(&str, &[Value])],
-    is_dry: bool,
+    query: &ImportQuery,
 ) -> Result<Answers, Failure> {
+    let is_dry = query.dry_run;
     let mut answers = Answers::default();
     let queues = lists.iter().find(|(name, _)| is_dry && *name == QUEUES);
     let defined = queues.map_or_else(Names::new, |(_, list)| names(list));
@@ -199,10 +242,11 @@ fn post_all(
                 continue;
             }
 
-            match post(operator, &document, is_dry) {
+            match post(operator, &document, query) {
                 Ok(Answer { reply, .. }) => {
                     answers.differences.extend(reply.differences);
                     answers.warnings.extend(reply.warnings);
+                    answers.destructive.extend(reply.destructive);
                     answers.foreseen.extend(reply.refusals);
                 }
                 Err(failure) if failure.kind == Kind::Usage && !is_dry => {

@@ -1,4 +1,5 @@
-//! `POST /api/v1/definitions`: creates missing items and updates items that differ. No item is deleted.
+//! `POST /api/v1/definitions`: creates missing items and updates items that differ. No item is deleted, and a change
+//! that deletes messages or ends sessions needs a confirmation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,21 +20,23 @@ use crate::access::directory::Directory;
 use crate::accounts::account::{AccountStore, account_number, stored_quotas};
 use crate::definitions::defined_archives::ArchiveChange;
 use crate::definitions::defined_roles::{RoleDifference, role_differences};
-use crate::definitions::document::{Definitions, Keys, defined_accounts, existing_queues};
+use crate::definitions::document::{
+    Definitions, Keys, RETENTION, defined_accounts, existing_queues, take_inventory,
+};
 use crate::parts::{Partitions, Question};
 use crate::protocol::caller::Caller;
-use crate::protocol::refusals::{invalid, refused, refused_action};
+use crate::protocol::refusals::{conflict, invalid, refused, refused_action};
 use crate::protocol::request_context::RequestContext;
 use crate::roles::changes::RoleStore;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 use crate::state::account_calls::call_sns;
+use crate::state::archives::archives_in;
 use crate::state::audit_log::{AuditLog, AuditNote};
 
 /// Queue attribute that names a dead-letter queue. That queue may come later in the document, so the attribute is set
 /// only after all queues exist.
 const REDRIVE: &str = "RedrivePolicy";
-const RETENTION: &str = "MessageRetentionPeriod";
-/// Maximum number of rejected items listed in the error.
+/// Maximum number of items listed in an error.
 const CAUSES_MAX: usize = 10;
 
 pub(crate) type ImportDefinitions = admin_model::definitions::ImportDefinitions<Definitions>;
@@ -50,11 +53,12 @@ pub(crate) struct ImportPart {
     differences: Vec<EncodedJson<Difference>>,
     refused: BTreeMap<String, String>,
     warnings: Vec<String>,
+    #[serde(default)]
+    destructive: Vec<String>,
 }
 
 impl Endpoint for ImportDefinitions {
-    const SUMMARY: &'static str =
-        "Imports definitions: creates what is missing, changes what differs, deletes nothing";
+    const SUMMARY: &'static str = "Imports definitions: creates what is missing, changes what differs; deleting messages needs `confirm`";
     type Services = (
         RoleStore,
         AccountStore,
@@ -89,6 +93,14 @@ impl Endpoint for ImportDefinitions {
         let accounts: BTreeSet<_> = wanted.tenants.iter().map(|tenant| &*tenant.account).collect();
         let roles = role_differences(role_store, broker, directory, &wanted.roles, &accounts)?;
 
+        if !dry_run && !call.query.confirm {
+            let mut trial = Import::new(true);
+            trial.roles(role_store, &context.caller, &roles).await?;
+            trial
+                .require_harmless(partitions, broker, context, &wanted)
+                .await?;
+        }
+
         let mut import = Import::new(dry_run);
         import.tenants(audit, &context.caller, &wanted, &there).await?;
         import.roles(role_store, &context.caller, &roles).await?;
@@ -104,39 +116,15 @@ impl Endpoint for ImportDefinitions {
             .quotas(account_store, &context.caller, &wanted, &there, true)
             .await?;
 
-        let differences = import.differences;
-        let refused = import.refused;
-        let warnings = import.warnings;
-        if !dry_run && !differences.is_empty() {
+        if !dry_run && !import.differences.is_empty() {
             let note = AuditNote {
                 action: "definitions.import",
                 target: "",
-                detail: &format!("{} differences", differences.len()),
+                detail: &format!("{} differences", import.differences.len()),
             };
             audit.note(&context.caller, note).await?;
         }
-
-        let refusals: Vec<_> = refused
-            .iter()
-            .map(|(target, cause)| format!("{target}: {cause}"))
-            .collect();
-        if !dry_run && !refusals.is_empty() {
-            return Err(invalid(
-                format!(
-                    "{} of the queues and topics are missing or incomplete; all else was imported",
-                    refused.len()
-                ),
-                refusals[..refusals.len().min(CAUSES_MAX)].join(" "),
-                "remove the causes, on the server or in the file, and import again; `holdfast definitions diff` shows what is left",
-            ));
-        }
-
-        Ok(Differences {
-            dry_run,
-            differences,
-            warnings,
-            refusals,
-        })
+        import.finish()
     }
 }
 
@@ -152,18 +140,27 @@ impl Question for ImportQuestion {
     ) -> Result<ImportPart, AdminAnswer> {
         let wanted = &self.wanted;
         let keys = self.wanted.keys()?;
-        let there = existing_queues(broker, sqs, wanted).await?;
+        let inventory = take_inventory(broker).await?;
+        let there = existing_queues(&inventory, sqs, wanted);
+        let archives = archives_in(broker).await.map_err(|error| refused(&error))?;
+        let filled_archives = archives.into_iter().filter(|archive| archive.messages > 0);
 
-        let mut import = Import::new(self.is_dry);
+        let mut import = Import {
+            filled_queues: inventory.filled_queues(),
+            filled_archives: filled_archives.map(|archive| archive.topic).collect(),
+            ..Import::new(self.is_dry)
+        };
         import.queues(sqs, wanted, &keys, &there).await?;
         import.limits(broker, wanted, &keys, &there).await?;
         import.topics(broker, core, sns, context, wanted, &keys).await?;
+        import.webhooks(core, sns, rest, context, wanted, &keys).await?;
         import.schedules(broker, rest, wanted, &keys).await?;
 
         Ok(ImportPart {
             differences: import.differences,
             refused: import.refused,
             warnings: import.warnings,
+            destructive: import.destructive,
         })
     }
 }
@@ -204,6 +201,12 @@ struct Import {
     /// The first error for each rejected item, such as a queue or topic.
     refused: BTreeMap<String, String>,
     warnings: Vec<String>,
+    /// The warnings about changes that need a confirmation.
+    destructive: Vec<String>,
+    /// The queues that had messages when the import began.
+    filled_queues: BTreeSet<QueueKey>,
+    /// The topics whose archives had messages when the import began.
+    filled_archives: BTreeSet<TopicKey>,
 }
 
 impl Import {
@@ -213,7 +216,71 @@ impl Import {
             differences: Vec::new(),
             refused: BTreeMap::new(),
             warnings: Vec::new(),
+            destructive: Vec::new(),
+            filled_queues: BTreeSet::new(),
+            filled_archives: BTreeSet::new(),
         }
+    }
+
+    /// Adds the retentions of `wanted` to this dry run, and fails if any of its changes needs a confirmation.
+    async fn require_harmless(
+        mut self,
+        partitions: &Partitions,
+        broker: &Broker,
+        context: &RequestContext,
+        wanted: &Definitions,
+    ) -> Result<(), AdminAnswer> {
+        let mut retentions = wanted.retentions();
+        let keys = retentions.keys()?;
+        self.parts(partitions, broker, context, &mut retentions, &keys)
+            .await?;
+        if self.destructive.is_empty() {
+            return Ok(());
+        }
+
+        self.destructive.truncate(CAUSES_MAX);
+        Err(conflict(
+            "precondition",
+            "nothing was imported".to_owned(),
+            self.destructive.join("; "),
+            "to accept that, send the request with confirm=true, or run `holdfast definitions import FILE --yes`",
+        ))
+    }
+
+    /// Returns the response. A real import fails if it has rejected any item.
+    fn finish(self) -> Result<Differences, AdminAnswer> {
+        let refusals: Vec<_> = self
+            .refused
+            .iter()
+            .map(|(target, cause)| format!("{target}: {cause}"))
+            .collect();
+
+        if !self.is_dry && !refusals.is_empty() {
+            return Err(invalid(
+                format!(
+                    "{} of the queues and topics are missing or incomplete; all else was imported",
+                    refusals.len()
+                ),
+                refusals[..refusals.len().min(CAUSES_MAX)].join(" "),
+                "remove the causes, on the server or in the file, and import again; `holdfast definitions diff` shows what is left",
+            ));
+        }
+
+        Ok(Differences {
+            dry_run: self.is_dry,
+            differences: self.differences,
+            warnings: self.warnings,
+            destructive: self.destructive,
+            refusals,
+        })
+    }
+
+    /// Records a warning. With `is_destructive`, the change that the warning describes needs a confirmation.
+    fn warn(&mut self, warning: String, is_destructive: bool) {
+        if is_destructive {
+            self.destructive.push(warning.clone());
+        }
+        self.warnings.push(warning);
     }
 
     /// Sends each partition the definitions that belong to its accounts, and collects the results.
@@ -247,6 +314,7 @@ impl Import {
             self.differences.extend(part.differences);
             self.refused.extend(part.refused);
             self.warnings.extend(part.warnings);
+            self.destructive.extend(part.destructive);
         }
         Ok(())
     }
@@ -344,9 +412,9 @@ impl Import {
             }
 
             if difference.ends_sessions() {
-                self.warnings.push(format!(
-                    "role {target} gets another issuer or loses a subject, which ends its sessions"
-                ));
+                let warning =
+                    format!("role {target} gets another issuer or loses a subject, which ends its sessions");
+                self.warn(warning, true);
             }
             self.differs(difference.action(), &target, difference.changes());
         }
@@ -424,6 +492,35 @@ impl Import {
         Ok(())
     }
 
+    /// Registers the missing plain webhooks, once their topics exist.
+    async fn webhooks(
+        &mut self,
+        core: &ApiCore,
+        sns: &SnsApi,
+        rest: &RestApi,
+        context: &RequestContext,
+        wanted: &Definitions,
+        keys: &Keys,
+    ) -> Result<(), AdminAnswer> {
+        for (topic, key) in wanted.topics.iter().zip(&keys.topics) {
+            let old = core.broker().topics().get(key);
+            let target = key.to_string();
+
+            for webhook in topic.missing_webhooks(old.as_deref().map(|known| &**known)) {
+                let done = match webhook.check(rest, context, key) {
+                    Ok(subscription) if !self.is_dry => {
+                        webhook.register(core, sns, context, key, &subscription).await
+                    }
+                    checked => checked.map(drop),
+                };
+                if self.note(&target, done)? || self.is_dry {
+                    self.differs("subscribe", &target, webhook.changes());
+                }
+            }
+        }
+        Ok(())
+    }
+
     async fn archive(
         &mut self,
         broker: &Broker,
@@ -437,7 +534,9 @@ impl Import {
 
         let target = key.to_string();
         if self.note(&target, done.map_err(|error| refused(&error)))? || self.is_dry {
-            self.warnings.extend(change.warning(&target));
+            if let Some(warning) = change.warning(&target) {
+                self.warn(warning, self.filled_archives.contains(key));
+            }
             self.differs("set_archive", &target, change.changes());
         }
         Ok(())
@@ -537,7 +636,10 @@ impl Import {
                     retention(&changes).zip(old.and_then(|old| retention(&old.attributes)))
                     && new < old
                 {
-                    self.warnings.push(format!("the retention of queue {target} falls from {old} to {new} seconds, which deletes older messages"));
+                    let warning = format!(
+                        "the retention of queue {target} falls from {old} to {new} seconds, which deletes older messages"
+                    );
+                    self.warn(warning, self.filled_queues.contains(key));
                 }
                 let changes = changes.into_iter().map(|(name, value)| (name, value.into()));
                 self.differs("set_attributes", &target, changes.collect());

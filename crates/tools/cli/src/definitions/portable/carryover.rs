@@ -112,15 +112,24 @@ pub(super) struct Carryover {
     /// The ARNs of the exported queues. References to any other queue are dropped.
     pub(super) queue_arns: BTreeSet<String>,
     pub(super) warnings: Vec<String>,
+    /// Whether anything was left out. The other warnings are advice.
+    pub(super) is_incomplete: bool,
 }
 
 impl Carryover {
+    /// Records a warning about something that the export lacks.
+    pub(super) fn leave_out(&mut self, warning: String) {
+        self.warnings.push(warning);
+        self.is_incomplete = true;
+    }
+
     pub(super) fn queue(
         &mut self,
         name: &str,
         attributes: &Attributes,
         tags: Map<String, Value>,
     ) -> Resource {
+        // This is only advice: AWS sets the attribute by default, and a production server encrypts by default too.
         let is_encrypted = attributes.sqs_managed_sse_enabled == "true";
         let warning = "left out SqsManagedSseEnabled of every queue: Holdfast encrypts all queues or none, with store.encryption".to_owned();
         if is_encrypted && !self.warnings.contains(&warning) {
@@ -158,7 +167,7 @@ impl Carryover {
         let count = tags.len();
         tags.retain(|key, _| !key.to_lowercase().starts_with("aws:"));
         if tags.len() < count {
-            self.warnings.push(format!(
+            self.leave_out(format!(
                 "{subject}: left out the tags that begin with aws:, which only AWS may set"
             ));
         }
@@ -188,10 +197,11 @@ impl Carryover {
             "sqs" if !self.queue_arns.contains(endpoint) => "that queue is not in this export".to_owned(),
             "http" | "https" if masked.is_some() => "its URL has credentials".to_owned(),
             "sqs" | "http" | "https" => return Some(subject),
+            "webhook" => "SNS does not show whether it has a secret; export with an admin token".to_owned(),
             _ => format!("Holdfast does not deliver by {protocol}"),
         };
 
-        self.warnings.push(format!("left out {subject}: {reason}"));
+        self.leave_out(format!("left out {subject}: {reason}"));
         None
     }
 
@@ -235,9 +245,7 @@ impl Carryover {
 
             match carried {
                 Ok(value) => drop(attributes.insert(name.clone(), value.into())),
-                Err(reason) => self
-                    .warnings
-                    .push(format!("{subject}: left out {name}: {reason}")),
+                Err(reason) => self.leave_out(format!("{subject}: left out {name}: {reason}")),
             }
         }
         attributes

@@ -8,12 +8,13 @@ use client::Endpoint;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use super::reader;
+use super::reader::{self, Export};
 use crate::connection::access::Access;
 use crate::connection::operator::{Operator, OperatorOptions};
 use crate::connection::ports::NO_ADMIN_API;
 use crate::display::output::complain;
 use crate::display::terminal::escape;
+use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::Failure;
 
 /// Options for a server without an admin API.
@@ -31,9 +32,17 @@ pub(crate) struct ExportOptions {
     sns_endpoint: Option<Endpoint>,
 }
 
-/// Returns the contents of the definitions file, and prints warnings about anything that was left out.
+/// Returns the contents of the definitions file, and prints the warnings. If anything was left out, the result is
+/// marked as incomplete.
 pub(crate) fn export(options: &ExportOptions, server: &OperatorOptions) -> Result<String, Failure> {
-    let mut document = read(options, server)?;
+    let Export {
+        mut document,
+        is_incomplete,
+    } = read(options, server)?;
+    if is_incomplete {
+        mark_incomplete();
+    }
+
     let warnings = document
         .as_object_mut()
         .and_then(|fields| fields.remove("warnings"));
@@ -49,7 +58,7 @@ pub(crate) fn export(options: &ExportOptions, server: &OperatorOptions) -> Resul
     Ok(format!("{document:#}\n"))
 }
 
-fn read(options: &ExportOptions, server: &OperatorOptions) -> Result<Value, Failure> {
+fn read(options: &ExportOptions, server: &OperatorOptions) -> Result<Export, Failure> {
     let access = Access::find(&server.target)?;
     let is_chosen = options.via_sqs || options.prefix.is_some() || options.sns_endpoint.is_some();
     if !is_chosen && access.endpoint.aws_region().is_none() {
@@ -57,7 +66,11 @@ fn read(options: &ExportOptions, server: &OperatorOptions) -> Result<Value, Fail
             Err(failure) if failure.code() == NO_ADMIN_API => {}
             opened => {
                 let answer = opened?.fetch::<ExportDefinitions<IgnoredAny>>(&Nothing {}, &Nothing {})?;
-                return Ok(answer.document);
+                // Every warning of the server names something that the document lacks.
+                return Ok(Export {
+                    is_incomplete: answer.document.get("warnings").is_some(),
+                    document: answer.document,
+                });
             }
         }
     }

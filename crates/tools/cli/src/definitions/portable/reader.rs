@@ -28,13 +28,20 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Page size for ListQueues. Without a page size, SQS stops after 1,000 queues and returns no token for the rest.
 const PAGE: u32 = 1_000;
 
+/// A definitions document, with its warnings.
+pub(super) struct Export {
+    pub(super) document: Value,
+    /// Whether the document lacks anything that the source has.
+    pub(super) is_incomplete: bool,
+}
+
 /// Returns the definitions of the access key's account, together with any warnings.
 pub(super) fn read(
     mut access: Access,
     sns_endpoint: Option<Endpoint>,
     prefix: &str,
     is_silent: bool,
-) -> Result<Value, Failure> {
+) -> Result<Export, Failure> {
     if access.endpoint.aws_region().is_none() {
         access.endpoint = ports::sqs(&access, REQUEST_TIMEOUT)?.unwrap_or(access.endpoint);
     }
@@ -78,10 +85,14 @@ pub(super) fn read(
         progress.add(1);
     }
 
-    Ok(json!({
+    let document = json!({
         "schema": SCHEMA, "origin": origin, "queues": queues, "topics": topics,
         "warnings": reader.carryover.warnings,
-    }))
+    });
+    Ok(Export {
+        document,
+        is_incomplete: reader.carryover.is_incomplete,
+    })
 }
 
 /// Returns the SNS endpoint for an SQS endpoint. At AWS each service has its own host; elsewhere the endpoint is the
@@ -167,7 +178,7 @@ impl Reader {
                 failure if failure.kind == Kind::Unavailable => Err(failure),
                 _ => {
                     let endpoint = &self.sns.endpoint;
-                    self.carryover.warnings.push(format!(
+                    self.carryover.leave_out(format!(
                         "left out all topics; if SNS is not at {endpoint}, add --sns-endpoint: {error}"
                     ));
                     Ok(Vec::new())
@@ -225,7 +236,7 @@ impl Reader {
                 .data_protection_policy
                 .is_empty()
         {
-            self.carryover.warnings.push(format!(
+            self.carryover.leave_out(format!(
                 "topic {name}: left out DataProtectionPolicy: Holdfast does not inspect messages"
             ));
         }
@@ -289,9 +300,7 @@ impl Reader {
             return Err(failure);
         }
 
-        self.carryover
-            .warnings
-            .push(format!("left out {subject}: {error}"));
+        self.carryover.leave_out(format!("left out {subject}: {error}"));
         Ok(None)
     }
 }

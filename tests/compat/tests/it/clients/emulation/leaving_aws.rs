@@ -131,7 +131,9 @@ fn definitions_and_messages_come_over_from_moto() -> Result<()> {
             .map(script)
             .context("a step is missing")
     };
-    let printed = desk.done(&step("2. Copy the definitions")?)?;
+    let copying = step("2. Copy the definitions")?;
+    let (export, imports) = copying.trim_start().split_once('\n').context("no import")?;
+    let printed = desk.run(export, 3)? + &desk.done(imports)?;
     says(
         &printed,
         &[
@@ -167,7 +169,7 @@ fn definitions_and_messages_come_over_from_moto() -> Result<()> {
         &["create_queue 200000000001/orders"],
     )?;
     says(
-        &desk.done("holdfast definitions export --context aws --prefix or")?,
+        &desk.run("holdfast definitions export --context aws --prefix or", 3)?,
         &["its dead-letter queue is not in this export"],
     )?;
 

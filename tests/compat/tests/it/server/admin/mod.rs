@@ -2,6 +2,7 @@
 
 mod chosen_messages;
 mod dead_letter_triage;
+mod definitions;
 mod operator_hints;
 mod operator_lists;
 mod operator_verbs;

@@ -243,8 +243,11 @@ fn an_import_ends_sessions_only_if_it_withdraws_trust() -> Result<()> {
             foreseen.contains("ends its sessions") == (action == "replace_role"),
             "{foreseen}"
         );
+        if action == "replace_role" {
+            Shell::operator(server).fails(&line, 5, "ends its sessions")?;
+        }
         ensure!(export(server)? == before);
-        ensure!(run(server, &line)? == foreseen && export(server)? == definitions);
+        ensure!(run(server, &format!("{line} --yes"))? == foreseen && export(server)? == definitions);
         ensure!(send(server, &session)? == expected, "{foreseen}");
     }
     let before = export(server)?;
@@ -320,7 +323,7 @@ fn a_restore_brings_roles_back_and_says_so() -> Result<()> {
     let narrow = |name: &str| {
         let role = json!({ "account": ACCOUNT, "name": name, "issuer": ISSUER, "subjects": [SUBJECT] });
         let definitions = json!({ "schema": "holdfast.definitions/v1", "roles": [role] });
-        server.admin().post("/definitions", definitions)
+        server.admin().post("/definitions?confirm=true", definitions)
     };
     // What happened to a name before the backup does not keep its role out.
     create_role(server, "recreated", json!({}))?;

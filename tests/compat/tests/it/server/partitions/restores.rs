@@ -141,7 +141,7 @@ fn check_partial_backup(instance: &Server, to: &str, whole: &str) -> Result<()> 
     let new = format!("{to}/new");
     let (said, code) = shell.run(&["backup", "create", "--unencrypted", "--to", to])?;
     ensure!(code == 7 && said.contains("--skip-unavailable"), "{said}");
-    for verb in [
+    let said = shell.exits(
         &[
             "backup",
             "create",
@@ -149,8 +149,13 @@ fn check_partial_backup(instance: &Server, to: &str, whole: &str) -> Result<()> 
             "--to",
             to,
             "--skip-unavailable",
-        ][..],
-        &["backup", "list", to],
+        ],
+        3,
+    )?;
+    ensure!(said.contains("leaves out partition 1"), "{said}");
+
+    for verb in [
+        &["backup", "list", to][..],
         &["verify", "--deep", to],
         &["restore", to, "--data-dir", &new, "--dry-run"],
     ] {

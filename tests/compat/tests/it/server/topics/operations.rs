@@ -330,7 +330,7 @@ fn definitions_carry_topics_to_another_server_without_secrets() -> Result<()> {
         sub create t http://user:hidden@127.0.0.1:9/closed
         group create v.plain emails"#,
     )?;
-    let exported = run(&from, "definitions export")?;
+    let exported = from.exits("definitions export", 3)?;
     ensure!(
         !exported.contains("hidden") && !exported.contains("sns-hook"),
         "{exported}"
