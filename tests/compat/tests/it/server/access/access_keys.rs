@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::Trio;
-use harness::{Launch, Redis, Scratch, Server, Shell, Signer, wait_for};
+use harness::{ACCOUNT, Launch, Redis, Scratch, Server, Shell, Signer, TOKEN, wait_for};
 use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -136,4 +136,27 @@ fn a_bad_label_changes_nothing_and_a_new_one_keeps_the_expiry() -> Result<()> {
         "{after}"
     );
     Ok(())
+}
+
+#[test]
+fn a_restricted_account_is_not_deleted_while_its_key_is_configured() -> Result<()> {
+    let mut server = Server::start(Launch::with_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
+    let shell = Shell::operator(&server);
+    shell.done(&format!(
+        "tenant create shop --account {} --max-queues 5",
+        ACCOUNT
+    ))?;
+    shell.fails("tenant delete shop --yes", 5, "its quotas")?;
+
+    shell.done("tenant suspend shop --yes")?;
+    shell.fails("tenant delete shop --yes", 5, "its suspension")?;
+    let (status, _) = Signer::configured().call(server.sqs_address(), "ListQueues", &json!({}))?;
+    ensure!(status == 403);
+
+    server.stop()?;
+    server.set_launch(Launch::managed());
+    server.restart()?;
+    Shell::operator(&server)
+        .done("tenant delete shop --yes")
+        .map(drop)
 }
