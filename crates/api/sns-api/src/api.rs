@@ -1,5 +1,6 @@
 //! Handling of one request: authenticate the caller, run the action, and write the response.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api_core::{ActionFuture, Answer, ApiCore, ApiError, Exchange, OperatorRefusal, THROTTLED};
@@ -7,13 +8,13 @@ use auth::{AuthError, ClaimedRegion};
 use bytes::Bytes;
 use http::StatusCode;
 use identity::Issuers;
-use types::TenantId;
+use types::{TenantId, TopicKey};
 use wire::{Dialect, Parameters, Protocol, Request, RequestId};
 
 use crate::actions::{Entry, GET_CERTIFICATE};
-use crate::arn;
 use crate::context::{Access, Caller, Context};
 use crate::error::{Code, SnsError};
+use crate::{arn, topic_attributes};
 
 /// Maximum combined size of the query and body that is parsed for an unsigned request.
 const UNSIGNED_BYTES_MAX: usize = 4096;
@@ -37,6 +38,19 @@ impl SnsApi {
     /// Returns the issuers whose tokens STS accepts.
     pub fn issuers(&self) -> &Arc<Issuers> {
         &self.issuers
+    }
+
+    /// Returns the error message for the first of a topic's attributes that is new and would have no effect. Changes
+    /// nothing.
+    pub fn check_effects(&self, key: &TopicKey, attributes: &BTreeMap<String, String>) -> Result<(), String> {
+        let stored = self.core.broker().topics().get(key);
+        let stored = stored.as_deref().map(|known| &**known);
+
+        for (name, value) in attributes {
+            topic_attributes::check_effect(&key.name, name, value, stored, self.core.options().is_dev)
+                .map_err(|error| error.message)?;
+        }
+        Ok(())
     }
 
     /// Handles a request to SNS or STS. The future is boxed, so that SQS connections do not reserve memory for this

@@ -95,7 +95,7 @@ const TAIL: &str = "
 
 ## Known differences from AWS
 
-- Only queues and HTTP endpoints get messages. The actions for SMS and mobile push are answered with `InvalidAction`, unless they are
+- Only queues and HTTP endpoints get messages, and other protocols are [rejected](#subscribe). The actions for SMS and mobile push are answered with `InvalidAction`, unless they are
   [passed on to another emulator](../migrate/localstack.md#other-services).
 - Publish with a `PhoneNumber` instead of a topic is refused with `InvalidParameter`. The preset `localstack` accepts it, and sends nothing.
 - In a filter policy, `exists: false` also matches a message without any attributes, and `exists: true` also matches `null`. Refusals of
@@ -103,8 +103,8 @@ const TAIL: &str = "
 - A message has at most 100 attributes. A `MessageStructure` other than `json` is ignored.
 - An empty `TracingConfig` or `SignatureVersion` removes the attribute, and a standard topic takes `ContentBasedDeduplication` `false`.
 - A topic's `Policy` can name any action, resource and principal, `sns:*` too. Only its size limits it, except in AddPermission.
-- Calls by an operator, such as an import of definitions, can set a longer `DisplayName`, any `ArchivePolicy`, and a filter policy with
-  more than 5 keys below its top level. An invalid `ArchivePolicy` has no effect, and is rejected for a FIFO topic that has an archive.
+- Calls by an operator, such as an import of definitions, can set a longer `DisplayName`, and a filter policy with
+  more than 5 keys below its top level.
 - Subscriptions across accounts are refused with `AuthorizationError`.
 - A queue needs no policy to get its own account's topics. Its policy must allow the topic only if it
   [lists services](../guides/topics.md#queue-policies).
@@ -125,8 +125,8 @@ const TAIL: &str = "
 - Standard topics can have [an archive and replays](../guides/replay.md) too, but not through `ArchivePolicy` and `ReplayPolicy`.
   An archive loses its oldest messages early if capacity is short.
 - A replayed message has `Replayed` in its envelope. With raw delivery, it has the `String` attribute `Replayed` with the value `true`.
-- There is no encryption by KMS, no data protection, and no delivery status log. Their settings are stored
-  and have no effect: a data protection policy only has to be a JSON object.
+- There is no data protection, so a new policy is [rejected](#putdataprotectionpolicy).
+- There is no encryption by KMS, and no delivery status log. Their settings are stored and have no effect.
 
 ## Errors of every action
 

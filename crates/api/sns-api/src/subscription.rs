@@ -18,7 +18,7 @@ use crate::topic_attributes::{DELIVERY_POLICY, boolean, document, text};
 
 /// Attribute that is stored as `true` if the subscription was confirmed with AuthenticateOnUnsubscribe.
 pub(crate) const AUTHENTICATED: &str = "ConfirmationWasAuthenticated";
-/// Parameter that makes an operator's Subscribe stop after the stateless checks.
+/// Parameter that makes an operator's Subscribe stop after the checks that work without the topic.
 pub(crate) const CHECK_ONLY: &str = "CheckOnly";
 const RAW: &str = "RawMessageDelivery";
 const REDRIVE_POLICY: &str = "RedrivePolicy";

@@ -1,4 +1,4 @@
-//! The checks of Subscribe that need no state, for a dry run whose topic and queues may not exist yet.
+//! The checks of Subscribe that work without the topic, for a dry run whose topic and queues may not exist yet.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::api::SnsApi;
 use crate::subscription::CHECK_ONLY;
 
 impl SnsApi {
-    /// Returns the error message with which Subscribe would reject these parameters, regardless of the topic's state.
+    /// Returns the error message with which Subscribe would reject these parameters, even if the topic exists by then.
     /// Changes nothing.
     pub async fn check_subscription(
         &self,

@@ -45,8 +45,8 @@ pub(crate) const POLICY_ACTIONS: [&str; 8] = [
 pub(crate) struct Source {
     /// Whether the attribute is in the attribute map of CreateTopic.
     pub(crate) is_in_map: bool,
-    /// Whether an operator sets the attribute. Operators import definitions, so operators may set any value that an
-    /// earlier version stored.
+    /// Whether an operator sets the attribute. Operators import definitions, so [`parse`] accepts from operators any
+    /// value that an earlier version stored.
     pub(crate) is_operator: bool,
 }
 
@@ -113,6 +113,41 @@ pub(crate) fn parse(
     }
 }
 
+/// Rejects an attribute that promises something that this server does not do, unless the `stored` topic already has the
+/// value.
+pub(crate) fn check_effect(
+    topic: &TopicName,
+    name: &str,
+    value: &str,
+    stored: Option<&Topic>,
+    is_dev: bool,
+) -> Result<(), SnsError> {
+    if !matches!(name, DATA_PROTECTION_POLICY | ARCHIVE_POLICY) {
+        return Ok(());
+    }
+
+    // Compare as JSON, because tools reformat the documents that they send again.
+    let members = |text: &str| serde_json::from_str::<Map<String, Value>>(text).unwrap_or_default();
+    let wanted = members(value);
+    let old = stored.and_then(|topic| topic.attributes.get(name));
+    if wanted.is_empty() || old.is_some_and(|old| members(old) == wanted) {
+        return Ok(());
+    }
+
+    match name {
+        ARCHIVE_POLICY if topic.is_fifo() => archive_seconds(value).map(drop),
+        ARCHIVE_POLICY => Err(invalid(format!(
+            "{name}: only a FIFO topic accepts this attribute. To archive a standard topic, run \
+             `holdfast topic set TOPIC --archive 7d`"
+        ))),
+        _ if is_dev => Ok(()),
+        _ => Err(invalid(format!(
+            "{name}: this server does not inspect messages, so the policy would not block, mask or audit anything. \
+             Remove the policy, and check the messages in the publisher"
+        ))),
+    }
+}
+
 /// Returns whether a client's attribute should be ignored instead of rejected: [`parse`] rejects the attribute, but the
 /// server emulates a program that tolerates it.
 pub(crate) fn is_ignored(leniencies: &Leniencies, topic: &str, name: &str, value: &str) -> bool {
@@ -148,8 +183,8 @@ pub(crate) fn change_step(
                     revision: None,
                 }));
             }
-            // Only an operator's policy can be invalid here. Such a policy is stored unless it would misdescribe an
-            // archive.
+            // Only a stored policy that an operator repeats can be invalid here. Such a policy is kept unless it would
+            // misdescribe an archive.
             Err(error) if has_archive => return Err(error),
             Err(_) => {}
         }

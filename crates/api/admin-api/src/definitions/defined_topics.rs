@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sns_api::SnsApi;
 use topics::FILTER_POLICY_SCOPE;
-use types::TenantId;
+use types::TopicKey;
 
 use crate::definitions::defined_archives::{ArchiveChange, DefinedArchive};
 use crate::definitions::defined_webhooks::{DefinedWebhook, WEBHOOK};
@@ -108,7 +108,7 @@ impl DefinedTopic {
         // The `.fifo` suffix of the name already implies this attribute.
         attributes.remove("FifoTopic");
 
-        // An operator can store a policy that has no effect, and an import would reject it beside the archive.
+        // A topic may have a stored policy that has no effect, and an import would reject it beside the archive.
         let archive = stored_archive(topic);
         if archive.check().is_err() {
             attributes.remove(ARCHIVE_POLICY);
@@ -196,11 +196,12 @@ impl DefinedTopic {
         attributes
     }
 
-    /// Runs the validations of CreateTopic and Subscribe that need no state.
-    pub(crate) async fn check(&self, sns: &SnsApi, tenant: TenantId, arn: &str) -> Result<(), String> {
+    /// Runs the validations of CreateTopic and Subscribe that work without the topic.
+    pub(crate) async fn check(&self, sns: &SnsApi, key: &TopicKey, arn: &str) -> Result<(), String> {
         sns_api::check_topic(&self.name, &self.attributes, &self.tags)?;
+        sns.check_effects(key, &self.attributes)?;
         for one in self.subscriptions.iter().filter(|one| one.protocol != WEBHOOK) {
-            sns.check_subscription(tenant, arn, &one.protocol, &one.endpoint, &one.attributes)
+            sns.check_subscription(key.tenant, arn, &one.protocol, &one.endpoint, &one.attributes)
                 .await?;
         }
         Ok(())

@@ -1,5 +1,8 @@
 //! CreateTopic: creates a topic, or returns the ARN of an existing topic with that name.
 
+use std::sync::Arc;
+
+use broker::KnownTopic;
 use queue_core::{Texts, TopicStep};
 use serde::{Deserialize, Serialize};
 use topics::{Leniency, MAXIMUM_MESSAGE_SIZE};
@@ -90,16 +93,7 @@ impl Action for CreateTopic {
                 context.api.publisher().archive_by_policy(&topic).await?;
                 topic
             }
-            None => {
-                if attributes.contains_key(MAXIMUM_MESSAGE_SIZE) {
-                    level::require(context, MAXIMUM_MESSAGE_SIZE)?;
-                }
-                context
-                    .api
-                    .publisher()
-                    .create(&key, attributes.clone(), tags.clone())
-                    .await?
-            }
+            None => create(context, &key, &attributes, &tags).await?,
         };
         if let Some(claim) = claim {
             claim.complete();
@@ -124,6 +118,24 @@ impl Action for CreateTopic {
 
         context.reply(&Response { topic_arn })
     }
+}
+
+/// Creates a topic that does not exist, if this server can carry out all its attributes.
+async fn create(
+    context: &Context<'_>,
+    key: &TopicKey,
+    attributes: &Texts,
+    tags: &Texts,
+) -> Result<Arc<KnownTopic>, SnsError> {
+    if attributes.contains_key(MAXIMUM_MESSAGE_SIZE) {
+        level::require(context, MAXIMUM_MESSAGE_SIZE)?;
+    }
+    for (name, value) in attributes {
+        topic_attributes::check_effect(&key.name, name, value, None, context.api.options().is_dev)?;
+    }
+
+    let publisher = context.api.publisher();
+    Ok(publisher.create(key, attributes.clone(), tags.clone()).await?)
 }
 
 /// Overwrites an existing topic's attributes and tags with the requested values, for an init script that expects an

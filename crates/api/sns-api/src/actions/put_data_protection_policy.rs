@@ -1,4 +1,4 @@
-//! PutDataProtectionPolicy: stores a data protection policy, which is not enforced.
+//! PutDataProtectionPolicy: removes a data protection policy, or stores one under `--dev`.
 
 use queue_core::TopicStep;
 
@@ -11,13 +11,15 @@ pub(crate) struct PutDataProtectionPolicy;
 
 impl Action for PutDataProtectionPolicy {
     const DOC: Doc = Doc {
-        summary: "Stores a data protection policy, which is not enforced.",
+        summary: "Removes a data protection policy. A new policy is rejected, because the server would not enforce it.",
         parameters: &[
             RESOURCE_ARN,
             required("DataProtectionPolicy", "A JSON object. An empty text removes it."),
         ],
         errors: &[Code::NotFound],
-        notes: &[],
+        notes: &[
+            "With `--dev`, a new policy is stored and has no effect. A stored policy can always be set again.",
+        ],
     };
 
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
@@ -25,17 +27,18 @@ impl Action for PutDataProtectionPolicy {
         let name = topic_attributes::DATA_PROTECTION_POLICY;
         let value = topic_attributes::document(name, context.required(name)?)?;
 
-        context
-            .broker()
-            .change_topic(
-                &key,
-                TopicStep::SetAttribute {
-                    name: name.into(),
-                    value,
-                    revision: None,
-                },
-            )
-            .await?;
+        let changed = context.change(&key, |topic| {
+            let text = value.as_deref().unwrap_or_default();
+            let is_dev = context.api.options().is_dev;
+            topic_attributes::check_effect(&key.name, name, text, Some(topic), is_dev)?;
+
+            Ok(Some(TopicStep::SetAttribute {
+                name: name.into(),
+                value: value.clone(),
+                revision: None,
+            }))
+        });
+        changed.await?;
         context.reply(&())
     }
 }

@@ -46,7 +46,7 @@ impl Action for Subscribe {
             required(
                 "Protocol",
                 "`sqs`, `http` or `https`. `email`, `email-json`, `sms`, `lambda`, `application` and `firehose` are \
-                 stored and get no messages. A FIFO topic takes only `sqs`.",
+                 rejected, because they would get no messages. A FIFO topic takes only `sqs`.",
             ),
             required(
                 "Endpoint",
@@ -66,8 +66,8 @@ impl Action for Subscribe {
         notes: &[
             "A queue is subscribed at once, and need not exist yet. It needs no policy; if it has one, that \
              [can refuse the topic](../guides/topics.md#queue-policies).",
-            "An `email` or `email-json` subscription stays pending, since no mail is sent. `firehose` needs a \
-             `SubscriptionRoleArn`.",
+            "With `--dev`, the other protocols are stored and get no messages. `email` and `email-json` stay pending, and \
+             `firehose` needs a `SubscriptionRoleArn`. A stored subscription can always be requested again.",
             "The topic's policy can test `sns:Protocol` and `sns:Endpoint`.",
             "An HTTP endpoint gets nothing until it confirms; subscribing again resends the token. Its messages wait \
              in a queue of their own, which counts for the account's `queues_max`.",
@@ -82,7 +82,12 @@ impl Action for Subscribe {
         let key = context.topic_key("TopicArn")?;
         let request: Request<'_> = context.decode()?;
         if context.is_operator() && context.is_set(subscription::CHECK_ONLY) {
-            return request.check(context, &key).and_then(|_| context.reply(&()));
+            let wanted = request.check(context, &key)?;
+            let stored = context.find(&key).await?;
+            if stored.is_none_or(|topic| topic.find(&wanted).is_none()) {
+                check_protocol(context, &wanted)?;
+            }
+            return context.reply(&());
         }
 
         let before = context
@@ -325,6 +330,20 @@ fn find_masked(topic: &Topic, wanted: &Subscription) -> Option<u32> {
     found.next().is_none().then_some(*number)
 }
 
+/// Rejects a new subscription that would never get a message. A development server accepts it, so that a stack that is
+/// written for AWS can be deployed in tests.
+fn check_protocol(context: &Context<'_>, wanted: &Subscription) -> Result<(), SnsError> {
+    if wanted.queue.is_some() || wanted.owns_queue || context.api.options().is_dev {
+        return Ok(());
+    }
+
+    Err(invalid(format!(
+        "Protocol Reason: this server delivers only to sqs, http and https, got {}. Subscribe a queue, and let a \
+         consumer forward its messages",
+        wanted.protocol
+    )))
+}
+
 /// Adds a new subscription to the topic, and starts the replay that `policy` requests in the same step. Returns the
 /// updated topic and the subscription's number.
 async fn add(
@@ -334,6 +353,7 @@ async fn add(
     policy: Option<&str>,
 ) -> Result<(Arc<KnownTopic>, u32), SnsError> {
     topics::check_message_size(&topic, &wanted.protocol).map_err(invalid)?;
+    check_protocol(context, wanted)?;
     filter_policy::check_new(context, &wanted.attributes).map_err(SnsError::in_attributes)?;
     let key = topic.key.clone();
     let cancellations = Cancellation::names_for(&topic, &wanted.endpoint);

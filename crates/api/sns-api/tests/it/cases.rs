@@ -4,6 +4,7 @@
 //! `= {result}` compares the members that it names: `null` means absent, an object also matches a text that holds it as JSON, and
 //! `"$name"` remembers a value the first time. `T:` and `Q:` start the ARN of a topic and a queue, `<80 x>` is 80 times `x`.
 //! `take "QUEUE"` receives and deletes messages, and `token "t"` reads what an endpoint would be sent.
+//! `dev on` and `dev off` switch `--dev`, and keep the state.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,13 +23,18 @@ async fn every_case_holds() {
     for file in fs::read_dir(format!("{ROOT}/tests/it/cases")).unwrap() {
         let file = file.unwrap();
         let text = fs::read_to_string(file.path()).unwrap();
-        let world = World::new().await;
+        let mut world = World::new().await;
         let mut lines = (1..)
             .zip(text.lines())
             .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
             .peekable();
         let mut variables = Variables::new();
         while let Some((number, line)) = lines.next() {
+            if let Some(switch) = line.strip_prefix("dev ") {
+                world.set_dev(switch == "on");
+                continue;
+            }
+
             let outcome = step(&world, &expand(line, &variables)).await;
             let expected = lines.next_if(|(_, line)| line.starts_with(['=', '!']));
             let expected = expand(expected.map_or("= {}", |(_, line)| line), &variables);

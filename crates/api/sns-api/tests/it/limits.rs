@@ -234,7 +234,7 @@ async fn a_policy_takes_a_hundred_statements() {
 #[tokio::test]
 async fn an_operator_can_import_what_earlier_versions_stored() {
     let world = World::new().await;
-    let attributes = json!({"DisplayName": "d".repeat(200), "ArchivePolicy": r#"{"Days":1}"#});
+    let attributes = json!({"DisplayName": "d".repeat(200)});
     let filter = r#"{"a":{"b":[1],"c":[1],"d":[1],"e":[1],"f":[1],"g":[1]}}"#;
     let subscription = json!({
         "TopicArn": format!("{TOPICS}old"), "Protocol": "sqs", "Endpoint": format!("{QUEUES}q"),
@@ -253,4 +253,38 @@ async fn an_operator_can_import_what_earlier_versions_stored() {
             .act_for(OWNER.parse().unwrap(), "localhost", action, form.as_bytes());
         imported.await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn an_operator_cannot_set_what_would_have_no_effect() {
+    let world = World::new().await;
+    let sns = &world.api.sns;
+    let owner = OWNER.parse().unwrap();
+    let topic = format!("{TOPICS}t");
+    let function = "arn:aws:lambda:us-east-1:000000000000:function:f";
+
+    for (name, attribute, value) in [
+        ("t", "ArchivePolicy", r#"{"MessageRetentionPeriod":1}"#),
+        ("t.fifo", "ArchivePolicy", r#"{"Days":1}"#),
+    ] {
+        let input = json!({"TopicArn": format!("{TOPICS}{name}"), "AttributeName": attribute, "AttributeValue": value});
+        let form = crate::world::form("SetTopicAttributes", &input);
+        let set = sns.act_for(owner, "localhost", "SetTopicAttributes", form.as_bytes());
+        let error = set.await.unwrap_err().message;
+        assert!(error.contains(attribute), "{error}");
+    }
+
+    // A dry run of an import reports the same errors as the import.
+    let key = types::TopicKey {
+        tenant: owner,
+        name: "t".parse().unwrap(),
+    };
+    let protected = [("DataProtectionPolicy".to_owned(), r#"{"Name":"p"}"#.to_owned())].into();
+    let error = sns.check_effects(&key, &protected).unwrap_err();
+    assert!(error.contains("does not inspect messages"), "{error}");
+
+    let attributes = Default::default();
+    let checked = sns.check_subscription(owner, &topic, "lambda", function, &attributes);
+    let error = checked.await.unwrap_err();
+    assert!(error.contains("got lambda"), "{error}");
 }

@@ -80,6 +80,15 @@ impl World {
         self.api = api_with(&self.broker, Mode::Dev, options, &Meters::default());
     }
 
+    /// Replaces the API with that of a development server, or of a production server.
+    pub(crate) fn set_dev(&mut self, is_dev: bool) {
+        let options = ApiOptions {
+            is_dev,
+            ..api_options(None)
+        };
+        self.api = api_with(&self.broker, Mode::Dev, options, &Meters::default());
+    }
+
     pub(crate) async fn ok(&self, action: &str, input: Value) -> Value {
         self.call(OWNER, action, &input).await.unwrap()
     }

@@ -471,7 +471,7 @@ impl Import {
 
             if self.is_dry
                 && !steps.is_empty()
-                && let Err(cause) = topic.check(sns, key.tenant, &arn).await
+                && let Err(cause) = topic.check(sns, key, &arn).await
             {
                 self.refused.entry(key.to_string()).or_insert(cause);
             }

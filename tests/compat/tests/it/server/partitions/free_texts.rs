@@ -1,7 +1,9 @@
 //! Stores a marker in every free text of an account, and checks that the APIs and the command line show each one.
 
+use std::sync::LazyLock;
+
 use anyhow::{Context, Result, ensure};
-use harness::{Server, Shell, eventually, list};
+use harness::{Reply, Server, Shell, Stub, eventually, list};
 use serde_json::{Value, json};
 
 use super::account::Account;
@@ -45,10 +47,13 @@ pub(super) fn furnish(account: &Account, node: &Server) -> Result<()> {
     subscribe_address(account, node)
 }
 
-/// Nothing is ever sent to an email address.
+/// Subscribes an endpoint that never confirms, and so gets no message.
 fn subscribe_address(account: &Account, node: &Server) -> Result<()> {
-    let address = format!("{}@example.com", marked("address"));
-    let subscription = json!({ "Protocol": "email", "Endpoint": address });
+    static SILENT: LazyLock<Stub> =
+        LazyLock::new(|| Stub::start(|_| Ok(Reply::new(200, ""))).expect("a port is free"));
+
+    let address = format!("{}/{}", SILENT.url(), marked("address"));
+    let subscription = json!({ "Protocol": "http", "Endpoint": address });
     sns(account, node, "Subscribe", subscription).map(drop)
 }
 
