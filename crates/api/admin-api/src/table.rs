@@ -49,6 +49,7 @@ endpoints! {
     backups::list_data_disks::ListDataDisks,
     backups::report_backup::ReportBackup,
     backups::restore_record::RestoreRecord,
+    backups::resume_restore::ResumeRestore,
     backups::stage_restore::StageRestore,
     backups::take_backup::TakeBackup,
     definitions::export_definitions::ExportDefinitions,
@@ -131,6 +132,7 @@ const fn question<Q: Question>() -> (&'static str, Answerer) {
 
 /// The queries that other instances can send to a partition, by name.
 static QUESTIONS: &[(&str, Answerer)] = &[
+    question::<crate::backups::endpoints::resume_restore::ResumeQuestion>(),
     question::<crate::definitions::endpoints::export_definitions::ExportQuestion>(),
     question::<crate::jobs::endpoints::find::FindQuestion>(),
     question::<crate::definitions::endpoints::import_definitions::ImportQuestion>(),

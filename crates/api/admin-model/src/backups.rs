@@ -292,3 +292,36 @@ impl Route for CancelRestore {
     type Body = Nothing;
     type Reply = Restore;
 }
+
+/// Resumes the webhooks and schedules that restores have paused.
+#[derive(Debug)]
+pub struct ResumeRestore;
+
+impl Route for ResumeRestore {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/restore/resume";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = ResumeScope;
+    type Reply = ResumedRestore;
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ResumeScope {
+    /// Resumes only this account: its number (12 digits) or name
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ResumedRestore {
+    /// Number of webhooks whose deliveries were resumed
+    pub webhooks: u64,
+    /// Number of subscribe and unsubscribe confirmations that are now sent
+    pub confirmations: u64,
+    /// Number of schedules that were resumed
+    pub schedules: u64,
+    /// The partitions that did not respond, and whose accounts may still be paused
+    pub missing_partitions: Vec<u32>,
+}

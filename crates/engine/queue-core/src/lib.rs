@@ -50,8 +50,8 @@ pub use accounts::grant::{Grant, NewCredential};
 pub use accounts::key_details::{KeyDetails, KeyUse};
 pub use accounts::losses::{LossSite, Losses, RecentLoss};
 pub use accounts::operator::{
-    BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, OperatorChange,
-    Tenants,
+    ALL_ACCOUNTS_TARGET, BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations,
+    OperatorChange, RESTORE_PAUSE_ACTION, RESTORE_RESUME_ACTION, Tenants,
 };
 pub use accounts::origin::{Actor, Credential, ORIGIN_ACTORS_MAX, Origin};
 pub use accounts::rights::{Operator, OperatorRole, Operators};
@@ -87,6 +87,7 @@ pub use messages::payload::{Payload, PayloadId};
 pub use messages::source_subscription::SourceSubscription;
 pub use partition::state::{Context, Partition};
 pub use placement::host_state::{Mark, MarkState};
+pub use placement::restore_pause::RestorePause;
 pub use placement::sites::{Fit, ShardSpace, Sites};
 pub use placement::table::{
     AccountMove, ENDED_MOVES_MAX, FoundLog, MovePhase, PARTITIONS_MAX, PartitionEntry, Placement,

@@ -17,8 +17,8 @@ pub const CONFIRMATION_ROUND: &str = "holdfast:round";
 /// The webhook attribute that holds the content type of the confirmation request, as configured at the latest Subscribe
 /// call.
 pub const CONFIRMATION_TYPE: &str = "holdfast:confirmation-type";
-/// The value of [`CONFIRMATION_ROUND`] for which no confirmation request is sent. `holdfast restore --paused` sets this
-/// value, and the next Subscribe call replaces it.
+/// The value of [`CONFIRMATION_ROUND`] for which no confirmation request is sent. A restore sets this value. Resuming
+/// the restore replaces it, and so does the next Subscribe call.
 pub const SILENT_ROUND: &str = "silent";
 /// The webhook attribute that holds the subscriber's region, if that differs from the server's region.
 pub const SUBSCRIBER_REGION: &str = "holdfast:region";

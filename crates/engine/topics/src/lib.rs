@@ -11,6 +11,7 @@
 mod archive;
 mod attributes;
 mod cancellation;
+mod confirmations;
 mod envelope;
 mod filter;
 mod layout;
@@ -34,6 +35,7 @@ pub use attributes::{
     public_attributes, subscriber_region,
 };
 pub use cancellation::Cancellation;
+pub use confirmations::{is_confirmation_paused, pause_confirmations, resume_confirmations};
 pub use envelope::{REPLAYED, Recipient, sequence_number};
 pub use filter::{
     Candidate, Cause, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Mismatch, Scope, TooExpensive,

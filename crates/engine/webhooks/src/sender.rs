@@ -12,7 +12,7 @@ use tokio::runtime::Builder;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
-use topics::Cancellation;
+use topics::{Cancellation, is_confirmation_paused};
 use types::{PartitionId, QueueName, TenantId, TopicKey};
 
 use crate::account::{Account, slots};
@@ -223,8 +223,10 @@ impl Sender {
                 && let Some(Cancellation {
                     number,
                     mut subscription,
+                    is_announced,
                     ..
                 }) = Cancellation::named(topic, name)
+                && (is_announced || !is_confirmation_paused(&subscription))
                 && home.decrypt_texts(&mut subscription).is_ok()
                 && let Some(queue) = &subscription.queue
             {

@@ -36,6 +36,8 @@ impl Failure {
     pub const USAGE: u8 = 2;
     /// Exit code for a general failure that has no more specific code.
     pub const FAILED: u8 = 1;
+    /// Exit code for a command that has finished with an incomplete result.
+    pub const PARTIAL: u8 = 3;
     /// Exit code for a missing directory, backup, account or queue.
     pub const NOT_FOUND: u8 = 4;
     /// Exit code for a conflict, such as a running server or a missing confirmation.

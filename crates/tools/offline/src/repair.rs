@@ -29,7 +29,7 @@ pub fn command() -> Command {
             "The originals of all changed files are kept in DIR/damaged-<UTC time>/. If a repair is interrupted, run it \
              again.\n\n\
              Examples:\n  holdfast repair /var/lib/holdfast --dry-run\n  holdfast repair /var/lib/holdfast\n\n\
-             Exit codes: 0 repaired, or nothing to repair; 1 failed; 4 no such directory; 5 in use by a \
+             Exit codes: 0 repaired without a loss, or nothing to repair; 1 failed; 3 repaired, and data was lost; 4 no such directory; 5 in use by a \
              server, or not confirmed; 8 still damaged.",
         )
         .arg(directory_argument())
@@ -45,12 +45,12 @@ pub fn command() -> Command {
 /// Runs the command.
 pub fn run(matches: &ArgMatches) -> ExitCode {
     match repaired(matches) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(failure) => failure.report(matches.get_flag("json")),
     }
 }
 
-fn repaired(matches: &ArgMatches) -> Result<(), Failure> {
+fn repaired(matches: &ArgMatches) -> Result<ExitCode, Failure> {
     let stopped = LockedDirectory::open_used(matches)?;
     let directory = stopped.path();
     let folder = folder(&stopped);
@@ -75,7 +75,7 @@ fn repaired(matches: &ArgMatches) -> Result<(), Failure> {
 
     if !plan.is_needed() || matches.get_flag("dry-run") {
         show(false);
-        return check_keeps_data(matches, &directory, &plan);
+        return check_keeps_data(matches, &directory, &plan).map(|()| ExitCode::SUCCESS);
     }
     if !is_json {
         show(false);
@@ -100,7 +100,11 @@ fn repaired(matches: &ArgMatches) -> Result<(), Failure> {
     })?;
 
     show(true);
-    Ok(())
+    if plan.drops_entries() || !plan.lost.is_empty() {
+        Ok(ExitCode::from(Failure::PARTIAL))
+    } else {
+        Ok(ExitCode::SUCCESS)
+    }
 }
 
 /// Returns an unused name for the folder that preserves the damaged files.

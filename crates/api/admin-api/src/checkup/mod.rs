@@ -9,6 +9,7 @@ mod locked_queues;
 mod measure;
 pub(crate) mod measure_cluster;
 mod queue_checkup;
+mod restore_pauses;
 mod rounds;
 mod seal_keys;
 mod second_copies;

@@ -10,6 +10,7 @@ use diagnosis::samples::Sample;
 use tokio::time::timeout;
 use turns::aside;
 
+use super::restore_pauses::restore_findings;
 use super::subscriptions::{archive_findings, public_url_findings, subscription_findings};
 use crate::access::directory::Directory;
 use crate::sampler::Sampler;
@@ -91,7 +92,10 @@ impl QueueCheckup {
                 subscriptions.extend(public_url_findings(&self.broker, sample));
             }
 
-            let tenants = self.directory.records().tenants;
+            let records = self.directory.records();
+            subscriptions.extend(restore_findings(&self.broker, &records, sample));
+
+            let tenants = records.tenants;
             let usage = |id| is_home_of(&self.broker, id).then(|| usage_in(&self.broker, sample, id));
             let work_out = || Arc::new(QueueFindings::new(sample, &tenants, usage, subscriptions, seen));
             *findings = if sample.queues().len() > QUEUES_INLINE_MAX {

@@ -89,6 +89,7 @@ codes! {
     Throttled = "throttled": Some("HoldfastThrottled"), "hot-tenant", "Requests are refused at a limit of the account, or by a shared resource of the node";
     MissingQueue = "missing_queue": None, "deliveries-dropped", "A subscription's queue does not exist";
     SubscriptionBlocked = "subscription_blocked": None, "deliveries-dropped", "A subscription's queue rejects the topic's messages";
+    RestorePaused = "restore_paused": None, "paused-by-a-restore", "A restore has paused webhooks or schedules of the account, and nobody has resumed them";
     ReplayStopped = "replay_stopped": None, "replay-stopped", "A replay of the topic failed within the last day, or has paused its subscription";
     ArchiveTrimmed = "archive_trimmed": None, "archive-trimmed", "The topic's archive is shorter than its retention, because messages were evicted within the last day";
     CrashLoop = "crash_loop": Some("HoldfastCrashLoop"), "crash-loop", "Leases of jobs expire again and again, because workers crash or hang";

@@ -75,6 +75,9 @@ pub struct Numbers {
     /// Seconds since the last backup was reported; absent if no backup was reported
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_age_seconds: Option<u64>,
+    /// The id of the backup from which the whole deployment was restored
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
     /// The cause for which messages were or will be lost, as in docs/reference/loss-rules.md
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,

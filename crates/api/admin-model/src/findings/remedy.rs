@@ -30,6 +30,7 @@ pub fn remedy(finding: &Finding) -> Option<String> {
         Code::RunsSkipped => on("schedule list", queue),
         Code::MissingQueue => on("queue create", queue).or_else(|| on("sub list", topic)),
         Code::SubscriptionBlocked | Code::DeliveriesDropped | Code::WebhookFailing => on("sub list", topic),
+        Code::RestorePaused => Some(resume_restore(finding)),
         Code::ReplayStopped => show_operation(finding),
         Code::AccountSuspended => Some(command("tenant resume", &[account?], None)),
         Code::AccountLimit | Code::Throttled if subject.tenant.is_some() => {
@@ -83,6 +84,16 @@ pub fn remedy(finding: &Finding) -> Option<String> {
         | Code::WritesLost
         | Code::Unknown => None,
     }
+}
+
+/// Returns the command that resumes a restore. The command names an account only if that account alone was restored.
+fn resume_restore(finding: &Finding) -> String {
+    let is_of_one_account = finding.numbers.backup.is_none() && finding.total <= 1;
+    let only = match finding.subject.account.as_deref() {
+        Some(account) if is_of_one_account => option("account", account),
+        Some(_) | None => String::new(),
+    };
+    command(&format!("restore --resume{only}"), &[], None)
 }
 
 fn show_operation(finding: &Finding) -> Option<String> {

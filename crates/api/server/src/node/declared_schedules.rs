@@ -1,15 +1,19 @@
 //! The schedules of the configuration file. Every startup stores the definitions again, just as an application would
-//! through the API: edits take effect, and a paused schedule stays paused.
+//! through the API: edits take effect, and a paused schedule stays paused. A restored server starts no schedule until
+//! an operator resumes it.
 
 use std::sync::Arc;
 
 use api_core::ApiError;
 use api_router::Api;
-use broker::BrokerError;
+use broker::{Broker, BrokerError};
 use config::{ConfigError, DeclaredSchedule, Options};
-use queue_core::{QueueError, ScheduleStep};
+use queue_core::{
+    QueueError, RestorePause, SAFE_DEFAULTS_LEVEL, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep,
+};
 use rest_api::timing_rejection;
 use tracing::{error, info};
+use types::QueueKey;
 
 use super::{ServeError, Visitor};
 
@@ -74,6 +78,11 @@ pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<()
                     return Ok(Some(reason));
                 }
 
+                let known = broker.schedule(key.clone(), word.clone()).await;
+                if would_start(known, &definition)? {
+                    pause_if_restored(broker, key, RestorePause::Schedule(word.clone())).await?;
+                }
+
                 let step = ScheduleStep::Put(Arc::new(definition));
                 if broker.change_schedule(key.clone(), word, step).await?.is_new {
                     info!(queue = %key, schedule = name, "created a schedule from the configuration file");
@@ -81,7 +90,7 @@ pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<()
                 Ok::<_, BrokerError>(None)
             };
 
-            match store.await {
+            match Box::pin(store).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(reason)) => reason,
                 Err(BrokerError::Queue(reason)) if reason != QueueError::LevelTooLow => reason.to_string(),
@@ -93,4 +102,34 @@ pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<()
     };
     error!(queue = %key, schedule = name, reason, "cannot store a schedule of the configuration file");
     Ok(())
+}
+
+/// Returns whether storing `definition` would start a schedule that is missing or paused.
+fn would_start(
+    known: Result<Schedule, BrokerError>,
+    definition: &ScheduleDefinition,
+) -> Result<bool, BrokerError> {
+    match known {
+        Ok(known) => Ok(known.is_paused
+            && definition.paused == Some(false)
+            && known.definition.paused != definition.paused),
+        Err(error) if error == QueueError::from(ScheduleError::Missing).into() => {
+            Ok(definition.paused != Some(true))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Marks a schedule as paused by the restore, if the deployment was restored and has not been resumed. The schedule is
+/// then stored paused.
+async fn pause_if_restored(broker: &Broker, key: &QueueKey, pause: RestorePause) -> Result<(), BrokerError> {
+    broker.has_caught_up().await?;
+    if broker.operations().unresumed_restore(key.tenant).is_none() {
+        return Ok(());
+    }
+
+    broker
+        .for_account(key.tenant)?
+        .require_level(SAFE_DEFAULTS_LEVEL)?;
+    broker.tag_queue(key.clone(), vec![pause.tag()]).await
 }

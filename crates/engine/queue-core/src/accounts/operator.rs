@@ -29,6 +29,14 @@ pub const OPERATORS_MAX: usize = 1_000;
 /// Maximum number of audit notes kept. The oldest note is removed first.
 pub const NOTES_MAX: usize = 1_000;
 
+/// The action of the audit note that a whole restore leaves. The note's target is the id of the backup.
+pub const RESTORE_PAUSE_ACTION: &str = "restore.pause";
+/// The action of the audit note that ends the pauses of a restore. The note's target is an account, or
+/// [`ALL_ACCOUNTS_TARGET`].
+pub const RESTORE_RESUME_ACTION: &str = "restore.resume";
+/// The target of an audit note that concerns every account.
+pub const ALL_ACCOUNTS_TARGET: &str = "all accounts";
+
 /// The accounts that are managed through the admin API, by id.
 pub type Tenants = BTreeMap<TenantId, Tenant>;
 
@@ -260,6 +268,20 @@ impl Operations {
     /// Returns the name of a credential's creator, if the creator was recorded.
     pub fn creator(&self, credential: &Credential) -> Option<&str> {
         self.origins.get(credential)?.creator.as_deref()
+    }
+
+    /// Returns the id of the backup from which the whole deployment was restored, if no operator has resumed `account`
+    /// since.
+    pub fn unresumed_restore(&self, account: TenantId) -> Option<&str> {
+        let account = account.to_string();
+        let decides = |note: &&Note| match &*note.action {
+            RESTORE_PAUSE_ACTION => true,
+            RESTORE_RESUME_ACTION => *note.target == *ALL_ACCOUNTS_TARGET || *note.target == *account,
+            _ => false,
+        };
+
+        let last = self.notes.iter().rfind(decides)?;
+        (*last.action == *RESTORE_PAUSE_ACTION).then_some(&*last.target)
     }
 
     pub(crate) fn forget_origin(&mut self, credential: &Credential) {

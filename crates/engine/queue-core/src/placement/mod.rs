@@ -2,5 +2,6 @@
 //! with several partitions.
 
 pub(crate) mod host_state;
+pub(crate) mod restore_pause;
 pub(crate) mod sites;
 pub(crate) mod table;

@@ -252,7 +252,7 @@ impl Queue {
 
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.record.settings.tags.iter()
+        self.record.settings.tags.public()
     }
 
     /// Returns when the queue was created.

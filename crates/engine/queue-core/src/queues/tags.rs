@@ -3,6 +3,10 @@
 
 use std::collections::BTreeMap;
 
+/// Prefix of the keys of tags that hold the server's own records. Clients do not see these tags, and cannot set or
+/// remove them, because SQS reserves `aws:`.
+pub(crate) const INTERNAL_PREFIX: &str = "aws:holdfast:";
+
 /// Keys and values, in the order of the keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tags {
@@ -18,6 +22,11 @@ impl Tags {
             *rest = next;
             Some(tag.split_at(*key))
         })
+    }
+
+    /// Returns the tags that clients see.
+    pub(crate) fn public(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.iter().filter(|(key, _)| !key.starts_with(INTERNAL_PREFIX))
     }
 
     /// Adds tags, or replaces their values.

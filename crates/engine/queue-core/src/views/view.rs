@@ -14,6 +14,7 @@ use super::job_backlog::{Hold, JobBacklog};
 use crate::messages::group::Group;
 use crate::messages::header::{Delivery, Header, NO_GROUP};
 use crate::messages::history::{self, History};
+use crate::placement::restore_pause::RestorePause;
 use crate::queues::attributes::QueueAttributes;
 use crate::queues::page::Page;
 use crate::queues::queue::{Counters, Record, Settings};
@@ -115,7 +116,12 @@ impl QueueView {
 
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.settings.tags.iter()
+        self.settings.tags.public()
+    }
+
+    /// Returns the pauses that a restore has placed on the queue and its schedules.
+    pub fn restore_pauses(&self) -> impl Iterator<Item = RestorePause> {
+        RestorePause::all_in(&self.settings.tags)
     }
 
     /// Returns the name of each job state with its number of jobs. Yields nothing if the queue has no jobs.

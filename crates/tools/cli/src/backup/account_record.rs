@@ -44,7 +44,7 @@ impl AccountRecord {
         }
         if !restored.keys.is_empty() {
             lines += &format!(
-                "  these keys are back; revoke any that were revoked after the backup: {}\n",
+                "  these keys are back; revoke any that were revoked after the newest backup: {}\n",
                 restored.keys.join(" ")
             );
         } else if restored.created && !self.keys.is_empty() {
@@ -65,7 +65,7 @@ impl AccountRecord {
         let mut lines = String::new();
         if !back.is_empty() {
             lines += &format!(
-                "  these roles are back; delete any that were deleted after the backup: {}\n",
+                "  these roles are back; delete any that were deleted after the newest backup: {}\n",
                 back.join(" ")
             );
         }

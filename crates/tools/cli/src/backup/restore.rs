@@ -85,15 +85,15 @@ pub struct SavedQueues<'a> {
 }
 
 #[derive(Debug, Args)]
-struct Options {
-    /// With --account: also restores its access keys and roles if its record was lost. Some may have been revoked or deleted since the backup.
+pub(super) struct Options {
+    /// With --account: also restores its access keys and roles if its record was lost, except those that a later backup shows as withdrawn.
     #[arg(long)]
     with_keys: bool,
     #[command(flatten)]
-    target: Target,
-    /// Token of an admin, with --account [default: HOLDFAST_ADMIN_TOKEN, then the context's].
+    pub(super) target: Target,
+    /// Token of an admin, with --account or --resume [default: HOLDFAST_ADMIN_TOKEN, then the context's].
     #[arg(long)]
-    token: Option<String>,
+    pub(super) token: Option<String>,
 }
 
 /// Adds the options that [`restore_account`] reads. Each option conflicts with the arguments in `others`.
@@ -112,7 +112,12 @@ pub fn restore_account(matches: &ArgMatches, saved: &SavedAccount<'_>, as_json: 
     let record = saved.record.as_ref().map(AccountRecord::read);
     let with_keys = options.with_keys;
 
-    let done = restore(options, saved, record.as_ref(), as_json).map(|outcome| {
+    let done = restore(options, saved, record.as_ref(), as_json);
+    let is_partial = done
+        .as_ref()
+        .is_ok_and(|outcome| !outcome.missing_subscriptions.is_empty());
+
+    let done = done.map(|outcome| {
         if as_json {
             return with_schema("restore.account", outcome.document(saved));
         }
@@ -120,7 +125,13 @@ pub fn restore_account(matches: &ArgMatches, saved: &SavedAccount<'_>, as_json: 
         let roles = records.map(|(saved, restored)| saved.roles_text(restored, with_keys));
         outcome.text(saved, record.as_ref()) + &roles.unwrap_or_default()
     });
-    finish(done, as_json)
+
+    let code = finish(done, as_json);
+    if is_partial {
+        ExitCode::from(Kind::Partial.exit_code())
+    } else {
+        code
+    }
 }
 
 fn restore(
@@ -461,14 +472,10 @@ impl Outcome {
         if let Some(result) = self.end.as_ref().and_then(|end| end.restored.as_ref()) {
             let is_changed =
                 records.is_some_and(|(_, restored)| restored.created || !restored.keys.is_empty());
-            let is_paused = saved
-                .queues
-                .as_ref()
-                .is_some_and(|queues| queues.activity["paused"] == true);
             let backup = &saved.stored.manifest().id;
             let missing = self.missing_subscriptions.iter();
             let missing: String = missing.map(MissingSubscription::text).collect();
-            return restored_queues_text(saved.account, backup, &saved.names(), result, is_paused)
+            return restored_queues_text(saved.account, backup, &saved.names(), result)
                 + &missing
                 + if is_changed { &record_text } else { "" };
         }

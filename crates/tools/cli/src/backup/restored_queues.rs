@@ -3,7 +3,9 @@
 use admin_model::backups::QueueRestoreResult;
 use types::TenantId;
 
+use super::resume::resume_command;
 use crate::display::output::counted;
+use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
 
 /// Describes a restore of some queues.
 pub(super) fn restored_queues_text(
@@ -11,7 +13,6 @@ pub(super) fn restored_queues_text(
     backup: &str,
     queues: &[&str],
     result: &QueueRestoreResult,
-    are_schedules_paused: bool,
 ) -> String {
     let mut lines = format!(
         "restored {} of account {account} from backup {backup}: {} and {}\n",
@@ -47,13 +48,22 @@ pub(super) fn restored_queues_text(
     }
 
     for schedule in &result.schedules {
-        lines += &if are_schedules_paused {
-            format!(
-                "  a schedule is back, paused. To resume it: holdfast schedule resume {schedule} --tenant {account}\n"
-            )
-        } else {
-            format!("  schedule {schedule} is back\n")
-        };
+        lines += &format!("  schedule {schedule} is back, paused\n");
+    }
+
+    let webhooks: Vec<_> = queues
+        .iter()
+        .filter(|queue| queue.starts_with(WEBHOOK_QUEUE_PREFIX))
+        .collect();
+    for queue in &webhooks {
+        lines += &format!("  the webhook of {queue} is paused\n");
+    }
+
+    if !result.schedules.is_empty() || !webhooks.is_empty() {
+        lines += &format!(
+            "  unless this is a trial, resume what was running: {}\n",
+            resume_command(Some(account))
+        );
     }
     lines
 }

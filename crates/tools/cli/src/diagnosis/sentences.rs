@@ -92,6 +92,7 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::DeadLetters => format!("{}{expiry}", count("dead letter")?),
         Code::MissingQueue | Code::SubscriptionBlocked => blocked_subscription(finding)?,
         Code::DeliveriesDropped => dropped_deliveries(finding)?,
+        Code::RestorePaused => format!("a restore has paused {} of its webhooks and schedules; resume them unless this is a trial", grouped(numbers.count?)),
         Code::ReplayStopped => stopped_replay(finding)?,
         Code::ArchiveTrimmed => trimmed_archive(numbers)?,
         Code::WebhookFailing => failing_webhook(numbers)?,

@@ -14,7 +14,8 @@ use types::{QueueKey, Slot};
 use crate::directory::locked_directory::count;
 use crate::failure::Failure;
 
-const FLAG: &str = "drop-damaged";
+/// The name of the option that accepts damage.
+pub(crate) const FLAG: &str = "drop-damaged";
 
 /// The damage that a command has skipped, and the resulting loss in each queue.
 #[derive(Debug, Default)]
@@ -56,7 +57,7 @@ pub(crate) fn argument() -> Arg {
     Arg::new(FLAG)
         .long(FLAG)
         .action(ArgAction::SetTrue)
-        .help("Restores what is intact of a damaged backup, and counts the dropped messages by queue")
+        .help("Restores what is intact of a damaged backup, counts the dropped messages by queue, and skips unreadable later backups")
 }
 
 /// Verifies every file, for a full restore.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use backup::{Directory, StoredBackup};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use cli::backup::{SavedAccount, SavedQueues, account_arguments, restore_account};
-use queue_core::{Credential, Operations, RESTORES_LEVEL};
+use queue_core::{Credential, Operations, RESTORES_LEVEL, SAFE_DEFAULTS_LEVEL};
 use serde_json::{Value, json};
 use types::{LogIndex, TenantId};
 
@@ -46,10 +46,17 @@ pub(crate) fn run(
         Ok(saved) => restore_account(matches, &saved, is_json),
         Err(failure) => failure.report(is_json),
     };
-    if code == ExitCode::SUCCESS {
-        notices.report(is_json);
+    let partial = ExitCode::from(Failure::PARTIAL);
+    if code != ExitCode::SUCCESS && code != partial {
+        return code;
     }
-    code
+
+    notices.report(is_json);
+    if notices.is_incomplete() && !cli::is_dry_run() {
+        partial
+    } else {
+        code
+    }
 }
 
 fn find<'a>(
@@ -58,10 +65,12 @@ fn find<'a>(
     matches: &ArgMatches,
     notices: &mut Notices,
 ) -> Result<SavedAccount<'a>, Failure> {
-    let first = read_part(stored, &stored.manifest().first)?;
-    let operations = first.operations().clone();
+    let mut first = read_part(stored, &stored.manifest().first)?;
     let unknown = || absent(stored, format!("it has no account {named}"));
-    let account = account_named(&operations, named).ok_or_else(unknown)?;
+    let account = account_named(first.operations(), named).ok_or_else(unknown)?;
+
+    notices.prepare_record(&mut first, account, matches.get_flag("with_keys"))?;
+    let operations = first.operations().clone();
 
     let mut saved = SavedAccount {
         stored,
@@ -110,7 +119,11 @@ fn find<'a>(
         part,
         names,
         subscriptions,
-        feature_level,
+        // Below that level, a new definition would start a paused schedule.
+        feature_level: notices
+            .has_pauses()
+            .then_some(SAFE_DEFAULTS_LEVEL)
+            .or(feature_level),
         state: exported.state,
         contents: contents
             .map(|(id, bytes)| (id.index.0, id.ordinal, bytes))

@@ -1,45 +1,53 @@
-//! Warns about the side effects of a restore: the server calls webhooks, runs schedules, and accepts credentials that
-//! were revoked after the backup.
+//! Makes the states from a backup safe to serve, and reports the result to the operator.
 //!
-//! Every kind of restore passes its states through [`Notices`], which also implements `--paused`.
+//! Every kind of restore passes its states through [`Notices`], which pauses webhooks and schedules, and withdraws the
+//! access that later backups show as withdrawn.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
+use backup::StoredBackup;
 use broker::{OsRandom, new_history};
-use queue_core::{
-    Command, OperatorChange, Partition, ScheduleChange, ScheduleStep, Subscription, Topic, TopicChange,
-    TopicStep,
-};
+use cli::backup::resume_command;
+use queue_core::{Command, Operations, Partition, RESTORE_PAUSE_ACTION};
 use serde_json::{Value, json};
-use topics::{CONFIRMATION_ROUND, Cancellation, SILENT_ROUND};
-use types::{QueueKey, TenantId, WallTime};
+use types::{QueueId, TenantId, WallTime};
 
 use crate::backups::damage::DamageReport;
 use crate::backups::seal_keys::SealKeys;
 use crate::directory::locked_directory::count;
 use crate::failure::Failure;
+use crate::restore::later_backups::LaterBackups;
+use crate::restore::pauses::Pauses;
+use crate::restore::policies::Resource;
+use crate::restore::withdrawals::{Withdrawals, note};
+
+/// The part of a backup that is restored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Extent {
+    #[default]
+    Whole,
+    Account(TenantId),
+    Queues(TenantId),
+}
 
 /// The notices and warnings for the operator, collected from the states of one restore.
 #[derive(Default)]
 pub(crate) struct Notices {
-    pauses: bool,
+    /// The id of the restored backup.
+    backup: String,
+    extent: Extent,
+    pauses: Pauses,
+    withdrawals: Withdrawals,
     /// The data that was lost to damage.
     pub(crate) dropped: DamageReport,
-    /// The queues of the webhooks that were not paused in the backup.
-    webhooks: Vec<QueueKey>,
-    /// Number of messages in the webhooks' queues.
-    deliveries: u64,
-    /// The queue and the name of each schedule that was not paused in the backup.
-    schedules: Vec<(QueueKey, String)>,
     /// Number of topics with an archive.
     archives: u64,
     /// Number of messages in the archives.
     archived: u64,
     /// Number of replays that had not ended.
     replays: u64,
-    access_keys: u64,
-    operators: u64,
-    roles: u64,
+    /// Whether the restore brings back access keys, roles or operators.
+    has_credentials: bool,
     /// The seal keys needed to decrypt the restored secrets. Set only for a full restore.
     seal_keys: Option<SealKeys>,
     /// The warning about an account's webhooks whose seal key the server lacks.
@@ -47,11 +55,58 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    pub(crate) fn new(pauses: bool) -> Self {
-        Self {
-            pauses,
+    /// Begins the restore of `stored`, and reads the backups that follow it.
+    pub(crate) fn new(stored: &StoredBackup, drops_damaged: bool) -> Result<Self, Failure> {
+        Ok(Self {
+            backup: stored.manifest().id.clone(),
+            withdrawals: Withdrawals::new(LaterBackups::read(stored)?, drops_damaged),
             ..Self::default()
+        })
+    }
+
+    /// Prepares the records of the first partition for a full restore. Call this before [`Self::prepare`].
+    pub(crate) fn prepare_records(&mut self, first: &mut Partition) -> Result<(), Failure> {
+        self.withdrawals.apply_to_records(first, None)?;
+        self.check_credentials(first.operations(), None)?;
+
+        // The note makes servers store the schedules of their configuration files paused.
+        let paused = note(RESTORE_PAUSE_ACTION, &self.backup, "");
+        let noted = first.amend(&Command::Operate(Box::new(paused)));
+        noted.expect("every state takes a further note");
+        Ok(())
+    }
+
+    /// Prepares the record of one account in the state of the first partition.
+    pub(crate) fn prepare_record(
+        &mut self,
+        first: &mut Partition,
+        account: TenantId,
+        with_keys: bool,
+    ) -> Result<(), Failure> {
+        self.extent = Extent::Account(account);
+        self.withdrawals.apply_to_records(first, Some(account))?;
+
+        if with_keys {
+            self.check_credentials(first.operations(), Some(account))
+        } else {
+            self.withdrawals.applied.clear();
+            Ok(())
         }
+    }
+
+    /// Rejects restored credentials that cannot be compared with every later backup.
+    fn check_credentials(&mut self, operations: &Operations, only: Option<TenantId>) -> Result<(), Failure> {
+        let is_restored = |account: &TenantId| only.is_none_or(|only| only == *account);
+        let mut records = operations.tenants.iter();
+
+        self.has_credentials = records
+            .any(|(account, record)| is_restored(account) && !record.keys.is_empty())
+            || operations.roles.keys().any(is_restored)
+            || (only.is_none() && !operations.operators.is_empty());
+        if self.has_credentials {
+            self.withdrawals.require_verified()?;
+        }
+        Ok(())
     }
 
     /// Prepares a state for a full restore, and collects its notices. Also gives the state a new history id, so that
@@ -62,25 +117,13 @@ impl Notices {
         self.seal_keys.get_or_insert_default().seal_data_keys(state);
 
         let operations = state.operations();
-        self.access_keys += operations
-            .tenants
-            .values()
-            .map(|tenant| tenant.keys.len() as u64)
-            .sum::<u64>();
-        self.operators += operations.operators.len() as u64;
-        self.roles += operations
-            .roles
-            .values()
-            .map(|roles| roles.len() as u64)
-            .sum::<u64>();
-
         self.seal_keys
             .get_or_insert_default()
             .add_state(operations, state.topics());
         self.prepare_accounts(state, &|_| true)
     }
 
-    /// Counts the webhooks and schedules of the selected accounts, and pauses them if `--paused` was given.
+    /// Pauses the selected accounts, and narrows their policies.
     pub(crate) fn prepare_accounts(
         &mut self,
         state: &mut Partition,
@@ -88,22 +131,38 @@ impl Notices {
     ) -> Result<(), Failure> {
         self.add_archives(state, is_restored);
 
-        let mut pauses = self.add_webhooks(state, is_restored);
-        pauses.extend(self.add_schedules(state, is_restored));
-        if !self.pauses {
-            return Ok(());
-        }
+        let is_of_restored = |resource: &Resource| match resource {
+            Resource::Queue(key) => is_restored(key.tenant),
+            Resource::Topic(key) => is_restored(key.tenant),
+        };
+        self.withdrawals.apply_to_policies(state, &is_of_restored)?;
+        self.pauses.pause_accounts(state, is_restored)
+    }
 
-        pauses
-            .iter()
-            .try_for_each(|pause| state.amend(pause))
-            .map_err(|error| Failure {
-                code: Failure::FAILED,
-                what: "cannot pause the webhooks and schedules".to_owned(),
-                cause: error.to_string(),
-                place: "--paused".to_owned(),
-                hint: "restore without --paused, on a machine that cannot reach the webhooks".to_owned(),
-            })
+    /// Pauses the selected queues of an account, and narrows their policies.
+    pub(crate) fn prepare_queues(
+        &mut self,
+        state: &mut Partition,
+        account: TenantId,
+        ids: &BTreeSet<QueueId>,
+    ) -> Result<(), Failure> {
+        self.extent = Extent::Queues(account);
+
+        let queues = ids.iter().filter_map(|id| state.queue(*id));
+        let selected: BTreeSet<_> = queues.map(|queue| Resource::Queue(queue.key().clone())).collect();
+        self.withdrawals
+            .apply_to_policies(state, &|resource| selected.contains(resource))?;
+        self.pauses.pause_queues(state, ids)
+    }
+
+    /// Returns whether any webhook or schedule was paused.
+    pub(crate) const fn has_pauses(&self) -> bool {
+        !self.pauses.is_empty()
+    }
+
+    /// Returns whether messages were dropped, or a later backup was skipped.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        !self.dropped.queues.is_empty() || self.withdrawals.is_unverified
     }
 
     /// Counts the archives, their messages and their active replays.
@@ -122,75 +181,21 @@ impl Notices {
         }
     }
 
-    /// Counts the active webhooks, and returns the commands that pause them.
-    fn add_webhooks(
-        &mut self,
-        state: &mut Partition,
-        is_restored: &dyn Fn(TenantId) -> bool,
-    ) -> Vec<Command> {
-        let active = state.queue_views().into_iter().filter(|queue| !queue.is_paused);
-        let waiting: BTreeMap<_, _> = active
-            .map(|queue| (queue.key().clone(), queue.counters.total()))
-            .collect();
-
-        let mut pauses = Vec::new();
-        for topic in state.topics().filter(|topic| is_restored(topic.key.tenant)) {
-            let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
-            for key in webhooks.filter_map(|one| Some(topic.key.queue(one.queue.as_ref()?))) {
-                let Some(deliveries) = waiting.get(&key) else {
-                    continue;
-                };
-                self.deliveries += deliveries;
-                self.webhooks.push(key.clone());
-                pauses.push(Command::Operate(Box::new(OperatorChange::PauseQueue {
-                    key,
-                    is_paused: true,
-                })));
-            }
-
-            let command = |step| {
-                Command::Topic(Box::new(TopicChange {
-                    key: topic.key.clone(),
-                    step,
-                }))
-            };
-            pauses.extend(silence_confirmations(topic).map(command));
-        }
-        pauses
-    }
-
-    /// Counts the active schedules, and returns the commands that pause them.
-    fn add_schedules(&mut self, state: &Partition, is_restored: &dyn Fn(TenantId) -> bool) -> Vec<Command> {
-        let mut pauses = Vec::new();
-        for schedule in state.schedules_after(None).filter(|schedule| !schedule.is_paused) {
-            if let Some(queue) = state
-                .queue(schedule.queue)
-                .filter(|queue| is_restored(queue.key().tenant))
-            {
-                self.schedules
-                    .push((queue.key().clone(), schedule.name.to_string()));
-                let change = Box::new(ScheduleChange {
-                    name: schedule.name.clone(),
-                    step: ScheduleStep::Pause,
-                });
-                pauses.push(Command::Schedule {
-                    queue: schedule.queue,
-                    change,
-                });
-            }
-        }
-        pauses
-    }
-
     /// Returns the field `activity` of the JSON output.
     pub(crate) fn document(&self) -> Value {
+        // For single queues, only the server knows which schedules come back, and its response lists them.
+        let schedules = match self.extent {
+            Extent::Whole | Extent::Account(_) => self.pauses.schedules,
+            Extent::Queues(_) => 0,
+        };
         let mut document = json!({
-            "paused": self.pauses,
-            "webhooks": self.webhooks.len(),
-            "webhook_deliveries": self.deliveries,
-            "schedules": self.schedules.len(),
+            "paused": true,
+            "webhooks": self.pauses.webhooks,
+            "webhook_deliveries": self.pauses.deliveries,
+            "schedules": schedules,
+            "withdrawn": self.withdrawals.applied,
             "warnings": self.warnings(),
-            "resume": self.resume_commands().collect::<Vec<_>>(),
+            "resume": self.resume().into_iter().collect::<Vec<_>>(),
         });
 
         if self.archives > 0 {
@@ -200,7 +205,7 @@ impl Notices {
         document
     }
 
-    /// Prints the archives, the paused webhooks and schedules, and the warnings. Prints nothing in JSON mode, where the
+    /// Prints the archives, the withdrawals, the pauses and the warnings. Prints nothing in JSON mode, where the
     /// document holds them.
     pub(crate) fn report(&self, is_json: bool) {
         if is_json {
@@ -215,71 +220,67 @@ impl Notices {
             );
         }
 
-        if let Some(active) = self.active()
-            && self.pauses
-        {
-            let verb = if cli::is_dry_run() {
-                "would pause"
-            } else {
-                "paused"
-            };
-            cli::say!("  {verb} {active}. To resume them:");
-            for command in self.resume_commands() {
-                cli::say!("    {command}");
-            }
+        if self.replays > 0 {
+            cli::say!(
+                "  {} of archived messages will continue. See `holdfast ops list`",
+                count(self.replays, "replay"),
+            );
         }
 
+        for withdrawal in &self.withdrawals.applied {
+            cli::say!("  {withdrawal}");
+        }
+        if self.has_credentials {
+            cli::say!(
+                "  no backup shows what was withdrawn after the newest one: check keys, roles and operators before clients connect"
+            );
+        }
+
+        self.report_pauses();
         for warning in self.warnings() {
             cli::complain(format_args!("warning: {warning}"));
         }
     }
 
-    /// Describes the webhooks and schedules that were active in the backup, if there are any.
-    fn active(&self) -> Option<String> {
-        (!self.webhooks.is_empty() || !self.schedules.is_empty()).then(|| {
-            format!(
-                "{} with {} to deliver, and {}",
-                count(self.webhooks.len() as u64, "webhook"),
-                count(self.deliveries, "message"),
-                count(self.schedules.len() as u64, "schedule"),
-            )
-        })
+    fn report_pauses(&self) {
+        let Some(command) = self.resume() else { return };
+        let verb = if cli::is_dry_run() {
+            "would pause"
+        } else {
+            "paused"
+        };
+
+        match self.extent {
+            Extent::Whole => {
+                cli::say!(
+                    "  {verb} {}; schedules of the configuration file start paused too",
+                    self.pauses.text()
+                );
+                cli::say!("  unless this is a trial, run this once the server is ready: {command}");
+            }
+            Extent::Account(_) => {
+                cli::say!("  {verb} {}", self.pauses.text());
+                cli::say!("  unless this is a trial, resume them: {command}");
+            }
+            // The server's response names the paused schedules.
+            Extent::Queues(_) => {}
+        }
+    }
+
+    /// Returns the command that ends the pauses. A full restore always has one, because the backup does not show the
+    /// schedules of the configuration file.
+    fn resume(&self) -> Option<String> {
+        match self.extent {
+            Extent::Whole => Some(resume_command(None)),
+            Extent::Account(account) | Extent::Queues(account) => {
+                self.has_pauses().then(|| resume_command(Some(account)))
+            }
+        }
     }
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = self.dropped.warnings();
-        if let Some(active) = self.active()
-            && !self.pauses
-        {
-            warnings.push(format!(
-                "{active} will run on the restored server. For a trial, restore with --paused"
-            ));
-        }
-
-        if self.replays > 0 {
-            warnings.push(format!(
-                "{} of archived messages will continue on the restored server. See `holdfast ops list`",
-                count(self.replays, "replay"),
-            ));
-        }
-
-        if self.access_keys + self.operators > 0 {
-            warnings.push(format!(
-                "the backup has {} and {}. Any that were revoked or removed after it work again, and later suspensions and \
-                 policies are undone. Check `holdfast key list --tenant ACCOUNT` and `holdfast operator list` before clients connect",
-                count(self.access_keys, "access key"),
-                count(self.operators, "operator"),
-            ));
-        }
-
-        if self.roles > 0 {
-            warnings.push(format!(
-                "the backup has {}. Any that were deleted after it work again, and so do their sessions until they expire. Check \
-                 `holdfast role list --tenant ACCOUNT` before clients connect",
-                count(self.roles, "role"),
-            ));
-        }
-
+        warnings.extend(self.withdrawals.warning());
         warnings.extend(
             self.seal_keys
                 .as_ref()
@@ -288,49 +289,4 @@ impl Notices {
         warnings.extend(self.locked_webhooks.clone());
         warnings
     }
-
-    fn resume_commands(&self) -> impl Iterator<Item = String> {
-        let webhook = |key: &QueueKey| format!("holdfast queue resume {} --tenant {}", key.name, key.tenant);
-        let schedule = |(key, name): &(QueueKey, String)| {
-            format!(
-                "holdfast schedule resume {}/{name} --tenant {}",
-                key.name, key.tenant
-            )
-        };
-        let all = self
-            .webhooks
-            .iter()
-            .map(webhook)
-            .chain(self.schedules.iter().map(schedule));
-        all.filter(|_| self.pauses)
-    }
-}
-
-/// Returns the steps that stop a topic's outstanding subscribe and unsubscribe confirmations to webhooks. Pausing a
-/// queue does not stop these requests: they bypass queues, and each new leader sends them again.
-fn silence_confirmations(topic: &Topic) -> impl Iterator<Item = TopicStep> {
-    let pending = topic
-        .subscriptions
-        .iter()
-        .filter(|(_, one)| one.owns_queue && one.is_pending);
-    let subscribed = pending.map(|(number, pending)| {
-        let mut subscription = Subscription::clone(pending);
-        subscription
-            .attributes
-            .insert(CONFIRMATION_ROUND.into(), SILENT_ROUND.into());
-        TopicStep::Update {
-            number: *number,
-            subscription,
-        }
-    });
-
-    let cancelled = Cancellation::names(topic).filter_map(|name| Cancellation::named(topic, name));
-    let unannounced = cancelled.filter(|cancelled| !cancelled.is_announced);
-    subscribed.chain(unannounced.map(|cancelled| {
-        Cancellation {
-            is_announced: true,
-            ..cancelled
-        }
-        .store(None)
-    }))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use backup::{Part, StoredBackup};
 use clap::{Arg, ArgAction, ArgMatches};
 use cli::backup::SavedSubscription;
-use queue_core::{ExportedAccount, Partition, WEBHOOK_QUEUE_PREFIX};
+use queue_core::{ExportedAccount, Partition};
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE};
 use types::{LogIndex, QueueKey, QueueName, TenantId};
 
@@ -74,7 +74,6 @@ pub(super) fn export(
     matches: &ArgMatches,
     notices: &mut Notices,
 ) -> Result<ExportedAccount, Failure> {
-    let pauses = matches.get_flag("paused");
     let mut ids = BTreeSet::new();
     for name in named(matches) {
         let key = QueueKey {
@@ -82,9 +81,6 @@ pub(super) fn export(
             name,
         };
         ids.insert(state.queue_id(&key).ok_or_else(|| absent(stored, &key))?);
-        if pauses && key.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX) {
-            return Err(not_pausable(&key));
-        }
     }
 
     // Replays are not restored with a queue, so the messages that wait behind them join the queue now.
@@ -95,9 +91,7 @@ pub(super) fn export(
     notices.dropped = check_queues(stored, part, &mut state, &is_needed, matches)?;
     drop(slots);
 
-    // Run only to pause schedules, and discard the notices: only the server knows which schedules are restored, so its
-    // response reports them.
-    Notices::new(pauses).prepare_accounts(&mut state, &|owner| owner == account)?;
+    notices.prepare_queues(&mut state, account, &ids)?;
     Ok(state.export_queues(&ids, LogIndex(part.entry)))
 }
 
@@ -112,18 +106,5 @@ fn absent(stored: &StoredBackup, key: &QueueKey) -> Failure {
         cause: format!("account {} has no such queue in it", key.tenant),
         place: stored.path().display().to_string(),
         hint: "check the name, or choose a backup from before the loss with --backup".to_owned(),
-    }
-}
-
-fn not_pausable(key: &QueueKey) -> Failure {
-    Failure {
-        code: Failure::USAGE,
-        what: format!("--paused cannot pause the webhook of queue {}", key.name),
-        cause: "a queue that exists keeps its settings".to_owned(),
-        place: "--paused".to_owned(),
-        hint: format!(
-            "pause it first, and restore without --paused: holdfast queue pause {} --tenant {}",
-            key.name, key.tenant
-        ),
     }
 }

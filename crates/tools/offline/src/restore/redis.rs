@@ -124,6 +124,7 @@ fn plan<'a>(
 
     let (mut states, contents) = parts.arrange(stored, &layout, Some(sites)).map_err(failed)?;
     notices.dropped = contents.drop_lost(&mut states)?;
+    notices.prepare_records(states[0].partition_mut())?;
     for state in &mut states {
         notices.prepare(state.partition_mut())?;
     }

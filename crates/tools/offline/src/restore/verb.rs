@@ -42,14 +42,15 @@ pub fn command() -> Command {
              with an empty directory. Only if the cluster is lost, restore on one node only, and see `holdfast cluster init --help`.\n\n\
              With --account, one account that has no queues or topics is restored into a running server instead, while the others \
              are served. Add --queue to restore only one empty or missing queue, with its jobs and workflows.\n\n\
-             Webhooks and schedules run again unless you add --paused. Access keys and operators that were revoked after the backup \
-             work again.\n\n\
+             The restored webhooks and schedules are paused until you run `holdfast restore --resume`. Access that a later backup in \
+             DIR shows as withdrawn stays withdrawn.\n\n\
              Examples:\n  holdfast restore /backups/prod --data-dir /var/lib/holdfast\n  \
-             holdfast restore /backups/prod --account shop --queue orders\n\n\
-             Exit codes: 0 restored; 1 failed; 4 no such backup or account; 5 the target is not empty or lacks space, or --backup is \
+             holdfast restore /backups/prod --account shop --queue orders\n  \
+             holdfast restore --resume\n\n\
+             Exit codes: 0 restored; 1 failed; 3 restored or resumed only in part; 4 no such backup or account; 5 the target is not empty or lacks space, or --backup is \
              required; 6 token or key not accepted; 7 the server is unavailable; 8 something that it needs is damaged, missing or archived, and nothing was written.",
         )
-        .arg(path("directory").value_name("DIR").help("Directory with the backups, or s3://BUCKET/PREFIX"))
+        .arg(path("directory").required(false).required_unless_present("resume").value_name("DIR").help("Directory with the backups, or s3://BUCKET/PREFIX"))
         .arg(
             Arg::new("backup")
                 .long("backup")
@@ -60,7 +61,7 @@ pub fn command() -> Command {
             path("data-dir")
                 .long("data-dir").value_parser(cli::backup::local_path)
                 .required(false)
-                .required_unless_present_any(["redis", "account"])
+                .required_unless_present_any(["redis", "account", "resume"])
                 .value_name("NEW_DIR")
                 .help("Data directory to create; must be empty or missing"),
         )
@@ -81,12 +82,7 @@ pub fn command() -> Command {
                 .conflicts_with("data-dir")
                 .help("Number of partitions to spread the accounts over, with --redis [default: as many as the backup has]"),
         )
-        .arg(
-            Arg::new("paused")
-                .long("paused")
-                .action(ArgAction::SetTrue)
-                .help("Pauses all webhooks and schedules, so that a test restore triggers nothing"),
-        )
+        .arg(resume_argument())
         .arg(damage::argument())
         .args(cli::backup::location_arguments())
         .arg(json_argument());
@@ -98,27 +94,59 @@ pub fn command() -> Command {
         .long_about(None)
 }
 
+fn resume_argument() -> Arg {
+    let others = [
+        "directory",
+        "backup",
+        "data-dir",
+        "redis",
+        "partitions",
+        "queue",
+        "record-only",
+        "with_keys",
+        damage::FLAG,
+    ];
+    Arg::new("resume")
+        .long("resume")
+        .action(ArgAction::SetTrue)
+        .conflicts_with_all(others)
+        .help("Resumes the webhooks and schedules that restores have paused on a running server; with --account, only that account's")
+}
+
 /// Runs the command.
 pub fn run(matches: &ArgMatches) -> ExitCode {
+    let is_json = matches.get_flag("json");
+    let account = matches.get_one::<String>("account").map(String::as_str);
+    if matches.get_flag("resume") {
+        return cli::backup::resume_restore(matches, account, is_json);
+    }
+
     let path = |name| matches.get_one::<PathBuf>(name).map(PathBuf::as_path);
     let directory = path("directory").expect("clap requires it");
     let new = path("data-dir");
+    let begun = checked(directory, new, matches)
+        .and_then(|stored| Ok((Notices::new(&stored, matches.get_flag(damage::FLAG))?, stored)));
+
+    match (begun, account) {
+        (Ok((notices, stored)), Some(account)) => account::run(matches, &stored, account, notices),
+        (Ok((notices, stored)), None) => restore_whole(matches, &stored, new, notices),
+        (Err(failure), _) => failure.report(is_json),
+    }
+}
+
+/// Restores a backup into the data directory `new`, or else into Redis.
+fn restore_whole(
+    matches: &ArgMatches,
+    stored: &StoredBackup,
+    new: Option<&Path>,
+    mut notices: Notices,
+) -> ExitCode {
     let target = new.map_or("Redis".to_owned(), |new| new.display().to_string());
-    let mut notices = Notices::new(matches.get_flag("paused"));
     let is_json = matches.get_flag("json");
     let url = matches.get_one::<String>("redis").map_or("", String::as_str);
     let asked = matches.get_one::<u32>("partitions").map(|count| *count as usize);
-    let partitions = |stored: &StoredBackup| {
-        asked.unwrap_or_else(|| stored.manifest().parts().count() + stored.manifest().left_out.len())
-    };
-
-    let stored = match checked(directory, new, matches) {
-        Ok(stored) => stored,
-        Err(failure) => return failure.report(is_json),
-    };
-    if let Some(account) = matches.get_one::<String>("account") {
-        return account::run(matches, &stored, account, notices);
-    }
+    let partitions =
+        asked.unwrap_or_else(|| stored.manifest().parts().count() + stored.manifest().left_out.len());
 
     let id = &stored.manifest().id;
     if let Some(left_out) = stored.manifest().left_out_text() {
@@ -129,8 +157,8 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 
     if cli::is_dry_run() {
         let rehearsed = match new {
-            Some(_) => state(&stored, &target, &mut notices).map(drop),
-            None => redis::check(&stored, url, partitions(&stored), &mut notices),
+            Some(_) => state(stored, &target, &mut notices).map(drop),
+            None => redis::check(stored, url, partitions, &mut notices),
         };
         if let Err(failure) = rehearsed {
             return failure.report(is_json);
@@ -147,13 +175,13 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 
     let (found, next) = match new {
         Some(new) => (
-            restored(&stored, new, &mut notices, is_json).map(|found| vec![found]),
+            restored(stored, new, &mut notices, is_json).map(|found| vec![found]),
             format!(
                 "start it with `holdfast serve --data-dir {target}`\n  for a cluster: {SINGLE_NODE_ADVICE}"
             ),
         ),
         None => (
-            redis::restored(&stored, url, partitions(&stored), &mut notices, is_json),
+            redis::restored(stored, url, partitions, &mut notices, is_json),
             "start the instances with empty data directories".to_owned(),
         ),
     };
@@ -165,7 +193,11 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     }
 
     notices.report(is_json);
-    ExitCode::SUCCESS
+    if notices.is_incomplete() || !stored.manifest().left_out.is_empty() {
+        ExitCode::from(Failure::PARTIAL)
+    } else {
+        ExitCode::SUCCESS
+    }
 }
 
 fn summary(partitions: &[StateInspection]) -> String {
@@ -234,6 +266,7 @@ fn state<'a>(
     })?;
 
     notices.dropped = contents.drop_lost(std::slice::from_mut(&mut state))?;
+    notices.prepare_records(state.partition_mut())?;
     notices.prepare(state.partition_mut())?;
     Ok((state, contents))
 }

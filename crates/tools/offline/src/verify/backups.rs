@@ -60,10 +60,12 @@ pub(crate) fn run(directory: &Path, matches: &ArgMatches) -> ExitCode {
         }
     }
 
-    if is_whole {
-        ExitCode::SUCCESS
-    } else {
+    if !is_whole {
         ExitCode::from(Failure::DAMAGED)
+    } else if found.last().is_some_and(|newest| !newest.left_out.is_empty()) {
+        ExitCode::from(Failure::PARTIAL)
+    } else {
+        ExitCode::SUCCESS
     }
 }
 

@@ -27,7 +27,7 @@ pub fn command() -> Command {
         .after_help(
             "Examples:\n  holdfast verify /var/lib/holdfast --deep\n  holdfast verify /backups/prod\n\n\
              Exit codes: 0 no damage (a torn tail, which was never acknowledged, does not count), 1 the directory \
-             cannot be read, 4 no such directory, 5 in use by a server, 6 wrong backup key or S3 credentials, 7 S3 is \
+             cannot be read, 3 the newest backup leaves out a partition, 4 no such directory, 5 in use by a server, 6 wrong backup key or S3 credentials, 7 S3 is \
              unavailable, 8 damaged.",
         )
         .arg(directory_argument().help("A data directory, a directory of backups, or s3://BUCKET/PREFIX"))

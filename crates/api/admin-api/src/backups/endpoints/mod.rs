@@ -6,5 +6,6 @@ pub(crate) mod finish_restore;
 pub(crate) mod list_data_disks;
 pub(crate) mod report_backup;
 pub(crate) mod restore_record;
+pub(crate) mod resume_restore;
 pub(crate) mod stage_restore;
 pub(crate) mod take_backup;

@@ -33,6 +33,7 @@ export default {
     schedule_refused: "A schedule cannot submit its job.",
     jobs_forgotten: "Finished jobs are forgotten after {remembered_seconds}, so a later duplicate runs again.",
     missing_queue: "Cannot deliver[ to {queue}]: {why}.",
+    restore_paused: "A restore has paused {count} of its webhooks and schedules. Resume them unless this is a trial.",
     replay_stopped: "The replay[ to {queue}] failed[: {last_error}].",
     archive_trimmed: "The archive reaches back {archived_seconds} instead of {retention_seconds}, for lack of capacity.",
     subscription_blocked: "Cannot deliver[ to {queue}]: {why}.",

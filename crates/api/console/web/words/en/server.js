@@ -83,6 +83,8 @@ export default {
     "tenant.create": "created account",
     "key.create": "created key",
     "key.label": "set key label",
+    "restore.pause": "restored and paused backup",
+    "restore.resume": "resumed after a restore",
     "key.revoke": "revoked key",
     "role.create": "created role",
     "role.change": "changed role",

@@ -34,6 +34,7 @@ export default {
     schedule_refused: "Un horario no puede enviar su tarea.",
     jobs_forgotten: "Las tareas se olvidan tras {remembered_seconds}: un duplicado posterior se ejecuta de nuevo.",
     missing_queue: "No puede entregar[ a {queue}]: {why}.",
+    restore_paused: "Una restauración pausó {count} de sus webhooks y horarios. Reanúdelos, salvo que sea una prueba.",
     replay_stopped: "La repetición[ para {queue}] falló[: {last_error}].",
     archive_trimmed: "El archivo abarca {archived_seconds} en lugar de {retention_seconds}, por falta de capacidad.",
     subscription_blocked: "No puede entregar[ a {queue}]: {why}.",

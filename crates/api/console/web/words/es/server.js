@@ -84,6 +84,8 @@ export default {
     "tenant.create": "creó la cuenta",
     "key.create": "creó la clave",
     "key.label": "etiquetó la clave",
+    "restore.pause": "restauró y pausó la copia",
+    "restore.resume": "reanudó tras una restauración",
     "key.revoke": "revocó la clave",
     "role.create": "creó el rol",
     "role.change": "cambió el rol",

@@ -34,6 +34,7 @@ export default {
     schedule_refused: "Расписание не может создать задачу.",
     jobs_forgotten: "Задачи забываются через {remembered_seconds}: поздний дубликат выполнится снова.",
     missing_queue: "Нет доставки[ в {queue}]: {why}.",
+    restore_paused: "После восстановления приостановлены вебхуки и расписания: {count}. Возобновите их, если это не проверка.",
     replay_stopped: "Повтор[ в {queue}] завершился сбоем[: {last_error}].",
     archive_trimmed: "Из-за нехватки места архив охватывает {archived_seconds} вместо {retention_seconds}.",
     subscription_blocked: "Нет доставки[ в {queue}]: {why}.",

@@ -84,6 +84,8 @@ export default {
     "tenant.create": "создание аккаунта",
     "key.create": "создание ключа",
     "key.label": "метка ключа",
+    "restore.pause": "восстановление с паузой из копии",
+    "restore.resume": "возобновление после восстановления",
     "key.revoke": "отзыв ключа",
     "role.create": "создание роли",
     "role.change": "изменение роли",

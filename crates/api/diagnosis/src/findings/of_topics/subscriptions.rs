@@ -1,8 +1,9 @@
-//! Findings about subscriptions that cannot deliver, reported before any message is lost.
+//! Findings about subscriptions that cannot deliver, reported before any message is lost, and about the pauses of a
+//! restore.
 
 use admin_model::findings::FindingCode;
 use queue_core::Obstacle;
-use types::{QueueName, TopicKey, WallTime};
+use types::{QueueName, TenantId, TopicKey, WallTime};
 
 use crate::findings::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 
@@ -46,4 +47,21 @@ pub fn of_missing_public_url(topic: &TopicKey, now: WallTime) -> Finding {
 
     let kind = (FindingCode::PublicUrlMissing, FindingLevel::Held);
     Finding::new(kind, subject, now, Numbers::default())
+}
+
+/// Returns the finding for an account in which a restore has paused `count` webhooks and schedules. `backup` is set if
+/// the whole deployment was restored.
+pub fn of_restore_pauses(account: TenantId, count: u64, backup: Option<&str>, now: WallTime) -> Finding {
+    let subject = FindingSubject {
+        account: Some(account),
+        ..FindingSubject::default()
+    };
+    let numbers = Numbers {
+        count: Some(count),
+        backup: backup.map(str::to_owned),
+        ..Numbers::default()
+    };
+
+    let kind = (FindingCode::RestorePaused, FindingLevel::Critical);
+    Finding::new(kind, subject, now, numbers)
 }

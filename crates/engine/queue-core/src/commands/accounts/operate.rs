@@ -10,7 +10,9 @@ use super::{grant, roles, seal};
 use crate::accounts::operator::{BackupReport, KEYS_MAX, NOTES_MAX, Note, OperatorChange};
 use crate::accounts::rights::Operator;
 use crate::accounts::tenant::{AccessKey, Quotas, Tenant};
-use crate::{Context, Credential, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL};
+use crate::{
+    Context, Credential, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL, RestorePause,
+};
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -116,6 +118,7 @@ fn suspend(partition: &mut Partition, tenant: TenantId, is_suspended: bool) -> R
 fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(), QueueError> {
     let id = partition.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
     partition.note_hold(id);
+    partition.unmark_restore_pause(id, &RestorePause::Webhook);
 
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
     queue.is_paused = is_paused;

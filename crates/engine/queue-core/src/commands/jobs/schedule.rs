@@ -15,7 +15,7 @@ use crate::jobs::schedule::{
     Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError, ScheduleKey, SchedulePage,
     ScheduleStep,
 };
-use crate::{Command, Context, EnqueueEntry, Footprint, Outcome, Partition, QueueError};
+use crate::{Command, Context, EnqueueEntry, Footprint, Outcome, Partition, QueueError, RestorePause};
 
 /// Size limit of a page of schedules. The schedule that reaches the limit is the last one on the page.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
@@ -36,11 +36,17 @@ pub(in crate::commands) fn apply(
         (None, _) => return Err(ScheduleError::Missing.into()),
     };
 
+    let pause = RestorePause::Schedule(change.name.clone());
+    let is_advance = matches!(change.step, ScheduleStep::Advance(_));
+    let is_paused_by_restore = !is_advance && partition.has_restore_pause(queue, &pause);
+
     match &change.step {
         ScheduleStep::Put(definition) => {
             check_size(partition, &key, definition)?;
-            redefine(&mut schedule, definition, context.wall);
+            redefine(&mut schedule, definition, is_paused_by_restore, context.wall);
         }
+        // A restore's pause counts as downtime, so the schedule's policy for missed ticks applies.
+        ScheduleStep::Resume if is_paused_by_restore => schedule.is_paused = false,
         ScheduleStep::Pause => schedule.set_paused(true, context.wall),
         ScheduleStep::Resume => schedule.set_paused(false, context.wall),
         ScheduleStep::Advance(advance) => {
@@ -49,6 +55,10 @@ pub(in crate::commands) fn apply(
             partition.lose_ticks(queue, *advance);
         }
         ScheduleStep::Delete => {}
+    }
+
+    if is_paused_by_restore && ends_restore_pause(old.as_ref(), &change.step) {
+        partition.unmark_restore_pause(queue, &pause);
     }
 
     let before = old.as_ref().map(|old| old.definition.held_bytes());
@@ -62,6 +72,17 @@ pub(in crate::commands) fn apply(
 
     let is_new = old.is_none();
     Ok(Outcome::Schedule(Box::new(ScheduleAnswer { schedule, is_new })))
+}
+
+/// Returns whether a step explicitly pauses, resumes or deletes a schedule, and so ends the pause of a restore.
+fn ends_restore_pause(old: Option<&Schedule>, step: &ScheduleStep) -> bool {
+    match step {
+        ScheduleStep::Put(new) => {
+            new.paused == Some(true) && old.is_none_or(|old| old.definition.paused != new.paused)
+        }
+        ScheduleStep::Pause | ScheduleStep::Resume | ScheduleStep::Delete => true,
+        ScheduleStep::Advance(_) => false,
+    }
 }
 
 fn create(
@@ -99,13 +120,22 @@ fn check_size(
     }
 }
 
-fn redefine(schedule: &mut Schedule, new: &Arc<ScheduleDefinition>, now: WallTime) {
+fn redefine(
+    schedule: &mut Schedule,
+    new: &Arc<ScheduleDefinition>,
+    is_paused_by_restore: bool,
+    now: WallTime,
+) {
     let old = std::mem::replace(&mut schedule.definition, new.clone());
     if old.timing != new.timing {
         // Mark all times up to now as processed, so that past due times of the new timing do not count as missed runs.
         schedule.coverage.reach(now, true);
     }
-    if let Some(is_paused) = new.paused
+
+    if is_paused_by_restore {
+        // Applications and configuration files store their definitions unattended, so a definition starts nothing.
+        schedule.is_paused = true;
+    } else if let Some(is_paused) = new.paused
         && old.paused != new.paused
     {
         schedule.set_paused(is_paused, now);

@@ -21,8 +21,8 @@ use crate::queues::deduplication::Memory;
 use crate::rules::queues::subscribers::topics_in_account;
 use crate::stored::account_image::AccountImage;
 use crate::{
-    Effect, FILTERED_GROUP_TAG, Partition, PlacementError, Queue, QueueError, Quota, RestoredQueues,
-    WEBHOOK_QUEUE_PREFIX, WEBHOOKS_LEVEL,
+    Effect, FILTERED_GROUP_TAG, Partition, PlacementError, Queue, QueueError, Quota, RestorePause,
+    RestoredQueues, WEBHOOK_QUEUE_PREFIX, WEBHOOKS_LEVEL,
 };
 
 /// Adjustments for the messages of one restored queue.
@@ -164,9 +164,13 @@ impl Partition {
             let created = saved.created();
             let retention = saved.attributes().message_retention_seconds;
             let was_filtered = saved.tags().any(|(key, _)| key == FILTERED_GROUP_TAG);
+            let saved_tags = saved.record.settings.tags.clone();
             self.adopt_pauses(here, image.pauses.get(&id), shift);
             if found.is_some() {
                 self.refill_queue(here, &saved, shift);
+                if RestorePause::Webhook.is_in(&saved_tags) {
+                    self.pause_refilled_webhook(here);
+                }
             } else {
                 self.recreate_queue(saved, shift);
                 restored.created.push(name.clone());
@@ -190,6 +194,12 @@ impl Partition {
                     let mut schedule = schedule.clone();
                     schedule.queue = here;
                     if self.schedules.get(&schedule.key()).is_none() {
+                        // A queue that was missing has its marks already.
+                        let pause = RestorePause::Schedule(schedule.name.clone());
+                        if !source.is_new && pause.is_in(&saved_tags) {
+                            self.mark_restore_pause(here, &pause);
+                        }
+
                         restored.schedules.push((name.clone(), schedule.name.clone()));
                         self.recount_schedule(here, None, Some(schedule.definition.held_bytes()));
                         self.schedules.put(schedule);

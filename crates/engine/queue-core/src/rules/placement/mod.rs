@@ -7,5 +7,6 @@ mod gate;
 mod merged_jobs;
 mod merging;
 pub(crate) mod regroup;
+mod restore_pauses;
 pub(crate) mod staging;
 mod used_ids;
