@@ -11,20 +11,18 @@ use crate::load::Scenario;
 use crate::report::{Report, median};
 use crate::server::measured;
 
-/// Names the binary of a release without encryption.
+/// Names the binary of the previous release.
 const PREVIOUS: &str = "PREVIOUS_HOLDFAST";
 
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
-    let off = bench
-        .signed()
-        .variable("HOLDFAST_SEAL_KEY", "the seal key of a benchmark, which is long");
+    let off = bench.signed().unencrypted();
     let on = off.clone().variable("HOLDFAST_ENCRYPTION", "seal");
     let (figure, ratio) = compare(bench, [&on, &off])?;
     report.bar(
         "full cycle at 4 KiB, encrypted against not",
         figure,
         ratio,
-        &Bar::minimum(0.9, "x"),
+        &Bar::minimum(0.92, "x"),
     );
     let name = "the same with encryption off, against the previous release";
     let bar = Bar::minimum(0.99, "x");
@@ -32,7 +30,7 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
         report.missing(name, &format!("{PREVIOUS} is not set"), &bar);
         return Ok(());
     };
-    let previous = measured(Launch::with_keys(), &fs::canonicalize(previous)?);
+    let previous = measured(Launch::with_keys().unencrypted(), &fs::canonicalize(previous)?);
     let (figure, ratio) = compare(bench, [&off, &previous])?;
     report.bar(name, figure, ratio, &bar);
     Ok(())

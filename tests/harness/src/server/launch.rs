@@ -89,6 +89,12 @@ impl Launch {
         self
     }
 
+    /// Leaves out the default [`SEAL_KEY`], and lets the server create a store all the same, as TinyMQ's variables do.
+    #[must_use]
+    pub fn with_keyless_store(self) -> Self {
+        self.without_seal_key().variable("TINYMQ_FSYNC", "true")
+    }
+
     /// Stores message bodies unencrypted, so that a test can find them in the files.
     #[must_use]
     pub fn unencrypted(self) -> Self {

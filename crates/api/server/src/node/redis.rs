@@ -98,6 +98,7 @@ impl OverRedis {
             timeout: redis.timeout,
             replicas: redis_replicas(redis),
             mode: redis_mode(options),
+            creation_ban: (!options.store.may_create).then(|| ServeError::NoSealKey.to_string()),
             segment_bytes: options.store.segment_bytes.min(usual.segment_bytes.into()) as u32,
             marker: marker
                 .map_err(|error| ServeError::Redis(error.to_string()))?

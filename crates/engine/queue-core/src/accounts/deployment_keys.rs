@@ -16,8 +16,8 @@ use crate::queues::retention_pause::LockedQueues;
 pub const DATA_KEYS_MAX: usize = 4_096;
 
 /// Generation of the first data key in a deployment that begins to encrypt at
-/// [`SAFE_DEFAULTS_LEVEL`](crate::SAFE_DEFAULTS_LEVEL) or later. Other deployments began at 1, and cannot have this many
-/// keys, so every copy of a current key shows which kind of deployment it belongs to.
+/// [`SAFE_DEFAULTS_LEVEL`] or later. Other deployments began at 1, and cannot have this many keys,
+/// so every copy of a current key shows which kind of deployment it belongs to.
 const FIRST_GENERATION: u32 = DATA_KEYS_MAX as u32 + 1;
 
 /// The keys of a deployment. Partitions other than the first have only copies of the data keys.

@@ -46,6 +46,8 @@ pub struct Options {
     pub replicas: Replicas,
     /// The instance's conditions for joining a log.
     pub mode: Mode,
+    /// The reason that this instance only joins an existing log, or `None` if the instance may create a new log.
+    pub creation_ban: Option<String>,
     /// Target size of a segment. Segments are smaller if Redis has little memory.
     pub segment_bytes: u32,
     /// Number of bytes at the end of the log that are kept in memory.
@@ -76,6 +78,7 @@ impl Options {
             timeout: Duration::from_secs(5),
             replicas: Replicas::Auto,
             mode: Mode::Production,
+            creation_ban: None,
             segment_bytes: 4 << 20,
             tail_bytes: 64 << 20,
             spill_bytes_max: 1 << 30,

@@ -72,6 +72,11 @@ impl Session {
             return Ok(remembered);
         }
 
+        let is_new_store = !has_history && self.shared.is_first();
+        if is_new_store && let Some(reason) = &self.shared.options.creation_ban {
+            return Err(Stop::Rejected(reason.clone()));
+        }
+
         self.check_durability(None).map_err(Stop::Rejected)?;
         if has_history {
             self.admit_siblings(log)?;

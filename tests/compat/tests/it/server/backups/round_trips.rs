@@ -266,6 +266,7 @@ fn an_interrupted_backup_goes_on_and_holds_nobody_up() -> Result<()> {
     let mut held = Shell::at("").start(&[
         "backup",
         "create",
+        "--unencrypted",
         &format!("http://{proxy}"),
         "--to",
         &backups.path().to_string_lossy(),

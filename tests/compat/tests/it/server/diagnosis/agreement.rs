@@ -110,7 +110,7 @@ fn remedies_end_their_findings_over_partitions() -> Result<()> {
 
 #[test]
 fn unencrypted_and_rejected_keys_show_everywhere() -> Result<()> {
-    let mut server = Server::managed()?;
+    let mut server = Server::start(Launch::managed().with_keyless_store().unencrypted())?;
     run(&server, "tenant create shop --account 200000000001")?;
     server.admin().create_key("shop", json!({}))?;
     ensure!(server.admin().wait_for_finding("keys_unencrypted")?["level"] == "held");

@@ -19,6 +19,7 @@ use super::deployment::launch;
 use super::free_texts::{self, MARKER, check_shown, marked, sns};
 use super::loss::{FIRST, roll_back};
 use super::repairs::{wait_until_done, wait_until_logged};
+use crate::fixtures::stored_text::count;
 use crate::fixtures::webhook_endpoint::Endpoint;
 
 const SEAL_KEY: &str = "HOLDFAST_SEAL_KEY";
@@ -29,16 +30,6 @@ const OTHER_KEY: &str = "another seal key, which is just as long";
 
 fn sealed(launch: Launch) -> Launch {
     launch.variable(SEAL_KEY, KEY).variable(ENCRYPTION, "seal")
-}
-
-/// Counts how often a text stands in the files below a directory.
-fn count(path: &Path, text: &str) -> Result<usize> {
-    if path.is_dir() {
-        return fs::read_dir(path)?.map(|entry| count(&entry?.path(), text)).sum();
-    }
-    // A running server renames and removes files.
-    let bytes = fs::read(path).unwrap_or_default();
-    Ok(String::from_utf8_lossy(&bytes).matches(text).count())
 }
 
 fn check_unreadable(directory: &Path) -> Result<()> {

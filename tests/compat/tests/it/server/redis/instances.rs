@@ -191,7 +191,10 @@ fn a_backup_from_any_instance_can_be_restored_to_a_directory_and_into_redis() ->
         let backups = Scratch::new("backups")?;
         let url = fleet.instances[position].control_url();
         let to = backups.path().display().to_string();
-        let (output, errors, code) = run_with(Some(TOKEN), &["backup", "create", &url, "--to", &to])?;
+        let (output, errors, code) = run_with(
+            Some(TOKEN),
+            &["backup", "create", "--unencrypted", &url, "--to", &to],
+        )?;
         ensure!(code == 0, "{output}{errors}");
         let mut restored =
             Server::start_prepared(Launch::with_keys(), |new| restore(backups.path(), None, new))?;

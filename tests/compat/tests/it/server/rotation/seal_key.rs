@@ -259,7 +259,7 @@ fn encryption_does_not_begin_under_a_key_that_most_nodes_lack() -> Result<()> {
 
 #[test]
 fn a_first_seal_key_encrypts_plain_secrets() -> Result<()> {
-    let mut nodes = start([Launch::managed()])?;
+    let mut nodes = start([Launch::managed().with_keyless_store()])?;
     let home = Scratch::new("seal-key")?;
     let key = account(&nodes[0], "shop")?;
     Shell::operator(&nodes[0]).fails(ROTATE, 5, "has no auth.seal_key")?;

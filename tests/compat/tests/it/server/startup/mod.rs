@@ -2,5 +2,6 @@
 
 pub(crate) mod deploy;
 pub(crate) mod sandboxes;
+pub(crate) mod seal_key;
 pub(crate) mod start_checks;
 pub(crate) mod windows_settings;

@@ -86,7 +86,12 @@ fn a_wrong_location_key_or_credential_changes_nothing() -> Result<()> {
     site.check("backup create --to local --key file:binary", &[], 0, "")?;
     site.check("verify local --key file:binary", &[], 0, "is intact")?;
     site.check("verify local", &[], 6, "is encrypted with key")?;
-    site.check("backup create --to plain", &[(KEY_VARIABLE, "")], 0, "")?;
+    site.check(
+        "backup create --to plain --unencrypted",
+        &[(KEY_VARIABLE, "")],
+        0,
+        "",
+    )?;
     site.check("restore plain --data-dir new", &[], 0, "is not encrypted")
         .map(drop)
 }
