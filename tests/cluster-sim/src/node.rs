@@ -264,7 +264,7 @@ impl Machine {
             replicate_timeout: Duration::from_secs(5),
             entries_kept: site.plan.entries_kept,
             name: site.name.to_owned(),
-            may_move_clock: false,
+            is_dev: false,
             prefers_to_lead: false,
             may_form: true,
         }

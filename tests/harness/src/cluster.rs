@@ -82,12 +82,21 @@ impl Trio {
 
     /// Starts an additional node that joins the cluster.
     pub fn join(&self, launch: Launch) -> Result<Server> {
+        Server::start(self.joining(launch)?)
+    }
+
+    /// Starts an additional node with the cluster's settings, without waiting for readiness.
+    pub fn join_unready(&self, launch: Launch) -> Result<Server> {
+        Server::start_unready(self.joining(launch)?)
+    }
+
+    fn joining(&self, launch: Launch) -> Result<Launch> {
         let seeds = self.nodes[0]
             .launch
             .value_of(SEEDS_VARIABLE)
             .context("the first node has no seeds")?;
         let [address, ..] = own_addresses();
-        Server::start(member(launch, &address, &format!("{seeds},{address}")))
+        Ok(member(launch, &address, &format!("{seeds},{address}")))
     }
 
     /// Waits for a leader, and returns the leader's index in `nodes`.

@@ -4,6 +4,7 @@ mod declared_limits;
 mod faults;
 mod observer;
 mod preflight;
+mod purpose;
 mod rhythms;
 mod serve;
 mod service;

@@ -13,6 +13,7 @@ use journal::{Disk, JournalError, Layout, LocalJournal, OsDisk, Overlay};
 use journal_redis::Marker;
 use socket2::{Domain, Socket, Type};
 
+use super::purpose;
 use super::writable::{check_files, check_writable};
 use crate::net::{CertificateWatch, Tls};
 use crate::node::declared_schedules::{check_schedules, misleading_schedules, timing_error};
@@ -202,8 +203,11 @@ fn check_data_dir(options: &Options) -> Result<(), ServeError> {
 }
 
 /// Rejects a start that would hide stored messages: using Redis although the directory holds a journal, or creating a
-/// journal although the directory belongs to a Redis instance. Also rejects a directory with an interrupted repair.
+/// journal although the directory belongs to a Redis instance. Also rejects a directory with an interrupted repair,
+/// and `--dev` on production's directory.
 pub(crate) fn check_directory(options: &Options, disk: &dyn Disk) -> Result<(), ServeError> {
+    purpose::check(options, disk)?;
+
     let directory = disk.describe("");
     match &options.redis {
         Some(redis) if !redis.is_explicit && has_journal(disk)? => Err(ServeError::Redis(format!(

@@ -23,6 +23,7 @@ use tracing::{info, warn};
 use super::faults::Machine;
 use super::observer::MetricsObserver;
 use super::preflight::{check_directory, check_seal_key};
+use super::purpose;
 use super::service::{self, State};
 use super::webhook_sender;
 use crate::control::{ControlPlane, ControlPort, MetricsPageKinds};
@@ -388,6 +389,7 @@ async fn run(
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     }
+    purpose::record(options);
 
     let visitor = Visitor::new(&broker, health.deployment.instance());
     declared_schedules::check_timings(api, &visitor, options).await?;

@@ -57,7 +57,7 @@ pub(crate) fn prepare(
         },
         replicate_timeout: options.replicate_timeout,
         entries_kept: ENTRIES_KEPT,
-        may_move_clock: server.auth.dev,
+        is_dev: server.auth.dev,
         may_form: server.store.may_create,
         prefers_to_lead: options.preferred_leader,
     };

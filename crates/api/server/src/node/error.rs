@@ -60,6 +60,19 @@ pub enum ServeError {
          For development, add --dev instead"
     )]
     NoSealKey,
+    /// A development server was started on a data directory that is production's, or that may be.
+    #[error(
+        "{directory} {verdict} the data directory of production, and --dev lets any caller delete its queues: add \
+         `--data-dir ./dev-data`, or leave out --dev. If the directory has only test data, run `{release}`"
+    )]
+    IsProduction {
+        /// The directory.
+        directory: String,
+        /// The verb that states how certain the server is.
+        verdict: &'static str,
+        /// The shell command that marks the directory for development.
+        release: String,
+    },
     /// An interrupted repair may have dropped entries without recording the loss.
     #[error("the repair of {directory} was interrupted: run `holdfast repair` again")]
     IsRepairing {

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use super::seeds::{MemberSeed, WantedCluster};
 use crate::protocol::codec::CodecError;
 use crate::protocol::messages::{
-    ADOPT, Answer, DESCRIBE, DISCOVER, Description, JOIN, NewCluster, NodeAddress, NodeStanding,
+    ADOPT, Answer, DESCRIBE, DISCOVER, Description, JOIN, NewCluster, NodeAddress, NodeStanding, PURPOSE,
 };
 use crate::raft::node::View;
 use crate::state::cluster::Cluster;
@@ -163,6 +163,9 @@ async fn ask_seeds(cluster: &Cluster, skipped: usize) -> Result<(), String> {
 
     if !members.is_empty() {
         let chosen = WantedCluster::from_settings(cluster.settings()).choose(&members, are_all)?;
+        if cluster.settings().is_dev {
+            require_development(cluster, chosen.seed).await?;
+        }
         return join(cluster, chosen.cluster, chosen.seed).await;
     }
 
@@ -182,6 +185,22 @@ async fn ask_seeds(cluster: &Cluster, skipped: usize) -> Result<(), String> {
         Some((lowest, _)) if *lowest != own => Err(format!("waiting for {lowest} to form the cluster")),
         _ => form_cluster(cluster, fresh).await,
     }
+}
+
+/// Fails unless a seed confirms that it runs with `--dev`. A development node lets any caller delete all queues, so it
+/// must not join production's cluster because it has inherited the cluster's variables.
+async fn require_development(cluster: &Cluster, seed: &str) -> Result<(), String> {
+    let request = Request::new(PURPOSE, bytes::Bytes::new());
+    let cause = match ask(cluster, seed, request, ANSWER_TIMEOUT).await {
+        Ok(answer) if answer[..] == [1] => return Ok(()),
+        Ok(_) => "runs without --dev".to_owned(),
+        Err(error) => format!("does not confirm that it runs with --dev ({error})"),
+    };
+
+    Err(format!(
+        "{seed} {cause}, so its cluster may belong to production, and this node with --dev does not join it: unset \
+         HOLDFAST_CLUSTER_LISTEN and HOLDFAST_CLUSTER_SEEDS, or leave out --dev"
+    ))
 }
 
 async fn ask(

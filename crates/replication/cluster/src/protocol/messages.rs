@@ -18,6 +18,7 @@ pub(crate) const DISCOVER: u16 = 1;
 pub(crate) const ADOPT: u16 = 2;
 pub(crate) const DESCRIBE: u16 = 3;
 pub(crate) const VERIFY: u16 = 4;
+pub(crate) const PURPOSE: u16 = 5;
 pub(crate) const FORWARD: u16 = 272;
 pub(crate) const TELL: u16 = 273;
 pub(crate) const COMPARE: u16 = 274;

@@ -9,7 +9,7 @@ use crate::membership::{copies, forming, removal, strangers};
 use crate::protocol::codec::CodecError;
 use crate::protocol::messages::{
     self, ADOPT, CHANGE, CLOCK, COMPARE, CONDITION, DESCRIBE, DISCOVER, FORWARD, FULL, JOIN, Kind,
-    MEMBERSHIP, NewCluster, NodeAddress, REVERTED, ROOM, STATUS, TELL, VERIFY, VITALS,
+    MEMBERSHIP, NewCluster, NodeAddress, PURPOSE, REVERTED, ROOM, STATUS, TELL, VERIFY, VITALS,
 };
 use crate::state::cluster::Cluster;
 
@@ -18,7 +18,7 @@ impl Cluster {
         let asker = ForwardingNode {
             node: Some(types::NodeId(peer.node.as_u64())),
             answer_bytes_max: answer_bytes_max(peer.level),
-            may_move_clock: self.settings().may_move_clock,
+            may_move_clock: self.settings().is_dev,
         };
         let broker = self.0.broker.get().ok_or(HandlerError::Busy)?;
         Ok(broker.serve_forwarded(body, asker).await)
@@ -64,6 +64,7 @@ impl Cluster {
             DESCRIBE => strangers::answer(self, &peer.address, body)
                 .await
                 .map_err(malformed),
+            PURPOSE => Ok(Bytes::copy_from_slice(&[u8::from(self.settings().is_dev)])),
             VERIFY => Ok(copies::verdict(self, links, peer).await.encode()),
             _ => Err(HandlerError::UnknownKind),
         }

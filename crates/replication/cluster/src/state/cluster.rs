@@ -51,8 +51,9 @@ pub struct Settings {
     pub replicate_timeout: Duration,
     /// Number of entries retained in the log behind a snapshot, for followers that lag slightly.
     pub entries_kept: u64,
-    /// Whether requests forwarded by other nodes may change the clock. Used in tests.
-    pub may_move_clock: bool,
+    /// Whether the node runs with `--dev`. Such a node joins only a cluster of development nodes, and lets forwarded
+    /// requests change the clock.
+    pub is_dev: bool,
     /// Whether this node requests leadership while it is healthy and another node is the leader.
     pub prefers_to_lead: bool,
     /// Whether this node may form a new cluster with its seeds. Otherwise it only joins an existing cluster.

@@ -42,7 +42,7 @@ pub(crate) fn one_of_three(
         replicate_timeout: Duration::from_secs(5),
         entries_kept: cluster::ENTRIES_KEPT,
         name: String::new(),
-        may_move_clock: false,
+        is_dev: false,
         prefers_to_lead: false,
         may_form: true,
     };

@@ -77,6 +77,7 @@ fn a_development_server_warns_that_it_does_not_check_stored_keys() -> Result<()>
     ensure!(!server.logged(WARNING));
 
     server.kill()?;
+    fs::remove_file(server.data_dir().join("production"))?;
     server.set_variable("HOLDFAST_DEV", "true");
     server.restart()?;
     wait_for(WARNING, LIMIT, || Ok(server.logged(WARNING).then_some(())))

@@ -509,6 +509,7 @@ fn the_previous_seal_key_is_needed_until_its_sessions_have_expired() -> Result<(
     };
     // Only a development server takes faults.
     let faults = ahead(12 * 60 - 10)?;
+    std::fs::remove_file(server.data_dir().join("production"))?;
     server.set_launch(
         both.argument("--dev")
             .variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
