@@ -56,6 +56,7 @@ pub use accounts::operator::{
 pub use accounts::origin::{Actor, Credential, ORIGIN_ACTORS_MAX, Origin};
 pub use accounts::rights::{Operator, OperatorRole, Operators};
 pub use accounts::role::{ClaimRule, ROLES_MAX, Role, Roles};
+pub use accounts::sign_outs::{SIGN_OUTS_MAX, SessionId, SignOuts};
 pub use accounts::tenant::{AccessKey, Quotas, Tenant};
 pub use accounts::usage::Usage;
 pub use base::level::{

@@ -22,7 +22,7 @@ use crate::access::tokens::TokenUses;
 use crate::protocol::caller::Caller;
 
 /// Maximum time to wait for a committed change to reach this node.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This node's copy of what operators have stored: accounts, keys, roles, operators and the audit log.
 #[derive(Debug)]
@@ -202,14 +202,16 @@ impl Directory {
         })
     }
 
-    /// Waits until the caller loses access because an operator is removed: either the operator that the caller acts as,
-    /// or the session's default operator. Never returns if the caller is not a stored operator.
+    /// Waits until the caller loses access because the session is closed or an operator is removed: either the operator
+    /// that the caller acts as, or the session's default operator.
     pub(crate) async fn removed(&self, caller: &Caller) {
+        let session = caller.session.as_ref();
         let is_removed = |records: &Operations| {
             let stored = records.operators.get(&*caller.name);
             let default = caller.choices.first();
             stored.map(|operator| operator.token_hash) != caller.token_hash
                 || default.is_some_and(|default| default.find(records).is_none())
+                || session.is_some_and(|session| session.is_closed(records))
         };
 
         // The sender lives as long as `self`.
@@ -302,6 +304,7 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
             records.operators.contains_key(name)
         }
         OperatorChange::RemoveOperator { name } => !records.operators.contains_key(name),
+        OperatorChange::SignOut { operator, session } => records.sign_outs.contains(operator, *session),
         OperatorChange::Bulk(id, _) => records.bulks.iter().any(|bulk| bulk.id == *id),
         OperatorChange::ReportBackup { id } => {
             records.last_backup.as_ref().is_some_and(|last| last.id == *id)

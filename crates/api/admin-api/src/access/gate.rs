@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use auth::IssuerSettings;
@@ -12,15 +12,16 @@ use broker::Broker;
 use config::AdminToken;
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, StatusCode};
-use queue_core::{CONSOLE_LEVEL, Operators, RESTORES_LEVEL};
+use queue_core::{CONSOLE_LEVEL, Operators, RESTORES_LEVEL, SAFE_DEFAULTS_LEVEL, SIGN_OUTS_MAX};
 use tokio::time::timeout;
 use types::WallTime;
 
-use crate::access::directory::Directory;
+use crate::access::directory::{APPLY_TIMEOUT, Directory};
 use crate::access::session::{Browser, Cookie, LIFE_SECONDS, SessionKey, Site};
 use crate::access::tokens::{TOKEN_PREFIX, token_hash};
 use crate::protocol::answer::{AdminAnswer, AdminError, MissingRights, authorization};
 use crate::protocol::caller::{ADMIN, Caller, DEV, Role, VIEWER};
+use crate::protocol::console_session::ConsoleSession;
 use crate::protocol::operator_choice::OperatorChoice;
 use crate::protocol::refusals::refused;
 
@@ -36,8 +37,8 @@ const ACTOR_BYTES_MAX: usize = 64;
 /// [`PAUSE_MAX`].
 const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Maximum number of retired cookies (signed-out sessions and completed sign-ins) that a node remembers.
-const CLOSED_MAX: usize = 10_000;
+/// Maximum number of completed sign-ins that a node remembers.
+const RETIRED_MAX: usize = 10_000;
 
 /// Authenticator for all admin requests.
 #[derive(Debug, Clone)]
@@ -53,8 +54,8 @@ pub struct Gate {
     state: Option<(Arc<Directory>, Broker)>,
     /// The URLs of the issuers with which people can sign in, by name.
     issuer_urls: Arc<BTreeMap<String, String>>,
-    /// Cookies of sessions closed on this node and of completed sign-ins, each with its expiry.
-    closed: Arc<Mutex<HashMap<String, WallTime>>>,
+    /// Cookies of the sign-ins that this node has completed, each with its expiry.
+    retired: Arc<Mutex<HashMap<String, WallTime>>>,
 }
 
 impl Gate {
@@ -69,7 +70,7 @@ impl Gate {
             refused: Arc::default(),
             state: None,
             issuer_urls: Arc::default(),
-            closed: Arc::default(),
+            retired: Arc::default(),
         }
     }
 
@@ -224,35 +225,56 @@ impl Gate {
             caller.choices.truncate(1);
         }
 
-        let cookie = key.sign(
-            &caller.name,
-            caller.person.as_deref(),
-            &OperatorChoice::encode(caller.choices.get(1..).unwrap_or_default()),
-            expires,
-            browser.proof.as_deref(),
-        );
-        caller.expires = Some(expires);
+        let others = OperatorChoice::encode(caller.choices.get(1..).unwrap_or_default());
+        let sign = |expires| {
+            let proof = browser.proof.as_deref();
+            key.sign(&caller.name, caller.person.as_deref(), &others, expires, proof)
+        };
 
+        // All sessions of an operator that expires soon end at the same time, so a new cookie can equal a closed one.
+        let records = directory.records();
+        let is_open =
+            |end: &WallTime| !ConsoleSession::new(&caller.name, &sign(*end), *end).is_closed(&records);
+        let mut ends = (0..SIGN_OUTS_MAX as u64)
+            .map(|earlier| WallTime::from_millis(expires.as_millis().saturating_sub(earlier)));
+        let expires = ends.find(is_open).unwrap_or(expires);
+
+        let cookie = sign(expires);
+        caller.expires = Some(expires);
         Ok((caller, Some(cookie)))
     }
 
-    /// Makes this node reject the request's session cookie from now on, in case the cookie was copied.
-    pub(crate) fn close_session(&self, browser: &Browser) {
-        if let (Some(cookie), Some((_, broker))) = (&browser.cookie, &self.state)
-            && let Ok(Some(expires)) = self.by_cookie(cookie, browser).map(|caller| caller.expires)
-        {
-            self.retire(cookie, expires, broker.wall_now());
-        }
+    /// Makes every node reject the request's session cookie from now on, in case the cookie was copied.
+    pub(crate) async fn close_session(&self, browser: &Browser) -> Result<(), AdminAnswer> {
+        let (Some(cookie), Some((directory, broker))) = (&browser.cookie, &self.state) else {
+            return Ok(());
+        };
+        let (actor, session) = match self.by_cookie(cookie, browser) {
+            Ok(Caller {
+                actor,
+                session: Some(session),
+                ..
+            }) => (actor, session),
+            Err(failure) if failure.status.is_server_error() => return Err(failure),
+            Ok(_) | Err(_) => return Ok(()),
+        };
+
+        let closing = session.closing(broker.feature_level(), &actor);
+        broker.operate(closing).await.map_err(|error| refused(&error))?;
+        directory
+            .wait_until(APPLY_TIMEOUT, |records| session.is_closed(records))
+            .await;
+        Ok(())
     }
 
-    /// Records a session or sign-in cookie as used, so that this node rejects the cookie until its expiry. Records
-    /// nothing if the list is full. Returns false if the cookie was already recorded.
+    /// Records a sign-in cookie as used, so that this node rejects the cookie until its expiry. Records nothing if the
+    /// list is full. Returns false if the cookie was already recorded.
     pub(crate) fn retire(&self, cookie: &str, expires: WallTime, now: WallTime) -> bool {
-        let mut closed = self.closed();
-        closed.retain(|_, expires| *expires > now);
-        let is_new = !closed.contains_key(cookie);
-        if closed.len() < CLOSED_MAX {
-            closed.insert(cookie.to_owned(), expires);
+        let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
+        retired.retain(|_, expires| *expires > now);
+        let is_new = !retired.contains_key(cookie);
+        if retired.len() < RETIRED_MAX {
+            retired.insert(cookie.to_owned(), expires);
         }
         is_new
     }
@@ -375,7 +397,8 @@ impl Gate {
         };
 
         let now = broker.wall_now();
-        if cookie.expires <= now || self.closed().contains_key(text) {
+        let session = ConsoleSession::new(cookie.name, text, cookie.expires);
+        if cookie.expires <= now || session.is_closed(&directory.records()) {
             return Err(ended());
         }
 
@@ -392,6 +415,7 @@ impl Gate {
 
         caller.is_person = true;
         caller.expires = Some(cookie.expires);
+        caller.session = Some(session);
 
         let (Some(person), Some(operator)) = (cookie.person(), operator) else {
             return Ok(caller);
@@ -422,6 +446,7 @@ impl Gate {
         let ends = [default.expires, records.operator_expiries.get(name).copied()];
         Ok(Caller {
             choices: default.choices,
+            session: default.session,
             expires: ends.into_iter().flatten().min(),
             ..Caller::operator(name, operator).signed_in_as(&person)
         })
@@ -461,13 +486,20 @@ impl Gate {
         // may exist, sign with their form of the key, so that they accept this node's cookies.
         let has_earlier_nodes = (CONSOLE_LEVEL..RESTORES_LEVEL).contains(&broker.feature_level());
 
+        // Below this level, a sign-out is not stored for good. All sessions from that time end when the level rises.
+        let purpose: &[u8] = if broker.feature_level() >= SAFE_DEFAULTS_LEVEL {
+            b"closable sessions "
+        } else {
+            b"sessions "
+        };
+
         let current = self.token.as_ref().map_or(&[][..], AdminToken::expose);
         let mut keys = Vec::new();
         for token in [current]
             .into_iter()
             .chain(self.previous.as_ref().map(AdminToken::expose))
         {
-            let server_key = broker.history_key(&[b"sessions ", token].concat());
+            let server_key = broker.history_key(&[purpose, token].concat());
             let key = SessionKey::new(&server_key.map_err(|error| refused(&error))?, own_secret);
             let bound: Vec<_> = seal_parts
                 .iter()
@@ -483,10 +515,6 @@ impl Gate {
     fn operators(&self) -> Arc<Operators> {
         let records = self.state.as_ref().map(|(directory, _)| directory.records());
         records.map(|records| records.operators).unwrap_or_default()
-    }
-
-    fn closed(&self) -> MutexGuard<'_, HashMap<String, WallTime>> {
-        self.closed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn unauthorized(&self, cause: &str) -> AdminAnswer {

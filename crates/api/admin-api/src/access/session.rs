@@ -4,7 +4,7 @@
 //! name [~ person in base64 [~ their other operators]] . end (Unix milliseconds) . HMAC of the proof, or nothing . HMAC of all that and of the operator's token
 //! ```
 //!
-//! Sessions are not stored: every node derives the same key in `Gate::session_keys`. Browsers do not isolate cookies by
+//! Open sessions are not stored: every node derives the same key in `Gate::session_keys`. Browsers do not isolate cookies by
 //! port, so pages and servers on other ports of the host can send and receive this cookie. The cookie is therefore
 //! valid only for same-origin requests, and the console binds the cookie to a proof: a random text, sent in a header,
 //! that no other origin can read.

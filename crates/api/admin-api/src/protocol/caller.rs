@@ -8,6 +8,7 @@ use queue_core::{Operator, OperatorRole};
 use types::{TenantId, WallTime};
 
 use crate::protocol::answer::{AdminAnswer, AdminError, MissingRights};
+use crate::protocol::console_session::ConsoleSession;
 use crate::protocol::operator_choice::OperatorChoice;
 pub use crate::protocol::role::Role;
 use crate::protocol::role::role_of;
@@ -42,6 +43,8 @@ pub struct Caller {
     pub(crate) token_hash: Option<[u8; 32]>,
     /// Expiry of the caller's session or personal token.
     pub(crate) expires: Option<WallTime>,
+    /// The caller's session, if the caller sent a cookie.
+    pub(crate) session: Option<ConsoleSession>,
 }
 
 /// The accounts that a caller sees.
@@ -99,6 +102,7 @@ impl Caller {
             is_person: true,
             token_hash: Some(operator.token_hash),
             expires: None,
+            session: None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod caller;
+pub(crate) mod console_session;
 mod json_pointer;
 pub(crate) mod operator_choice;
 pub(crate) mod refusals;

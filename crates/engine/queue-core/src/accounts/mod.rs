@@ -9,5 +9,6 @@ pub(crate) mod operator;
 pub(crate) mod origin;
 pub(crate) mod rights;
 pub(crate) mod role;
+pub(crate) mod sign_outs;
 pub(crate) mod tenant;
 pub(crate) mod usage;

@@ -13,6 +13,7 @@ use super::key_details::{KeyDetails, KeyUse};
 use super::origin::{Credential, Origin};
 use super::rights::{Operator, OperatorRole, Operators};
 use super::role::{ClaimRule, Role, Roles};
+use super::sign_outs::{SessionId, SignOuts};
 use super::tenant::{Quotas, Tenant};
 use crate::placement::table::Placement;
 use crate::{
@@ -187,6 +188,13 @@ pub enum OperatorChange {
     /// Stores an operator, an access key or a role, and records which admin API caller created or changed the
     /// credential. Requires feature level 23.
     Grant(Box<Grant>),
+    /// Closes a console session. Requires feature level 27.
+    SignOut {
+        /// The name of the operator that opened the session.
+        operator: Box<str>,
+        /// The session.
+        session: SessionId,
+    },
 }
 
 /// An entry of the audit log.
@@ -228,6 +236,8 @@ pub struct Operations {
     pub roles: Arc<Roles>,
     /// The expiry times of operators that have one, by operator name.
     pub operator_expiries: Arc<BTreeMap<Box<str>, WallTime>>,
+    /// The console sessions that were closed before their expiry.
+    pub sign_outs: Arc<SignOuts>,
     /// The provenance (creator and granting actors) of each operator, access key and role for which it was recorded.
     pub origins: Arc<BTreeMap<Credential, Origin>>,
     /// The table that assigns accounts to partitions. Empty except in the first partition.
@@ -350,6 +360,7 @@ impl OperatorChange {
             Self::LabelKey { .. } | Self::ReportKeyUses(_) => DIAGNOSIS_LEVEL,
             Self::PutRole { .. } | Self::RemoveRole { .. } | Self::AddClaimOperator { .. } => IDENTITY_LEVEL,
             Self::Grant(_) => crate::RESTORES_LEVEL,
+            Self::SignOut { .. } => crate::SAFE_DEFAULTS_LEVEL,
         }
     }
 }

@@ -48,6 +48,7 @@ const RETENTION_PAUSES: u8 = 24;
 const PURGED_QUEUES: u8 = 25;
 const DELETED_SCHEDULES: u8 = 26;
 const ARCHIVES: u8 = 27;
+const SIGN_OUTS: u8 = 28;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
 /// number.
@@ -167,6 +168,9 @@ fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io:
     if !operations.operator_expiries.is_empty() {
         write_value(out, OPERATOR_EXPIRIES, &*operations.operator_expiries)?;
     }
+    if !operations.sign_outs.is_empty() {
+        write_value(out, SIGN_OUTS, &*operations.sign_outs)?;
+    }
     Ok(())
 }
 
@@ -210,6 +214,7 @@ pub(crate) fn read(
             CLAIM_RULES => operations.claim_rules = Arc::new(read_value(decoder)?),
             ORIGINS => operations.origins = Arc::new(read_value(decoder)?),
             OPERATOR_EXPIRIES => operations.operator_expiries = Arc::new(read_value(decoder)?),
+            SIGN_OUTS => operations.sign_outs = Arc::new(read_value(decoder)?),
             RETENTION_PAUSES => operations.retention_pauses = Arc::new(read_value(decoder)?),
             PURGED_QUEUES => jobs.purged = read_value(decoder)?,
             SELECTIONS => selections = read_value(decoder)?,

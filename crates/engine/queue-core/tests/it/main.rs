@@ -48,6 +48,7 @@ mod rules;
 mod runner;
 mod schedules;
 mod sealing;
+mod sign_outs;
 mod spare_copies;
 mod successes;
 mod tasks;

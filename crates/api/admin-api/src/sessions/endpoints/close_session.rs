@@ -28,7 +28,7 @@ impl Endpoint for CloseSession {
     type Services = Gate;
 
     async fn run(gate: &Self::Services, call: Call<Self>) -> Result<Self::Reply, AdminAnswer> {
-        gate.close_session(&call.browser);
+        gate.close_session(&call.browser).await?;
         Ok(CookieReply(SignOutReply {}, Some(call.browser.set_cookie(None))))
     }
 }

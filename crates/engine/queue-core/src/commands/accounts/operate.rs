@@ -76,6 +76,9 @@ fn carry_out(partition: &mut Partition, context: Context, change: &OperatorChang
             add_operator(&mut partition.operations, name, operator, None)?;
         }
         OperatorChange::RemoveOperator { name } => remove_operator(partition, name)?,
+        OperatorChange::SignOut { operator, session } => {
+            Arc::make_mut(&mut partition.operations.sign_outs).add(operator, *session, context.wall);
+        }
         OperatorChange::AddClaimOperator { name, operator, rule } => {
             let operator = Operator { created: context.wall, ..Operator::clone(operator) };
             add_operator(&mut partition.operations, name, operator, Some(rule))?;
@@ -101,6 +104,7 @@ fn remove_operator(partition: &mut Partition, name: &str) -> Result<(), QueueErr
     removed.ok_or(QueueError::NoSuchKey)?;
     Arc::make_mut(&mut partition.operations.claim_rules).remove(name);
     Arc::make_mut(&mut partition.operations.operator_expiries).remove(name);
+    Arc::make_mut(&mut partition.operations.sign_outs).forget(name);
 
     partition
         .operations

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio};
-use harness::{Connection, Launch, Reply, Scratch, Server, TOKEN, wait_for};
+use harness::{Connection, Launch, Reply, Scratch, Server, Shell, TOKEN, VIEWER_TOKEN, wait_for};
 use serde_json::{Value, json};
 
 const SHOP: &str = "200000000001";
@@ -17,7 +17,11 @@ const PROOF: (&str, &str) = ("x-holdfast-proof", "random text");
 type Headers<'a> = &'a [(&'a str, &'a str)];
 
 fn ask(server: &Server, method: &str, headers: Headers<'_>, token: &str) -> Result<Reply> {
-    let body = json!({ "token": token }).to_string();
+    let body = if method == "POST" {
+        json!({ "token": token }).to_string()
+    } else {
+        String::new()
+    };
     Connection::open(server.control_address())?.request(method, "/api/v1/session", headers, body.as_bytes())
 }
 
@@ -235,4 +239,71 @@ fn every_node_takes_a_cookie_until_its_operator_is_removed() -> Result<()> {
     all_say("viewer")?;
     trio.nodes[1].admin().delete("/operators/ana")?;
     all_say("401")
+}
+
+/// Returns a cookie of one node as a browser sends it to another.
+fn cookie_for(node: &Server, cookie: &str) -> Result<String> {
+    let (_, value) = cookie.split_once('=').context("no value")?;
+    Ok(format!("holdfast_{}={value}", node.control_address().port()))
+}
+
+fn sign_out(node: &Server, cookie: &str) -> Result<()> {
+    let reply = ask(node, "DELETE", &[OWN, ("cookie", &cookie_for(node, cookie)?)], "")?;
+    ensure!(reply.status == 200, "{}", reply.text());
+    Ok(())
+}
+
+/// Returns like [`role`], once the node can verify sessions.
+fn settled_role(node: &Server, cookie: &str) -> Result<String> {
+    wait_for("the node to verify sessions", LIMIT, || {
+        Ok(Some(role(node, &cookie_for(node, cookie)?, &[OWN])?).filter(|role| role != "503"))
+    })
+}
+
+#[test]
+fn a_closed_session_stays_closed_on_every_node_and_after_a_restart() -> Result<()> {
+    let mut trio = Trio::form_from(&Launch::managed(), |_, launch| launch)?;
+    let admin = trio.nodes[0].admin();
+    let token = admin.create_operator("ana", "viewer", &[SHOP], false)?;
+    let closed = sign_in(&trio.nodes[0], &token, &[])?;
+    sign_out(&trio.nodes[0], &closed)?;
+    let open = sign_in(&trio.nodes[0], &token, &[])?;
+
+    trio.nodes[0].kill()?;
+    trio.nodes[0].restart()?;
+    for node in &trio.nodes {
+        ensure!(settled_role(node, &closed)? == "401");
+        ensure!(settled_role(node, &open)? == "viewer");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_session_of_the_viewer_token_ends_with_that_token() -> Result<()> {
+    let mut server = Server::managed()?;
+    let cookie = sign_in(&server, VIEWER_TOKEN, &[])?;
+    ensure!(role(&server, &cookie, &[OWN])? == "viewer");
+    ensure!(role(&server, &cookie.replace("=_viewer.", "=admin."), &[OWN])? == "401");
+
+    server.stop()?;
+    server.set_variable("HOLDFAST_VIEWER_TOKEN", "another token of the monitoring");
+    server.restart()?;
+    ensure!(settled_role(&server, &cookie)? == "401");
+    Ok(())
+}
+
+#[test]
+fn an_operator_that_expires_soon_can_sign_in_again() -> Result<()> {
+    let server = Server::managed()?;
+    let line = format!("operator create ana --role viewer --tenant {SHOP} --expires 1h");
+    let created = Shell::operator(&server).json(&line)?;
+    let token = created["token"].as_str().context("no token")?;
+
+    for _ in 0..3 {
+        let cookie = sign_in(&server, token, &[])?;
+        ensure!(role(&server, &cookie, &[OWN])? == "viewer");
+        sign_out(&server, &cookie)?;
+        ensure!(role(&server, &cookie, &[OWN])? == "401");
+    }
+    Ok(())
 }

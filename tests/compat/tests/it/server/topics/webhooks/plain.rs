@@ -63,7 +63,7 @@ fn loopback_is_refused_without_dev() -> Result<()> {
     ensure!(endpoint.try_next()?.is_none());
     server.admin().wait_for_finding("webhook_failing")?;
     let (found, _) = Shell::operator(&server).run("doctor")?;
-    ensure!(found.contains("the address is not public"), "{found}");
+    ensure!(found.contains("is not a public address"), "{found}");
     logged(&server, "add its network to topics.webhook_allow")
 }
 
