@@ -180,7 +180,7 @@ fn incomplete(
                 source.name
             ),
             format!("they cannot move to {}: {}", target.name, first.reason),
-            "change the destination, or delete them; --json lists them all",
+            "change the destination, or move them elsewhere; --json lists them all",
         ));
     }
     if done.doubled > 0 {

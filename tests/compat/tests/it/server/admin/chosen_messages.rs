@@ -553,7 +553,7 @@ fn a_shell_does_the_same() -> Result<()> {
     assert_eq!(queues.bodies("b")?, ["b1", "b2", "a2"]);
     let (said, code) = shell.run("messages move dead 2 6 --yes")?;
     ensure!(
-        code == 1 && said.contains("2 (gone), 6 (not dead-lettered"),
+        code == 3 && said.contains("2 (gone), 6 (not dead-lettered"),
         "{said}"
     );
     ensure!(

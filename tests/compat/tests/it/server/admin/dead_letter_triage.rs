@@ -100,10 +100,10 @@ fn nothing_is_taken_beyond_what_was_asked_for() -> Result<()> {
     desk.run("send dead y")?;
     desk.exits(
         0,
-        "export dead --to one",
-        "wrote 1 message of dead to one\nskipped 1 in flight",
+        "export dead --to one --state visible",
+        "wrote 1 message of dead to one",
     )?;
-    let all = desk.json("export dead --to all --state any")?;
+    let all = desk.json("export dead --to all")?;
     ensure!(
         all["written"] == 2 && all["left_visible"] == 1 && all["left_hidden"] == 1,
         "{all}"
@@ -124,7 +124,7 @@ fn nothing_is_taken_beyond_what_was_asked_for() -> Result<()> {
 }
 
 #[test]
-fn an_export_counts_no_receive_or_warns_first() -> Result<()> {
+fn an_export_counts_no_receive_or_asks_first() -> Result<()> {
     let server = Server::start(Launch::with_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
     let desk = Desk::new(&server, harness::ACCOUNT)?;
     desk.run("send work hi --attr total:Number=12")?;
@@ -139,14 +139,12 @@ fn an_export_counts_no_receive_or_warns_first() -> Result<()> {
         .variable("AWS_ACCESS_KEY_ID", harness::ACCESS_KEY_ID)
         .variable("AWS_SECRET_ACCESS_KEY", harness::SECRET_ACCESS_KEY);
     with_key.fails("export work --to - --text hi", 6, "token")?;
-    let warning = "warning: this export receives";
-    ensure!(with_key.done("export work --to - --dry-run")?.contains(warning));
+    let planned = with_key.done("export work --to - --dry-run")?;
+    ensure!(planned.contains("raise their receive counts"), "{planned}");
+    with_key.fails("export work --to -", 5, "raises their receive counts")?;
     desk.exits(0, "messages show work 1", "receive count: 0")?;
-    let said = with_key.done("export work --to -")?;
-    ensure!(
-        said.contains(warning) && said.contains("wrote 1 message"),
-        "{said}"
-    );
+    let said = with_key.done("export work --to - --yes")?;
+    ensure!(said.contains("wrote 1 message"), "{said}");
 
     // A FIFO queue would drop a copy that it has seen, and the original is deleted.
     desk.run("queue create q.fifo")?;

@@ -61,7 +61,7 @@ fn hints_keep_the_account() -> Result<()> {
         ("group delete ev absent", 4),
         ("topic show absent", 4),
         ("queue show absent", 4),
-        ("messages delete billing 7 --yes", 1),
+        ("messages delete billing 7 --yes", 3),
     ] {
         let text = run(&server, &format!("{line} --tenant shop"), code)?;
         let hint = text

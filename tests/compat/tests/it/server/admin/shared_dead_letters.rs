@@ -1,4 +1,4 @@
-//! Subscribers share a dead-letter queue: each message returns to its own subscriber, and none blocks the others.
+//! Queues and subscribers share a dead-letter queue: each message returns to its own queue, and none blocks the others.
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
@@ -61,7 +61,7 @@ fn a_move_to_one_subscriber_takes_only_its_messages_and_names_the_rest() -> Resu
     shell.done("move dead eu --dry-run")?;
     assert_eq!(bodies(&shell, "dead")?.len(), 4);
 
-    let output = shell.done("move dead eu")?;
+    let output = shell.exits("move dead eu", 3)?;
     ensure!(output.contains("moved 2 messages from dead to eu"), "{output}");
     ensure!(output.contains("left: 2 messages for us"), "{output}");
     ensure!(output.contains("holdfast redrive start dead"), "{output}");
@@ -81,13 +81,59 @@ fn a_move_to_one_subscriber_needs_only_an_access_key() -> Result<()> {
     // Without `--dev`, `eu` cannot be created again for a minute, so a new subscriber is the destination.
     shell.done("sub create orders asia --create --raw --dlq dead")?;
 
-    let output = shell.done("move dead asia")?;
+    let output = shell.exits("move dead asia", 3)?;
 
     ensure!(output.contains("moved 0 messages"), "{output}");
     ensure!(
         output.contains("left: 4 messages for the other subscribers: eu, us"),
         "{output}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_key_with_scopes_moves_nothing_out_of_a_shared_dead_letter_queue() -> Result<()> {
+    let server = Server::managed()?;
+    let key = server.admin().create_account("shop", "200000000001")?;
+    let owner = Shell::of(&server).key(&key);
+    fail_deliveries(&owner)?;
+    owner.done("sub create orders asia --create --raw --dlq dead")?;
+    owner.done("send plain --create x")?;
+
+    let scopes = json!({ "scopes": ["recv:*", "send:*"] });
+    let scoped = Shell::of(&server).key(&server.admin().create_key("shop", scopes)?);
+    scoped.fails("move dead asia --yes", 5, "this key may not list them")?;
+
+    let output = scoped.done("move plain asia")?;
+    ensure!(output.contains("moved 1 message"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn a_redrive_to_one_subscriber_reports_the_messages_of_the_others() -> Result<()> {
+    let (_server, shell) = server_with_dead_letters(&["eu", "us"])?;
+
+    let output = shell.exits("redrive start dead --to eu --yes --wait", 3)?;
+
+    ensure!(
+        output.contains("2 messages for the other subscribers: us"),
+        "{output}"
+    );
+    assert_eq!(bodies(&shell, "eu")?, ["eu1", "eu2"]);
+    Ok(())
+}
+
+#[test]
+fn a_selection_for_one_subscriber_must_not_have_the_messages_of_another() -> Result<()> {
+    let (_server, shell) = server_with_dead_letters(&["eu", "us"])?;
+
+    for selection in ["--until 4", "--until 4 --from=", "--text 1"] {
+        let line = format!("messages move dead {selection} --to eu --yes");
+        shell.fails(&line, 5, "would get the dead letters of other queues")?;
+    }
+    shell.done("messages move dead --text eu --to eu --yes --wait")?;
+
+    assert_eq!(bodies(&shell, "eu")?, ["eu1", "eu2"]);
     Ok(())
 }
 
@@ -105,7 +151,7 @@ fn a_move_to_an_unrelated_queue_takes_all_dead_letters() -> Result<()> {
 fn a_redrive_names_the_missing_queue_of_a_subscriber() -> Result<()> {
     let (_server, shell) = server_with_dead_letters(&["eu"])?;
 
-    let output = shell.exits("redrive start dead --yes --wait", 1)?;
+    let output = shell.exits("redrive start dead --yes --wait", 3)?;
     ensure!(output.contains("2 messages for the missing queue us"), "{output}");
     ensure!(output.contains("holdfast queue create us"), "{output}");
     assert_eq!(bodies(&shell, "eu")?, ["eu1", "eu2"]);
@@ -176,7 +222,7 @@ fn a_deleted_webhook_does_not_block_the_redrive_of_another() -> Result<()> {
     fail_webhook(&server, "second", &kept)?;
     shell.done(&["sub", "delete", "first", &deleted.url, "--yes"])?;
 
-    let output = shell.exits("redrive start dead --yes --wait", 1)?;
+    let output = shell.exits("redrive start dead --yes --wait", 3)?;
     assert_eq!(kept.next()?.answer("200 OK")?.body, b"second");
     ensure!(output.contains("failed after 1 message"), "{output}");
     ensure!(
@@ -201,19 +247,80 @@ fn a_deleted_webhook_does_not_block_the_redrive_of_another() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_move_to_one_of_several_source_queues_warns_that_it_takes_everything() -> Result<()> {
+/// Starts a server whose queue `dead` has one dead letter each of the queues `eu` and `us`.
+fn server_with_two_sources() -> Result<(Server, Shell)> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);
-    shell.done("queue create a --dlq shared --max-receives 1")?;
-    shell.done("queue create b --dlq shared --max-receives 1")?;
-    shell.done("send shared --body x")?;
+    let mut sqs = server.sqs();
 
-    let printed = shell.done("move shared a")?;
+    for queue in ["eu", "us"] {
+        shell.done(&format!("queue create {queue} --dlq dead --max-receives 1"))?;
+        shell.done(&format!("send {queue} {queue}1"))?;
+        sqs.receive(queue, 0)?;
+        sqs.receive(queue, 0)?;
+    }
+    Ok((server, shell))
+}
 
-    ensure!(
-        printed.contains("holdfast redrive start shared --from a"),
-        "{printed}"
-    );
+#[test]
+fn no_command_gives_one_source_queue_the_dead_letters_of_another() -> Result<()> {
+    let (_server, shell) = server_with_two_sources()?;
+
+    for line in [
+        "move dead eu",
+        "redrive start dead --to eu",
+        "messages move dead --until 2 --to eu",
+        "messages move dead --text 1 --to eu",
+    ] {
+        shell.fails(
+            &format!("{line} --yes"),
+            5,
+            "would get the dead letters of other queues",
+        )?;
+    }
+    assert_eq!(bodies(&shell, "dead")?, ["eu1", "us1"]);
+
+    shell.done("redrive start dead --from eu --yes --wait")?;
+    assert_eq!(bodies(&shell, "eu")?, ["eu1"]);
+
+    // Naming the source is a deliberate choice.
+    shell.done("redrive start dead --from us --to eu --yes --wait")?;
+    assert_eq!(bodies(&shell, "eu")?, ["eu1", "us1"]);
+    Ok(())
+}
+
+#[test]
+fn a_move_leaves_the_dead_letters_of_a_queue_that_no_longer_shares() -> Result<()> {
+    let (_server, shell) = server_with_two_sources()?;
+    shell.done("queue set us --dlq own --max-receives 1")?;
+
+    let output = shell.exits("move dead eu", 3)?;
+
+    ensure!(output.contains("it is a dead letter of us"), "{output}");
+    assert_eq!(bodies(&shell, "eu")?, ["eu1"]);
+    assert_eq!(bodies(&shell, "dead")?, ["us1"]);
+    Ok(())
+}
+
+#[test]
+fn a_redrive_over_plain_http_does_not_take_the_dead_letters_of_subscribers() -> Result<()> {
+    let (server, shell) = server_with_dead_letters(&["eu", "us"])?;
+    shell.done("queue create work --dlq dead --max-receives 1")?;
+
+    let reply = server.rest().send("POST /api/queues/redrive?queue=work", b"")?;
+
+    assert_eq!(reply.status, 409);
+    Ok(())
+}
+
+#[test]
+fn a_bulk_move_that_leaves_messages_without_a_source_is_incomplete() -> Result<()> {
+    let (_server, shell) = server_with_two_sources()?;
+    shell.done("send dead direct")?;
+
+    let output = shell.exits("messages move dead --until 3 --yes --wait", 3)?;
+
+    ensure!(output.contains("moved 2 messages"), "{output}");
+    ensure!(output.contains("cannot move 1 message"), "{output}");
     Ok(())
 }

@@ -80,7 +80,7 @@ fn check_damage(harm: impl FnOnce(&Path) -> Result<()>, lost: usize) -> Result<(
         exported.map(|(lines, _)| lines.lines().count())
     };
     ensure!([export(0, "orders")?, export(8, "failed")?] == [3, 0]);
-    ensure!(export(0, "failed --drop-damaged")? == 5 - lost);
+    ensure!(export(3, "failed --drop-damaged")? == 5 - lost);
 
     let (_, said) = operator.exits(0, "backup create --unencrypted --to backups")?;
     ensure!(said.contains("warning") && said.contains(&*name), "{said}");

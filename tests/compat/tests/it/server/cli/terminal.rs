@@ -237,7 +237,7 @@ fn a_redrive_can_be_waited_for() -> Result<()> {
     shell.done("redrive cancel dead")?;
     let screen = terminal.end()?;
     ensure!(
-        screen.contains("cancelled after 3 messages") && screen.contains("code 1"),
+        screen.contains("cancelled after 3 messages") && screen.contains("code 3"),
         "{screen}"
     );
     Ok(())

@@ -45,7 +45,7 @@ fn files_saved_on_windows_are_imported() -> Result<()> {
 }
 
 #[test]
-fn fields_that_change_delivery_count_or_are_reported() -> Result<()> {
+fn fields_that_change_delivery_count_or_need_a_confirmation() -> Result<()> {
     let desk = Desk::with(&["q.fifo", "q"])?;
     let line = |body, id| {
         format!(
@@ -69,8 +69,10 @@ fn fields_that_change_delivery_count_or_are_reported() -> Result<()> {
     );
 
     desk.write("m", r#"{"MessageBody":"later","DelaySeconds":600,"Priority":1}"#)?;
+    desk.run("$H import m q < /dev/null", 5, "pass --yes")?;
+    ensure!(desk.server.sqs().counters(&desk.url("q"))? == [0, 0, 0]);
     desk.run(
-        "$H import m q",
+        "$H import m q --yes",
         0,
         "warning: the field \"Priority\" is not part of a message, and is ignored (1 message)",
     )?;

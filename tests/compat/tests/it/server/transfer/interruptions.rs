@@ -259,13 +259,18 @@ fn a_queue_goes_into_a_file_and_out_of_it() -> Result<()> {
         "each is there once"
     );
 
-    // What cannot be received yet stays, and the command says so.
+    // A message in flight stays, and the command says so.
     let rest = folder.path().join("rest.jsonl");
     let rest = rest.to_str().context("a path of text")?;
-    for delay in [0, 600] {
-        let message = json!({ "QueueUrl": "from", "MessageBody": "late", "DelaySeconds": delay });
-        sqs.call("SendMessage", message)?;
-    }
+    sqs.call(
+        "SendMessage",
+        json!({ "QueueUrl": "from", "MessageBody": "held" }),
+    )?;
+    sqs.receive("from", 600)?;
+    sqs.call(
+        "SendMessage",
+        json!({ "QueueUrl": "from", "MessageBody": "late" }),
+    )?;
     let (text, code) = shell.run(&["export", "from", "--to", rest, "--delete"])?;
     ensure!(
         code == 3 && text.contains("0 left, and 1 in flight or delayed"),
