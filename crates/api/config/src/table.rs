@@ -374,7 +374,8 @@ pub(crate) static FSYNC: DeclaredOption = DeclaredOption {
     }],
     flag: Some("fsync"),
     doc: "Whether to acknowledge a write only after it is synced to disk. `off` answers as soon as the operating \
-          system has them: this is faster, but a power cut can lose requests that were answered.",
+          system has them: this is faster, but a power cut can lose requests that were answered. Over Redis, `always` \
+          needs `appendfsync always` or a replica that confirms writes, and `off` accepts any persistence.",
     ..DeclaredOption::BLANK
 };
 
