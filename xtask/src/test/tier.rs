@@ -24,11 +24,13 @@ pub(super) const DEFERRED: &[(Tier, &str, &str)] = &[
     (Tier::Server, "smoke", "jobs::pass_over_redis"),
     (Tier::Server, "smoke", "releases::redis::"),
     (Tier::Server, "smoke", "releases::s3::"),
+    (Tier::Server, "smoke", "releases::seal_keys::"),
     (Tier::Clients, "xtask", "test::linters::"),
     // The first tier opens the data directories of each release. The following tests need several servers per release.
     (Tier::Server, "smoke", "releases::stores::backups_"),
     (Tier::Server, "smoke", "releases::stores::clusters_"),
     (Tier::Server, "smoke", "releases::stores::exports_"),
+    (Tier::Server, "smoke", "releases::stores::upgraded_"),
     // Some kernels let only root attach a socket filter.
     (Tier::Server, "listen-queue", "tests::a_filter_drops_more"),
     (Tier::Server, "listen-queue", "tests::a_flood_from_ever_new"),

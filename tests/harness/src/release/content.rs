@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use super::call::{Call, Key};
 use super::features::handles::{self, Handles};
 use super::features::{
-    deliveries, encryption, job_errors, job_options, operators, records, restored_account, roles, rounds,
-    schedules, workflows,
+    default_queues, deliveries, encryption, job_errors, job_options, operators, records, replays,
+    restored_account, roles, rounds, sagas, schedules, workflows,
 };
 use super::receiver::Receiver;
 use super::site::{LIMIT, NODE_ADDRESSES, SNAPSHOT_LOG_BYTES, Site};
@@ -36,6 +36,10 @@ pub(super) struct Abilities {
     pub(super) has_level_21: bool,
     /// Feature levels 22 and 23, which came in 0.3.0.
     pub(super) has_level_23: bool,
+    /// Feature levels 24 to 26, which came in 0.4.0.
+    pub(super) has_level_26: bool,
+    /// Whether the server encrypts contents and has roles. Both need feature level 21 and a seal key.
+    pub(super) has_sealing: bool,
     /// Whether one of the workflows waits for its children.
     pub(super) has_gathering: bool,
 }
@@ -70,12 +74,15 @@ pub(super) struct Account {
 pub(super) fn fill(site: &mut Site, abilities: Abilities) -> Result<[Account; 2]> {
     let first = fill_stored_account(site, FIRST, abilities)?;
     add_disputed_settings(site, &first)?;
-    if abilities.has_level_21 {
+    if abilities.has_sealing {
         encryption::begin(site, &first, abilities)?;
+    }
+    if abilities.has_level_26 {
+        replays::add(site, replays::EARLY)?;
     }
 
     force_snapshot(site, &first, "filler")?;
-    if abilities.has_level_21 {
+    if abilities.has_sealing {
         encryption::rotate(site, &first, abilities)?;
     }
 
@@ -89,6 +96,9 @@ pub(super) fn fill(site: &mut Site, abilities: Abilities) -> Result<[Account; 2]
     site.control("PATCH /api/v1/tenants/suspended", json!({ "suspended": true }))?;
     if abilities.has_level_21 {
         restored_account::add(site)?;
+    }
+    if abilities.has_level_26 {
+        replays::add(site, replays::LATE)?;
     }
 
     ensure!(
@@ -114,6 +124,8 @@ fn fill_stored_account(
     if abilities.has_level_21 {
         account.handles = handles::add(site, &account)?;
         records::add(site, &account)?;
+    }
+    if abilities.has_sealing {
         roles::add_operator(site, &account)?;
     }
     Ok(account)
@@ -149,7 +161,7 @@ pub(super) fn fill_account(
     let name = account.name;
 
     let quotas = json!({
-        "queues": 50, "messages": 10_000, "bytes": 1 << 30, "in_flight": 1_000, "requests_per_second": 100_000,
+        "queues": 100, "messages": 10_000, "bytes": 1 << 30, "in_flight": 1_000, "requests_per_second": 100_000,
     });
     site.control(
         &format!("PATCH /api/v1/tenants/{name}"),
@@ -181,27 +193,39 @@ pub(super) fn fill_account(
     site.sqs(&account.key, "PurgeQueue", "purged", json!({}))?;
     site.sqs(&account.key, "DeleteQueue", "deleted", json!({}))?;
 
+    add_features(site, &mut account, abilities)?;
+    Ok(account)
+}
+
+/// Adds the content of the features that not every release has.
+fn add_features(site: &mut Site, account: &mut Account, abilities: Abilities) -> Result<()> {
     if abilities.has_jobs {
-        add_jobs(site, &mut account)?;
+        add_jobs(site, account)?;
     }
     if abilities.has_topics {
-        add_topics(site, &account)?;
+        add_topics(site, account)?;
     }
     if abilities.has_level_15 {
-        deliveries::add(site, &account)?;
-        account.operator_tokens = operators::add(site, name)?;
-        account.report_lease = job_options::add(site, &account)?;
-        schedules::add(site, &account)?;
+        deliveries::add(site, account)?;
+        account.operator_tokens = operators::add(site, account.name)?;
+        account.report_lease = job_options::add(site, account)?;
+        schedules::add(site, account)?;
     }
     if abilities.has_level_21 {
-        job_errors::add(site, &account)?;
-        roles::add(site, &account)?;
-        account.child_lease = workflows::add(site, &account, abilities.has_gathering)?;
+        job_errors::add(site, account)?;
+        account.child_lease = workflows::add(site, account, abilities.has_gathering)?;
+    }
+    if abilities.has_sealing {
+        roles::add(site, account)?;
     }
     if abilities.has_level_23 {
-        rounds::add(site, &account)?;
+        rounds::add(site, account)?;
     }
-    Ok(account)
+    if abilities.has_level_26 {
+        default_queues::add(site, account)?;
+        sagas::add(site, account)?;
+    }
+    Ok(())
 }
 
 impl Account {

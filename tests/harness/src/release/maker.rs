@@ -12,10 +12,10 @@ use super::call::{Call, Step};
 use super::content::{
     Abilities, Account, FIRST, create_account, fill, insert_outbox_rows, set_outbox_options,
 };
-use super::features::{encryption, histories, partitions, records};
+use super::features::{encryption, histories, partitions, records, replays, upgraded};
 use super::names::{abilities, extract_names};
 use super::program::Program;
-use super::settings::{self, NEW_SEAL_KEY, Settings};
+use super::settings::{self, Configuration, NEW_SEAL_KEY, Settings};
 use super::site::{Site, TOKEN};
 use super::store::{OUTBOX, OUTBOX_KEY_FILE, Store, check_store, empty_outbox};
 use super::survey::{read_everything, receive_all, use_everything};
@@ -30,6 +30,7 @@ const BACKUP_KEY_FILE: &str = "backup.key";
 pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<()> {
     let draft = Scratch::new("fixture")?;
     let version = Version::of(program)?;
+    version.write(draft.path())?;
     let names = extract_names(program, source).context("cannot extract the names")?;
     let maker = Maker {
         program,
@@ -37,6 +38,12 @@ pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<(
         folder: draft.path().to_owned(),
     };
 
+    if maker.abilities.has_level_26 {
+        let releases = folder.parent().context("the fixture's folder has no parent")?;
+        let is_earlier = |release: &Version| release.feature_level < version.feature_level;
+        maker.upgraded(&Version::latest_fixture(releases, is_earlier)?)?;
+        maker.unsealed()?;
+    }
     maker.single_server()?;
     maker.cluster()?;
     maker.client_files()?;
@@ -71,6 +78,7 @@ struct Maker<'a> {
 /// The accounts of a filled server, and the responses that the server returned about them before it stopped.
 struct FilledServer {
     accounts: [Account; 2],
+    abilities: Abilities,
     inventory: Vec<Step>,
 }
 
@@ -81,6 +89,7 @@ impl FilledServer {
         read_everything(site, &accounts, abilities)?;
         Ok(Self {
             accounts,
+            abilities,
             inventory: take_steps(site),
         })
     }
@@ -120,6 +129,33 @@ impl Maker<'_> {
         site.serve("data")?;
         self.definitions(&site)?;
         self.messages(&site)
+    }
+
+    fn unsealed(&self) -> Result<()> {
+        let abilities = Abilities {
+            has_sealing: false,
+            ..self.abilities
+        };
+
+        let mut site = Site::new(self.program)?;
+        Configuration::empty().write(site.home())?;
+        site.serve("data")?;
+        let filled = FilledServer::new(&mut site, abilities)?;
+        site.kill();
+        self.keep_filled(Store::Unsealed, &site, &["data"], &filled)
+    }
+
+    /// Upgrades the data directory in the fixture of an earlier release.
+    fn upgraded(&self, earlier: &Path) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        unpack(&Store::Killed.archive(earlier), site.home())?;
+        let steps = Transcript::read(site.home())?.after_start;
+        let account = upgraded::add(&mut site)?;
+
+        let verbs = ["verify data --deep --json".to_owned()];
+        self.keep(Store::Upgraded, &site, &["data"], &verbs, |site| {
+            upgraded::exercise(site, &account, steps)
+        })
     }
 
     fn s3_backup(&self, writer: &mut Site, filled: &FilledServer) -> Result<()> {
@@ -178,6 +214,9 @@ impl Maker<'_> {
             encryption::turn_off(&mut site, NEW_SEAL_KEY)?;
         }
         partitions::spread(&mut site, &filled.accounts)?;
+        if abilities.has_level_26 {
+            site.verb(None, &format!("partition move {} --to 2", replays::LATE.0))?;
+        }
         Ok((site, filled))
     }
 
@@ -240,7 +279,7 @@ impl Maker<'_> {
         }
         replay(site, &filled.inventory).context("the release does not find what it wrote")?;
         site.steps.extend(filled.inventory.iter().cloned());
-        use_everything(site, &filled.accounts, self.abilities)
+        use_everything(site, &filled.accounts, filled.abilities)
     }
 
     fn definitions(&self, writer: &Site) -> Result<()> {
@@ -410,6 +449,7 @@ impl Maker<'_> {
 
             let before_start = take_steps(&mut site);
             store.start(&mut site)?;
+            store.resume(&site)?;
             ask(&mut site)?;
             Ok(Transcript {
                 before_start,

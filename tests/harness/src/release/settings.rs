@@ -86,6 +86,60 @@ impl Settings {
     }
 }
 
+/// The configuration file of an unpacked archive, which decides how the store is opened.
+#[derive(Debug)]
+pub(super) struct Configuration(String);
+
+impl Configuration {
+    /// Returns a configuration that sets nothing, and so has no seal key.
+    pub(super) const fn empty() -> Self {
+        Self(String::new())
+    }
+
+    /// Reads the configuration in a site's directory. A server without a file has only [`SEAL_KEY`].
+    pub(super) fn read(home: &Path) -> Result<Self> {
+        let path = home.join(CONFIG_FILE);
+        if path.exists() {
+            Ok(Self(fs::read_to_string(path)?))
+        } else {
+            Ok(Self::empty().with_seal_key())
+        }
+    }
+
+    /// Writes the file. The settings take effect at the next server start.
+    pub(super) fn write(&self, home: &Path) -> Result<()> {
+        Ok(fs::write(home.join(CONFIG_FILE), &self.0)?)
+    }
+
+    /// Returns whether today's server encrypts with this configuration.
+    pub(super) fn encrypts(&self) -> bool {
+        self.0.contains("seal_key") && !self.0.contains(r#"encryption = "off""#)
+    }
+
+    /// Returns the configuration without `store.encryption`, and with [`SEAL_KEY`] if it had no seal key.
+    pub(super) fn with_seal_key(&self) -> Self {
+        if self.0.contains("seal_key") {
+            self.without(&["encryption"])
+        } else {
+            Self(format!("{}[auth]\nseal_key = {SEAL_KEY:?}\n", self.0))
+        }
+    }
+
+    /// Returns the configuration without `store.encryption` and without a seal key.
+    pub(super) fn without_seal_key(&self) -> Self {
+        self.without(&["encryption", "seal_key"])
+    }
+
+    fn without(&self, settings: &[&str]) -> Self {
+        let lines = self.0.split_inclusive('\n');
+        Self(
+            lines
+                .filter(|line| !settings.iter().any(|name| line.starts_with(name)))
+                .collect(),
+        )
+    }
+}
+
 fn issuer(fields: &[(&str, &str)]) -> String {
     let lines: Vec<_> = fields
         .iter()

@@ -19,7 +19,9 @@ use super::call::{Call, Key, LAST_LEASE, Step};
 use super::program::Program;
 use super::settings::{CONFIG_FILE, SEAL_KEY, TOKEN_FILE};
 use crate::process::signal;
-use crate::{Connection, Port, Redis, Scratch, SeaweedFs, Signer, Sqs, run_to_end, wait_for, wait_for_end};
+use crate::{
+    Connection, Port, Redis, Reply, Scratch, SeaweedFs, Signer, Sqs, run_to_end, wait_for, wait_for_end,
+};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
 /// The admin token. Stored data depends on this token and on the cluster secret, so never change either value.
@@ -50,6 +52,8 @@ pub(super) struct Site {
     pub(super) steps: Vec<Step>,
     /// The S3 server that verbs use for `s3://` URLs.
     pub(super) s3: Option<SeaweedFs>,
+    /// Whether a server counts as started once it reports that it lacks a seal key, although it is not ready.
+    pub(super) may_lack_seal_key: bool,
     /// The lease that replaces [`LAST_LEASE`].
     last_lease: RefCell<Value>,
     program: Program,
@@ -97,6 +101,7 @@ impl Site {
         Ok(Self {
             steps: Vec::new(),
             s3: None,
+            may_lack_seal_key: false,
             last_lease: RefCell::default(),
             program: program.clone(),
             nodes: Vec::new(),
@@ -171,10 +176,12 @@ impl Site {
 
         self.start("data", &[], &variables)?;
         self.redis = Some(redis);
-        self.wait_until_ready()?;
+        self.wait_until_ready()
+    }
 
-        // An instance reports ready once it has the first partition, but lists are incomplete until all partitions are
-        // loaded.
+    /// Waits until an instance has loaded all partitions. An instance reports ready once it has the first partition,
+    /// but lists are incomplete until then.
+    fn wait_for_partitions(&self) -> Result<()> {
         wait_for("all partitions", LIMIT, || {
             let step = self.ask(Call::get(0, "/api/v1/queues"))?;
             Ok((step.is_success() && step.answer["missing_partitions"][0].is_null()).then_some(()))
@@ -268,6 +275,11 @@ impl Site {
     }
 
     fn wait_until_ready(&mut self) -> Result<()> {
+        let may_lack_seal_key = self.may_lack_seal_key;
+        let has_started = |reply: &Reply| {
+            reply.status == 200 || (may_lack_seal_key && reply.text().contains("missing_seal_keys"))
+        };
+
         let ready = self.nodes.iter_mut().try_for_each(|node| {
             wait_for("/ready to answer 200", LIMIT, || {
                 if let Some(status) = node.process.0.try_wait()? {
@@ -275,10 +287,14 @@ impl Site {
                 }
                 let reply =
                     Connection::open(node.sqs).and_then(|mut to| to.request("GET", "/ready", &[], b""));
-                Ok(reply.ok().filter(|reply| reply.status == 200).map(drop))
+                Ok(reply.ok().filter(has_started).map(drop))
             })
         });
         ready.with_context(|| self.log())?;
+
+        if self.redis.is_some() && !may_lack_seal_key {
+            self.wait_for_partitions()?;
+        }
         self.wait_until_caught_up()
     }
 

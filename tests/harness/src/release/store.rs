@@ -9,8 +9,11 @@ use super::archive::{load_bucket, load_redis, unpack};
 use super::call::Call;
 use super::names::{Names, abilities};
 use super::program::Program;
+use super::settings::Configuration;
 use super::site::{LIMIT, Site};
+use super::survey::list;
 use super::transcript::{Transcript, replay};
+use super::version::Version;
 use crate::{Scratch, wait_for};
 
 /// The argument by which verbs find the outbox table.
@@ -25,6 +28,10 @@ pub enum Store {
     Killed,
     /// The data directory of a server that was stopped cleanly.
     Stopped,
+    /// The data directory of a killed server that never had a seal key.
+    Unsealed,
+    /// The [`Self::Killed`] directory of the release before, after this release has written to it and was killed.
+    Upgraded,
     /// The data directories of three nodes that were killed.
     Cluster,
     /// A directory of backups.
@@ -51,9 +58,11 @@ pub enum Store {
 
 impl Store {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::Killed,
         Self::Stopped,
+        Self::Unsealed,
+        Self::Upgraded,
         Self::Cluster,
         Self::Backup,
         Self::HistoriesBackup,
@@ -81,6 +90,7 @@ impl Store {
             Self::Redis => abilities.has_redis,
             Self::Partitions | Self::PartitionsBackup => abilities.has_level_15,
             Self::HistoriesBackup => abilities.has_level_23,
+            Self::Unsealed | Self::Upgraded => abilities.has_level_26,
             Self::S3Backup => abilities.has_level_21,
             Self::Outbox => abilities.has_outbox,
             Self::Killed
@@ -109,6 +119,8 @@ impl Store {
             Self::Outbox => site.serve("data").and_then(|()| empty_outbox(site)),
             Self::Killed
             | Self::Stopped
+            | Self::Unsealed
+            | Self::Upgraded
             | Self::Backup
             | Self::HistoriesBackup
             | Self::S3Backup
@@ -117,6 +129,53 @@ impl Store {
             | Self::Messages
             | Self::Contexts => site.serve("data"),
         }
+    }
+}
+
+/// The seal key with which a store is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SealKey {
+    /// The release's own settings, which have no seal key only for [`Store::Unsealed`].
+    AsRecorded,
+    /// The store's seal key, or its first one. `store.encryption` is not set, so the server encrypts.
+    Given,
+    /// No seal key for the first start, and [`Self::Given`] after a restart.
+    GivenLater,
+}
+
+impl SealKey {
+    /// Starts the servers of an unpacked store, and adapts the transcript to their settings.
+    fn start(self, site: &mut Site, store: Store, transcript: &mut Transcript) -> Result<()> {
+        let recorded = Configuration::read(site.home())?;
+        match self {
+            Self::AsRecorded => {
+                if !recorded.encrypts() {
+                    // Releases up to 0.4.0 report encryption even if they store plain text.
+                    transcript.forget(&["SqsManagedSseEnabled"]);
+                }
+                return store.start(site);
+            }
+            Self::Given => {
+                recorded.with_seal_key().write(site.home())?;
+                store.start(site)?;
+            }
+            Self::GivenLater => {
+                recorded.without_seal_key().write(site.home())?;
+                site.may_lack_seal_key = true;
+                store.start(site).context("cannot start without a seal key")?;
+
+                recorded.with_seal_key().write(site.home())?;
+                site.may_lack_seal_key = false;
+                site.restart()?;
+            }
+        }
+
+        // Encryption begins now, or again after the start without a key.
+        transcript.forget(&["encrypted_since"]);
+        wait_for("encryption to begin", LIMIT, || {
+            let status = site.ask(Call::get(0, "/api/v1/seal"))?;
+            Ok(status.answer["encrypted_since"].is_string().then_some(()))
+        })
     }
 }
 
@@ -150,6 +209,29 @@ fn correct_node_counts(fixture: &Path, cluster: &mut Transcript) -> Result<()> {
     Ok(())
 }
 
+/// Corrects a known bug in a transcript of 0.4.0: its verbs did not count the live messages that wait behind a replay.
+fn correct_message_counts(program: &Program, fixture: &Path, transcript: &mut Transcript) -> Result<()> {
+    let release = Version::read(fixture)?;
+    if release.number != "0.4.0" || Version::of(program)?.number == release.number {
+        return Ok(());
+    }
+
+    let replays = transcript
+        .after_start
+        .iter()
+        .flat_map(|step| list(&step.answer, "replays"));
+    let withheld: u64 = replays.filter_map(|replay| replay["withheld"].as_u64()).sum();
+
+    for step in &mut transcript.before_start {
+        for pointer in ["/messages", "/state/messages", "/backups/0/state/messages"] {
+            if let Some(count) = step.answer.pointer_mut(pointer) {
+                *count = count.as_u64().map(|count| count + withheld).into();
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Opens a fixture's store with `program`, and fails unless every response matches the release's recorded response.
 ///
 /// `alter` may change the unpacked files first.
@@ -157,6 +239,17 @@ pub fn check_store(
     program: &Program,
     fixture: &Path,
     store: Store,
+    alter: impl FnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    check_store_with(program, fixture, store, SealKey::AsRecorded, alter)
+}
+
+/// Checks a store like [`check_store`], with a choice of the seal key.
+pub fn check_store_with(
+    program: &Program,
+    fixture: &Path,
+    store: Store,
+    seal_key: SealKey,
     alter: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
     let archive = store.archive(fixture);
@@ -169,10 +262,11 @@ pub fn check_store(
         if store == Store::Cluster {
             correct_node_counts(fixture, &mut transcript)?;
         }
+        correct_message_counts(program, fixture, &mut transcript)?;
 
         store.prepare(&mut site)?;
         replay(&site, &transcript.before_start)?;
-        store.start(&mut site)?;
+        seal_key.start(&mut site, store, &mut transcript)?;
         replay(&site, &transcript.after_start)
     };
     check().with_context(|| format!("{} does not open whole", archive.display()))

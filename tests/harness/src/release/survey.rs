@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::call::Call;
 use super::content::{Abilities, Account, LEASE_SECONDS, fifo_message};
 use super::features::{
-    deliveries, encrypted_texts, encryption, handles, job_errors, job_options, operators, restored_account,
-    roles, rounds, schedules, workflows,
+    default_queues, deliveries, encrypted_texts, encryption, handles, job_errors, job_options, operators,
+    replays, restored_account, roles, rounds, sagas, schedules, workflows,
 };
 use super::site::Site;
 use super::transcript::forget;
@@ -51,28 +51,7 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
             ))?;
         }
 
-        if abilities.has_jobs {
-            site.rest(&account.key, "GET /quarantine/exports", Value::Null)?;
-            read_jobs(site, account, "exports", "payload=true")?;
-        }
-        if abilities.has_level_15 {
-            job_options::read(site, account)?;
-            schedules::read(site, account)?;
-        }
-        if abilities.has_level_21 {
-            job_errors::read(site, account)?;
-            roles::read(site, account)?;
-            workflows::read(site, account)?;
-        }
-        if abilities.has_level_23 {
-            rounds::read(site, account)?;
-        }
-
-        if abilities.has_topics {
-            let arn = account.arn("sns", "news");
-            account.sns(site, "GetTopicAttributes", json!({ "TopicArn": arn }))?;
-            account.sns(site, "ListTagsForResource", json!({ "ResourceArn": arn }))?;
-        }
+        read_features(site, account, abilities)?;
     }
 
     if abilities.has_topics {
@@ -83,6 +62,38 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
                 text(topic, "name")?
             ))?;
         }
+    }
+    Ok(())
+}
+
+/// Reads an account's content of the features that not every release has.
+fn read_features(site: &mut Site, account: &Account, abilities: Abilities) -> Result<()> {
+    if abilities.has_jobs {
+        site.rest(&account.key, "GET /quarantine/exports", Value::Null)?;
+        read_jobs(site, account, "exports", "payload=true")?;
+    }
+    if abilities.has_level_15 {
+        job_options::read(site, account)?;
+        schedules::read(site, account)?;
+    }
+    if abilities.has_level_21 {
+        job_errors::read(site, account)?;
+        workflows::read(site, account)?;
+    }
+    if abilities.has_sealing {
+        roles::read(site, account)?;
+    }
+    if abilities.has_level_23 {
+        rounds::read(site, account)?;
+    }
+    if abilities.has_level_26 {
+        sagas::read(site, account)?;
+    }
+
+    if abilities.has_topics {
+        let arn = account.arn("sns", "news");
+        account.sns(site, "GetTopicAttributes", json!({ "TopicArn": arn }))?;
+        account.sns(site, "ListTagsForResource", json!({ "ResourceArn": arn }))?;
     }
     Ok(())
 }
@@ -143,6 +154,11 @@ pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities
     site.get("/api/v1/queues")?;
     forget(site, &["bytes"]);
 
+    use_features(site, accounts, abilities)
+}
+
+/// Uses the content of feature levels 12 and above.
+fn use_features(site: &mut Site, accounts: &[Account; 2], abilities: Abilities) -> Result<()> {
     if abilities.has_level_15 {
         for (account, neighbour) in accounts.iter().zip(accounts.iter().rev()) {
             deliveries::exercise(site, account)?;
@@ -156,18 +172,35 @@ pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities
         for account in accounts {
             handles::exercise(site, account)?;
             job_errors::exercise(site, account)?;
-            roles::exercise(site, account)?;
             workflows::exercise(site, account)?;
         }
-        encryption::exercise(site, &accounts[0])?;
         restored_account::exercise(site)?;
+    }
+
+    if abilities.has_sealing {
+        for account in accounts {
+            roles::exercise(site, account)?;
+        }
+        encryption::exercise(site, &accounts[0])?;
     }
 
     if abilities.has_level_23 {
         for account in accounts {
             rounds::exercise(site, account)?;
         }
-        encrypted_texts::exercise(site, &accounts[0])?;
+        if abilities.has_sealing {
+            encrypted_texts::exercise(site, &accounts[0])?;
+        }
+    }
+
+    if abilities.has_level_26 {
+        for account in accounts {
+            default_queues::exercise(site, account)?;
+            sagas::exercise(site, account)?;
+        }
+        for account in [replays::EARLY, replays::LATE] {
+            replays::exercise(site, account)?;
+        }
     }
     Ok(())
 }

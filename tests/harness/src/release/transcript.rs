@@ -8,16 +8,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::call::{Call, Step};
+use super::dates::forget_ended_waits;
 use super::site::{LIMIT, Site};
 use crate::wait_for;
 
 /// The name of the transcript in each archive.
 pub(super) const FILE: &str = "transcript.json";
 /// Fields that are not stored data, and that change with each version, process, receive or day.
-const TRANSIENT: [&str; 31] = [
+const TRANSIENT: [&str; 32] = [
     "ApproximateFirstReceiveTimestamp",
     "ReceiptHandle",
     "age_seconds",
+    "begins",
     "deleted_per_second",
     "deleted_total",
     "dropped_total",
@@ -66,9 +68,19 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
-    /// Reads the transcript of an unpacked archive.
+    /// Reads the transcript of an unpacked archive, without the expectations that no longer hold at today's date.
     pub(super) fn read(folder: &Path) -> Result<Self> {
-        serde_json::from_slice(&fs::read(folder.join(FILE))?).context("cannot read the transcript")
+        let bytes = fs::read(folder.join(FILE))?;
+        let mut transcript: Self = serde_json::from_slice(&bytes).context("cannot read the transcript")?;
+        forget_ended_waits(&mut transcript.after_start);
+        Ok(transcript)
+    }
+
+    /// Removes fields from all responses that a running server has to repeat.
+    pub(super) fn forget(&mut self, fields: &[&str]) {
+        for step in &mut self.after_start {
+            remove(&mut step.answer, fields);
+        }
     }
 
     /// Writes the transcript into a folder that will be archived.

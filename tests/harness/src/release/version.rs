@@ -1,7 +1,7 @@
 //! The version number and the feature level of a release or a binary.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,23 @@ impl Version {
         let path = fixture.join(FILE);
         let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
         Ok(serde_json::from_slice(&bytes)?)
+    }
+
+    /// Returns the folder of the latest release in `releases`, among those whose version `is_eligible` accepts.
+    pub fn latest_fixture(releases: &Path, is_eligible: impl Fn(&Self) -> bool) -> Result<PathBuf> {
+        let mut fixtures = Vec::new();
+        for entry in fs::read_dir(releases)? {
+            let fixture = entry?.path();
+            if fixture.join(FILE).exists() {
+                let version = Self::read(&fixture)?;
+                if is_eligible(&version) {
+                    fixtures.push((version.feature_level, version.parts()?, fixture));
+                }
+            }
+        }
+
+        let (_, _, latest) = fixtures.into_iter().max().context("there is no such release")?;
+        Ok(latest)
     }
 
     /// Writes the version into the folder of a fixture.

@@ -2,6 +2,7 @@
 //!
 //! As in [`super::content`], calls may be added but never changed or removed.
 
+pub(super) mod default_queues;
 pub(super) mod deliveries;
 pub(super) mod encrypted_texts;
 pub(super) mod encryption;
@@ -12,8 +13,11 @@ pub(super) mod job_options;
 pub(super) mod operators;
 pub(super) mod partitions;
 pub(super) mod records;
+pub(super) mod replays;
 pub(super) mod restored_account;
 pub(super) mod roles;
 pub(super) mod rounds;
+pub(super) mod sagas;
 pub(super) mod schedules;
+pub(super) mod upgraded;
 pub(super) mod workflows;

@@ -11,7 +11,8 @@ use crate::release::site::Site;
 use crate::release::survey::{list, read_jobs};
 use crate::release::transcript::forget;
 
-const WAIT_SECONDS: u32 = 30 * 86_400;
+/// The duration of the waits of the job `racing`, which end on a date.
+pub(in crate::release) const WAIT_SECONDS: u32 = 30 * 86_400;
 
 /// Returns a step result in the format that the libraries use for values that JSON cannot represent
 /// (`docs/internals/formats/recorded.md`).

@@ -42,6 +42,8 @@ pub(in crate::release) fn abilities(names: &Names) -> Abilities {
         has_level_15: has("partition"),
         has_level_21: has("role"),
         has_level_23: has("operator credentials"),
+        has_level_26: has("sub replay"),
+        has_sealing: has("role"),
         has_gathering: has("jobs signal"),
     }
 }

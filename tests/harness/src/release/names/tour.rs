@@ -98,6 +98,9 @@ pub(super) fn add(program: &Program, abilities: Abilities, names: &mut Names) ->
     if abilities.has_level_21 {
         tour.run_verbs("level 21")?;
     }
+    if abilities.has_level_26 {
+        tour.run_verbs("level 26")?;
+    }
     if abilities.has_outbox {
         insert_outbox_rows(&tour.site, &["dropped"])?;
         tour.run_verbs("outbox")?;

@@ -4,5 +4,6 @@ mod fixtures;
 mod names;
 mod redis;
 mod s3;
+mod seal_keys;
 mod stores;
 mod versions;

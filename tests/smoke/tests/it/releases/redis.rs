@@ -8,7 +8,8 @@ use super::fixtures;
 use super::names::check_names;
 use super::stores::open_all;
 
-fn over_redis(test: impl FnOnce() -> Result<()>) -> Result<()> {
+/// Runs a test, or skips it on a machine that cannot open a fixture in Redis.
+pub(super) fn over_redis(test: impl FnOnce() -> Result<()>) -> Result<()> {
     if Flavor::Redis.program().is_err() {
         return skip("needs Redis");
     }

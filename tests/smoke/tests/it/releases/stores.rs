@@ -4,18 +4,25 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use harness::release::{Names, Program, Store, can_bind_stored_addresses, check_store};
+use harness::release::{
+    Names, Program, SealKey, Store, can_bind_stored_addresses, check_store, check_store_with,
+};
 
 use super::fixtures;
 
 /// Opens these stores of every release that has them.
 pub(super) fn open_all(stores: &[Store]) -> Result<()> {
+    open_all_with(stores, SealKey::AsRecorded)
+}
+
+/// Opens stores like [`open_all`], with a choice of the seal key.
+pub(super) fn open_all_with(stores: &[Store], seal_key: SealKey) -> Result<()> {
     let program = Program::of_this_build()?;
     let mut failures = Vec::new();
     for fixture in fixtures::all()? {
         let names = Names::read(&fixture)?;
         for &store in stores.iter().filter(|store| store.is_in(&names)) {
-            if let Err(error) = check_store(&program, &fixture, store, |_| Ok(())) {
+            if let Err(error) = check_store_with(&program, &fixture, store, seal_key, |_| Ok(())) {
                 failures.push(format!("{error:#}"));
             }
         }
@@ -27,6 +34,11 @@ pub(super) fn open_all(stores: &[Store]) -> Result<()> {
 #[test]
 fn data_directories_open_whole() -> Result<()> {
     open_all(&[Store::Killed, Store::Stopped])
+}
+
+#[test]
+fn upgraded_data_directories_open_whole() -> Result<()> {
+    open_all(&[Store::Upgraded])
 }
 
 #[test]
