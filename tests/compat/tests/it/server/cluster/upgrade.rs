@@ -8,13 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
+use harness::release::RollingUpgrade;
 use harness::topic::{Publisher, create_topic};
-use harness::{Launch, Scratch, Server, Shell, Sqs, wait_for};
+use harness::{Launch, Scratch, Server, Shell, Signer, Sqs, TOKEN, wait_for};
 use serde_json::json;
+
+use crate::fixtures::stored_text;
 
 /// The log line of an old node that finds an entry of a later feature level.
 const REFUSED: &str = "this version understands 6 at most";
@@ -164,7 +167,8 @@ impl Sender {
             let body = format!("{number} {}", "x".repeat(2_000));
 
             let input = json!({ "QueueUrl": QUEUE, "MessageBody": body });
-            if let Ok(Ok(_)) = Sqs::new(address).try_call("SendMessage", &input) {
+            let mut sqs = Sqs::new(address).signing(Signer::configured());
+            if let Ok(Ok(_)) = sqs.try_call("SendMessage", &input) {
                 bodies.insert(body);
                 self.acknowledged.fetch_add(1, Ordering::Relaxed);
             }
@@ -188,36 +192,43 @@ impl Sender {
 /// `cargo xtask upgrade` names the binary of a release. Without it, the nodes begin with this build too.
 #[test]
 fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
+    let upgrade = RollingUpgrade::from_environment()?;
     // With early snapshots, a node that was away may receive the state of the other version.
-    let new = Launch::dev().variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "64KiB");
-    let new_program = PathBuf::from(harness::holdfast()?.get_program());
-    let old_program = env::var_os("PREVIOUS_HOLDFAST").map_or_else(|| new_program.clone(), PathBuf::from);
-    let mut trio = Trio::form_from(&new.program(&old_program), |_, launch| launch)?;
-    create_queue(&trio)?;
+    let launch = Launch::with_keys()
+        .variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
+        .variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "64KiB");
+    let mut trio = Trio::form_from(&launch.program(&upgrade.old), |_, launch| launch)?;
+
+    let client = |node: &Server| node.sqs().signing(Signer::configured());
+    patiently(
+        &mut client(&trio.nodes[0]),
+        "CreateQueue",
+        json!({ "QueueName": QUEUE }),
+    )?;
 
     let sender = Sender::default();
     sender.send_to(&trio);
     let (rolled, sent) = thread::scope(|scope| {
         let sending = scope.spawn(|| sender.run());
-
-        // The first node is rolled back once.
-        let steps = [
-            (0, &new_program),
-            (0, &old_program),
-            (0, &new_program),
-            (1, &new_program),
-            (2, &new_program),
-        ];
-        let rolled = steps
-            .into_iter()
-            .try_for_each(|(node, program)| replace_program(&mut trio, &sender, node, program));
+        let rolled = roll(&mut trio, &sender, &upgrade);
 
         sender.is_stopped.store(true, Ordering::Relaxed);
         (rolled, sending.join().unwrap())
     });
     rolled.with_context(|| trio.logs())?;
 
-    let received: BTreeSet<String> = drain(&mut trio.nodes[0].sqs())?.into_iter().collect();
+    let secret = "sent after the upgrade";
+    let input = json!({ "QueueUrl": QUEUE, "MessageBody": secret });
+    patiently(&mut client(&trio.nodes[0]), "SendMessage", input)?;
+    for node in &trio.nodes {
+        ensure!(
+            stored_text::count(&node.data_dir(), secret)? == 0,
+            "a new body is stored in plain text"
+        );
+    }
+
+    let received: BTreeSet<String> = drain(&mut client(&trio.nodes[0]))?.into_iter().collect();
+    ensure!(received.contains(secret), "the encrypted message is lost");
     ensure!(
         sent.is_subset(&received),
         "{} of {} are lost",
@@ -227,10 +238,26 @@ fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
     Ok(())
 }
 
+/// Upgrades each node in turn, and returns once sends were acknowledged under the encryption that follows.
+fn roll(trio: &mut Trio, sender: &Sender, upgrade: &RollingUpgrade) -> Result<()> {
+    let RollingUpgrade { old, new, .. } = upgrade;
+
+    // The first node is rolled back once.
+    for (node, program) in [(0, new), (0, old), (0, new), (1, new), (2, new)] {
+        upgrade.check_unfinished(&trio.nodes)?;
+        replace_program(trio, sender, node, program)?;
+    }
+
+    upgrade.wait_for_encryption(&trio.nodes)?;
+    sender.wait_for_more()
+}
+
 /// Follows the steps of the manual for one node.
 fn replace_program(trio: &mut Trio, sender: &Sender, number: usize, program: &Path) -> Result<()> {
     let node = &mut trio.nodes[number];
-    Shell::at("").done(&format!("cluster drain {} --wait 20s", node.control_url()))?;
+    Shell::at("")
+        .token(TOKEN)
+        .done(&format!("cluster drain {} --wait 20s", node.control_url()))?;
     ensure!(node.stop()?.success());
     sender.wait_for_more()?;
 

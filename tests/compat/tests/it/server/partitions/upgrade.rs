@@ -1,10 +1,10 @@
 //! Instances of an earlier release and of this build share one Redis.
 
-use std::path::Path;
-use std::{env, fs};
+use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{QUEUE, drain, patiently};
+use harness::release::RollingUpgrade;
 use harness::{Instances, Redis, RedisCluster, Scratch, Server, Shell, eventually};
 use serde_json::json;
 
@@ -23,10 +23,8 @@ fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
     let cluster = RedisCluster::start_with_replicas(3, &[])?;
     // With early snapshots, each version reads those of the other.
     let new = launch(&cluster.url()).variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "64KiB");
-    let old = match env::var_os("PREVIOUS_HOLDFAST") {
-        Some(program) => new.clone().program(Path::new(&program)),
-        None => new.clone(),
-    };
+    let upgrade = RollingUpgrade::from_environment()?;
+    let old = new.clone().program(&upgrade.old);
     let mut instances = Instances::start(old.clone(), 3, 4)?;
     let accounts: [Account; 4] = Account::several(&instances[0], 0)?;
     for (partition, account) in accounts.iter().enumerate() {
@@ -36,6 +34,8 @@ fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
     Traffic::during(&mut instances, &accounts, |instances, traffic| {
         // The first instance is rolled back once.
         for (position, launch) in [(0, &new), (0, &old), (0, &new), (1, &new), (2, &new)] {
+            upgrade.check_unfinished(instances)?;
+
             let instance = &mut instances[position];
             for account in &accounts {
                 account.call(instance, "CreateQueue", json!({ "QueueName": "ballast" }))?;
@@ -54,6 +54,9 @@ fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
             }
             traffic.check_served(instances)?;
         }
+
+        upgrade.wait_for_encryption(instances)?;
+        traffic.check_served(instances)?;
         ensure!(!instances.iter().any(|instance| instance.logged("ERROR")));
         Ok(())
     })
