@@ -44,4 +44,4 @@ for (const release of releases) {
     }
   }
 }
-assert.ok(checked > 50, `only ${checked} names were found`);
+assert.ok(checked > 40 * releases.length, `only ${checked} names were found`);

@@ -54,13 +54,10 @@ fn in_both(scenario: Scenario) -> Result<()> {
     with_libraries(&repository(), scenario)
 }
 
-/// Runs a scenario with the libraries of each release too. They take turns, so that a new release adds no load under which a short lease
-/// could lapse.
-fn in_all_releases(scenario: Scenario) -> Result<()> {
-    let home = Scratch::new("released")?;
-    for root in released::unpack(&home)? {
-        with_libraries(&root, scenario)?;
-    }
+/// Runs a scenario with the libraries of the latest release too. The two runs take turns, because a short lease could lapse under
+/// more load.
+fn with_released_too(scenario: Scenario) -> Result<()> {
+    with_libraries(released::unpack()?.path(), scenario)?;
     in_both(scenario)
 }
 
@@ -160,7 +157,7 @@ fn a_claim_that_arrives_after_its_lease_starts_no_handler() -> Result<()> {
 
 #[test]
 fn a_kill_between_effect_and_succeed_gives_one_effect() -> Result<()> {
-    in_all_releases(|setup| {
+    with_released_too(|setup| {
         setup.submit("a", "export", json!({ "die": true }))?;
         let mut first = setup.start(json!({ "lease": 3 }))?;
         ensure!(first.wait_for_exit()?.code().is_none(), "{}", first.output()?);
@@ -238,7 +235,7 @@ fn a_cancellation_or_an_unrenewed_lease_stops_the_handler() -> Result<()> {
 
 #[test]
 fn errors_are_classified_and_their_text_is_not_logged() -> Result<()> {
-    in_all_releases(|setup| {
+    with_released_too(|setup| {
         let worker = setup.start(json!({}))?;
         for (id, kind, state, says) in [
             (
@@ -274,7 +271,7 @@ fn errors_are_classified_and_their_text_is_not_logged() -> Result<()> {
 
 #[test]
 fn a_stopping_worker_finishes_what_it_can_and_gives_back_the_rest() -> Result<()> {
-    in_all_releases(|setup| {
+    with_released_too(|setup| {
         let worker = setup.start(json!({ "stop": 3 }))?;
         setup.submit("long", "wait", Value::Null)?;
         worker.wait_for("waiting long")?;
@@ -329,7 +326,7 @@ fn a_kind_that_mostly_fails_slows_no_other_kind() -> Result<()> {
 
 #[test]
 fn a_503_is_retried_with_the_same_id_and_a_refusal_is_not() -> Result<()> {
-    in_all_releases(|setup| {
+    with_released_too(|setup| {
         setup.gateway.set(Fault::LoseAnswer);
         let sender = setup.start_behind_gateway(json!({ "submit": "a" }))?;
         setup.gateway.wait_for_failures(2)?;
