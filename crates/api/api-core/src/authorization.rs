@@ -3,7 +3,7 @@
 //! An account without access gets the same error as for a missing queue, so that it cannot discover other accounts'
 //! queues. The `auth` crate evaluates policies; this module decides which actions are checked against a policy.
 
-use auth::{ConditionContext, Decision, Policy, PolicyError, Principal, Requester, Scope};
+use auth::{ConditionContext, Decision, PROTECTION_SID, Policy, PolicyError, Principal, Requester, Scope};
 use broker::{BrokerError, ReceiveOptions, ReceivedBatch, ReceivedMessage, Right};
 use queue_core::{AttributeChange, SourceSubscription};
 use types::{QueueAddress, QueueKey, Reason, TenantId, TopicKey};
@@ -315,6 +315,30 @@ impl Context<'_> {
         } else {
             Ok(())
         }
+    }
+
+    /// Rejects a new policy that would end the queue's protection as a side effect: a policy that lacks the protecting
+    /// statement, or that the server would ignore as malformed.
+    pub fn check_protection(&self, key: &QueueKey, changes: &[AttributeChange]) -> Result<(), ApiError> {
+        let protects = |text: Option<&str>| {
+            let policy = text.and_then(|text| self.read_policy(text, key).ok());
+            policy.is_some_and(|policy| policy.protects_from("DeleteQueue"))
+        };
+        let is_unprotected = |change: &AttributeChange| matches!(change, AttributeChange::Policy(new) if !protects(new.as_deref()));
+        if !changes.iter().any(is_unprotected) {
+            return Ok(());
+        }
+
+        self.broker.require_held(key.tenant)?;
+        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
+        let old = self.broker.policy(key);
+        if old.is_some_and(|old| old.read(read).protects_from("DeleteQueue")) {
+            return Err(ApiError::InvalidAttributeValue(format!(
+                "Invalid value for the parameter Policy. Reason: The queue is protected, so its policy must be valid and keep the \
+                 statement {PROTECTION_SID}. To end the protection, use RemovePermission or --unprotect."
+            )));
+        }
+        Ok(())
     }
 
     fn circumstances(&self) -> ConditionContext {

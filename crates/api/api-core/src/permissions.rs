@@ -3,6 +3,7 @@
 //! The owner may have written any JSON into a policy, so only the list of statements is changed. The `auth` crate
 //! evaluates policies.
 
+use auth::PROTECTION_SID;
 use queue_core::{AttributeChange, QueueError};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -186,6 +187,26 @@ pub fn with_label_free(policy: &str, label: &str) -> Result<String, ApiError> {
 /// Returns whether a policy has a statement with this label.
 pub fn has_label(policy: &str, label: &str) -> Result<bool, ApiError> {
     Ok(read(policy)?.1.iter().any(|statement| statement[SID] == label))
+}
+
+/// Returns the policy `new`, with the protection statement of `old` if `new` has none. An empty text is no policy.
+pub fn keeping_protection(old: &str, new: &str) -> Result<String, ApiError> {
+    let protects = |policy: &str| has_label(policy, PROTECTION_SID).unwrap_or(false);
+    if protects(new) || !protects(old) {
+        return Ok(new.to_owned());
+    }
+
+    let (old_document, mut protections) = read(old)?;
+    protections.retain(|statement| statement[SID] == PROTECTION_SID);
+
+    let (mut document, mut statements) = if new.is_empty() {
+        (old_document, Vec::new())
+    } else {
+        read(new)?
+    };
+    statements.extend(protections);
+    document.insert(STATEMENT.to_owned(), statements.into());
+    Ok(Value::Object(document).to_string())
 }
 
 /// Parses a policy into the document without its statements, and the list of statements.

@@ -12,13 +12,14 @@ use crate::actions;
 
 /// The actions that support a dry run. These actions have no side effects other than writes, and a dry run stops at the
 /// first write.
-const SUPPORTED: [&str; 10] = [
+const SUPPORTED: [&str; 11] = [
     "CancelMessageMoveTask",
     "ChangeMessageVisibility",
     "CreateQueue",
     "DeleteMessage",
     "DeleteQueue",
     "PurgeQueue",
+    "RemovePermission",
     "SendMessage",
     "SetQueueAttributes",
     "StartMessageMoveTask",

@@ -89,6 +89,10 @@ impl SqsApi {
                 changes.push(AttributeChange::KmsMasterKeyId(None));
             }
 
+            if !mode.assumes(&import.key) {
+                context.check_protection(&import.key, &changes)?;
+            }
+
             if let ImportMode::Apply = mode {
                 context.note_policy(&import.key, &changes);
                 context.broker.set_queue_attributes(import.key, changes).await?;

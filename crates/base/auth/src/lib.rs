@@ -43,7 +43,7 @@ pub use directory::{AccountRules, ManagedKey};
 pub use error::{AuthError, SessionFault};
 pub use headers::{Header, Headers};
 pub use issuer::{ClientSettings, IssuerSettings, is_private_url};
-pub use policy::{Decision, Policy, PolicyError};
+pub use policy::{Decision, PROTECTION_SID, Policy, PolicyError};
 pub use presented_signature::BEARER_KEY_ID;
 pub use requester::Requester;
 pub use role::{

@@ -16,7 +16,7 @@ use crate::pattern::is_like;
 use crate::requester::{Requester, TOPIC_SERVICE};
 
 /// The `Sid` of the statement that `holdfast queue set --protect` writes.
-const PROTECTION_SID: &str = "HoldfastProtect";
+pub const PROTECTION_SID: &str = "HoldfastProtect";
 
 /// The result of evaluating a policy for one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -21,6 +21,7 @@ pub enum Action {
     ListQueues,
     PurgeQueue,
     ReceiveMessage,
+    RemovePermission,
     SendMessage,
     SendMessageBatch,
     SetQueueAttributes,
@@ -47,6 +48,7 @@ impl Action {
             Self::ListQueues => "AmazonSQS.ListQueues",
             Self::PurgeQueue => "AmazonSQS.PurgeQueue",
             Self::ReceiveMessage => "AmazonSQS.ReceiveMessage",
+            Self::RemovePermission => "AmazonSQS.RemovePermission",
             Self::SendMessage => "AmazonSQS.SendMessage",
             Self::SendMessageBatch => "AmazonSQS.SendMessageBatch",
             Self::SetQueueAttributes => "AmazonSQS.SetQueueAttributes",
@@ -79,6 +81,7 @@ impl Action {
             | Self::DeleteQueue
             | Self::PurgeQueue
             | Self::ReceiveMessage
+            | Self::RemovePermission
             | Self::SendMessage
             | Self::SendMessageBatch
             | Self::SetQueueAttributes

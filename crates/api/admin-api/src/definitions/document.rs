@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use admin_model::accounts::quotas::AccountQuotas;
 use admin_model::definitions::SCHEMA;
+use api_core::permissions::keeping_protection;
 use broker::{Broker, KnownTopic};
 use queue_core::{JobLimits, QueueView, Schedule};
 use rest_api::QueueLimits;
@@ -27,6 +28,7 @@ use crate::protocol::refusals::{invalid_field, refused};
 
 /// Queue attribute whose reduction deletes messages.
 pub(crate) const RETENTION: &str = "MessageRetentionPeriod";
+const POLICY: &str = "Policy";
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -54,6 +56,7 @@ pub(crate) struct DefinedAccount {
     /// Account number, 12 digits
     pub(crate) account: String,
     pub(crate) name: String,
+    /// Quotas to set; an import keeps those that are missing or null
     #[serde(default)]
     pub(crate) quotas: AccountQuotas,
 }
@@ -79,6 +82,37 @@ pub(crate) struct Keys {
     pub(crate) topics: Vec<TopicKey>,
     /// The queue of each schedule.
     pub(crate) schedules: Vec<QueueKey>,
+}
+
+impl DefinedAccount {
+    /// Returns the quotas that an import gives the account `old`. An import lifts no quota.
+    pub(crate) fn quotas_over(&self, old: Option<&Self>) -> AccountQuotas {
+        let new = self.quotas;
+        let old = old.map(|old| old.quotas).unwrap_or_default();
+        AccountQuotas {
+            queues: new.queues.or(old.queues),
+            messages: new.messages.or(old.messages),
+            bytes: new.bytes.or(old.bytes),
+            in_flight: new.in_flight.or(old.in_flight),
+            requests_per_second: new.requests_per_second.or(old.requests_per_second),
+        }
+    }
+}
+
+impl DefinedQueue {
+    /// Returns the attributes that an import gives the queue `old`. A protected queue stays protected.
+    pub(crate) fn attributes_over(&self, old: Option<&Self>) -> BTreeMap<String, String> {
+        let mut attributes = self.attributes.clone();
+        let old_policy = old.and_then(|old| old.attributes.get(POLICY));
+
+        // A policy that cannot be parsed stays as it is, so that the import reports the error.
+        if let (Some(policy), Some(old_policy)) = (attributes.get_mut(POLICY), old_policy)
+            && let Ok(protected) = keeping_protection(old_policy, policy)
+        {
+            *policy = protected;
+        }
+        attributes
+    }
 }
 
 impl Definitions {

@@ -46,6 +46,8 @@ impl Action for SetQueueAttributes {
             "An empty text removes `Policy`, `RedrivePolicy`, `RedriveAllowPolicy` and `KmsMasterKeyId`.",
             "`Policy` is evaluated: see Access below. It is shown as it was written, unless it names an account by its digits: \
              then it has the ARN instead, and its members are sorted.",
+            "A new `Policy` of a [protected](../operations/deletion.md#protecting-a-queue) queue must keep the statement \
+             `HoldfastProtect`. Only RemovePermission removes that statement.",
             "A new `DelaySeconds` of a FIFO queue holds for messages whose delay still runs, counted from when they \
              were sent; on a standard queue it holds for later messages.",
             "The server [encrypts](../operations/encryption.md) all queues or none, and uses no KMS key. A server that does not \
@@ -104,6 +106,7 @@ impl Action for SetQueueAttributes {
             attribute_values::reject_new_encryption(&changes, Some(&present))?;
         }
 
+        context.check_protection(&key, &changes)?;
         check_redrive(context, &key, &changes, &attributes).await?;
         context.note_policy(&key, &changes);
 

@@ -4,7 +4,17 @@ use serde_json::{Map, Value, json};
 
 /// Statement id (`Sid`) of the protection statement. The server enforces a statement with this id even against
 /// operators.
-const SID: &str = "HoldfastProtect";
+pub(crate) const SID: &str = "HoldfastProtect";
+
+/// Returns whether `policy` has the protection statement.
+pub(crate) fn is_set(policy: &str) -> bool {
+    let policy: Value = serde_json::from_str(policy).unwrap_or_default();
+    let written = &policy["Statement"];
+    let statements = written
+        .as_array()
+        .map_or(std::slice::from_ref(written), Vec::as_slice);
+    statements.iter().any(|statement| statement["Sid"] == SID)
+}
 
 /// Adds the protection statement to `policy`, or removes the statement. An empty string means no policy.
 pub(crate) fn set(policy: &str, is_protected: bool) -> serde_json::Result<String> {

@@ -314,8 +314,11 @@ fn set(
     let name = queue_name(given);
     let mut attributes = settings.plain();
 
+    let mut ends_protection = false;
     if let Some(protect) = protect {
         let (_, stored) = attributes_of(session, given)?;
+        ends_protection = !protect && stored.policy.as_deref().is_some_and(protection::is_set);
+
         let policy = attributes.get(POLICY).and_then(Value::as_str);
         let policy = policy.or(stored.policy.as_deref()).unwrap_or_default();
         let policy = protection::set(policy, protect).map_err(|error| {
@@ -342,9 +345,13 @@ fn set(
         attributes.extend(settings.redrive(session)?);
     }
 
+    let what = format!("cannot change queue {name}");
+    if ends_protection {
+        let input = json!({ "QueueUrl": url, "Label": protection::SID });
+        session.call(&what, Action::RemovePermission, &input)?;
+    }
     if !attributes.is_empty() {
         let input = json!({ "QueueUrl": url, "Attributes": attributes });
-        let what = format!("cannot change queue {name}");
         session.call(&what, Action::SetQueueAttributes, &input)?;
     }
 

@@ -433,10 +433,11 @@ impl Import {
         for tenant in &wanted.tenants {
             let id = account_number(&tenant.account)?;
             let old = there.tenants.iter().find(|old| old.account == tenant.account);
-            let quotas = stored_quotas(tenant.quotas);
+            let defined = tenant.quotas_over(old);
+            let quotas = stored_quotas(defined);
             let old_quotas = old.map(|old| stored_quotas(old.quotas)).unwrap_or_default();
             if old.is_none() == of_new && quotas != old_quotas {
-                let changes = Map::from_iter([("quotas".to_owned(), json!(tenant.quotas))]);
+                let changes = Map::from_iter([("quotas".to_owned(), json!(defined))]);
                 self.differs("set_quotas", &tenant.account, changes);
                 if !self.is_dry {
                     account_store.limit(caller, id, quotas).await?;
@@ -618,7 +619,8 @@ impl Import {
                 Some(old) => old.attributes.get(*name) != Some(*value),
                 None => *name == REDRIVE,
             };
-            let changes = queue.attributes.iter().filter(differs);
+            let attributes = queue.attributes_over(old.copied());
+            let changes = attributes.iter().filter(differs);
             let changes: BTreeMap<_, _> = changes
                 .map(|(name, value)| (name.clone(), value.clone()))
                 .collect();

@@ -109,6 +109,47 @@ fn a_deny_that_names_an_action_binds_the_owner() -> Result<()> {
 }
 
 #[test]
+fn a_new_policy_does_not_end_the_protection() -> Result<()> {
+    let server = Server::dev()?;
+    let mut sqs = server.sqs();
+    let shell = Shell::of(&server);
+    sqs.create_queue("q", json!({ "Policy": deny(&["sqs:SendMessage"]) }))?;
+    shell.done("queue set q --protect")?;
+
+    let malformed = r#"{"Statement":[{"Sid":"HoldfastProtect","Effect":"Maybe"}]}"#.to_owned();
+    for policy in [deny(&["sqs:SendMessage"]), malformed, String::new()] {
+        sqs.refused("SetQueueAttributes", setting("q", "Policy", &policy))?;
+    }
+    sqs.refused("DeleteQueue", json!({ "QueueUrl": "q" }))?;
+
+    sqs.call(
+        "RemovePermission",
+        json!({ "QueueUrl": "q", "Label": "HoldfastProtect" }),
+    )?;
+    shell.done("queue set q --unprotect")?;
+    shell.done("queue delete q --yes").map(drop)
+}
+
+#[test]
+fn an_import_of_older_definitions_lifts_no_protection_and_no_quota() -> Result<()> {
+    let server = Server::dev()?;
+    let mut sqs = server.sqs();
+    let admin = server.admin();
+    admin.post("/tenants", json!({ "account": "200000000001", "name": "shop" }))?;
+    sqs.create_queue("q", json!({ "Policy": deny(&["sqs:SendMessage"]) }))?;
+    let older = admin.get("/definitions")?;
+
+    Shell::of(&server).done("queue set q --protect")?;
+    Shell::of(&server).done("tenant set-quota shop --max-queues 5")?;
+    let newer = admin.get("/definitions")?;
+
+    let imported = admin.post("/definitions", older)?;
+    ensure!(imported["differences"] == json!([]), "{imported}");
+    ensure!(admin.get("/definitions")? == newer);
+    sqs.refused("DeleteQueue", json!({ "QueueUrl": "q" })).map(drop)
+}
+
+#[test]
 fn protection_binds_operators_too_and_keeps_the_rest_of_the_policy() -> Result<()> {
     let server = Server::dev()?;
     let mut sqs = server.sqs();
