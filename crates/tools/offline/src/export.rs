@@ -168,12 +168,16 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
         return Err(unread.pop().unwrap_or_else(|| absent(queue)));
     };
 
+    warn_of_unread_partitions(unread);
+    Ok(found)
+}
+
+fn warn_of_unread_partitions(unread: Vec<Failure>) {
     for Failure { cause, .. } in unread {
         cli::complain(format_args!(
             "warning: a partition was not searched for the queue: {cause}"
         ));
     }
-    Ok(found)
 }
 
 impl FoundQueue<'_> {
