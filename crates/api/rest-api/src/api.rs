@@ -11,14 +11,15 @@ use auth::ClaimedRegion;
 use broker::Take;
 use bytes::Bytes;
 use http::StatusCode;
-use types::TenantId;
+use queue_core::Subscription;
+use types::{TenantId, TopicKey};
 use wire::{Dialect, Protocol, Request};
 
 use crate::call::family_of;
 use crate::refusal::{error_body, status_of};
 use crate::resources::Resources;
 use crate::routes::find;
-use crate::topics::stream;
+use crate::topics::{stream, webhook};
 
 /// Calls that support a dry run. These calls change state only through broker writes, and a dry run stops at the first
 /// write.
@@ -66,6 +67,13 @@ impl RestApi {
             core: self.core.for_operators(),
             resources: self.resources.clone(),
         }
+    }
+
+    /// Returns the subscription that registering an unsigned webhook would store, for a client that has used `host`.
+    pub fn read_webhook(&self, key: &TopicKey, host: &str, url: &str) -> Result<Subscription, ApiError> {
+        webhook::check(key, url, "")?;
+        let context = Context::for_operator(&self.core, key.tenant, host, Protocol::Rest, "AddWebhook");
+        Ok(webhook::subscription(&context, url.to_owned(), ""))
     }
 
     /// Returns whether a route matches the method and the path.

@@ -10,12 +10,14 @@ use topics::FILTER_POLICY_SCOPE;
 use types::TopicKey;
 
 use crate::definitions::defined_archives::{ArchiveChange, DefinedArchive};
-use crate::definitions::defined_webhooks::{DefinedWebhook, WEBHOOK};
 use crate::topics::subscriptions::{settings, strings};
 
 /// Name of the one topic attribute that SNS sets through a separate parameter or action. It is stored like any other
 /// attribute.
 const DATA_PROTECTION: &str = "DataProtectionPolicy";
+
+/// The protocol of a plain webhook's subscription.
+pub(crate) const WEBHOOK: &str = "webhook";
 
 type Strings = BTreeMap<String, String>;
 
@@ -42,7 +44,7 @@ pub(crate) struct DefinedTopic {
 pub(crate) struct DefinedSubscription {
     /// A protocol of SNS, or `webhook` as for POST /webhook/{topic}
     protocol: String,
-    endpoint: String,
+    pub(crate) endpoint: String,
     /// Attributes as for SetSubscriptionAttributes
     #[serde(default)]
     attributes: Strings,
@@ -150,17 +152,11 @@ impl DefinedTopic {
 
     /// Returns the plain webhooks that the stored topic lacks. SNS cannot create them, so they are not among the
     /// [`steps`](Self::steps).
-    pub(crate) fn missing_webhooks(&self, old: Option<&Topic>) -> Vec<DefinedWebhook<'_>> {
+    pub(crate) fn missing_webhooks(&self, old: Option<&Topic>) -> Vec<&DefinedSubscription> {
         let is_missing = |one: &&DefinedSubscription| {
             one.protocol == WEBHOOK && old.is_none_or(|old| old.find(&one.probe()).is_none())
         };
-        let missing = self.subscriptions.iter().filter(is_missing);
-        missing
-            .map(|definition| DefinedWebhook {
-                url: &definition.endpoint,
-                definition,
-            })
-            .collect()
+        self.subscriptions.iter().filter(is_missing).collect()
     }
 
     /// Returns whether the definition or the stored topic has an archive. Otherwise no message is at stake, and an

@@ -7,18 +7,14 @@ use serde_json::{Map, Value};
 use sns_api::SnsApi;
 use types::{TopicKey, masked_url};
 
-use crate::definitions::defined_topics::DefinedSubscription;
+use crate::definitions::defined_topics::{DefinedSubscription, WEBHOOK};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{invalid, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::account_calls::call_sns;
 
-/// The protocol of a plain webhook's subscription.
-pub(crate) const WEBHOOK: &str = "webhook";
-
 /// A plain webhook that an import has to register.
 pub(crate) struct DefinedWebhook<'a> {
-    pub(crate) url: &'a str,
     pub(crate) definition: &'a DefinedSubscription,
 }
 
@@ -30,7 +26,7 @@ impl DefinedWebhook<'_> {
         context: &RequestContext,
         key: &TopicKey,
     ) -> Result<Subscription, AdminAnswer> {
-        let read = rest.read_webhook(key, &context.host, self.url);
+        let read = rest.read_webhook(key, &context.host, &self.definition.endpoint);
         read.map_err(|error| invalid_webhook(error.to_string()))
     }
 
@@ -59,7 +55,8 @@ impl DefinedWebhook<'_> {
 
     /// Returns the new values for the report.
     pub(crate) fn changes(&self) -> Map<String, Value> {
-        let url = masked_url(self.url).unwrap_or_else(|| self.url.to_owned());
+        let endpoint = &self.definition.endpoint;
+        let url = masked_url(endpoint).unwrap_or_else(|| endpoint.clone());
         Map::from_iter([("Endpoint".to_owned(), url.into())])
     }
 }

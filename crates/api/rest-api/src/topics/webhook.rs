@@ -7,12 +7,10 @@ use queue_core::{Subscription, Topic, TopicStep};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TopicKey;
-use wire::Protocol;
 
 use super::name::Name;
 use super::parameters::{NamedQueue, StatusAnswer, reply};
 use super::topic;
-use crate::RestApi;
 use crate::call::{Call, CallParams};
 use crate::calls::{EmptyBody, invalid};
 use crate::shape::Shape;
@@ -91,17 +89,8 @@ impl Call for AddWebhook {
     }
 }
 
-impl RestApi {
-    /// Returns the subscription that registering an unsigned webhook would store, for a client that has used `host`.
-    pub fn read_webhook(&self, key: &TopicKey, host: &str, url: &str) -> Result<Subscription, ApiError> {
-        check(key, url, "")?;
-        let context = Context::for_operator(&self.core, key.tenant, host, Protocol::Rest, "AddWebhook");
-        Ok(subscription(&context, url.to_owned(), ""))
-    }
-}
-
 /// Runs the validations that need no state.
-fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), ApiError> {
+pub(crate) fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), ApiError> {
     let is_http = |url: Uri| {
         matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some_and(|host| !host.is_empty())
     };
@@ -120,7 +109,7 @@ fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), ApiError> {
 }
 
 /// Builds the subscription of a webhook. With an empty `secret`, its requests are not signed.
-fn subscription(context: &Context<'_>, url: String, secret: &str) -> Subscription {
+pub(crate) fn subscription(context: &Context<'_>, url: String, secret: &str) -> Subscription {
     Subscription {
         protocol: PROTOCOL.into(),
         endpoint: url.into(),

@@ -20,6 +20,7 @@ use crate::access::directory::Directory;
 use crate::accounts::account::{AccountStore, account_number, stored_quotas};
 use crate::definitions::defined_archives::ArchiveChange;
 use crate::definitions::defined_roles::{RoleDifference, role_differences};
+use crate::definitions::defined_webhooks::DefinedWebhook;
 use crate::definitions::document::{
     Definitions, Keys, RETENTION, defined_accounts, existing_queues, take_inventory,
 };
@@ -507,7 +508,8 @@ impl Import {
             let old = core.broker().topics().get(key);
             let target = key.to_string();
 
-            for webhook in topic.missing_webhooks(old.as_deref().map(|known| &**known)) {
+            for definition in topic.missing_webhooks(old.as_deref().map(|known| &**known)) {
+                let webhook = DefinedWebhook { definition };
                 let done = match webhook.check(rest, context, key) {
                     Ok(subscription) if !self.is_dry => {
                         webhook.register(core, sns, context, key, &subscription).await
