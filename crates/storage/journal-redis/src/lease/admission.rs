@@ -22,29 +22,6 @@ const LOG_TARGET: &str = "journal_redis::session::admission";
 /// a heartbeat every second.
 const STOPPED_AFTER: Duration = Duration::from_secs(3);
 
-/// A session's progress through the checks.
-#[derive(Debug, Default)]
-pub(crate) struct Admission {
-    /// The log that this instance was admitted to, with the log's marks. The instance writes the marks again if Redis
-    /// loses them.
-    admitted: Option<(u128, Marks)>,
-    /// The safeguard that the server had at the last inspection.
-    found: Option<Safeguard>,
-    /// The registry of a development log, and the time at which the registry last changed.
-    heartbeats: Option<(Vec<(u64, String)>, Duration)>,
-}
-
-impl Admission {
-    fn marks_of(&self, log: u128) -> Option<Marks> {
-        let (admitted, marks) = self.admitted?;
-        (admitted == log).then_some(marks)
-    }
-
-    fn safeguard(&self) -> Option<Safeguard> {
-        self.admitted.and_then(|(_, marks)| marks.safeguard)
-    }
-}
-
 impl Session {
     /// Checks that this instance may use the log in Redis, and raises the log's marks.
     pub(crate) fn admit(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {

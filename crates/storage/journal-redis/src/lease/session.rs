@@ -21,7 +21,7 @@ use crate::format::marker::Marker;
 use crate::format::tail::LogComparison;
 use crate::format::term_starts::TermStarts;
 use crate::format::voucher::Reach;
-use crate::lease::admission::Admission;
+use crate::lease::admission_state::Admission;
 use crate::lease::repair_state::{Fork, Rescue};
 use crate::log::garbage::Garbage;
 use crate::log::reader::{LoadedState, read_next};

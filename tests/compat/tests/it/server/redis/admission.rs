@@ -147,8 +147,10 @@ fn a_restore_needs_a_durable_redis_and_marks_the_log_for_production() -> Result<
     let redis = Redis::start(&["--appendonly", "yes"])?;
     let shell = Shell::of(&source).variable("HOLDFAST_FSYNC", "always");
     let restore = format!("restore {} --redis {}", backups.path().display(), redis.url());
-    shell.fails(&restore, 1, OPT_OUT)?;
-    shell.fails(&format!("{restore} --dry-run"), 1, OPT_OUT)?;
+    for line in [restore.clone(), format!("{restore} --dry-run")] {
+        let said = shell.exits(&line, 1)?;
+        ensure!(said.contains(OPT_OUT), "{said}");
+    }
     ensure!(redis.command(&["DBSIZE"])? == 0);
 
     redis.run("CONFIG SET appendfsync always")?;
