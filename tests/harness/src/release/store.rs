@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
 
 use super::archive::{load_bucket, load_redis, unpack};
 use super::call::Call;
@@ -12,7 +13,7 @@ use super::program::Program;
 use super::settings::Configuration;
 use super::site::{LIMIT, Site};
 use super::survey::list;
-use super::transcript::{Transcript, replay};
+use super::transcript::{Transcript, remove, replay};
 use super::version::Version;
 use crate::{Scratch, wait_for};
 
@@ -117,14 +118,13 @@ impl Store {
             Self::Cluster => site.serve_cluster(),
             Self::Redis | Self::Partitions => site.serve_redis(load_redis(site.home())?),
             Self::Outbox => site.serve("data").and_then(|()| empty_outbox(site)),
+            Self::Backup | Self::HistoriesBackup | Self::S3Backup | Self::PartitionsBackup => {
+                site.serve("data").and_then(|()| resume_restore(site))
+            }
             Self::Killed
             | Self::Stopped
             | Self::Unsealed
             | Self::Upgraded
-            | Self::Backup
-            | Self::HistoriesBackup
-            | Self::S3Backup
-            | Self::PartitionsBackup
             | Self::Definitions
             | Self::Messages
             | Self::Contexts => site.serve("data"),
@@ -176,6 +176,26 @@ impl SealKey {
             let status = site.ask(Call::get(0, "/api/v1/seal"))?;
             Ok(status.answer["encrypted_since"].is_string().then_some(()))
         })
+    }
+}
+
+/// Resumes the webhooks and schedules of a restored server. A release that has no such call does not pause them.
+fn resume_restore(site: &Site) -> Result<()> {
+    let resumed = site.ask(Call::control("POST /api/v1/restore/resume", json!({})))?;
+    ensure!(
+        resumed.is_success() || resumed.status == 404,
+        "cannot resume: {}",
+        resumed.answer
+    );
+    Ok(())
+}
+
+/// Drops the record that a release has restored without pausing, because that default was corrected.
+fn correct_restore_activity(transcript: &mut Transcript) {
+    for step in &mut transcript.before_start {
+        if step.answer["activity"]["paused"] == false {
+            remove(&mut step.answer["activity"], &["paused", "resume"]);
+        }
     }
 }
 
@@ -263,6 +283,7 @@ pub fn check_store_with(
             correct_node_counts(fixture, &mut transcript)?;
         }
         correct_message_counts(program, fixture, &mut transcript)?;
+        correct_restore_activity(&mut transcript);
 
         store.prepare(&mut site)?;
         replay(&site, &transcript.before_start)?;

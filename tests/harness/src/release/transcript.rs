@@ -94,8 +94,16 @@ pub(super) fn take_steps(site: &mut Site) -> Vec<Step> {
     let mut steps = std::mem::take(&mut site.steps);
     for step in &mut steps {
         remove(&mut step.answer, &TRANSIENT);
+        remove_restore_notes(&mut step.answer);
     }
     steps
+}
+
+/// Removes the audit notes that the test's own restore and resume have added to the stored ones.
+fn remove_restore_notes(answer: &mut Value) {
+    if let Some(notes) = answer.get_mut("notes").and_then(Value::as_array_mut) {
+        notes.retain(|note| note["action"] != "restore.pause" && note["action"] != "restore.resume");
+    }
 }
 
 /// Removes nondeterministic fields from the last recorded response.
@@ -134,9 +142,10 @@ pub(super) fn replay(site: &Site, steps: &[Step]) -> Result<()> {
         }
         was_read = is_read;
 
-        let found = wait_for(&format!("{} to be served", step.call), LIMIT, || {
+        let mut found = wait_for(&format!("{} to be served", step.call), LIMIT, || {
             Ok(Some(site.ask(step.call.clone())?).filter(|found| found.status != 503))
         })?;
+        remove_restore_notes(&mut found.answer);
 
         if found.status == step.status {
             compare(

@@ -124,7 +124,7 @@ fn a_flipped_byte_is_refused_found_and_repaired() -> Result<()> {
     after.insert(directory.join("lock"), before[&directory.join("lock")].clone());
     ensure!(before == after, "something was changed before it was confirmed");
 
-    ends_with(0, "repair", &directory, &["--yes"])?;
+    ends_with(3, "repair", &directory, &["--yes"])?;
     let aside = fs::read_dir(&directory)?
         .filter_map(|entry| entry.ok().map(|entry| entry.path()))
         .find(|path| path.is_dir())

@@ -33,11 +33,8 @@ pub fn remedy(finding: &Finding) -> Option<String> {
         Code::RestorePaused => Some(resume_restore(finding)),
         Code::ReplayStopped => show_operation(finding),
         Code::AccountSuspended => Some(command("tenant resume", &[account?], None)),
-        Code::AccountLimit | Code::Throttled if subject.tenant.is_some() => {
-            Some(command("tenant show", &[account?], None))
-        }
-        Code::AccountLimit | Code::Throttled | Code::MemoryLow => plain("tenant list"),
-        Code::ArchiveTrimmed | Code::QueuesUnwatched => plain("tenant list"),
+        Code::AccountLimit | Code::Throttled => Some(show_account_or_list(finding)),
+        Code::MemoryLow | Code::ArchiveTrimmed | Code::QueuesUnwatched => plain("tenant list"),
         Code::ScheduleRefused => plain("schedule list"),
         Code::Overloaded => plain("top --count 1"),
         Code::DiskFull | Code::DiskLow => plain("top --sort bytes --count 1"),
@@ -94,6 +91,14 @@ fn resume_restore(finding: &Finding) -> String {
         Some(_) | None => String::new(),
     };
     command(&format!("restore --resume{only}"), &[], None)
+}
+
+/// Returns the command that shows a managed account, or else lists all accounts.
+fn show_account_or_list(finding: &Finding) -> String {
+    match finding.subject.tenant.as_deref() {
+        Some(name) => command("tenant show", &[name], None),
+        None => command("tenant list", &[], None),
+    }
 }
 
 fn show_operation(finding: &Finding) -> Option<String> {

@@ -14,15 +14,15 @@ use admin_model::paths::AccountPath;
 use admin_model::route::Nothing;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::{ArgMatches, FromArgMatches};
 use serde_json::{Value, json};
 use types::{QueueName, TenantId};
 
 use super::account_record::AccountRecord;
 use super::failure::failure;
+use super::restore_options::Options;
 use super::restored_queues::restored_queues_text;
 use super::saved_subscription::{MissingSubscription, SavedSubscription};
-use crate::connection::access::Target;
 use crate::connection::operator::{Operator, with_schema};
 use crate::connection::request::{Answer, ClientRoute};
 use crate::display::output::counted;
@@ -82,28 +82,6 @@ pub struct SavedQueues<'a> {
     pub activity: Value,
     /// Summary of the messages that were dropped because of damage, for the JSON output.
     pub dropped: Value,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Options {
-    /// With --account: also restores its access keys and roles if its record was lost, except those that a later backup shows as withdrawn.
-    #[arg(long)]
-    with_keys: bool,
-    #[command(flatten)]
-    pub(super) target: Target,
-    /// Token of an admin, with --account or --resume [default: HOLDFAST_ADMIN_TOKEN, then the context's].
-    #[arg(long)]
-    pub(super) token: Option<String>,
-}
-
-/// Adds the options that [`restore_account`] reads. Each option conflicts with the arguments in `others`.
-pub fn account_arguments(command: Command, others: [&'static str; 3]) -> Command {
-    let names = ["with_keys", "endpoint", "control_endpoint", "context", "token"];
-    names
-        .into_iter()
-        .fold(Options::augment_args(command), |command, name| {
-            command.mut_arg(name, |argument| argument.global(false).conflicts_with_all(others))
-        })
 }
 
 /// Restores an account, prints the result, and returns the exit code.

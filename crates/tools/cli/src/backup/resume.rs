@@ -8,7 +8,7 @@ use clap::{ArgMatches, FromArgMatches};
 use serde_json::json;
 use types::TenantId;
 
-use super::restore::Options;
+use super::restore_options::Options;
 use crate::connection::operator::{Operator, with_schema};
 use crate::connection::request::Answer;
 use crate::display::output::{counted, print};

@@ -134,14 +134,23 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::PartitionUnavailable => "unavailable, so its accounts' requests are rejected".into(),
         Code::RedisDown => "cannot use Redis; do not restart this instance".into(),
         Code::EntriesDropped => format!("Redis lost {} of its log entries, which may have been acknowledged{}", grouped(numbers.count?), clause("; see ", numbers.file.as_ref())),
-        Code::NoMajority => "writes are acknowledged by fewer than a majority of its copies".into(),
-        Code::NoReplica => "lost its last replica, so a failover can lose writes".into(),
-        Code::NoWitnesses => "no Sentinel or Cluster can confirm its primary, so a network split can lose writes".into(),
-        Code::ReplicasBelowMajority => "redis.replicas is below a majority, so a network split can lose writes".into(),
+        Code::NoMajority | Code::NoReplica | Code::NoWitnesses | Code::ReplicasBelowMajority => problem_of_copies(finding.known_code())?.into(),
         Code::SecondCopy => format!("has a second copy in partition {}, which is not served", subject.partition?),
         Code::OrphanLog => format!("Redis has {} whose accounts are not served (tags: {})", count("orphaned log")?, tags(numbers)),
         Code::ClockSkew => clock(numbers.ahead_seconds?),
         Code::Unknown => return None,
+    })
+}
+
+#[rustfmt::skip]
+#[expect(clippy::wildcard_enum_match_arm, reason = "`problem` lists every code")]
+const fn problem_of_copies(code: Code) -> Option<&'static str> {
+    Some(match code {
+        Code::NoMajority => "writes are acknowledged by fewer than a majority of its copies",
+        Code::NoReplica => "lost its last replica, so a failover can lose writes",
+        Code::NoWitnesses => "no Sentinel or Cluster can confirm its primary, so a network split can lose writes",
+        Code::ReplicasBelowMajority => "redis.replicas is below a majority, so a network split can lose writes",
+        _ => return None,
     })
 }
 

@@ -6,9 +6,11 @@ use harness::release::{Kind, Names, Program, extract_names_without_redis, missin
 use super::fixtures;
 
 /// Names that were removed as corrections. `docs/upgrade-notes.md` tells users what to do about each.
-const CORRECTED: [(Kind, &str); 1] = [
+const CORRECTED: [(Kind, &str); 2] = [
     // It sent the clients of every other AWS service to Holdfast too.
     (Kind::Fields, "holdfast env gives .variables.AWS_ENDPOINT_URL"),
+    // Every restore pauses webhooks and schedules.
+    (Kind::Commands, "holdfast restore --paused"),
 ];
 
 /// Parts of the fields that only an instance over Redis gives. The test in `redis.rs` checks those too.

@@ -33,6 +33,12 @@ fn position(file: &Path, text: &str) -> Result<Option<usize>> {
         .position(|found| found == text.as_bytes()))
 }
 
+/// Runs a restore whose result must be incomplete, and returns its document.
+fn restore_in_part(operator: &Operator, line: &str) -> Result<Value> {
+    let (printed, _) = operator.exits(3, &format!("{line} --json"))?;
+    Ok(serde_json::from_str(&printed)?)
+}
+
 /// Returns the dropped messages of a restore as `QUEUE COUNT`.
 fn dropped(restored: &Value) -> Vec<String> {
     let queues = restored["dropped"].as_array().into_iter().flatten();
@@ -66,7 +72,7 @@ fn check_damage(harm: impl FnOnce(&Path) -> Result<()>, lost: usize) -> Result<(
     ensure!(said.contains(&format!("failed: {lost} message")), "{said}");
     ensure!(!operator.home.path().join("new").exists());
     let mut restored = Server::start_prepared(Launch::dev(), |new| {
-        let document = operator.run("restore backups --data-dir new --drop-damaged")?;
+        let document = restore_in_part(&operator, "restore backups --data-dir new --drop-damaged")?;
         ensure!(dropped(&document) == [format!("failed {lost}")], "{document}");
         operator.exits(0, "verify new --deep")?;
         Ok(fs::rename(operator.home.path().join("new"), new)?)
@@ -131,7 +137,7 @@ fn damage_in_one_account_of_encrypted_partitions_spares_the_other_and_ends_its_j
 
     let restore = format!("restore backups --redis {}", target.url());
     operator.exits(8, &restore)?;
-    let document = operator.run(&format!("{restore} --drop-damaged"))?;
+    let document = restore_in_part(&operator, &format!("{restore} --drop-damaged"))?;
     let lost = json!([{ "account": BANK, "queue": "q", "messages": 1, "outputs": 0 }]);
     ensure!(
         document["dropped"] == lost && document["messages"] == 2,
@@ -142,7 +148,10 @@ fn damage_in_one_account_of_encrypted_partitions_spares_the_other_and_ends_its_j
     let at = format!("--endpoint {}", other.control_url());
     ensure!(operator.run(&format!("restore backups --account shop {at}"))?["messages"] == 1);
     operator.exits(8, &format!("restore backups --account bank {at}"))?;
-    let document = operator.run(&format!("restore backups --account bank --drop-damaged {at}"))?;
+    let document = restore_in_part(
+        &operator,
+        &format!("restore backups --account bank --drop-damaged {at}"),
+    )?;
     ensure!(
         document["dropped"] == lost && document["messages"] == 1,
         "{document}"
@@ -152,7 +161,7 @@ fn damage_in_one_account_of_encrypted_partitions_spares_the_other_and_ends_its_j
 
     // Without the state of a partition, the others are left. Without the first, nothing is.
     fs::remove_file(directory(&operator).join(format!("{id}.1.state")))?;
-    let document = operator.run("restore backups --data-dir new --drop-damaged")?;
+    let document = restore_in_part(&operator, "restore backups --data-dir new --drop-damaged")?;
     ensure!(
         document["missing_partitions"] == json!([1]) && document["queues"] == 1,
         "{document}"

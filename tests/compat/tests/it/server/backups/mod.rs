@@ -10,3 +10,4 @@ pub(crate) mod reports;
 pub(crate) mod restore_surprises;
 pub(crate) mod round_trips;
 pub(crate) mod s3;
+pub(crate) mod withdrawn_access;

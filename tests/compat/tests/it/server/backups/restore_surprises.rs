@@ -1,4 +1,6 @@
-//! What a restore would do unasked: call webhooks, run schedules, bring back revoked keys, or choose an empty backup.
+//! What a restore does not do unasked: call webhooks, run schedules, or choose an empty backup.
+
+use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use harness::{Launch, Redis, Server, eventually, list};
@@ -40,7 +42,38 @@ fn production() -> Result<(Operator, [Endpoint; 2])> {
     Ok((operator, endpoints))
 }
 
-/// Checks that a trial server calls nobody until the commands that `restore` has printed are run.
+/// Returns the names of the paused schedules of the queue `exports`.
+fn paused_schedules(operator: &Operator) -> Result<Vec<String>> {
+    let listed = operator.run("schedule list exports --tenant shop")?;
+    let paused = list(&listed["schedules"])
+        .iter()
+        .filter(|one| one["paused"] == true);
+    Ok(paused
+        .filter_map(|one| Some(one["name"].as_str()?.to_owned()))
+        .collect())
+}
+
+fn check_no_finding(server: &Server) -> Result<()> {
+    eventually(|| {
+        let findings = server.admin().get("/findings")?;
+        ensure!(!findings.to_string().contains("restore_paused"), "{findings}");
+        Ok(())
+    })
+}
+
+/// Checks that a critical finding names the command that `restore` has printed, and runs that command.
+fn resume(server: &Server, restored: &Value) -> Result<Value> {
+    let command = restored["activity"]["resume"][0].as_str().context("no command")?;
+    let finding = server.admin().wait_for_finding("restore_paused")?;
+    assert_eq!(finding["level"], "critical");
+    assert_eq!(finding["remedy"], command);
+
+    let resumed = Operator::of(server)?.run(command.trim_start_matches("holdfast "))?;
+    check_no_finding(server)?;
+    Ok(resumed)
+}
+
+/// Checks that a trial server calls nobody until the command that `restore` has printed is run.
 fn check_paused(trial: &Server, restored: &Value, [confirmed, pending]: &[Endpoint; 2]) -> Result<()> {
     let operator = Operator::of(trial)?;
     let witness = Endpoint::new()?;
@@ -49,83 +82,171 @@ fn check_paused(trial: &Server, restored: &Value, [confirmed, pending]: &[Endpoi
     operator.run("topic publish events --body new --tenant shop")?;
     witness.next()?.answer("200 OK")?;
     ensure!(confirmed.try_next()?.is_none() && pending.try_next()?.is_none());
-    let paused = || -> Result<usize> {
-        let listed = operator.run("schedule list exports --tenant shop")?;
-        Ok(list(&listed["schedules"])
-            .iter()
-            .filter(|one| one["paused"] == true)
-            .count())
-    };
-    ensure!(paused()? == 2);
-    for command in list(&restored["activity"]["resume"]) {
-        operator.run(
-            command
-                .as_str()
-                .and_then(|line| line.strip_prefix("holdfast "))
-                .context("no command")?,
-        )?;
-    }
+    assert_eq!(paused_schedules(&operator)?, ["off", "often"]);
+
+    let tags = trial.admin().post(
+        "/tenants/shop/sqs/ListQueueTags",
+        json!({ "QueueUrl": "exports" }),
+    )?;
+    ensure!(!tags.to_string().contains("restore"), "{tags}");
+
+    let resumed = resume(trial, restored)?;
+    let counts = ["webhooks", "confirmations", "schedules"].map(|field| resumed[field].clone());
+    assert_eq!(json!(counts), json!([2, 1, 1]));
     confirmed.next()?;
-    ensure!(paused()? == 1);
-    operator.run(&format!("sub create events {} --tenant shop", pending.url))?;
-    ensure!(pending.next()?.json()?["Type"] == "SubscriptionConfirmation");
+    assert_eq!(pending.next()?.json()?["Type"], "SubscriptionConfirmation");
+    assert_eq!(paused_schedules(&operator)?, ["off"]);
     Ok(())
 }
 
+/// Restores the newest backup into a new server, and returns the server and the command's document.
+fn restore(operator: &Operator, launch: Launch) -> Result<(Server, Value)> {
+    let mut restored = Value::Null;
+    let mut server = Server::start_prepared(launch, |new| {
+        restored = operator.run(&format!("restore backups --data-dir {}", new.display()))?;
+        operator
+            .run(&format!("verify --deep {}", new.display()))
+            .map(drop)
+    })?;
+    server.wait_until_ready()?;
+    Ok((server, restored))
+}
+
 #[test]
-fn a_restore_says_what_will_run_and_a_paused_one_calls_nobody() -> Result<()> {
+fn a_restored_server_calls_nobody_until_it_is_resumed() -> Result<()> {
     let (operator, endpoints) = production()?;
     for line in [
         "restore backups --data-dir live --dry-run",
         "restore backups --data-dir live",
     ] {
-        let (_, said) = operator.exits(0, line)?;
+        let (printed, _) = operator.exits(0, line)?;
         ensure!(
-            said.contains("2 webhooks with 1 message to deliver, and 1 schedule will run"),
-            "{said}"
+            printed.contains("2 webhooks with 1 message to deliver, and 1 schedule"),
+            "{printed}"
         );
+        ensure!(printed.contains("holdfast restore --resume\n"), "{printed}");
     }
-    let mut restored = Value::Null;
-    let mut trial = Server::start_prepared(launch(), |new| {
-        restored = operator.run(&format!("restore backups --paused --data-dir {}", new.display()))?;
-        operator
-            .run(&format!("verify --deep {}", new.display()))
-            .map(drop)
-    })?;
-    trial.wait_until_ready()?;
+
+    let (mut trial, restored) = restore(&operator, launch())?;
     trial.kill()?;
     trial.restart()?;
     check_paused(&trial, &restored, &endpoints)
 }
 
 #[test]
-fn a_paused_restore_into_partitions_calls_nobody() -> Result<()> {
+fn restored_partitions_call_nobody_until_they_are_resumed() -> Result<()> {
     let (operator, endpoints) = production()?;
     let redis = Redis::start(&[])?;
-    let restored = operator.run(&format!(
-        "restore backups --paused --partitions 2 --redis {}",
-        redis.url()
-    ))?;
+    let restored = operator.run(&format!("restore backups --partitions 2 --redis {}", redis.url()))?;
     let trial = Server::start(launch().variable("HOLDFAST_REDIS_URL", &redis.url()))?;
     check_paused(&trial, &restored, &endpoints)
 }
 
 #[test]
-fn a_paused_restore_of_one_account_calls_nobody() -> Result<()> {
+fn a_restored_account_calls_nobody_until_it_is_resumed() -> Result<()> {
     let (mut operator, endpoints) = production()?;
     let trial = Server::start(launch())?;
     operator.shell.endpoint = trial.sqs_url();
-    let (_, said) = operator.exits(0, "restore backups --account shop --dry-run")?;
-    ensure!(said.contains("1 schedule will run"), "{said}");
+    let (printed, _) = operator.exits(0, "restore backups --account shop --dry-run")?;
+    ensure!(printed.contains("would pause 2 webhooks"), "{printed}");
+
     check_paused(
         &trial,
-        &operator.run("restore backups --paused --account shop")?,
+        &operator.run("restore backups --account shop")?,
         &endpoints,
     )
 }
 
 #[test]
-fn a_restore_warns_of_credentials_and_does_not_choose_the_backup_of_a_lost_disk() -> Result<()> {
+fn a_schedule_that_an_operator_pauses_after_the_restore_stays_paused() -> Result<()> {
+    let (operator, _endpoints) = production()?;
+    let (trial, restored) = restore(&operator, launch())?;
+    let operator = Operator::of(&trial)?;
+
+    operator.run("schedule pause exports/often --tenant shop")?;
+    resume(&trial, &restored)?;
+
+    assert_eq!(paused_schedules(&operator)?, ["off", "often"]);
+    Ok(())
+}
+
+#[test]
+fn a_restored_server_starts_no_schedule_of_its_configuration_file() -> Result<()> {
+    let (operator, _endpoints) = production()?;
+    let path = operator.home.path().join("holdfast.toml");
+    let declare = |names: &[&str]| {
+        let table = |name: &&str| {
+            format!(
+                "[[schedule]]\naccount = '111122223333'\nqueue = 'exports'\nname = '{name}'\nevery = '1h'\npaused = false\n"
+            )
+        };
+        fs::write(&path, names.iter().map(table).collect::<String>())
+    };
+
+    declare(&["new", "off", "often"])?;
+    let configured = launch().variable("HOLDFAST_CONFIG", &path.to_string_lossy());
+    let (mut trial, restored) = restore(&operator, configured)?;
+    eventually(|| {
+        let paused = paused_schedules(&Operator::of(&trial)?)?;
+        ensure!(paused == ["new", "off", "often"], "{paused:?}");
+        Ok(())
+    })?;
+    trial.kill()?;
+    trial.restart()?;
+    assert_eq!(paused_schedules(&Operator::of(&trial)?)?, ["new", "off", "often"]);
+
+    resume(&trial, &restored)?;
+    trial.stop()?;
+    declare(&["later", "new", "off", "often"])?;
+    trial.restart()?;
+
+    let operator = Operator::of(&trial)?;
+    eventually(|| operator.run("schedule show exports/later --tenant shop"))?;
+    assert_eq!(paused_schedules(&operator)?, [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn restored_queues_call_nobody_until_they_are_resumed() -> Result<()> {
+    // Under `--dev`, the name of a deleted queue is free at once.
+    let server = Server::start(launch().argument("--dev"))?;
+    let endpoint = Endpoint::new()?;
+    let operator = Operator::of(&server)?;
+    operator.run("tenant create shop --account 111122223333")?;
+    operator.run("queue create exports --tenant shop")?;
+    operator.run("schedule set exports/hourly --every 1h --tenant shop")?;
+    subscribe(&server, &endpoint)?;
+
+    let queues = server.admin().get("/queues")?;
+    let mut names = list(&queues["queues"])
+        .iter()
+        .filter_map(|queue| queue["name"].as_str());
+    let hook = names
+        .find(|name| name.starts_with("sns-hook-"))
+        .context("no webhook")?;
+    operator.run(&format!("queue pause {hook} --tenant shop"))?;
+    operator.run("topic publish events --body old --tenant shop")?;
+    operator.back_up()?;
+
+    // The webhook's queue is emptied, and the other queue is created again without its schedule.
+    operator.run(&format!("queue resume {hook} --tenant shop"))?;
+    endpoint.next()?.answer("200 OK")?;
+    operator.run("queue delete exports --tenant shop --yes")?;
+    operator.run("queue create exports --tenant shop")?;
+
+    let line = format!("restore backups --account shop --queue exports --queue {hook}");
+    let restored = eventually(|| operator.run(&line))?;
+    assert_eq!(paused_schedules(&operator)?, ["hourly"]);
+    ensure!(endpoint.try_next()?.is_none());
+
+    let resumed = resume(&server, &restored)?;
+    assert_eq!(resumed["webhooks"], 1);
+    assert_eq!(resumed["schedules"], 1);
+    endpoint.next().map(drop)
+}
+
+#[test]
+fn a_restore_does_not_choose_the_backup_of_a_lost_disk() -> Result<()> {
     let mut first = Server::managed()?;
     let second = Server::managed()?;
     let mut operator = Operator::of(&first)?;
@@ -139,10 +260,7 @@ fn a_restore_warns_of_credentials_and_does_not_choose_the_backup_of_a_lost_disk(
     operator.shell.endpoint = first.sqs_url();
     let good = operator.back_up()?;
     let (_, said) = operator.exits(0, "restore backups --data-dir one")?;
-    ensure!(
-        said.contains("1 access key and 1 operator") && !said.contains("history"),
-        "{said}"
-    );
+    ensure!(!said.contains("history"), "{said}");
 
     // The schedule goes on after the loss, and applications create their queues again.
     operator.shell.endpoint = second.sqs_url();

@@ -190,7 +190,7 @@ fn the_service_starts_after_root_has_verified_and_repaired() -> Result<()> {
         run("verify --deep", &directory, 8)?;
         check_owners(&directory)?;
 
-        let output = run("repair --yes", &directory, 0)?;
+        let output = run("repair --yes", &directory, 3)?;
         ensure!(output.contains("damaged-"), "no originals were kept: {output}");
         check_owners(&directory)?;
 

@@ -389,7 +389,7 @@ fn a_repair_is_shown_after_the_next_start() -> Result<()> {
             break;
         }
     }
-    Shell::operator(&server).done(&["repair", &server.data_dir().to_string_lossy(), "--yes"])?;
+    Shell::operator(&server).exits(&["repair", &server.data_dir().to_string_lossy(), "--yes"], 3)?;
     server.restart()?;
     check_shown(&server, "log_repaired", 1).map(drop)
 }

@@ -314,6 +314,42 @@ fn a_role_that_cannot_be_stored_refuses_an_import_of_any_size_before_it_begins()
 }
 
 #[test]
+fn a_role_that_a_later_backup_shows_as_deleted_or_narrowed_stays_so() -> Result<()> {
+    let issuer = TestIssuer::start()?;
+    let deployment = deployment(&issuer)?;
+    let server = deployment.server();
+    let folder = Scratch::new("backups")?;
+    let backups = folder.path().display();
+    let back_up = format!("backup create --unencrypted --to {backups} --json");
+    create_role(server, "deleted", json!({}))?;
+    let narrowed = create_role(server, "narrowed", json!({}))?;
+    let created = run(server, &back_up)?;
+    let created: Value = serde_json::from_str(created.lines().next().context("no document")?)?;
+    let earlier = created["backup"]["id"].as_str().context("no id")?;
+
+    run(server, "role delete deleted --tenant shop --yes")?;
+    let role =
+        json!({ "account": ACCOUNT, "name": "narrowed", "issuer": ISSUER, "subjects": ["somebody-else"] });
+    let definitions = json!({ "schema": "holdfast.definitions/v1", "roles": [role] });
+    server.admin().post("/definitions?confirm=true", definitions)?;
+    run(server, &back_up)?;
+
+    let mut restored = Server::start_prepared(deployment.settings.launch(), |new| {
+        let line = format!(
+            "restore {backups} --backup {earlier} --data-dir {}",
+            new.display()
+        );
+        run(server, &line).map(drop)
+    })?;
+    restored.wait_until_ready()?;
+
+    assert_eq!(role_names(&restored)?, ["narrowed", ROLE]);
+    eventually(|| assume_role(&restored, ROLE_ARN, &issuer.token(SUBJECT)))?;
+    ensure!(assume_role(&restored, &narrowed, &issuer.token(SUBJECT)).is_err());
+    Ok(())
+}
+
+#[test]
 fn a_restore_brings_roles_back_and_says_so() -> Result<()> {
     let issuer = TestIssuer::start()?;
     let deployment = deployment(&issuer)?;
@@ -345,7 +381,7 @@ fn a_restore_brings_roles_back_and_says_so() -> Result<()> {
         prints(
             server,
             &format!("{restore} --data-dir {}", new.display()),
-            &["the backup has 4 roles"],
+            &["check keys, roles and operators"],
         )
     })?;
     whole.wait_until_ready()?;
@@ -360,7 +396,7 @@ fn a_restore_brings_roles_back_and_says_so() -> Result<()> {
         server,
         &with_keys,
         &[
-            "after the backup: recreated worker",
+            "after the newest backup: recreated worker",
             "were deleted: deleted replaced",
         ],
     )?;

@@ -195,6 +195,7 @@ fn a_schedule_misses_no_tick_through_a_kill_and_a_restore() -> Result<()> {
     server.kill()?;
     server.restart()?;
     let copy = restored(backups.path(), None)?;
+    copy.admin().post("/restore/resume", json!({}))?;
     wait_for_ticks(|path| get(&server, path))?;
     wait_for_ticks(|path| get(&copy, path))?;
     let metrics = copy.get("/metrics")?.text();

@@ -140,13 +140,17 @@ fn check_deleted_queue_returns(account: &Account, node: &Server) -> Result<()> {
     account.rest(node, "PUT /schedules/orders/monthly", schedule)?;
     back_up(&node.control_url(), &to)?;
     account.call(node, "DeleteQueue", json!({ "QueueUrl": QUEUE }))?;
-    let restore = ["restore", &to, "--account", "shop", "--queue", QUEUE, "--paused"];
+    let restore = ["restore", &to, "--account", "shop", "--queue", QUEUE];
     let restored = Shell::operator(node).json(&restore)?;
     let counts = ["created", "messages", "other_messages", "schedules"].map(|field| restored[field].clone());
     assert_eq!(json!(counts), json!([[QUEUE], 2, 1, ["orders/monthly"]]));
     assert_eq!(jobs(account, node)?, before);
     let schedule = account.rest(node, "GET /schedules/orders/monthly", Value::Null)?;
     ensure!(schedule["paused"] == true, "{schedule}");
+    assert_eq!(
+        Shell::operator(node).json("restore --resume --account shop")?["schedules"],
+        1
+    );
     check_goes_on(account, node)
 }
 
@@ -229,7 +233,7 @@ fn a_restore_of_a_deleted_group_names_its_subscription_with_the_filter() -> Resu
     let shell = Shell::operator(&node).variable("SHELL", "/bin/sh");
     shell.done("group delete orders eu --yes --tenant shop")?;
 
-    let output = shell.done(&restore)?;
+    let output = shell.exits(&restore, 3)?;
     ensure!(
         output.contains("orders--eu is no longer subscribed to topic orders"),
         "{output}"
@@ -262,7 +266,7 @@ fn a_restore_into_a_queue_that_was_created_again_records_the_filter_of_its_group
     shell.done("topic delete orders --yes --tenant shop")?;
     shell.done("queue create orders--eu --tenant shop")?;
 
-    let restored = shell.json(&restore)?;
+    let restored: Value = serde_json::from_str(&shell.exits(&format!("{restore} --json"), 3)?)?;
 
     let missing = &restored["missing_subscriptions"][0];
     assert_eq!(

@@ -38,6 +38,7 @@ fn check_furnished(account: &Account, instance: &Server) -> Result<()> {
     let topics = account.rest(instance, "GET /api/topics", Value::Null)?;
     ensure!(topics.to_string().contains("events"), "{topics}");
     account.call(instance, "PurgeQueue", json!({ "QueueUrl": "exports" }))?;
+    Shell::operator(instance).done(&["restore", "--resume", "--account", &account.number])?;
     let claimed = account.rest(instance, "POST /claims/exports", json!({ "wait_seconds": 20 }))?;
     ensure!(
         claimed["jobs"][0]["payload"] == 2,
@@ -95,7 +96,12 @@ fn the_account_of_a_lost_shard_is_restored_while_the_others_go_on() -> Result<()
     })?;
 
     check_partial_backup(&instances[0], &to, whole)?;
-    check_drained(&other, &start_node(backups.path(), false)?, &["after the backup"])?;
+    let mut partial = Server::start_prepared(Launch::managed(), |new| {
+        let restore = ["restore", &to, "--data-dir", &new.display().to_string()];
+        fail(&restore, 3, "leaves out partition 1")
+    })?;
+    partial.wait_until_ready()?;
+    check_drained(&other, &partial, &["after the backup"])?;
     Shell::operator(&instances[0]).done("redis accept-loss --partition 1 --yes")?;
     instances.add(2)?;
     instances.settle()?;
@@ -154,12 +160,12 @@ fn check_partial_backup(instance: &Server, to: &str, whole: &str) -> Result<()> 
     )?;
     ensure!(said.contains("leaves out partition 1"), "{said}");
 
-    for verb in [
-        &["backup", "list", to][..],
-        &["verify", "--deep", to],
-        &["restore", to, "--data-dir", &new, "--dry-run"],
+    for (verb, code) in [
+        (&["backup", "list", to][..], 0),
+        (&["verify", "--deep", to], 3),
+        (&["restore", to, "--data-dir", &new, "--dry-run"], 0),
     ] {
-        let said = shell.done(verb)?;
+        let said = shell.exits(verb, code)?;
         ensure!(said.contains("leaves out partition 1"), "{verb:?}: {said}");
     }
     shell.fails(

@@ -158,6 +158,7 @@ fn a_restored_webhook_whose_key_is_gone_is_reported_and_keeps_its_messages() -> 
     let warning = format!("1 webhook cannot be called, because the server lacks the seal key {old}");
     let said = shell.done(&["restore", &to, "--account", "shop"])?;
     ensure!(said.contains(&warning), "{said}");
+    shell.done("restore --resume --account shop")?;
     let finding = node.admin().wait_for_finding("webhook_locked")?;
     ensure!(finding["seal_keys"] == json!([old]), "{finding}");
     prints(node, "doctor", &format!("without the seal key {old}"))?;

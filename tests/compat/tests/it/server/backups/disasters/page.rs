@@ -293,6 +293,11 @@ fn the_page_leads_a_cluster_through_every_disaster() -> Result<()> {
     let mut site = Site::start(3)?;
     let (key, workload) = site.furnish()?;
     send(&mut site.sqs(&key), "orders", 0..10)?;
+    // The page assumes a directory that has backups.
+    site.shell(
+        0,
+        "holdfast backup create http://127.0.0.1:4101 --to /backups/prod --unencrypted",
+    )?;
     let session = site.open_session()?;
 
     site.nodes[2].kill()?;
@@ -351,7 +356,7 @@ fn the_page_leads_a_cluster_through_every_disaster() -> Result<()> {
 
 #[test]
 fn the_page_brings_back_a_single_server_and_an_account() -> Result<()> {
-    let back_up = "holdfast backup create http://127.0.0.1:4101 --to /backups/prod --json";
+    let back_up = "holdfast backup create http://127.0.0.1:4101 --to /backups/prod --unencrypted --json";
     let mut site = Site::start(1)?;
     let (key, workload) = site.furnish()?;
     send(&mut site.sqs(&key), "orders", 0..30)?;
@@ -373,8 +378,8 @@ fn the_page_brings_back_a_single_server_and_an_account() -> Result<()> {
     );
     ensure!(refusal.contains(&format!("--backup {id}")), "{refusal}");
     site.names.push((
-        "holdfast restore".to_owned(),
-        format!("holdfast restore --backup {id}"),
+        "holdfast restore backups".to_owned(),
+        format!("holdfast restore backups --backup {id}"),
     ));
     site.type_in(&steps)?;
     site.names.pop();

@@ -115,6 +115,18 @@ impl Site {
         Ok(serde_json::from_str(&ending.printed)?)
     }
 
+    /// Runs a restore or a repair, and returns its document. The exit code must be 3 exactly if `has_dropped` is true of the
+    /// document's field `dropped`.
+    fn recover(&self, line: &str, has_dropped: fn(&Value) -> bool) -> Result<Value> {
+        let ending = self.run(&format!("{line} --json"))?;
+        let document: Value =
+            serde_json::from_str(&ending.printed).with_context(|| format!("{line}: {ending:?}"))?;
+
+        let code = if has_dropped(&document["dropped"]) { 3 } else { 0 };
+        ensure!(ending.code == code, "{line}: {ending:?}");
+        Ok(document)
+    }
+
     /// Takes a backup, and returns its id.
     pub(super) fn back_up(&self) -> Result<String> {
         self.create("")
@@ -217,7 +229,9 @@ impl Site {
                 Some(redis) => format!("--redis {}", redis.url()),
                 None => format!("--data-dir {}", new.display()),
             };
-            restored = self.json(&format!("restore backups {target} {options}"))?;
+            restored = self.recover(&format!("restore backups {target} {options}"), |dropped| {
+                dropped[0].is_object()
+            })?;
             if self.backend == Backend::Cluster {
                 cluster_verb("init", new, &self.address)?;
             }
@@ -261,7 +275,9 @@ impl Site {
         match self.backend {
             Backend::Node => {
                 damage_text(&directory, self.last_body().as_bytes())?;
-                let repaired = self.json(&format!("repair {} --yes", directory.display()))?;
+                let repaired = self.recover(&format!("repair {} --yes", directory.display()), |dropped| {
+                    dropped["entries"].is_object() || dropped["contents"][0].is_object()
+                })?;
                 ensure!(repaired["is_done"] == true, "{repaired}");
             }
             Backend::Cluster => cluster_verb("recover --yes", &directory, &self.address)?,
