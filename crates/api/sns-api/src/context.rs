@@ -69,6 +69,12 @@ impl Context<'_> {
         self.api.broker()
     }
 
+    /// Returns whether the caller may give a topic a KMS key. An operator always may, so that definitions can be
+    /// imported whole.
+    pub(crate) fn may_request_encryption(&self) -> bool {
+        self.is_operator() || self.api.options().is_encrypted(self.broker())
+    }
+
     /// Returns the caller's account.
     pub(crate) fn account(&self) -> Result<TenantId, SnsError> {
         match &self.caller {

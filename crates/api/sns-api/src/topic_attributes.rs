@@ -148,6 +148,15 @@ pub(crate) fn check_effect(
     }
 }
 
+/// Rejects a new KMS key on a server that does not encrypt, because the topic would then claim encryption.
+pub(crate) fn reject_new_encryption(name: &str, value: &str, stored: Option<&Topic>) -> Result<(), SnsError> {
+    let old = stored.and_then(|topic| topic.attributes.get(name));
+    if name != "KmsMasterKeyId" || value.is_empty() || old.is_some_and(|old| **old == *value) {
+        return Ok(());
+    }
+    Err(invalid(format!("{name}: {}", api_core::NOT_ENCRYPTED)))
+}
+
 /// Returns whether a client's attribute should be ignored instead of rejected: [`parse`] rejects the attribute, but the
 /// server emulates a program that tolerates it.
 pub(crate) fn is_ignored(leniencies: &Leniencies, topic: &str, name: &str, value: &str) -> bool {

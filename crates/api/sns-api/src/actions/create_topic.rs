@@ -132,6 +132,9 @@ async fn create(
     }
     for (name, value) in attributes {
         topic_attributes::check_effect(&key.name, name, value, None, context.api.options().is_dev)?;
+        if !context.may_request_encryption() {
+            topic_attributes::reject_new_encryption(name, value, None)?;
+        }
     }
 
     let publisher = context.api.publisher();

@@ -34,7 +34,9 @@ impl Action for SetTopicAttributes {
             "`ArchivePolicy` keeps the topic's messages for a [replay](../guides/replay.md). Its `MessageRetentionPeriod` is \
              from 1 to 365 days. **`{}` deletes the archived messages**, and is rejected while a replay \
              is running.",
-            "Stored and shown without any effect: `DisplayName` (up to 100 characters), `KmsMasterKeyId`, `TracingConfig` \
+            "`KmsMasterKeyId` selects no key: the server [encrypts](../operations/encryption.md) all topics or none. A server that \
+             does not encrypt rejects a new value.",
+            "Stored and shown without any effect: `DisplayName` (up to 100 characters), `TracingConfig` \
              (`PassThrough` or `Active`), and `SuccessFeedbackRoleArn`, `FailureFeedbackRoleArn` and \
              `SuccessFeedbackSampleRate` (0 to 100) with the prefix `Application`, `Firehose`, \
              `HTTP`, `Lambda` or `SQS`.",
@@ -73,6 +75,9 @@ impl Action for SetTopicAttributes {
             let text = value.as_deref().unwrap_or_default();
             let is_dev = context.api.options().is_dev;
             topic_attributes::check_effect(&key.name, name, text, Some(topic), is_dev)?;
+            if !context.may_request_encryption() {
+                topic_attributes::reject_new_encryption(name, text, Some(topic))?;
+            }
 
             let feature_level = context.broker().feature_level();
             topic_attributes::change_step(topic, name, value.as_deref(), feature_level).map(Some)

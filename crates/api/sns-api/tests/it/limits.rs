@@ -288,3 +288,24 @@ async fn an_operator_cannot_set_what_would_have_no_effect() {
     let error = checked.await.unwrap_err();
     assert!(error.contains("got lambda"), "{error}");
 }
+
+#[tokio::test]
+async fn a_server_that_does_not_encrypt_accepts_only_the_kms_key_that_a_topic_already_has() {
+    let set = |key: &str| json!({"TopicArn": format!("{TOPICS}t"), "AttributeName": "KmsMasterKeyId", "AttributeValue": key});
+    let create = |name: &str| json!({"Name": name, "Attributes": {"KmsMasterKeyId": "stored"}});
+    let mut world = World::new().await;
+    world.ok("SetTopicAttributes", set("stored")).await;
+    world.stop_encrypting();
+
+    for (action, input) in [
+        ("SetTopicAttributes", set("other")),
+        ("CreateTopic", create("new")),
+    ] {
+        let error = world.call(OWNER, action, &input).await.unwrap_err();
+        assert!(error.contains("does not encrypt"), "{error}");
+    }
+
+    world.ok("CreateTopic", create("t")).await;
+    world.ok("SetTopicAttributes", set("stored")).await;
+    world.ok("SetTopicAttributes", set("")).await;
+}

@@ -89,6 +89,15 @@ impl World {
         self.api = api_with(&self.broker, Mode::Dev, options, &Meters::default());
     }
 
+    /// Replaces the API with that of a server that does not encrypt.
+    pub(crate) fn stop_encrypting(&mut self) {
+        let options = ApiOptions {
+            assumes_encryption: false,
+            ..api_options(None)
+        };
+        self.api = api_with(&self.broker, Mode::Dev, options, &Meters::default());
+    }
+
     pub(crate) async fn ok(&self, action: &str, input: Value) -> Value {
         self.call(OWNER, action, &input).await.unwrap()
     }
