@@ -84,6 +84,17 @@ pub(super) fn dump_redis(redis: &Redis, folder: &Path) -> Result<()> {
     Ok(fs::write(folder.join(REDIS_FILE), dump)?)
 }
 
+/// Removes the killed instance's registration from the dump in `folder`, as the next instance does after a minute. Until
+/// then, the feature level stays at that of the killed instance.
+pub(super) fn forget_instances(folder: &Path) -> Result<()> {
+    let path = folder.join(REDIS_FILE);
+    let dump = fs::read_to_string(&path)?;
+    let kept = dump
+        .split_inclusive('\n')
+        .filter(|line| !line.contains(r#"}:instances" "#));
+    Ok(fs::write(&path, kept.collect::<String>())?)
+}
+
 /// Starts a Redis and loads the dump in `folder`.
 pub(super) fn load_redis(folder: &Path) -> Result<Redis> {
     let redis = Redis::start(&[])?;

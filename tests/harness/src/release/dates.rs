@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde_json::Value;
 
 use super::call::{Call, Step};
-use super::features::{rounds, sagas};
+use super::features::{job_options, rounds, sagas};
 use super::transcript::remove;
 
 /// Upper bound on the duration of a test, during which a wait must not end unexpectedly.
@@ -33,7 +33,13 @@ struct DatedQueue {
     ends_alike: bool,
 }
 
-const DATED_QUEUES: [DatedQueue; 3] = [
+const DATED_QUEUES: [DatedQueue; 4] = [
+    // A delayed job stays delayed, but no longer shows its wait once the date has passed.
+    DatedQueue {
+        name: "reports",
+        wait_seconds: job_options::DELAY_SECONDS,
+        ends_alike: true,
+    },
     DatedQueue {
         name: "retries",
         wait_seconds: sagas::RETRY_SECONDS,

@@ -119,24 +119,11 @@ impl Configuration {
     /// Returns the configuration without `store.encryption`, and with [`SEAL_KEY`] if it had no seal key.
     pub(super) fn with_seal_key(&self) -> Self {
         if self.0.contains("seal_key") {
-            self.without(&["encryption"])
+            let lines = self.0.split_inclusive('\n');
+            Self(lines.filter(|line| !line.starts_with("encryption")).collect())
         } else {
             Self(format!("{}[auth]\nseal_key = {SEAL_KEY:?}\n", self.0))
         }
-    }
-
-    /// Returns the configuration without `store.encryption` and without a seal key.
-    pub(super) fn without_seal_key(&self) -> Self {
-        self.without(&["encryption", "seal_key"])
-    }
-
-    fn without(&self, settings: &[&str]) -> Self {
-        let lines = self.0.split_inclusive('\n');
-        Self(
-            lines
-                .filter(|line| !settings.iter().any(|name| line.starts_with(name)))
-                .collect(),
-        )
     }
 }
 

@@ -1,18 +1,19 @@
 //! The kinds of stored data in a fixture, and the steps that open each kind.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::archive::{load_bucket, load_redis, unpack};
-use super::call::Call;
+use super::archive::{forget_instances, load_bucket, load_redis, unpack};
+use super::call::{Call, Step};
 use super::names::{Names, abilities};
 use super::program::Program;
 use super::settings::Configuration;
 use super::site::{LIMIT, Site};
-use super::survey::list;
+use super::survey::{list, text};
 use super::transcript::{Transcript, remove, replay};
 use super::version::Version;
 use crate::{Scratch, wait_for};
@@ -112,19 +113,36 @@ impl Store {
         Ok(())
     }
 
+    /// Resumes the webhooks and schedules of a restored server. A release that has no such call does not pause them.
+    pub(super) fn resume(self, site: &Site) -> Result<()> {
+        if matches!(
+            self,
+            Self::Backup | Self::HistoriesBackup | Self::S3Backup | Self::PartitionsBackup
+        ) {
+            let resumed = site.ask(Call::control("POST /api/v1/restore/resume", json!({})))?;
+            ensure!(
+                resumed.is_success() || resumed.status == 404,
+                "cannot resume: {}",
+                resumed.answer
+            );
+        }
+        Ok(())
+    }
+
     /// Starts the servers that use the unpacked store.
     pub(super) fn start(self, site: &mut Site) -> Result<()> {
         match self {
             Self::Cluster => site.serve_cluster(),
             Self::Redis | Self::Partitions => site.serve_redis(load_redis(site.home())?),
             Self::Outbox => site.serve("data").and_then(|()| empty_outbox(site)),
-            Self::Backup | Self::HistoriesBackup | Self::S3Backup | Self::PartitionsBackup => {
-                site.serve("data").and_then(|()| resume_restore(site))
-            }
             Self::Killed
             | Self::Stopped
             | Self::Unsealed
             | Self::Upgraded
+            | Self::Backup
+            | Self::HistoriesBackup
+            | Self::S3Backup
+            | Self::PartitionsBackup
             | Self::Definitions
             | Self::Messages
             | Self::Contexts => site.serve("data"),
@@ -147,10 +165,16 @@ impl SealKey {
     /// Starts the servers of an unpacked store, and adapts the transcript to their settings.
     fn start(self, site: &mut Site, store: Store, transcript: &mut Transcript) -> Result<()> {
         let recorded = Configuration::read(site.home())?;
+        let is_over_redis = matches!(store, Store::Redis | Store::Partitions);
+        if is_over_redis && self != Self::AsRecorded {
+            forget_instances(site.home())?;
+        }
+
         match self {
             Self::AsRecorded => {
-                if !recorded.encrypts() {
-                    // Releases up to 0.4.0 report encryption even if they store plain text.
+                // Releases up to 0.4.0 report encryption even if they store plain text. Over Redis, the killed
+                // instance's registration postpones the default encryption.
+                if !recorded.encrypts() || is_over_redis {
                     transcript.forget(&["SqsManagedSseEnabled"]);
                 }
                 return store.start(site);
@@ -160,13 +184,15 @@ impl SealKey {
                 store.start(site)?;
             }
             Self::GivenLater => {
-                recorded.without_seal_key().write(site.home())?;
+                // The issuers are left out too, because a server rejects an issuer without a seal key.
+                Configuration::empty().write(site.home())?;
                 site.may_lack_seal_key = true;
                 store.start(site).context("cannot start without a seal key")?;
 
                 recorded.with_seal_key().write(site.home())?;
                 site.may_lack_seal_key = false;
                 site.restart()?;
+                wait_for_retention(site)?;
             }
         }
 
@@ -179,14 +205,19 @@ impl SealKey {
     }
 }
 
-/// Resumes the webhooks and schedules of a restored server. A release that has no such call does not pause them.
-fn resume_restore(site: &Site) -> Result<()> {
-    let resumed = site.ask(Call::control("POST /api/v1/restore/resume", json!({})))?;
-    ensure!(
-        resumed.is_success() || resumed.status == 404,
-        "cannot resume: {}",
-        resumed.answer
-    );
+/// Waits until retention runs again in each account's queue `orders`. A server without the seal key pauses retention.
+fn wait_for_retention(site: &Site) -> Result<()> {
+    let listed = site.ask(Call::get(0, "/api/v1/queues"))?.answer;
+    for queue in list(&listed, "queues")
+        .iter()
+        .filter(|queue| queue["name"] == "orders")
+    {
+        let path = format!("/api/v1/queues/{}/orders", text(queue, "account")?);
+        wait_for("retention to run again", LIMIT, || {
+            let detail = site.ask(Call::get(0, &path))?.answer;
+            Ok(detail["first_expires_in_seconds"].is_number().then_some(()))
+        })?;
+    }
     Ok(())
 }
 
@@ -229,27 +260,71 @@ fn correct_node_counts(fixture: &Path, cluster: &mut Transcript) -> Result<()> {
     Ok(())
 }
 
-/// Corrects a known bug in a transcript of 0.4.0: its verbs did not count the live messages that wait behind a replay.
+/// Corrects a known bug in a transcript of 0.4.0: it did not count the live messages that wait behind a replay.
 fn correct_message_counts(program: &Program, fixture: &Path, transcript: &mut Transcript) -> Result<()> {
     let release = Version::read(fixture)?;
     if release.number != "0.4.0" || Version::of(program)?.number == release.number {
         return Ok(());
     }
 
-    let replays = transcript
-        .after_start
-        .iter()
-        .flat_map(|step| list(&step.answer, "replays"));
-    let withheld: u64 = replays.filter_map(|replay| replay["withheld"].as_u64()).sum();
-
+    let withheld = withheld_by_account(&transcript.after_start);
+    let all: u64 = withheld.values().sum();
     for step in &mut transcript.before_start {
         for pointer in ["/messages", "/state/messages", "/backups/0/state/messages"] {
-            if let Some(count) = step.answer.pointer_mut(pointer) {
-                *count = count.as_u64().map(|count| count + withheld).into();
+            add_to_count(&mut step.answer, pointer, all);
+        }
+    }
+
+    let of_account = |account: &Value| withheld.get(account["name"].as_str()?).copied();
+    let steps = transcript.after_start.iter();
+    let placed: Vec<Value> = steps
+        .flat_map(|step| list(&step.answer, "accounts"))
+        .cloned()
+        .collect();
+
+    for step in &mut transcript.after_start {
+        for (field, pointer) in [("tenants", "/usage/messages"), ("accounts", "/messages")] {
+            for account in list_mut(&mut step.answer, field) {
+                let added = of_account(account).unwrap_or_default();
+                add_to_count(account, pointer, added);
             }
+        }
+        for partition in list_mut(&mut step.answer, "partitions") {
+            let accounts = placed
+                .iter()
+                .filter(|account| account["partition"] == partition["partition"]);
+            let added: u64 = accounts.filter_map(of_account).sum();
+            add_to_count(partition, "/messages", added);
         }
     }
     Ok(())
+}
+
+/// Counts the live messages behind the replays of the archives that `steps` read, by the name of the account.
+fn withheld_by_account(steps: &[Step]) -> BTreeMap<String, u64> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    for step in steps {
+        if let Call::Control { path, .. } = &step.call
+            && let Some(rest) = path.strip_prefix("/api/v1/tenants/")
+            && let Some((account, _)) = rest.split_once('/')
+        {
+            let replays = list(&step.answer, "replays").iter();
+            let withheld: u64 = replays.filter_map(|replay| replay["withheld"].as_u64()).sum();
+            *counts.entry(account.to_owned()).or_default() += withheld;
+        }
+    }
+    counts
+}
+
+fn list_mut<'a>(document: &'a mut Value, field: &str) -> &'a mut [Value] {
+    let elements = document.get_mut(field).and_then(Value::as_array_mut);
+    elements.map(Vec::as_mut_slice).unwrap_or_default()
+}
+
+fn add_to_count(answer: &mut Value, pointer: &str, added: u64) {
+    if let Some(count) = answer.pointer_mut(pointer) {
+        *count = count.as_u64().map(|count| count + added).into();
+    }
 }
 
 /// Opens a fixture's store with `program`, and fails unless every response matches the release's recorded response.
@@ -288,6 +363,7 @@ pub fn check_store_with(
         store.prepare(&mut site)?;
         replay(&site, &transcript.before_start)?;
         seal_key.start(&mut site, store, &mut transcript)?;
+        store.resume(&site)?;
         replay(&site, &transcript.after_start)
     };
     check().with_context(|| format!("{} does not open whole", archive.display()))

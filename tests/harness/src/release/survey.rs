@@ -260,6 +260,8 @@ fn use_jobs(site: &mut Site, account: &Account) -> Result<()> {
     ] {
         site.rest(&account.key, request, body)?;
     }
+    // The list shows when the jobs were claimed.
+    forget(site, &["since"]);
     Ok(())
 }
 

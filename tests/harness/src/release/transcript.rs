@@ -15,7 +15,7 @@ use crate::wait_for;
 /// The name of the transcript in each archive.
 pub(super) const FILE: &str = "transcript.json";
 /// Fields that are not stored data, and that change with each version, process, receive or day.
-const TRANSIENT: [&str; 32] = [
+const TRANSIENT: [&str; 33] = [
     "ApproximateFirstReceiveTimestamp",
     "ReceiptHandle",
     "age_seconds",
@@ -35,6 +35,7 @@ const TRANSIENT: [&str; 32] = [
     "lease",
     "lease_until",
     "listeners",
+    "longest_seconds",
     "outlook",
     "per_second",
     "published_per_second",
@@ -183,6 +184,8 @@ fn compare(path: &str, expected: &Value, found: &Value, differences: &mut Vec<St
                 compare(&format!("{path}[{index}]"), expected, found, differences);
             }
         }
+        // The wording of warnings may change between versions.
+        (Value::String(_), Value::String(_)) if path.contains(".warnings[") => {}
         (Value::String(expected), Value::String(found)) if is_same_envelope(expected, found) => {}
         _ if expected == found || is_near_enough(path, expected, found) => {}
         _ => differences.push(format!("{path} is {found} instead of {expected}")),

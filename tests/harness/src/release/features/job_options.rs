@@ -8,6 +8,8 @@ use crate::release::site::Site;
 use crate::release::survey::{list, read_jobs};
 
 const DAY_SECONDS: u32 = 86_400;
+/// The delay of the jobs `delayed` and `hurried`.
+pub(in crate::release) const DELAY_SECONDS: u32 = 400 * DAY_SECONDS;
 
 /// Returns a job submission that sets every option. The body is not canonical JSON, so the server stores a digest of
 /// the parsed value.
@@ -71,7 +73,7 @@ pub(in crate::release) fn add(site: &mut Site, account: &Account) -> Result<Valu
     // repository.
     for id in ["delayed", "hurried"] {
         let mut job = with_all_options(id);
-        job["delay_seconds"] = (400 * DAY_SECONDS).into();
+        job["delay_seconds"] = DELAY_SECONDS.into();
         site.rest(key, &format!("PUT /jobs/reports/{id}"), job)?;
     }
     site.rest(key, "POST /jobs/reports/hurried/run", json!({}))?;

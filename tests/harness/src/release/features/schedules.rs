@@ -80,7 +80,7 @@ pub(in crate::release) fn exercise(site: &mut Site, accounts: &[Account]) -> Res
             "POST /schedules/scheduled/paused/run",
             json!({ "id": "again" }),
         )?;
-        forget(site, &["created"]);
+        forget(site, &["created", "scheduled_at"]);
 
         read_jobs(site, account, "ticks", "payload=true")?;
         let schedule = site.rest(key, "GET /schedules/ticks/ping", Value::Null)?;

@@ -62,6 +62,12 @@ fn journal_files(site: &Site) -> Result<BTreeSet<OsString>> {
     Ok(names)
 }
 
+/// Returns whether the response to `call` can cover all accounts. A session names the accounts that its operator sees.
+fn lists_accounts(call: &Call) -> bool {
+    matches!(call, Call::Control { path, .. } if LISTS.contains(&path.as_str()))
+        || matches!(call, Call::Personal { path, .. } if path == "/api/v1/session")
+}
+
 /// Repeats the earlier release's transcript, and then reads and uses the added data.
 pub(in crate::release) fn exercise(site: &mut Site, account: &Account, mut earlier: Vec<Step>) -> Result<()> {
     for path in LISTS {
@@ -73,8 +79,7 @@ pub(in crate::release) fn exercise(site: &mut Site, account: &Account, mut earli
         &["nodes", "previous_key_needed", "previous_sessions_expire"],
     );
 
-    earlier
-        .retain(|step| !matches!(&step.call, Call::Control { path, .. } if LISTS.contains(&path.as_str())));
+    earlier.retain(|step| !lists_accounts(&step.call));
     replay(site, &earlier)?;
     site.steps.extend(earlier);
 

@@ -41,10 +41,5 @@ fn clusters_lose_nothing_in_a_start_without_the_seal_key() -> Result<()> {
 
 #[test]
 fn logs_in_redis_lose_nothing_in_a_start_without_the_seal_key() -> Result<()> {
-    over_redis(|| open_all_with(&[Store::Redis], SealKey::GivenLater))
-}
-
-#[test]
-fn partitions_lose_nothing_in_a_start_without_the_seal_key() -> Result<()> {
-    over_redis(|| open_all_with(&[Store::Partitions], SealKey::GivenLater))
+    over_redis(|| open_all_with(&[Store::Redis, Store::Partitions], SealKey::GivenLater))
 }
