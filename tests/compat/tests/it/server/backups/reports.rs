@@ -39,7 +39,7 @@ fn check_reported(servers: &[Server]) -> Result<()> {
         .context("no ExecStart")?
         .replace("${BACKUP_FROM}", &servers[0].control_url())
         .replace("${BACKUP_TO}", "backups")
-        .replace("${BACKUP_KEEP} $BACKUP_OPTIONS", "7d");
+        .replace("${BACKUP_KEEP} $BACKUP_OPTIONS", "7d --unencrypted");
     eventually(|| {
         let (_, said) = operator.exits(0, &line)?;
         // The test's directories are all on one file system.

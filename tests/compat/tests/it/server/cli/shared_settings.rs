@@ -22,6 +22,7 @@ fn a_token_is_read_from_the_file_or_variable_that_the_server_reads() -> Result<(
     with_file.done(&[
         "backup",
         "create",
+        "--unencrypted",
         &server.control_url(),
         "--to",
         &path("backups"),

@@ -32,7 +32,7 @@ fn check_lapse(nodes: &[Server], warning: &str) -> Result<()> {
     let shell = Shell::of(&nodes[0]).without_path();
     let (report, _) = shell.run("doctor")?;
     ensure!(report.contains("encryption-lapsed"), "{report}");
-    let status = shell.done("seal status")?;
+    let status = eventually(|| shell.done("seal status"))?;
     ensure!(status.contains(warning), "{status}");
     Ok(())
 }

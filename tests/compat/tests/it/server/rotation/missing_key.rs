@@ -192,7 +192,11 @@ fn a_restored_webhook_whose_key_is_gone_is_reported_and_keeps_its_messages() -> 
 
 #[test]
 fn every_command_names_the_key_of_a_backup_from_before_a_rotation() -> Result<()> {
-    let mut nodes = start([encrypting()])?;
+    // Below level 27, the bodies in a backup need the seal key.
+    let home = Scratch::new("faults")?;
+    let faults = home.path().join("faults");
+    std::fs::write(&faults, "feature_level = 26")?;
+    let mut nodes = start([encrypting().variable("HOLDFAST_FAULTS", &faults.display().to_string())])?;
     let backups = Scratch::new("backups")?;
     let old = key_id(&nodes[0])?;
     let to = backups.path().display().to_string();

@@ -227,14 +227,20 @@ fn lock_out(nodes: &mut [Server]) -> Result<()> {
 
 #[test]
 fn a_node_that_rejects_keys_which_another_opens_is_not_ready() -> Result<()> {
-    lock_out(&mut Trio::form_from(&Launch::managed().variable(KEY, OLD), |_, launch| launch)?.nodes)
+    lock_out(
+        &mut Trio::form_from(
+            &Launch::managed().unencrypted().variable(KEY, OLD),
+            |_, launch| launch,
+        )?
+        .nodes,
+    )
 }
 
 #[test]
 fn an_instance_that_rejects_keys_which_another_opens_is_not_ready() -> Result<()> {
     let redis = Redis::start(&[])?;
     let launch = Launch::managed().variable("HOLDFAST_REDIS_URL", &redis.url());
-    lock_out(&mut start(vec![launch.variable(KEY, OLD); 2])?)
+    lock_out(&mut start(vec![launch.unencrypted().variable(KEY, OLD); 2])?)
 }
 
 #[test]

@@ -184,6 +184,7 @@ fn dry_runs_of_local_commands_refuse_what_the_commands_refuse() -> Result<()> {
     shell.done(&[
         "backup",
         "create",
+        "--unencrypted",
         "--to",
         &home.path().join("backups").display().to_string(),
     ])?;

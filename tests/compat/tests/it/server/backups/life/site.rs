@@ -308,11 +308,10 @@ impl Site {
 pub(super) fn launch(backend: Backend, redis: Option<&Redis>, key: u32) -> Launch {
     let mut launch = Launch::managed()
         .variable("HOLDFAST_LIMITS", "relaxed")
-        .variable("HOLDFAST_SEGMENT_BYTES", "1MiB");
-    if backend != Backend::Node {
-        launch = launch
-            .variable(SEAL_KEY, &seal_key(key))
-            .variable("HOLDFAST_ENCRYPTION", "seal");
+        .variable("HOLDFAST_SEGMENT_BYTES", "1MiB")
+        .variable(SEAL_KEY, &seal_key(key));
+    if backend == Backend::Node {
+        launch = launch.unencrypted();
     }
     if let Some(redis) = redis {
         launch = launch.variable("HOLDFAST_REDIS_URL", &redis.url());
