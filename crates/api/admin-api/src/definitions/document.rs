@@ -405,7 +405,7 @@ impl Inventory {
         let mut warnings = Vec::new();
         let keys: BTreeSet<_> = self.views.iter().map(|queue| queue.key()).collect();
 
-        for queue in self.views.iter() {
+        for queue in self.queues() {
             let key = queue.key();
             let attributes = queue.attributes();
             if queue.is_paused {
