@@ -46,7 +46,8 @@ pub struct ImportQuery {
     /// Only shows the differences
     #[serde(default)]
     pub dry_run: bool,
-    /// Allows changes that delete messages or end sessions. Without it, an import with such a change gets 409 and changes nothing
+    /// Allows changes that delete messages or end sessions. Without it, an import with such a change gets 409 and changes nothing.
+    /// Also allows settings that the server rejects elsewhere because they have no effect or mislead
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confirm: bool,
 }
@@ -59,8 +60,8 @@ pub struct Differences {
     /// sessions
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// The warnings about changes that need `confirm`, because they end sessions, or shorten the retention of a queue or
-    /// archive that has messages
+    /// The warnings about changes that need `confirm`, because they end sessions, shorten the retention of a queue or
+    /// archive that has messages, or add a setting that has no effect or misleads
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destructive: Vec<String>,
     /// In a dry run: the errors that a real import would report. Account quotas are not checked

@@ -16,6 +16,9 @@ use wire::{Dialect, Parameters, Protocol, Request, RequestId};
 
 use crate::error::{SnsError, missing};
 
+/// Parameter with which an operator confirms that a setting is stored although the setting has no effect.
+pub const CONFIRMED: &str = "Confirmed";
+
 /// Maximum number of attempts at a topic change that conflicts with concurrent changes.
 const CHANGE_ATTEMPTS_MAX: usize = 100;
 
@@ -67,6 +70,12 @@ pub(crate) enum Access {
 impl Context<'_> {
     pub(crate) fn broker(&self) -> &Broker {
         self.api.broker()
+    }
+
+    /// Returns whether an operator has confirmed that a setting without effect is stored, so that definitions can be
+    /// imported whole.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_operator() && self.is_set(CONFIRMED)
     }
 
     /// Returns whether the caller may give a topic a KMS key. An operator always may, so that definitions can be

@@ -30,6 +30,7 @@ mod topic_attributes;
 
 pub use actions::{ACTIONS, service_of};
 pub use api::{SnsApi, certificate_id, failure};
+pub use context::CONFIRMED;
 pub use mobile::{is_mobile_action, is_platform_endpoint};
 pub use new_topic::check_topic;
 pub use reference::reference;

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use types::TenantId;
 
 use crate::api::SnsApi;
+use crate::context::CONFIRMED;
 use crate::subscription::CHECK_ONLY;
 
 impl SnsApi {
     /// Returns the error message with which Subscribe would reject these parameters, even if the topic exists by then.
-    /// Changes nothing.
+    /// Changes nothing. With `is_confirmed`, a protocol that gets no messages is accepted.
     pub async fn check_subscription(
         &self,
         tenant: TenantId,
@@ -17,6 +18,7 @@ impl SnsApi {
         protocol: &str,
         endpoint: &str,
         attributes: &BTreeMap<String, String>,
+        is_confirmed: bool,
     ) -> Result<(), String> {
         let form = form(
             &[
@@ -24,6 +26,7 @@ impl SnsApi {
                 ("Protocol", protocol),
                 ("Endpoint", endpoint),
                 (CHECK_ONLY, "true"),
+                (CONFIRMED, if is_confirmed { "true" } else { "false" }),
             ],
             attributes,
         );

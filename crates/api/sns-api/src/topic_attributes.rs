@@ -9,6 +9,7 @@ use topics::{
 };
 use types::{TopicName, limits};
 
+use crate::context::Context;
 use crate::delivery_policy;
 use crate::error::{SnsError, invalid, unknown_attribute};
 
@@ -149,12 +150,29 @@ pub(crate) fn check_effect(
 }
 
 /// Rejects a new KMS key on a server that does not encrypt, because the topic would then claim encryption.
-pub(crate) fn reject_new_encryption(name: &str, value: &str, stored: Option<&Topic>) -> Result<(), SnsError> {
+fn reject_new_encryption(name: &str, value: &str, stored: Option<&Topic>) -> Result<(), SnsError> {
     let old = stored.and_then(|topic| topic.attributes.get(name));
     if name != "KmsMasterKeyId" || value.is_empty() || old.is_some_and(|old| **old == *value) {
         return Ok(());
     }
     Err(invalid(format!("{name}: {}", api_core::NOT_ENCRYPTED)))
+}
+
+/// Runs [`check_effect`] and [`reject_new_encryption`] for an attribute in a request, unless the caller is exempt.
+pub(crate) fn check_new(
+    context: &Context<'_>,
+    topic: &TopicName,
+    name: &str,
+    value: &str,
+    stored: Option<&Topic>,
+) -> Result<(), SnsError> {
+    if !context.is_confirmed() {
+        check_effect(topic, name, value, stored, context.api.options().is_dev)?;
+    }
+    if !context.may_request_encryption() {
+        reject_new_encryption(name, value, stored)?;
+    }
+    Ok(())
 }
 
 /// Returns whether a client's attribute should be ignored instead of rejected: [`parse`] rejects the attribute, but the

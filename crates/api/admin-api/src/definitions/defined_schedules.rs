@@ -32,6 +32,8 @@ pub(crate) struct ScheduleDifference {
     pub(crate) changes: Map<String, Value>,
     name: Word,
     steps: Vec<ScheduleStep>,
+    /// The reason that the new times would not tick as they seem to, if they would not.
+    pub(crate) misleading: Option<String>,
 }
 
 impl DefinedSchedule {
@@ -44,30 +46,29 @@ impl DefinedSchedule {
         }
     }
 
-    /// Returns the name and the definition to store, if a `PUT` of this schedule would accept them.
+    /// Returns the name and the definition to store, and the reason if a `PUT` would reject the times as misleading.
     async fn validate(
         &self,
         broker: &Broker,
         rest: &RestApi,
         key: &QueueKey,
-    ) -> Result<(Word, ScheduleDefinition), AdminAnswer> {
-        let reject = |cause: String| invalid("the schedule is not valid", cause, "correct it in the file");
-
+    ) -> Result<(Word, ScheduleDefinition, Option<String>), AdminAnswer> {
         let body = Value::Object(self.settings.clone()).to_string();
         let read = rest.read_schedule(key, &self.name, &body).await;
         let (name, wanted) = read.map_err(|error| {
             if error == ApiError::FeatureLevelTooLow {
                 refused(&QueueError::LevelTooLow.into())
             } else {
-                reject(error.to_string())
+                invalid(
+                    "the schedule is not valid",
+                    error.to_string(),
+                    "correct it in the file",
+                )
             }
         })?;
 
         let rejection = timing_rejection(broker, key, &name, &wanted.timing).await;
-        match rejection.map_err(|error| refused(&error))? {
-            Some(reason) => Err(reject(reason)),
-            None => Ok((name, wanted)),
-        }
+        Ok((name, wanted, rejection.map_err(|error| refused(&error))?))
     }
 
     /// Compares this definition with the stored schedule. `is_queue_defined` is true if the import creates the
@@ -79,7 +80,7 @@ impl DefinedSchedule {
         key: &QueueKey,
         is_queue_defined: bool,
     ) -> Result<Option<ScheduleDifference>, AdminAnswer> {
-        let (name, wanted) = self.validate(broker, rest, key).await?;
+        let (name, wanted, misleading) = self.validate(broker, rest, key).await?;
 
         let old = match broker.schedule(key.clone(), name.clone()).await {
             Ok(old) => old,
@@ -94,6 +95,7 @@ impl DefinedSchedule {
                     changes: Map::new(),
                     name,
                     steps,
+                    misleading,
                 }));
             }
             Err(error) => return Err(refused(&error)),
@@ -128,6 +130,7 @@ impl DefinedSchedule {
             changes,
             name,
             steps,
+            misleading,
         }))
     }
 }

@@ -192,15 +192,29 @@ impl DefinedTopic {
         attributes
     }
 
-    /// Runs the validations of CreateTopic and Subscribe that work without the topic.
-    pub(crate) async fn check(&self, sns: &SnsApi, key: &TopicKey, arn: &str) -> Result<(), String> {
+    /// Runs the validations of CreateTopic and Subscribe that work without the topic. Returns the reasons for which new
+    /// settings would have no effect.
+    pub(crate) async fn check(&self, sns: &SnsApi, key: &TopicKey, arn: &str) -> Result<Vec<String>, String> {
         sns_api::check_topic(&self.name, &self.attributes, &self.tags)?;
-        sns.check_effects(key, &self.attributes)?;
+        let mut without_effect = Vec::from_iter(sns.check_effects(key, &self.attributes).err());
+
         for one in self.subscriptions.iter().filter(|one| one.protocol != WEBHOOK) {
-            sns.check_subscription(key.tenant, arn, &one.protocol, &one.endpoint, &one.attributes)
-                .await?;
+            let check = |is_confirmed| {
+                sns.check_subscription(
+                    key.tenant,
+                    arn,
+                    &one.protocol,
+                    &one.endpoint,
+                    &one.attributes,
+                    is_confirmed,
+                )
+            };
+            if let Err(reason) = check(false).await {
+                check(true).await?;
+                without_effect.push(reason);
+            }
         }
-        Ok(())
+        Ok(without_effect)
     }
 
     /// Returns the steps that create or change the topic with this ARN.

@@ -131,10 +131,7 @@ async fn create(
         level::require(context, MAXIMUM_MESSAGE_SIZE)?;
     }
     for (name, value) in attributes {
-        topic_attributes::check_effect(&key.name, name, value, None, context.api.options().is_dev)?;
-        if !context.may_request_encryption() {
-            topic_attributes::reject_new_encryption(name, value, None)?;
-        }
+        topic_attributes::check_new(context, &key.name, name, value, None)?;
     }
 
     let publisher = context.api.publisher();

@@ -29,8 +29,7 @@ impl Action for PutDataProtectionPolicy {
 
         let changed = context.change(&key, |topic| {
             let text = value.as_deref().unwrap_or_default();
-            let is_dev = context.api.options().is_dev;
-            topic_attributes::check_effect(&key.name, name, text, Some(topic), is_dev)?;
+            topic_attributes::check_new(context, &key.name, name, text, Some(topic))?;
 
             Ok(Some(TopicStep::SetAttribute {
                 name: name.into(),

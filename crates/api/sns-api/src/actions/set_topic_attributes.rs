@@ -73,11 +73,7 @@ impl Action for SetTopicAttributes {
             }
 
             let text = value.as_deref().unwrap_or_default();
-            let is_dev = context.api.options().is_dev;
-            topic_attributes::check_effect(&key.name, name, text, Some(topic), is_dev)?;
-            if !context.may_request_encryption() {
-                topic_attributes::reject_new_encryption(name, text, Some(topic))?;
-            }
+            topic_attributes::check_new(context, &key.name, name, text, Some(topic))?;
 
             let feature_level = context.broker().feature_level();
             topic_attributes::change_step(topic, name, value.as_deref(), feature_level).map(Some)

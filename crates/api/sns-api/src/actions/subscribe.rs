@@ -333,7 +333,7 @@ fn find_masked(topic: &Topic, wanted: &Subscription) -> Option<u32> {
 /// Rejects a new subscription that would never get a message. A development server accepts it, so that a stack that is
 /// written for AWS can be deployed in tests.
 fn check_protocol(context: &Context<'_>, wanted: &Subscription) -> Result<(), SnsError> {
-    if wanted.queue.is_some() || wanted.owns_queue || context.api.options().is_dev {
+    if wanted.queue.is_some() || wanted.owns_queue || context.api.options().is_dev || context.is_confirmed() {
         return Ok(());
     }
 

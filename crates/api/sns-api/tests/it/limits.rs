@@ -284,7 +284,7 @@ async fn an_operator_cannot_set_what_would_have_no_effect() {
     assert!(error.contains("does not inspect messages"), "{error}");
 
     let attributes = Default::default();
-    let checked = sns.check_subscription(owner, &topic, "lambda", function, &attributes);
+    let checked = sns.check_subscription(owner, &topic, "lambda", function, &attributes, false);
     let error = checked.await.unwrap_err();
     assert!(error.contains("got lambda"), "{error}");
 }

@@ -65,7 +65,7 @@ fn confirmed_query(destructive: &[String], yes: bool) -> Result<ImportQuery, Fai
     let is_destructive = !destructive.is_empty();
     if is_destructive {
         let (listed, others) = destructive.split_at(destructive.len().min(CAUSES_MAX));
-        let mut question = format!("This import cannot be undone: {}", listed.join("; "));
+        let mut question = format!("This import needs a confirmation: {}", listed.join("; "));
         if !others.is_empty() {
             question += &format!("; and {} more, which --dry-run lists", others.len());
         }

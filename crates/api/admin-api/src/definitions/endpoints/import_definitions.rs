@@ -47,6 +47,8 @@ pub(crate) type ImportDefinitions = admin_model::definitions::ImportDefinitions<
 pub(crate) struct ImportQuestion {
     wanted: Definitions,
     is_dry: bool,
+    #[serde(default)]
+    is_confirmed: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,7 +104,10 @@ impl Endpoint for ImportDefinitions {
                 .await?;
         }
 
-        let mut import = Import::new(dry_run);
+        let mut import = Import {
+            is_confirmed: call.query.confirm,
+            ..Import::new(dry_run)
+        };
         import.tenants(audit, &context.caller, &wanted, &there).await?;
         import.roles(role_store, &context.caller, &roles).await?;
         import
@@ -147,6 +152,7 @@ impl Question for ImportQuestion {
         let filled_archives = archives.into_iter().filter(|archive| archive.messages > 0);
 
         let mut import = Import {
+            is_confirmed: self.is_confirmed,
             filled_queues: inventory.filled_queues(),
             filled_archives: filled_archives.map(|archive| archive.topic).collect(),
             ..Import::new(self.is_dry)
@@ -198,6 +204,8 @@ fn check_names(wanted: &Definitions, there: &Definitions) -> Result<(), AdminAns
 
 struct Import {
     is_dry: bool,
+    /// Whether the operator accepts settings that the server would reject as new, which an export may hold.
+    is_confirmed: bool,
     differences: Vec<EncodedJson<Difference>>,
     /// The first error for each rejected item, such as a queue or topic.
     refused: BTreeMap<String, String>,
@@ -214,6 +222,7 @@ impl Import {
     fn new(is_dry: bool) -> Self {
         Self {
             is_dry,
+            is_confirmed: false,
             differences: Vec::new(),
             refused: BTreeMap::new(),
             warnings: Vec::new(),
@@ -310,7 +319,15 @@ impl Import {
         let parts = wanted.take_parts(keys, |account| broker.home(account));
         for (partition, wanted) in parts {
             let (part, _) = partitions
-                .ask(context, partition, &ImportQuestion { wanted, is_dry })
+                .ask(
+                    context,
+                    partition,
+                    &ImportQuestion {
+                        wanted,
+                        is_dry,
+                        is_confirmed: self.is_confirmed,
+                    },
+                )
                 .await?;
             self.differences.extend(part.differences);
             self.refused.extend(part.refused);
@@ -471,14 +488,23 @@ impl Import {
                 }
             };
 
-            if self.is_dry
-                && !steps.is_empty()
-                && let Err(cause) = topic.check(sns, key, &arn).await
-            {
-                self.refused.entry(key.to_string()).or_insert(cause);
+            if (self.is_dry || self.is_confirmed) && !steps.is_empty() {
+                match topic.check(sns, key, &arn).await {
+                    Ok(without_effect) => {
+                        for reason in without_effect {
+                            self.warn(
+                                format!("topic {key} gets a setting without effect: {reason}"),
+                                true,
+                            );
+                        }
+                    }
+                    Err(cause) => drop(self.refused.entry(key.to_string()).or_insert(cause)),
+                }
             }
 
-            for step in steps {
+            for mut step in steps {
+                step.input
+                    .insert(sns_api::CONFIRMED.to_owned(), self.is_confirmed.to_string());
                 let call = call_sns(sns, context, key.tenant, step.action, &step.input);
                 if !self.is_dry && !self.note(&key.to_string(), call.await)? {
                     continue;
@@ -560,13 +586,24 @@ impl Import {
                 .difference(broker, rest, key, defined.contains(key))
                 .await
             {
-                Ok(Some(difference)) if !self.is_dry => {
-                    difference.apply(broker, key).await.map(|()| Some(difference))
-                }
+                Ok(Some(difference)) if !self.is_dry => match &difference.misleading {
+                    Some(reason) if !self.is_confirmed => Err(invalid(
+                        "the schedule is not valid",
+                        reason.clone(),
+                        "correct it in the file",
+                    )),
+                    Some(_) | None => difference.apply(broker, key).await.map(|()| Some(difference)),
+                },
                 compared => compared,
             };
 
             if let Ok(Some(difference)) = &done {
+                if let Some(reason) = &difference.misleading {
+                    self.warn(
+                        format!("schedule {target} may not tick as intended: {reason}"),
+                        true,
+                    );
+                }
                 self.differs(difference.action, &target, difference.changes.clone());
             }
             self.note(&target, done)?;

@@ -154,3 +154,42 @@ fn an_export_exits_with_3_if_it_lacks_a_pause() -> Result<()> {
     ensure!(printed.contains("an import does not pause it"), "{printed}");
     Ok(())
 }
+
+#[test]
+fn exported_settings_that_are_rejected_as_new_are_imported_whole_after_a_confirmation() -> Result<()> {
+    let server = Server::managed()?;
+    let shell = Shell::operator(&server);
+    let folder = Scratch::new("definitions")?;
+    let account = "111122223333";
+    let definitions = json!({
+        "schema": "holdfast.definitions/v1",
+        "tenants": [{ "account": account, "name": "shop" }],
+        "queues": [{ "account": account, "name": "orders" }],
+        "topics": [{
+            "account": account,
+            "name": "news",
+            "attributes": { "DataProtectionPolicy": r#"{"Name":"addresses"}"# },
+            "subscriptions": [{ "protocol": "sms", "endpoint": "+15550100" }],
+        }],
+        "schedules": [{ "account": account, "queue": "orders", "name": "hourly", "settings": { "cron": "*/120 * * * *" } }],
+    });
+    let import = import_line(&folder, &definitions)?;
+    let reasons = ["does not inspect messages", "got sms", "`0 */2 * * *`"];
+
+    let question = shell.exits(&import, 5)?;
+    ensure!(
+        reasons.iter().all(|reason| question.contains(reason)),
+        "{question}"
+    );
+    ensure!(!server.admin().get("/definitions")?.to_string().contains("orders"));
+
+    let printed = shell.done(&format!("{import} --yes"))?;
+    ensure!(reasons.iter().all(|reason| printed.contains(reason)), "{printed}");
+    let stored = server.admin().get("/definitions")?.to_string();
+    for setting in ["addresses", "+15550100", "*/120"] {
+        ensure!(stored.contains(setting), "{stored}");
+    }
+
+    // The settings are now stored, so repeating them needs no confirmation.
+    shell.done(&import).map(drop)
+}
