@@ -71,7 +71,12 @@ impl Broker {
                 if trouble != logged
                     && let Some(trouble) = trouble
                 {
-                    error!("{trouble}");
+                    // Every rolling upgrade to encryption passes through the postponed state.
+                    if self.postpones_encryption() {
+                        warn!("{trouble}");
+                    } else {
+                        error!("{trouble}");
+                    }
                 }
                 logged = trouble;
 
