@@ -2,7 +2,7 @@
 #
 #   kubectl create secret generic holdfast \
 #     --from-literal=cluster-secret="$(openssl rand -hex 32)" --from-literal=admin-token="$(openssl rand -hex 32)" \
-#     --from-literal=seal-key="$(openssl rand -hex 32)"
+#     --from-literal=seal-key="$(openssl rand -hex 32)" --from-literal=viewer-token="$(openssl rand -hex 32)"
 #   kubectl create secret generic holdfast-config --from-file=holdfast.toml
 #
 # holdfast.toml has the keys of clients ([[key]]) and options. See docs/operations/kubernetes.md.
@@ -78,7 +78,7 @@ spec:
         app.kubernetes.io/instance: holdfast
         app.kubernetes.io/name: holdfast
       annotations:
-        checksum/pod: 5b1daa6244901ac901fd26f713ce65ee9610172cf7c49b70716869a77a099474
+        checksum/pod: 7d6f89f37f18ce40862a6a3fca43c2c61c86d56d76945255c60c9e30d7fc7fa6
     spec:
       # The hook's wait, the server's stop delay, and 30 seconds for requests that were accepted.
       terminationGracePeriodSeconds: 95
@@ -130,6 +130,8 @@ spec:
               valueFrom: { secretKeyRef: { name: "holdfast", key: seal-key } }
             - name: HOLDFAST_SEAL_KEY_PREVIOUS
               valueFrom: { secretKeyRef: { name: "holdfast", key: seal-key-previous, optional: true } }
+            - name: HOLDFAST_VIEWER_TOKEN
+              valueFrom: { secretKeyRef: { name: "holdfast", key: viewer-token, optional: true } }
           ports:
             - { name: sqs, containerPort: 4100 }
             - { name: control, containerPort: 4101 }
@@ -150,8 +152,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # If the hook fails, SIGTERM follows: the server then also serves for its stop delay, and hands over.
-                command: ["holdfast", "cluster", "drain", "http://127.0.0.1:4101", "--wait", "60s"]
+                # The pod stops in any case, so the drain is forced. If the hook fails, the server still hands over at SIGTERM.
+                command: ["holdfast", "cluster", "drain", "http://127.0.0.1:4101", "--wait", "60s", "--force"]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

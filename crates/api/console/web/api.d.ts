@@ -406,7 +406,7 @@ export type CreatedCredentials = {
 
 export type CredentialKind = "operator" | "key" | "role";
 
-/** Present if the schedule probably does not tick as its author expects. */
+/** Present if a stored schedule probably does not tick as its author expects. A new schedule with such times is rejected. */
 export type CronWarning = {
   /** The parts of `message` that are not about ambiguous days */
   advice: string[];
@@ -443,6 +443,8 @@ export type DataDisk = {
 export type DataDiskList = {
   /** One item for each node that responds; empty over Redis */
   disks: DataDisk[];
+  /** Whether every node accepts the parameter `data_keys` of a backup */
+  sends_data_keys?: boolean;
 };
 
 export type DeadLetterSource = {
@@ -461,6 +463,7 @@ export type DefinedAccount = {
   /** Account number, 12 digits */
   account: string;
   name: string;
+  /** Quotas to set; an import keeps those that are missing or null */
   quotas?: AccountQuotas;
 };
 
@@ -499,6 +502,7 @@ export type DefinedSubscription = {
   /** Attributes as for SetSubscriptionAttributes */
   attributes?: { [key: string]: string };
   endpoint: string;
+  /** A protocol of SNS, or `webhook` as for POST /webhook/{topic} */
   protocol: string;
 };
 
@@ -509,7 +513,7 @@ export type DefinedTopic = {
   /** Attributes as for SetTopicAttributes */
   attributes?: { [key: string]: string };
   name: string;
-  /** An export leaves out webhooks with credentials in their URL, and those that were not created through SNS */
+  /** An export leaves out webhooks that have a secret, or credentials in their URL */
   subscriptions?: DefinedSubscription[];
   tags?: { [key: string]: string };
 };
@@ -593,6 +597,8 @@ export type Difference = {
 };
 
 export type Differences = {
+  /** The warnings about changes that need `confirm`, because they end sessions, shorten the retention of a queue or archive that has messages, or add a setting that has no effect or misleads */
+  destructive?: string[];
   differences: Difference[];
   dry_run: boolean;
   /** In a dry run: the errors that a real import would report. Account quotas are not checked */
@@ -640,6 +646,8 @@ export type ExportPage = {
   unreadable: number;
   /** The last sequence number included */
   until: number;
+  /** The messages that wait behind replays; export those of the first page after the queue's own messages */
+  withheld?: WithheldRange[];
 };
 
 export type FilterScope = "attributes" | "body";
@@ -664,6 +672,8 @@ export type Finding = {
   alert?: string | null;
   /** Seconds that the archive reaches back */
   archived_seconds?: number | null;
+  /** The id of the backup from which the whole deployment was restored */
+  backup?: string | null;
   /** Seconds since the last backup was reported; absent if no backup was reported */
   backup_age_seconds?: number | null;
   /** Seconds for which the oldest due message has waited, while consumers do not catch up */
@@ -764,7 +774,7 @@ export type Finding = {
 };
 
 /** The kind of problem that a finding reports; later versions add codes */
-export type FindingCode = "last_good_copy" | "two_clusters" | "node_is_clone" | "clone_refused" | "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "slow_link" | "memory_low" | "seal_key" | "keys_rejected" | "key_expired" | "token_expired" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "node_removed" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "key_expiring" | "token_expiring" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "replay_stopped" | "archive_trimmed" | "crash_loop" | "retrying" | "unsupported" | "group_blocked" | "expiring" | "unread" | "undeleted" | "stalled" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "path_changed" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "encryption_lapsed" | "keys_unencrypted" | "weak_durability" | "public_url_missing" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
+export type FindingCode = "last_good_copy" | "two_clusters" | "node_is_clone" | "clone_refused" | "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "slow_link" | "memory_low" | "seal_key" | "keys_rejected" | "key_expired" | "token_expired" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "node_removed" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "key_expiring" | "token_expiring" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "crash_loop" | "retrying" | "unsupported" | "group_blocked" | "expiring" | "unread" | "undeleted" | "stalled" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "path_changed" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "encryption_lapsed" | "keys_unencrypted" | "weak_durability" | "public_url_missing" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
 
 /** The severity of a finding. critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
@@ -1682,6 +1692,8 @@ export type MessageCount = {
   values: { [key: string]: number };
   /** Matches that have a source queue */
   with_source: number;
+  /** The messages that wait behind replays; `matches` does not include them, and a move or delete leaves them alone */
+  withheld?: WithheldRange[];
 };
 
 /** A page of messages */
@@ -1709,7 +1721,7 @@ export type MessageRelease = {
 export type MessageSelection = {
   /** With `until`: only messages with this exact attribute, as NAME=VALUE */
   attribute?: string | null;
-  /** For a move: a queue of the same account and type. By default, each message returns to its source queue */
+  /** For a move: a queue of the same account and type. By default, each message returns to its source queue. If the destination is one of several users of the dead-letter queue, the call fails rather than give it the messages of the others, unless `sequences` or the name of a `source` selects them */
   destination?: string | null;
   /** With `text`, `attribute` or `state`: the confirmed number of matches. The call fails if more messages match now, and never handles more than this number */
   expected?: number | null;
@@ -2354,6 +2366,8 @@ export type Queue = {
   visible: number;
   /** Absent if the queue has no jobs */
   waiting_jobs?: WaitingJobs | null;
+  /** Live messages that wait behind a replay into this FIFO queue, and are in no other count; absent if there are none */
+  withheld?: number | null;
 };
 
 /** The number of queues that each value of `show` would list */
@@ -2434,6 +2448,8 @@ export type QueueDetails = {
   visible: number;
   /** Absent if the queue has no jobs */
   waiting_jobs?: WaitingJobs | null;
+  /** Live messages that wait behind a replay into this FIFO queue, and are in no other count; absent if there are none */
+  withheld?: number | null;
   /** The first 100 workers that hold jobs of this queue; the worker with the longest running job comes first */
   workers: QueueWorker[];
   /** Number of workers that hold jobs of this queue */
@@ -2857,6 +2873,22 @@ export type RestoredRecord = {
   roles?: string[];
 };
 
+export type ResumeScope = {
+  /** Resumes only this account: its number (12 digits) or name */
+  tenant?: string | null;
+};
+
+export type ResumedRestore = {
+  /** Number of subscribe and unsubscribe confirmations that are now sent */
+  confirmations: number;
+  /** The partitions that did not respond, and whose accounts may still be paused */
+  missing_partitions: number[];
+  /** Number of schedules that were resumed */
+  schedules: number;
+  /** Number of webhooks whose deliveries were resumed */
+  webhooks: number;
+};
+
 export type RevokedKey = {
   /** Id of the key */
   revoked: string;
@@ -3001,7 +3033,7 @@ export type ScheduleDetail = {
   timeout_seconds?: number | null;
   /** The time zone of `cron` */
   timezone: string;
-  /** Present if the schedule probably does not run as its author expects */
+  /** Present if a stored schedule probably does not run as its author expects; a new schedule with such times is rejected */
   warning?: ScheduleWarning | null;
 };
 
@@ -3066,7 +3098,7 @@ export type ScheduleRow = {
   timeout_seconds?: number | null;
   /** The time zone of `cron` */
   timezone: string;
-  /** Present if the schedule probably does not run as its author expects */
+  /** Present if a stored schedule probably does not run as its author expects; a new schedule with such times is rejected */
   warning?: ScheduleWarning | null;
 };
 
@@ -3540,6 +3572,16 @@ export type WaitingJobs = {
 
 /** The reason that the last request to a webhook failed */
 export type WebhookCause = "rejected" | "timeout" | "blocked" | "failed";
+
+/** The live messages that wait behind one replay into a FIFO queue. They have no state, so only a filter for all states lists them */
+export type WithheldRange = {
+  /** `after` for their first page */
+  after: number;
+  /** `withheld` for the pages of these messages */
+  id: number;
+  /** `until` for their pages */
+  until: number;
+};
 
 /** A role, which workloads assume with a token from the role's issuer */
 export type WorkloadRole = {
