@@ -154,6 +154,7 @@ fn a_restricted_account_is_not_deleted_while_its_key_is_configured() -> Result<(
     ensure!(status == 403);
 
     server.stop()?;
+    std::fs::remove_file(server.data_dir().with_file_name("holdfast.toml"))?;
     server.set_launch(Launch::managed());
     server.restart()?;
     Shell::operator(&server)

@@ -78,7 +78,14 @@ fn least_role(method: &str, path: &str) -> Option<&'static str> {
             "admin"
         }
         ("GET", _) => "viewer",
-        _ if is_below(&["/tenants/{tenant}/restores", "/tenants/{tenant}/record"]) => "admin",
+        _ if is_below(&[
+            "/tenants/{tenant}/restores",
+            "/tenants/{tenant}/record",
+            "/restore",
+        ]) =>
+        {
+            "admin"
+        }
         _ if is_account || is_below(&["/api/cluster", "/partitions"]) => "admin",
         _ if path.ends_with("{action}") || path.ends_with("/match") => "viewer",
         _ => "operator",

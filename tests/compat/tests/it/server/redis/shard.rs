@@ -46,7 +46,8 @@ impl Shard {
             primary,
             replica,
         };
-        let fleet = Fleet::start(shard.launch(replicas), 2)?;
+        // Tests search the files of dropped entries for their bodies.
+        let fleet = Fleet::start(shard.launch(replicas).unencrypted(), 2)?;
         fleet.wait_for_replicas(1, u32::from(replicas != "0"))?;
         shard.replica().catch_up(shard.primary())?;
         Ok((shard, fleet))
