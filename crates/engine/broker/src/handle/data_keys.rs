@@ -47,13 +47,12 @@ impl Broker {
         self.is_set_to_encrypt() && (self.first().data_key().is_none() || self.has_plain_data_key())
     }
 
-    /// Returns the data key in the form that needs no seal key, or unchanged if this node cannot decrypt the key.
-    pub(super) fn unsealed(&self, key: &DataKey) -> DataKey {
+    /// Returns the data key in the form that needs no seal key, or `None` if this node cannot decrypt the key.
+    pub(super) fn unsealed(&self, key: &DataKey) -> Option<DataKey> {
         // A partition's copy may still be sealed with a former seal key, so the first partition's copy is tried too.
         let first = self.first().sealing();
-        let copies = std::iter::once(key).chain(first.data_keys.get(&key.id));
-        let mut unsealed = copies.filter_map(|copy| self.resources().keyring.unseal(copy).ok());
-        unsealed.next().unwrap_or_else(|| key.clone())
+        let mut copies = std::iter::once(key).chain(first.data_keys.get(&key.id));
+        copies.find_map(|copy| self.resources().keyring.unseal(copy).ok())
     }
 
     /// Returns whether a stored content is encrypted with a data key that this node lacks.

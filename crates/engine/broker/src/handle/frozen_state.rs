@@ -92,8 +92,13 @@ impl Broker {
     }
 
     /// Decrypts the data keys in a captured state, so that the state's contents can be read without the seal key.
-    pub fn unseal_data_keys(&self, frozen: &mut FrozenState) {
-        frozen.state.convert_data_keys(|key| self.unsealed(key));
+    pub fn unseal_data_keys(&self, frozen: &mut FrozenState) -> Result<(), BrokerError> {
+        let stored = frozen.operations().sealing.data_keys.values();
+        let unsealed: Option<Vec<_>> = stored.map(|key| self.unsealed(key)).collect();
+        frozen
+            .state
+            .replace_data_keys(unsealed.ok_or(BrokerError::Locked)?);
+        Ok(())
     }
 }
 

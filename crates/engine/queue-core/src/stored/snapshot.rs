@@ -402,12 +402,12 @@ fn read_operator_block(block: &[u8]) -> Result<(Operations, BTreeSet<QueueId>), 
 }
 
 impl PartitionSnapshot {
-    /// Replaces each data key in the snapshot with the copy that `convert` returns.
-    pub fn convert_data_keys(&mut self, convert: impl Fn(&crate::DataKey) -> crate::DataKey) {
+    /// Replaces data keys in the snapshot with other forms of the same keys.
+    pub fn replace_data_keys(&mut self, keys: Vec<crate::DataKey>) {
         let sealing = Arc::make_mut(&mut self.operations.sealing);
-        for key in sealing.data_keys.values_mut() {
-            *key = convert(key);
-        }
+        sealing
+            .data_keys
+            .extend(keys.into_iter().map(|key| (key.id, key)));
     }
 
     /// Returns the hash of the whole state, as [`Partition::state_hash`] does.

@@ -71,7 +71,7 @@ queue. A queue can have at most 120,000 messages in flight. If such an export is
 --delete leaves messages in flight, and takes delayed messages only with an operator token that may read bodies and delete messages.
 
 With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
-Encrypted bodies need HOLDFAST_SEAL_KEY. Exit code 8 means that the backup is damaged.
+Exit code 8 means that the backup is damaged.
 
 Examples:
   holdfast export orders-dlq --text timeout --to timeouts.jsonl

@@ -113,7 +113,9 @@ impl Endpoint for TakeBackup {
 
         // Existing directories of such a deployment rely on the seal key to protect their bodies.
         if call.query.data_keys || !frozen.operations().sealing.predate_safe_defaults() {
-            broker.unseal_data_keys(&mut frozen);
+            broker
+                .unseal_data_keys(&mut frozen)
+                .map_err(|_| lacks_seal_key())?;
         }
 
         let space = partition.map(|id| {
@@ -240,6 +242,16 @@ fn not_taken(status: StatusCode, code: &'static str, cause: String, hint: &str) 
         retryable: true,
     };
     AdminAnswer::refused(status, &error)
+}
+
+/// Returns the error of a node that cannot decrypt its data keys. Its backup would need the missing seal key, and would
+/// displace older backups that do not.
+fn lacks_seal_key() -> AdminAnswer {
+    let cause =
+        "this node lacks the seal key of its message bodies, so they could not be restored".to_owned();
+    let hint =
+        "restart the node with the key that `holdfast seal status` names, and keep the earlier backups";
+    not_taken(StatusCode::CONFLICT, "precondition", cause, hint)
 }
 
 /// Returns the error for a request that names no partition. A client of an earlier version would mistake the first

@@ -103,6 +103,23 @@ fn a_backup_and_its_key_restore_the_bodies_under_a_new_seal_key_or_none() -> Res
 }
 
 #[test]
+fn a_server_that_has_lost_its_seal_key_takes_no_backup_that_would_displace_the_good_ones() -> Result<()> {
+    let (mut server, mut operator) = filled(Launch::managed())?;
+    let export = back_up(&operator, " --unencrypted")?;
+
+    server.stop()?;
+    server.set_variable("HOLDFAST_SEAL_KEY", NEW_SEAL_KEY);
+    server.restart_unready()?;
+    server.wait_until_recovered()?;
+    operator.shell = Shell::operator(&server);
+
+    let (_, error) = eventually(|| operator.exits(5, "backup create --to backups --keep 0s"))?;
+    ensure!(error.contains("lacks the seal key"), "{error}");
+    ensure!(operator.exits(0, &export)?.0.contains(BODY));
+    Ok(())
+}
+
+#[test]
 fn an_account_is_restored_into_a_server_with_another_seal_key_or_none() -> Result<()> {
     let (_server, operator) = filled(Launch::managed())?;
     back_up(&operator, " --unencrypted")?;

@@ -226,7 +226,12 @@ fn a_session_counts_only_while_its_issuer_has_the_same_url() -> Result<()> {
 
 #[test]
 fn without_an_admin_token_a_session_needs_the_seal_key() -> Result<()> {
-    let base = || Launch::without_keys().variable("HOLDFAST_TRUSTED_PROXIES", "127.0.0.0/8");
+    let keyless = Launch::without_keys().without_seal_key().unencrypted();
+    let base = || {
+        keyless
+            .clone()
+            .variable("HOLDFAST_TRUSTED_PROXIES", "127.0.0.0/8")
+    };
     let sealed = |key| base().variable("HOLDFAST_SEAL_KEY", key);
     let mut server = Server::start(sealed(SEAL_KEY).variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
     let token = server.admin().create_operator("ana", "admin", &[], true)?;

@@ -131,7 +131,7 @@ fn accounts_that_move_during_a_backup_are_restored_once_into_a_node_and_a_cluste
     }
     let listed = succeed(&["backup", "list", &to])?;
     ensure!(
-        listed.lines().count() == 2 && listed.contains("3 partitions"),
+        listed.matches("http://").count() == 1 && listed.contains("3 partitions"),
         "{listed}"
     );
     let verified = succeed(&["verify", "--deep", &to])?;
@@ -270,7 +270,7 @@ fn a_restore_spreads_accounts_over_shards_and_a_missing_shard_stops_backups() ->
     ];
     fail(&create, 7, "partition 2 is missing")?;
     let listed = succeed(&["backup", "list", &to])?;
-    ensure!(listed.lines().count() == 3, "{listed}");
+    ensure!(listed.matches("http://").count() == 2, "{listed}");
     Ok(())
 }
 

@@ -427,7 +427,7 @@ fn an_account_is_restored_into_a_deployment_with_other_keys() -> Result<()> {
     let resident = Account::with_queue(&target, 1)?;
     resident.send(&target, &[MARKER])?;
     let restore = ["restore", &to, "--account", "team0", "--with-keys"];
-    Shell::operator(&target).fails(&restore, 5, "seal_key_previous")?;
+    Shell::operator(&target).fails(&restore, 5, "needs the seal key")?;
 
     restart_with(&mut target, &[(PREVIOUS, KEY)])?;
     target.wait_until_ready()?;

@@ -22,7 +22,13 @@ fn holding(redis: &Redis, text: &str) -> Result<u64> {
 #[test]
 fn deleted_bodies_leave_redis_and_o8_a_relayed_purge_is_logged() -> Result<()> {
     let redis = Redis::start(&[])?;
-    let mut instances = Instances::start(launch(&redis.url()).variable("HOLDFAST_ERASE_AFTER", "2s"), 3, 2)?;
+    let mut instances = Instances::start(
+        launch(&redis.url())
+            .unencrypted()
+            .variable("HOLDFAST_ERASE_AFTER", "2s"),
+        3,
+        2,
+    )?;
     let accounts = Account::several::<2>(&instances[0], 0)?;
     for account in &accounts {
         account.send(&instances[0], &["a-deleted-secret"])?;
