@@ -64,7 +64,7 @@ pub use node_address::NodeAddress;
 pub use node_file::{NODE_FILE, NodeFile};
 pub use options::{
     AdminOptions, AuthOptions, BackupOptions, BrokerOptions, Encryption, Fsync, Limits, LogFormat,
-    LogOptions, Options, ServerOptions, StoreOptions, load, load_from_process,
+    LogOptions, Options, ServerOptions, StoreOptions, load, load_from_process, load_seal_keys,
 };
 pub use origin::Origin;
 pub use other_services::OtherServicesUrl;

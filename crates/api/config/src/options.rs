@@ -388,6 +388,34 @@ pub fn load_from_process(flags: &Flags, has_journal: HasJournal<'_>) -> Result<O
     Ok(options)
 }
 
+/// Reads `auth.seal_key` and `auth.seal_key_previous` from this process's environment and configuration file, for a
+/// command that starts no server. Other settings are not validated.
+pub fn load_seal_keys() -> Result<[Option<SealKey>; 2], ConfigError> {
+    let pair = [&secrets::SEAL_KEY, &secrets::SEAL_KEY_PREVIOUS];
+    let flags = Flags::default();
+    let environment = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
+    let relevant = |name: &str| {
+        let mut options = pair.into_iter().chain([&table::CONFIG, &table::DEV]);
+        let is_relevant = options.any(|option| option.variable == Some(name));
+        is_relevant.then(|| environment(name)).flatten()
+    };
+
+    let without_file = RawOptions::merge(&flags, &relevant, &File::default())?;
+    let raw = match find_file(
+        &without_file,
+        without_file.is_set(&table::DEV),
+        &sources::read_file,
+    ) {
+        Ok(file) => RawOptions::merge(&flags, &relevant, &file)?,
+        // The variable would override the file's key anyway.
+        Err(_) if without_file.given(&secrets::SEAL_KEY).is_some() => without_file,
+        Err(error) => return Err(error),
+    };
+
+    let texts = secret_pair(pair, &raw, &environment, &sources::read_file)?;
+    Ok(texts.map(|text| text.map(SealKey::from_text)))
+}
+
 /// Reads the configuration file, the preset and the node file. Returns their merged options, the preset's other
 /// settings, and the path of the data directory.
 pub(crate) fn read_files(

@@ -24,5 +24,4 @@ pub use lifecycle::{
 pub use net::TlsError;
 pub use node::cluster::link_security;
 pub use node::redis::{connector, redis_mode, redis_replicas};
-pub use node::secrets::secret_box;
 pub use node::{ServeError, resident_bytes};

@@ -32,9 +32,9 @@ pub use capacity::{
 };
 pub use encryption::{DecryptError, Encryption, KeyWrap, Keyring};
 pub use handle::{
-    Actor, ArchivedMessage, AttemptCount, Broker, DamagedContent, ForwardingNode, FoundMessages,
-    FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage, PeekedMessage, ReceiveOptions,
-    ReceivedBatch, Retry, Right, Take, dry_run, has_written, must_repeat, track_call,
+    Actor, ArchivedMessage, AttemptCount, Broker, DamagedContent, DeadLetterOwners, ForwardingNode,
+    FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage, PeekedMessage,
+    ReceiveOptions, ReceivedBatch, Retry, Right, Take, dry_run, has_written, must_repeat, track_call,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

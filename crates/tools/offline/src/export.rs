@@ -26,7 +26,7 @@ use types::{LogIndex, QueueId, QueueKey, Sequence};
 use crate::backups::choice::chosen;
 use crate::backups::damage::{DamageReport, lost_bodies, name_of};
 use crate::backups::scope::Scope;
-use crate::backups::seal_keys::SealKeys;
+use crate::backups::seal_keys::{SealKeys, configured_keys};
 use crate::backups::states::{account_named, read_part};
 use crate::failure::Failure;
 use crate::restore::account::left_out;
@@ -291,9 +291,8 @@ fn keyring(operations: &[Operations]) -> Result<Keyring, Failure> {
     let mut encryption = Encryption::default();
     let mut data_keys = operations.iter().flat_map(|one| one.sealing.data_keys.values());
     if data_keys.any(|key| key.plain_material().is_none()) {
-        let options = server::load_options(&config::Flags::default());
-        let options = options.map_err(|error| wrong_seal_key(&error.to_string()))?;
-        encryption.wrap = Some(Arc::new(server::secret_box(&options)));
+        let keys = configured_keys().map_err(|error| wrong_seal_key(&error.to_string()))?;
+        encryption.wrap = Some(Arc::new(keys));
     }
     let keyring = Keyring::new(encryption);
 

@@ -20,8 +20,8 @@ pub(crate) struct OtherOwners {
 }
 
 impl OtherOwners {
-    /// Finds the other owners of the messages that `counted` describes. There are none if `destination` does not use
-    /// the dead-letter queue `dead`.
+    /// Finds the other owners of the messages that `counted` describes. There are none if `destination` neither uses
+    /// the dead-letter queue `dead` nor has messages in it.
     pub(crate) async fn find(
         broker: &Broker,
         dead: &QueueKey,
@@ -35,7 +35,10 @@ impl OtherOwners {
         let is_source = policy.is_some_and(|policy| policy.dead_letter_queue == *dead);
         let is_subscriber = subscribers.values().any(|name| *name == destination.name);
         if !is_source && !is_subscriber {
-            return Ok(Self::default());
+            let all = broker.dead_letter_owners(dead).await?;
+            if !all.queues.contains(&destination.name) && !all.subscribers.contains(&destination.name) {
+                return Ok(Self::default());
+            }
         }
 
         let mut owners = Self::default();
@@ -48,10 +51,16 @@ impl OtherOwners {
             }
         }
 
-        for (number, name) in subscribers {
-            let has_messages = counted.subscribers.keys().any(|key| key.name == name);
-            if has_messages && name != destination.name {
-                owners.subscriptions.insert(number);
+        // A subscription keeps its dead letters when it gets another dead-letter queue.
+        let topics = broker.current_topics_of(dead.tenant).await?;
+        for topic in topics.page(dead.tenant, None, usize::MAX) {
+            for (number, subscription) in &topic.subscriptions {
+                if let Some(name) = &subscription.queue
+                    && *name != destination.name
+                    && counted.subscribers.contains_key(&topic.key.queue(name))
+                {
+                    owners.subscriptions.insert(*number);
+                }
             }
         }
         Ok(owners)

@@ -229,7 +229,8 @@ impl Call for RedriveQueue {
         let dead =
             dead.ok_or_else(|| ApiError::NotFound("The queue has no dead-letter queue.".to_owned()))?;
 
-        if broker.is_shared_dead_letter_queue(&dead).await? {
+        let owners = Box::pin(broker.dead_letter_owners(&dead)).await?;
+        if broker.is_shared_dead_letter_queue(&dead, &owners).await? {
             return Err(ApiError::Conflict(
                 "Other queues share the dead-letter queue: use StartMessageMoveTask.".to_owned(),
             ));

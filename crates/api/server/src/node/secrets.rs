@@ -101,7 +101,7 @@ pub(crate) fn warn_of_weak_secrets(mut options: Options) -> Options {
 }
 
 /// Returns the [`SecretBox`] that decrypts stored secrets with the configured seal keys.
-pub fn secret_box(options: &Options) -> SecretBox {
+fn secret_box(options: &Options) -> SecretBox {
     SecretBox::new(
         options.auth.seal_key.as_ref(),
         options.auth.seal_key_previous.as_ref(),

@@ -3,6 +3,8 @@
 use api_core::{Access, ApiError, Code, Context, Reply};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
+use types::{QueueKey, QueueName};
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, optional};
@@ -19,6 +21,8 @@ const MODIFIED: &str = "LastModifiedTimestamp";
 const WITHHELD: &str = "Holdfast.WithheldMessages";
 /// Whether several queues or subscribers use the queue as their dead-letter queue. A key with scopes cannot list them.
 const SHARED: &str = "Holdfast.SharedDeadLetterQueue";
+/// The queues and subscribers whose dead letters are in the queue.
+const OWNERS: &str = "Holdfast.DeadLetterOwners";
 /// The attributes that clients cannot set.
 const READ_ONLY: [&str; 6] = [QUEUE_ARN, VISIBLE, DELAYED, IN_FLIGHT, CREATED, MODIFIED];
 
@@ -79,7 +83,9 @@ impl Action for GetQueueAttributes {
             "`Holdfast.WithheldMessages` counts the live messages that wait behind a replay into a FIFO queue, which are in no other counter. `All` leaves it out.",
             "RedrivePolicy is shown in one canonical form, however it was written.",
             "Not at AWS: `Holdfast.SharedDeadLetterQueue` is `true` if several queues or subscribers use the queue as their \
-             dead-letter queue. `All` does not include it.",
+             dead-letter queue, or have dead letters in it. `All` does not include it.",
+            "Not at AWS: `Holdfast.DeadLetterOwners` is a JSON object with the `queues` and `subscribers` that have dead letters \
+             in the queue. Only the account's keys without scopes get it. `All` does not include it.",
         ],
     };
     type Request<'a> = Request<'a>;
@@ -103,9 +109,8 @@ impl Action for GetQueueAttributes {
             (MODIFIED, queue.modified.as_seconds().to_string()),
         ]);
 
-        if names.iter().any(|name| name.as_str() == SHARED) {
-            let is_shared = Box::pin(context.broker.is_shared_dead_letter_queue(&key)).await?;
-            shown.push((SHARED, is_shared.to_string()));
+        if names.iter().any(|name| [SHARED, OWNERS].contains(&name.as_str())) {
+            shown.extend(Box::pin(sharing(context, &key)).await?);
         }
 
         if !names.iter().any(|name| name.as_str() == ALL) {
@@ -121,9 +126,27 @@ impl Action for GetQueueAttributes {
     }
 }
 
+/// Returns the attributes that describe the users of a dead-letter queue.
+async fn sharing(context: &Context<'_>, key: &QueueKey) -> Result<Vec<(&'static str, String)>, ApiError> {
+    let owners = context.broker.dead_letter_owners(key).await?;
+    let is_shared = context.broker.is_shared_dead_letter_queue(key, &owners).await?;
+    let mut shown = vec![(SHARED, is_shared.to_string())];
+
+    if context.principal.tenant == key.tenant && context.principal.is_unrestricted() {
+        let queues: Vec<_> = owners.queues.iter().map(QueueName::as_str).collect();
+        let subscribers: Vec<_> = owners.subscribers.iter().map(QueueName::as_str).collect();
+        shown.push((
+            OWNERS,
+            json!({ "queues": queues, "subscribers": subscribers }).to_string(),
+        ));
+    }
+    Ok(shown)
+}
+
 fn is_known(name: &str) -> bool {
     name == ALL
         || name == SHARED
+        || name == OWNERS
         || name == WITHHELD
         || READ_ONLY.contains(&name)
         || attribute_values::is_known(name)

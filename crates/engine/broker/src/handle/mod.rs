@@ -37,4 +37,5 @@ pub use permitted::Right;
 pub use receive::ReceiveOptions;
 pub use retry::Retry;
 pub use take::{ReceivedBatch, Take};
+pub use topics::DeadLetterOwners;
 pub use topics::archives::ArchivedMessage;

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use queue_core::{
-    Command, DIAGNOSIS_LEVEL, MessageView, PeekOptions, Publish, PublishOutcome, QueueError, TOPICS_LEVEL,
-    TopicChange, TopicError, TopicStep, TopicTotals,
+    Command, DIAGNOSIS_LEVEL, MessageView, PartitionSnapshot, PeekOptions, Publish, PublishOutcome,
+    QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep, TopicTotals,
 };
 use tokio::time::timeout;
-use types::{QueueId, QueueKey, QueueName, TenantId, TopicKey, limits};
+use types::{QueueId, QueueKey, QueueName, Sequence, TenantId, TopicKey, limits};
 
 use crate::handle::broker::Broker;
 use crate::handle::route::Route;
@@ -24,6 +24,15 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of messages that one scan returns during a backfill, which copies older messages to a subscription's
 /// queue.
 const BACKFILL_SCAN: usize = 100_000;
+
+/// The queues to which the messages in a dead-letter queue belong.
+#[derive(Debug, Default)]
+pub struct DeadLetterOwners {
+    /// The existing queues from which messages were dead-lettered, including those of webhooks.
+    pub queues: BTreeSet<QueueName>,
+    /// The queues of the subscriptions that could not deliver messages.
+    pub subscribers: BTreeSet<QueueName>,
+}
 
 impl Broker {
     /// Returns the topics of this handle's partition as this node has applied them.
@@ -73,13 +82,40 @@ impl Broker {
         Ok(subscribers)
     }
 
-    /// Returns whether several queues use the dead-letter queue `key`, through their redrive policies or their
-    /// subscriptions.
-    pub async fn is_shared_dead_letter_queue(&self, key: &QueueKey) -> Result<bool, BrokerError> {
+    /// Returns the queues whose dead letters are in the queue `key`, whether or not they still use it. Scans the
+    /// messages of the partition.
+    pub async fn dead_letter_owners(&self, key: &QueueKey) -> Result<DeadLetterOwners, BrokerError> {
+        let scan = |state: &PartitionSnapshot, queue| state.sources(queue, Sequence(u64::MAX));
+        let (_, counted) = self.scan_queue(key, scan).await?;
+
+        let mut owners = DeadLetterOwners::default();
+        for (source, count) in counted.counts {
+            // The dead letters of a deleted queue belong to nobody.
+            if let Some(source) = source
+                && count.can_return
+                && source != *key
+            {
+                owners.queues.insert(source.name);
+            }
+        }
+        owners
+            .subscribers
+            .extend(counted.subscribers.into_keys().map(|key| key.name));
+        Ok(owners)
+    }
+
+    /// Returns whether several queues use the dead-letter queue `key` through their redrive policies or their
+    /// subscriptions, or are among the `owners` of its messages.
+    pub async fn is_shared_dead_letter_queue(
+        &self,
+        key: &QueueKey,
+        owners: &DeadLetterOwners,
+    ) -> Result<bool, BrokerError> {
         let sources = self.dead_letter_sources(key.clone(), None, 2).await?;
         let subscribers = self.dead_letter_subscribers(key).await?;
 
-        let users: BTreeSet<_> = sources.names.iter().chain(subscribers.values()).collect();
+        let mut users: BTreeSet<_> = sources.names.iter().chain(subscribers.values()).collect();
+        users.extend(owners.queues.union(&owners.subscribers));
         Ok(users.len() > 1)
     }
 

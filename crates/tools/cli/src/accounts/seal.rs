@@ -16,8 +16,8 @@ const AFTER_HELP: &str = "\
 To replace the key, restart each node with the new one in HOLDFAST_SEAL_KEY and the old one in HOLDFAST_SEAL_KEY_PREVIOUS,
 run `holdfast seal rotate`, and restart each without the old one when `holdfast seal status` allows it. See `holdfast docs secrets`.
 
-Exit codes: 0 done, 2 invalid argument, 3 the status lacks a node or a partition, 5 a node lacks the new key or does not answer,
-6 token not accepted, 7 the server is unavailable or throttling.";
+Exit codes: 0 done, 2 invalid argument, 3 the status lacks a node or a partition, or a rotation has left unreadable secrets,
+5 a node lacks the new key or does not answer, 6 token not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -67,7 +67,8 @@ fn carry_out(arguments: &Arguments) -> Result<String, Failure> {
         }
     };
 
-    if status.nodes.iter().any(|node| !node.reports) {
+    let has_left_secrets = matches!(arguments.verb, Verb::Rotate { .. }) && status.total().unreadable > 0;
+    if has_left_secrets || status.nodes.iter().any(|node| !node.reports) {
         mark_incomplete();
     }
 

@@ -228,7 +228,9 @@ fn other_subscribers(
     let url = session.queue_url(queue)?;
     match Sharing::find(session, &url, to)? {
         Sharing::Subscribers(others) => Ok(Some(others)),
-        Sharing::Queues(others) => Err(misrouted(queue_name(queue), to, &others)),
+        Sharing::Queues(others) | Sharing::FormerQueues(others) => {
+            Err(misrouted(queue_name(queue), to, &others))
+        }
         Sharing::Unshared | Sharing::Unlisted | Sharing::Unknown { .. } => Ok(None),
     }
 }

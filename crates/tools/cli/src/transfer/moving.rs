@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::arguments::Move;
-use super::dead_letters;
+use super::dead_letters::shared::{Remainder, try_move};
 use super::delayed::DelayedMessages;
 use super::outcome::Outcome;
 use super::route::{Lane, Route, Tally};
@@ -37,11 +37,12 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
     let mut target = first.to().queue(destination)?;
     check_distinct(&first, &source, &target)?;
 
-    if let Some(outcome) = dead_letters::shared::try_move(&mut first, &source, &target, arguments)? {
-        return Ok(outcome);
-    }
+    let owner = match try_move(&mut first, &source, &target, arguments)? {
+        Remainder::Finished(outcome) => return Ok(outcome),
+        Remainder::OwnMessages => Some(target.name.clone()),
+        Remainder::AllMessages => None,
+    };
 
-    let owner = (target.dead_letter_queue.as_ref() == Some(&source.name)).then(|| target.name.clone());
     // With `--follow`, a delayed message moves when its delay ends.
     let delayed = if arguments.follow {
         None

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use backup::{Manifest, Part};
 use broker::{Encryption, KeyWrap, Keyring};
 use clap::ArgMatches;
+use config::ConfigError;
 use queue_core::{Command, Operations, OperatorChange, Partition, SealChange, Topic};
 use serde_json::{Value, json};
 use server::{NeededKeys, SecretBox};
@@ -24,10 +25,7 @@ impl Default for SealKeys {
     /// Treats unreadable settings as having no keys, because a restore must work on a machine that is not configured
     /// yet.
     fn default() -> Self {
-        let given = match server::load_options(&config::Flags::default()) {
-            Ok(options) => server::secret_box(&options),
-            Err(_) => SecretBox::new(None, None),
-        };
+        let given = configured_keys().unwrap_or_else(|_| SecretBox::new(None, None));
         Self {
             given: Arc::new(given),
             needed: NeededKeys::default(),
@@ -119,6 +117,12 @@ impl SealKeys {
             document["warnings"] = json!([warning]);
         }
     }
+}
+
+/// Returns the seal keys from this process's environment or configuration file.
+pub(crate) fn configured_keys() -> Result<SecretBox, ConfigError> {
+    let [current, previous] = config::load_seal_keys()?;
+    Ok(SecretBox::new(current.as_ref(), previous.as_ref()))
 }
 
 /// Returns a warning if the running server cannot decrypt the secrets of an account's webhooks. Contacts the server

@@ -107,8 +107,8 @@ fn find<'a>(
     let subscriptions = queues::subscriptions(&state, account, &names);
     let exported = if names.is_empty() {
         notices.dropped = check_queues(stored, part, &mut state, &|_, key| key.tenant == account, matches)?;
-        notices.locked_webhooks = locked_webhooks(&state, part, account, matches);
         notices.prepare_accounts(&mut state, &|owner| owner == account)?;
+        notices.locked_webhooks = locked_webhooks(&state, part, account, matches);
         state.export_account(account, LogIndex(part.entry))
     } else {
         queues::export((stored, part), state, account, matches, notices)?

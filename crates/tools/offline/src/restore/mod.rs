@@ -8,6 +8,7 @@ mod policies;
 mod queues;
 mod redis;
 mod verb;
+mod webhooks;
 mod withdrawals;
 
 pub use verb::{command, run};

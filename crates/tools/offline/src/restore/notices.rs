@@ -115,15 +115,16 @@ impl Notices {
         let begun = state.amend(&new_history(&OsRandom));
         begun.expect("every state takes a further key");
         self.seal_keys.get_or_insert_default().seal_data_keys(state);
+        self.prepare_accounts(state, &|_| true)?;
 
         let operations = state.operations();
         self.seal_keys
             .get_or_insert_default()
             .add_state(operations, state.topics());
-        self.prepare_accounts(state, &|_| true)
+        Ok(())
     }
 
-    /// Pauses the selected accounts, and narrows their policies.
+    /// Pauses the selected accounts, and withdraws the access of their policies and webhooks.
     pub(crate) fn prepare_accounts(
         &mut self,
         state: &mut Partition,
@@ -136,6 +137,7 @@ impl Notices {
             Resource::Topic(key) => is_restored(key.tenant),
         };
         self.withdrawals.apply_to_policies(state, &is_of_restored)?;
+        self.withdrawals.apply_to_webhooks(state, is_restored)?;
         self.pauses.pause_accounts(state, is_restored)
     }
 

@@ -18,7 +18,7 @@ pub(super) enum Resource {
 }
 
 /// The policy of one resource at one time.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Policy {
     text: Option<Box<str>>,
     /// Time at which the resource was created, which tells it from a successor of the same name.
@@ -30,6 +30,46 @@ pub(super) struct Policy {
 /// The policies of all queues and topics, including those without a text.
 #[derive(Debug, Default)]
 pub(super) struct Policies(pub(super) BTreeMap<Resource, Policy>);
+
+/// The policies in the later backups. Each resource has its distinct versions, newest first.
+#[derive(Debug, Default)]
+pub(super) struct LaterPolicies(BTreeMap<Resource, Vec<PolicyVersion>>);
+
+/// A policy, and the newest backup that has it.
+#[derive(Debug)]
+pub(super) struct PolicyVersion {
+    pub(super) backup: String,
+    pub(super) policy: Policy,
+}
+
+impl LaterPolicies {
+    /// Adds the policies of a backup that is older than those added before.
+    pub(super) fn add(&mut self, backup: &str, policies: Policies) {
+        for (resource, policy) in policies.0 {
+            let versions = self.0.entry(resource).or_default();
+            if versions.last().is_none_or(|last| last.policy != policy) {
+                let backup = backup.to_owned();
+                versions.push(PolicyVersion { backup, policy });
+            }
+        }
+    }
+
+    /// Returns the last version of a restored policy, even if the resource was deleted afterwards. A successor of the
+    /// same name counts only if it grants the restored access again, because a client may have created it after a
+    /// mistaken deletion.
+    pub(super) fn latest(&self, resource: &Resource, restored: &Policy) -> Option<&PolicyVersion> {
+        let versions = self.0.get(resource)?;
+        let newest = versions.first()?;
+        if newest.policy.created > restored.created && !newest.policy.withdraws_from(restored) {
+            return Some(newest);
+        }
+
+        let oldest_first = versions.iter().rev();
+        oldest_first
+            .filter(|version| version.policy.follows(restored))
+            .max_by_key(|version| version.policy.modified)
+    }
+}
 
 impl Policies {
     /// Adds the policies of the selected accounts.
@@ -60,7 +100,7 @@ impl Policy {
     }
 
     /// Returns whether this policy is a later version of `earlier`.
-    pub(super) fn follows(&self, earlier: &Self) -> bool {
+    fn follows(&self, earlier: &Self) -> bool {
         self.created == earlier.created && self.modified >= earlier.modified
     }
 

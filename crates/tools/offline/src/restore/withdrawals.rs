@@ -37,6 +37,8 @@ struct Withdrawal {
 struct Comparison<'a> {
     restored: &'a Operations,
     later: &'a LaterBackup,
+    /// The backups that supersede `later`. A credential or an account that one of them has is not compared.
+    newer: &'a [LaterBackup],
     /// The only account to compare, if one account is restored.
     only: Option<TenantId>,
 }
@@ -56,17 +58,22 @@ impl Withdrawals {
         first: &mut Partition,
         only: Option<TenantId>,
     ) -> Result<(), Failure> {
-        for later in self
-            .later
-            .readable
+        // A superseded backup counts for the records that have disappeared since.
+        let readable = &self.later.readable;
+        let current = readable.iter().rev().filter(|later| !later.is_superseded);
+        let superseded = readable
             .iter()
-            .rev()
-            .filter(|later| !later.is_superseded)
-        {
+            .enumerate()
+            .filter(|(_, later)| later.is_superseded);
+        let current = current.map(|later| (later, &readable[..0]));
+        let superseded = superseded.map(|(index, later)| (later, &readable[..index]));
+
+        for (later, newer) in current.chain(superseded) {
             let restored = first.operations().clone();
             let comparison = Comparison {
                 restored: &restored,
                 later,
+                newer,
                 only,
             };
 
@@ -103,25 +110,50 @@ impl Withdrawals {
         policies.0.retain(|resource, _| is_restored(resource));
 
         for (resource, policy) in &policies.0 {
-            let mut descendants = self.later.readable.iter().filter(|later| later.is_descendant);
-            let latest = descendants.find_map(|later| {
-                let found = later.policies.0.get(resource)?;
-                found.follows(policy).then_some((&later.id, found))
-            });
+            let latest = self.later.policies.latest(resource, policy);
+            let last_backup = latest.map(|latest| latest.backup.clone());
 
-            if let Some((id, latest)) = latest
-                && latest.withdraws_from(policy)
-                && let Some(command) = latest.command(state, resource)
+            if let Some(latest) = latest
+                && latest.policy.withdraws_from(policy)
+                && let Some(command) = latest.policy.command(state, resource)
             {
                 let amended = state.amend(&command);
                 amended.map_err(|error| not_amended(NOT_WITHDRAWN, &error))?;
-                self.applied
-                    .push(format!("the policy of {resource} is narrowed, as in backup {id}"));
+                self.applied.push(format!(
+                    "the policy of {resource} is narrowed, as in backup {}",
+                    latest.backup
+                ));
+            }
+
+            if policy.is_set() {
+                self.later.require_backups_after(last_backup.as_deref());
             }
         }
 
         if policies.0.values().any(|policy| policy.is_set()) {
             self.require_verified()?;
+        }
+        Ok(())
+    }
+
+    /// Gives the webhooks of the selected accounts their latest secrets, and pauses those that were removed.
+    pub(super) fn apply_to_webhooks(
+        &mut self,
+        state: &mut Partition,
+        is_restored: &dyn Fn(TenantId) -> bool,
+    ) -> Result<(), Failure> {
+        let mut withdrawals = Vec::new();
+        for topic in state.topics().filter(|topic| is_restored(topic.key.tenant)) {
+            withdrawals.extend(self.later.webhooks.withdrawals(state, topic));
+        }
+
+        for withdrawal in withdrawals {
+            let amended = withdrawal
+                .commands
+                .iter()
+                .try_for_each(|command| state.amend(command));
+            amended.map_err(|error| not_amended(NOT_WITHDRAWN, &error))?;
+            self.applied.push(withdrawal.text);
         }
         Ok(())
     }
@@ -172,6 +204,15 @@ impl Comparison<'_> {
                 .map(|later| &later.keys);
 
             for (id, key) in &record.keys {
+                if self.is_in_newer(|newer| {
+                    newer
+                        .tenants
+                        .get(&tenant)
+                        .is_some_and(|one| one.keys.contains_key(id))
+                }) {
+                    continue;
+                }
+
                 let later = later_keys.and_then(|keys| keys.get(id));
                 let is_revoked = match later {
                     Some(later) => !covers(&later.scopes, &key.scopes),
@@ -214,6 +255,10 @@ impl Comparison<'_> {
         let accounts = self.restored.roles.iter();
         for (&tenant, roles) in accounts.filter(|(tenant, _)| self.includes(**tenant)) {
             for (name, role) in roles {
+                if self.is_in_newer(|newer| newer.role(tenant, name).is_some()) {
+                    continue;
+                }
+
                 let target = format!("{tenant}/{name}");
                 let is_deleted = self.was_removed("role.delete", &target, Some(tenant), role.created);
                 let is_changed = ["role.change", "role.replace"]
@@ -260,8 +305,11 @@ impl Comparison<'_> {
 
         let mut withdrawals = Vec::new();
         for (name, operator) in self.restored.operators.iter() {
-            let later = self.later.operations.operators.get(name);
-            let is_kept = later.is_some_and(|later| later.token_hash == operator.token_hash);
+            let has_token = |operations: &Operations| {
+                let later = operations.operators.get(name);
+                later.is_some_and(|later| later.token_hash == operator.token_hash)
+            };
+            let is_kept = has_token(&self.later.operations) || self.is_in_newer(has_token);
 
             if !is_kept && self.was_removed("operator.remove", name, None, operator.created) {
                 withdrawals.push(Withdrawal {
@@ -278,7 +326,8 @@ impl Comparison<'_> {
     fn suspensions(&self, first: &Partition) -> Vec<Withdrawal> {
         let mut withdrawals = Vec::new();
         for (&tenant, later) in self.later.operations.tenants.iter() {
-            if !later.is_suspended || !self.includes(tenant) {
+            let is_outdated = self.is_in_newer(|newer| newer.tenants.contains_key(&tenant));
+            if !later.is_suspended || is_outdated || !self.includes(tenant) {
                 continue;
             }
 
@@ -315,6 +364,10 @@ impl Comparison<'_> {
             });
         }
         withdrawals
+    }
+
+    fn is_in_newer(&self, has_record: impl Fn(&Operations) -> bool) -> bool {
+        self.newer.iter().any(|newer| has_record(&newer.operations))
     }
 
     fn includes(&self, account: TenantId) -> bool {

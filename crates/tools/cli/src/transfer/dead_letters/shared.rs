@@ -14,26 +14,44 @@ use crate::transfer::outcome::Outcome;
 use crate::transfer::route::Lane;
 use crate::transfer::sender::{Queue, Sender};
 
+/// The work that is left of a move after [`try_move`].
+pub(in crate::transfer) enum Remainder {
+    /// A move task has moved the dead letters of the destination.
+    Finished(Outcome),
+    /// The caller moves the messages, except those that name another source queue than the destination.
+    OwnMessages,
+    /// The caller moves all messages.
+    AllMessages,
+}
+
 /// Checks that a move gives `target` no dead letters of others. If subscribers share `source`, moves the dead letters
-/// of `target` and returns the outcome. Returns `None` if the caller can move all messages.
+/// of `target`.
 pub(in crate::transfer) fn try_move(
     lane: &mut Lane,
     source: &Queue,
     target: &Queue,
     arguments: &Move,
-) -> Result<Option<Outcome>, Failure> {
+) -> Result<Remainder, Failure> {
+    let is_source = target.dead_letter_queue.as_ref() == Some(&source.name);
+    let unshared = if is_source {
+        Remainder::OwnMessages
+    } else {
+        Remainder::AllMessages
+    };
+
     // The same queue on another server takes all messages. A queue of another account cannot use the source.
     let is_one_session = lane.to.is_none();
     if source.name == target.name || is_one_session && account_of(&source.url) != account_of(&target.url) {
-        return Ok(None);
+        return Ok(unshared);
     }
 
     let dead = &source.name;
     let own = &target.name;
     match Sharing::find(lane.from.session(), &source.url, own)? {
-        Sharing::Unshared => Ok(None),
+        Sharing::Unshared => Ok(unshared),
+        Sharing::FormerQueues(_) => Ok(Remainder::OwnMessages),
         Sharing::Subscribers(others) if is_one_session => {
-            move_by_task(&mut lane.from, source, target, arguments, &others).map(Some)
+            move_by_task(&mut lane.from, source, target, arguments, &others).map(Remainder::Finished)
         }
         Sharing::Subscribers(others) | Sharing::Queues(others) => Err(misrouted(dead, own, &others)),
         Sharing::Unlisted => Err(Failure::new(
@@ -45,7 +63,6 @@ pub(in crate::transfer) fn try_move(
             ),
         )),
         Sharing::Unknown { has_sources } => {
-            let is_source = target.dead_letter_queue.as_ref() == Some(dead);
             let may_share_with_queues = is_source && !has_sources;
             let may_share_with_subscribers = source.accepts_topics && (is_source || target.accepts_topics);
             if may_share_with_queues || may_share_with_subscribers {
@@ -54,7 +71,7 @@ pub(in crate::transfer) fn try_move(
                 );
                 confirm(&question, arguments.yes)?;
             }
-            Ok(None)
+            Ok(unshared)
         }
     }
 }

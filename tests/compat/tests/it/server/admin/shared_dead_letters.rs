@@ -303,6 +303,36 @@ fn a_move_leaves_the_dead_letters_of_a_queue_that_no_longer_shares() -> Result<(
 }
 
 #[test]
+fn dead_letters_keep_their_owners_when_redrive_policies_change() -> Result<()> {
+    for changed in [&["us"][..], &["eu"], &["eu", "us"]] {
+        let (server, shell) = server_with_two_sources()?;
+        for queue in changed {
+            shell.done(&format!("queue set {queue} --dlq own --max-receives 1"))?;
+        }
+
+        for line in [
+            "redrive start dead --to eu --wait",
+            "messages move dead --until 2 --to eu",
+            "messages move dead --text 1 --to eu",
+        ] {
+            shell.fails(
+                &format!("{line} --yes"),
+                5,
+                "would get the dead letters of other queues",
+            )?;
+        }
+        if changed == ["us"] {
+            let reply = server.rest().send("POST /api/queues/redrive?queue=eu", b"")?;
+            assert_eq!(reply.status, 409);
+        }
+
+        shell.exits("move dead eu", if changed == ["eu"] { 5 } else { 3 })?;
+        ensure!(bodies(&shell, "dead")?.contains(&"us1".to_owned()), "{changed:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_redrive_over_plain_http_does_not_take_the_dead_letters_of_subscribers() -> Result<()> {
     let (server, shell) = server_with_dead_letters(&["eu", "us"])?;
     shell.done("queue create work --dlq dead --max-receives 1")?;

@@ -95,7 +95,8 @@ fn a_backup_and_its_key_restore_the_bodies_under_a_new_seal_key_or_none() -> Res
         Ok(())
     })?;
 
-    // A restore that has the new seal key never stores the data key plain.
+    // A restore that has the new seal key never stores the data key plain, even if other settings are incomplete.
+    operator.shell = operator.shell.variable("HOLDFAST_CLUSTER_SECRET", BACKUP_KEY);
     operator.shell = operator.shell.variable("HOLDFAST_SEAL_KEY", NEW_SEAL_KEY);
     let keys = data_keys(&restored(&operator, new_machine.unencrypted())?)?;
     ensure!(keys["plain"] == 0 && keys["current"] == 1, "{keys}");

@@ -3,10 +3,15 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use harness::{Launch, Server, Shell, list};
+use harness::{Launch, Server, Shell, eventually, list};
 use serde_json::{Value, json};
 
 use crate::fixtures::backups::Operator;
+use crate::fixtures::webhook_endpoint::Endpoint;
+
+fn launch() -> Launch {
+    Launch::managed().variable("HOLDFAST_TOPICS_WEBHOOK_ALLOW", "127.0.0.1")
+}
 
 /// A server whose account `shop` has a queue with a message, and a key that is never withdrawn.
 struct Site {
@@ -17,7 +22,7 @@ struct Site {
 
 impl Site {
     fn start() -> Result<Self> {
-        let server = Server::managed()?;
+        let server = Server::start(launch())?;
         let operator = Operator::of(&server)?;
         operator.run("tenant create shop --account 111122223333")?;
         operator.run("send orders --create --body kept --tenant shop")?;
@@ -35,7 +40,7 @@ impl Site {
     }
 
     fn restore(&self, backup: &str) -> Result<Server> {
-        let mut server = Server::start_prepared(Launch::managed(), |new| {
+        let mut server = Server::start_prepared(launch(), |new| {
             let line = format!("restore backups --backup {backup} --data-dir {}", new.display());
             self.operator.run(&line).map(drop)
         })?;
@@ -143,6 +148,111 @@ fn a_narrowed_policy_outlasts_a_restore_and_a_widened_one_does_not() -> Result<(
         ensure!(policy.contains(PARTNER), "{queue}: {policy}");
         ensure!(!policy.contains(OTHER), "{queue}: {policy}");
     }
+    Ok(())
+}
+
+#[test]
+fn a_withdrawal_outlasts_the_deletion_of_its_queue_or_topic() -> Result<()> {
+    const PARTNER: &str = "444455556666";
+    let site = Site::start()?;
+    let operator = &site.operator;
+    let allow = json!({ "Statement": [{ "Effect": "Allow", "Principal": { "AWS": PARTNER }, "Action": "sns:Publish", "Resource": "*" }] });
+    operator.run("queue create refunds --tenant shop")?;
+    operator.run(&format!(
+        "topic create events --attribute Policy={allow} --tenant shop"
+    ))?;
+    set_policy(&site.server, "orders", &[PARTNER])?;
+    set_policy(&site.server, "refunds", &[PARTNER])?;
+    let earlier = operator.back_up()?;
+
+    operator.run("queue set orders --attribute Policy= --tenant shop")?;
+    operator.run("queue set refunds --attribute Policy= --tenant shop")?;
+    let other = allow.to_string().replace(PARTNER, "777788889999");
+    let topic = "arn:aws:sns:us-east-1:111122223333:events";
+    let input = json!({ "TopicArn": topic, "AttributeName": "Policy", "AttributeValue": other });
+    site.server
+        .admin()
+        .post("/tenants/shop/sns/SetTopicAttributes", input)?;
+    let narrowed = operator.back_up()?;
+
+    set_policy(&site.server, "refunds", &[PARTNER])?;
+    operator.run("queue delete orders --yes --tenant shop")?;
+    operator.run("topic delete events --yes --tenant shop")?;
+    operator.back_up()?;
+
+    let restored = site.restore(&earlier)?;
+    ensure!(!policy(&restored, "orders")?.contains(PARTNER));
+    ensure!(policy(&restored, "refunds")?.contains(PARTNER));
+
+    let restore = format!("restore backups --backup {earlier}");
+    let (printed, _) = operator.exits(0, &format!("{restore} --data-dir new --dry-run"))?;
+    ensure!(printed.contains("the policy of topic events"), "{printed}");
+
+    operator.run(&format!("{restore} --account shop --queue orders"))?;
+    ensure!(!policy(&site.server, "orders")?.contains(PARTNER));
+
+    // Only the damaged backup has the last policies of the deleted resources.
+    fs::write(
+        operator.home.path().join(format!("backups/{narrowed}.state")),
+        "damaged",
+    )?;
+    operator.exits(8, &format!("{restore} --data-dir new")).map(drop)
+}
+
+#[test]
+fn a_suspension_outlasts_the_deletion_of_its_account() -> Result<()> {
+    let site = Site::start()?;
+    site.operator.run("tenant create bank --account 444455556666")?;
+    let earlier = site.operator.back_up()?;
+
+    for line in ["tenant suspend bank --yes", "tenant delete bank --yes"] {
+        site.operator.run(line)?;
+        site.operator.back_up()?;
+    }
+
+    let restored = site.restore(&earlier)?;
+    assert_eq!(restored.admin().get("/tenants/bank")?["suspended"], true);
+    Ok(())
+}
+
+#[test]
+fn a_removed_webhook_stays_paused_and_a_replaced_secret_stays_replaced() -> Result<()> {
+    // Test case 2 of RFC 4231.
+    const SECRET: &str = "Jefe";
+    const BODY: &[u8] = b"what do ya want for nothing?";
+    const SIGNATURE: &str = "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843";
+
+    let site = Site::start()?;
+    let [kept, removed] = [Endpoint::new()?, Endpoint::new()?];
+    let key = site.server.admin().create_key("shop", json!({}))?;
+    let rest = site.server.rest().key(&key);
+    for endpoint in [&kept, &removed] {
+        eventually(|| rest.post("/webhook/events", json!({ "url": endpoint.url, "secret": "old" })))?;
+    }
+    let earlier = site.operator.back_up()?;
+
+    rest.delete(&format!("/webhook/events?url={}", removed.url))?;
+    rest.post("/webhook/events", json!({ "url": kept.url, "secret": SECRET }))?;
+    site.operator.back_up()?;
+
+    let dry_run = format!("restore backups --backup {earlier} --data-dir new --dry-run");
+    let (printed, _) = site.operator.exits(0, &dry_run)?;
+    let command = printed
+        .lines()
+        .find_map(|line| line.split_once("until you run: holdfast "));
+    let (_, resume) = command.context("no command")?;
+
+    let restored = site.restore(&earlier)?;
+    let operator = Operator::of(&restored)?;
+    assert_eq!(operator.run("restore --resume")?["webhooks"], 1);
+
+    restored.rest().key(&key).send("POST /publish/events", BODY)?;
+    let request = kept.next()?.answer("200 OK")?;
+    assert_eq!(request.headers["x-tinymq-signature"], SIGNATURE);
+    ensure!(removed.try_next()?.is_none());
+
+    operator.run(resume)?;
+    assert_eq!(removed.next()?.body, BODY);
     Ok(())
 }
 

@@ -222,6 +222,7 @@ fn lock_out(nodes: &mut [Server]) -> Result<()> {
         .try_for_each(|node| relaunch(node, &[(KEY, NEW), (PREVIOUS, "")]))?;
     nodes.iter_mut().try_for_each(Server::wait_until_ready)?;
     prints(&nodes[0], ROTATE, "Keep your old keys")?;
+    Shell::operator(&nodes[0]).exits(ROTATE, 3)?;
     send(&nodes[0], &account(&nodes[0], "shop")?, "afresh")
 }
 
