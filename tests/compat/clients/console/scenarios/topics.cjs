@@ -34,7 +34,7 @@ visit("at most four actions from the home page show why a publish was filtered o
     holdfast sub create sales analytics
     holdfast sub create sales archive --create
     holdfast queue delete archive --yes
-    holdfast topic publish sales '{"note":"<img src=x>"}' --attr total=12`);
+    holdfast topic publish sales '{"note":"<img src=x>"}' --attr total=12 && exit 1 || test $? = 3`);
   await page.open("/");
   let actions = 0;
   await page.exposeFunction("countAction", () => actions++);
