@@ -110,7 +110,7 @@ fn run(arguments: &[&str]) -> Result<()> {
 impl Bench {
     /// Returns the start of a server that wants every request signed.
     fn signed(&self) -> Launch {
-        server::measured(Launch::with_keys(), &self.binaries.holdfast)
+        server::measured(Launch::with_keys().unencrypted(), &self.binaries.holdfast)
     }
 
     /// Returns the start of a server that neither asks for signatures nor verifies them.

@@ -15,7 +15,7 @@ use crate::server::measured;
 const PREVIOUS: &str = "PREVIOUS_HOLDFAST";
 
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
-    let off = bench.signed().unencrypted();
+    let off = bench.signed();
     let on = off.clone().variable("HOLDFAST_ENCRYPTION", "seal");
     let (figure, ratio) = compare(bench, [&on, &off])?;
     report.bar(
