@@ -115,7 +115,11 @@ fn an_instance_without_a_seal_key_creates_no_log_but_joins_an_existing_one() -> 
         Ok(())
     })?;
 
-    let _creator = Server::start(over_redis.without_seal_key().variable("TINYMQ_FSYNC", "false"))?;
+    let _creator = Server::start(
+        over_redis
+            .without_seal_key()
+            .variable("SHARED_SQS_LEADER_ELECTION", "false"),
+    )?;
     keyless.wait_until_ready()
 }
 
