@@ -1,4 +1,4 @@
-//! What `--dev` accepts: any signature, with the account that an access key id of twelve digits names.
+//! Authentication under `--dev`: any signature is accepted, and an access key id of twelve digits names the account.
 
 use auth::{AccountRules, AuthError, Mode, Verifier};
 use types::{TenantId, WallTime};

@@ -1,4 +1,4 @@
-//! What a restore does not do unasked: call webhooks, run schedules, or choose an empty backup.
+//! By default, a restore calls no webhooks, runs no schedules, and chooses no empty backup.
 
 use std::fs;
 
