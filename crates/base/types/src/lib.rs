@@ -8,6 +8,7 @@
 
 mod account;
 mod arn;
+mod baseline;
 mod clock;
 mod free_text;
 pub mod hex;
@@ -25,6 +26,7 @@ mod utc;
 
 pub use account::TenantId;
 pub use arn::{Arn, QueueArn, Region};
+pub use baseline::BASELINE;
 pub use clock::Clock;
 pub use free_text::{FreeText, FreeTexts};
 pub use ids::{LeaseToken, LogIndex, MessageId, NodeId, PartitionId, QueueId, Sequence, Slot, Term};
