@@ -23,6 +23,7 @@ mod free_texts;
 mod job;
 mod lease;
 mod ledger;
+pub mod legacy;
 pub mod limits;
 mod lineage;
 mod name;

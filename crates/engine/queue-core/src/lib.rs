@@ -32,6 +32,7 @@ mod topics;
 mod views;
 
 pub use base::codec;
+pub use job_core::legacy;
 pub use job_core::limits::CAUSES_MAX;
 pub use job_core::{Causes, ErrorCode, FailingKind, LEASE_EXPIRED, Streak, UnsupportedKind};
 pub use messages::content;
