@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use backup::{Directory, StoredBackup};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use cli::backup::{SavedAccount, SavedQueues, account_arguments, restore_account};
-use queue_core::{Credential, Operations, RESTORES_LEVEL, SAFE_DEFAULTS_LEVEL};
+use queue_core::{Credential, Operations, SAFE_DEFAULTS_LEVEL};
 use serde_json::{Value, json};
 use types::{LogIndex, TenantId};
 
@@ -100,8 +100,6 @@ fn find<'a>(
     // the account's partition may have a key that was added during the backup.
     let mut data_keys = state.operations().sealing.data_keys.clone();
     data_keys.extend(operations.sealing.data_keys.clone());
-    // Servers below this feature level cannot read the encrypted texts that the account may contain.
-    let feature_level = (state.level() >= RESTORES_LEVEL && !data_keys.is_empty()).then_some(RESTORES_LEVEL);
 
     let names = queues::named(matches);
     let subscriptions = queues::subscriptions(&state, account, &names);
@@ -120,10 +118,7 @@ fn find<'a>(
         names,
         subscriptions,
         // Below that level, a new definition would start a paused schedule.
-        feature_level: notices
-            .has_pauses()
-            .then_some(SAFE_DEFAULTS_LEVEL)
-            .or(feature_level),
+        feature_level: notices.has_pauses().then_some(SAFE_DEFAULTS_LEVEL),
         state: exported.state,
         contents: contents
             .map(|(id, bytes)| (id.index.0, id.ordinal, bytes))
