@@ -1,4 +1,4 @@
-//! `cargo xtask fixture`: records the stored data and the public names of a released commit in `tests/releases`.
+//! `cargo xtask fixture`: records the stored data of a released commit in `tests/releases`.
 //!
 //! This module exports the commit's source, builds its binary and archives its client libraries. The `make-fixture`
 //! program in `tests/compat` does the rest.
@@ -35,7 +35,7 @@ pub fn run(options: &[&str]) -> Result<()> {
     let folder = root().join("tests/releases").join(&id);
     step("fixture", || {
         let mut maker = Command::new(target_dir().join("debug/make-fixture"));
-        maker.args([&binary, &source, &folder]);
+        maker.args([&binary, &folder]);
         maker.env("HOLDFAST_TEST_REDIS", clients::redis()?);
         tools::run(maker.env("HOLDFAST_TEST_SEAWEEDFS", clients::seaweedfs()?))
     })?;

@@ -36,7 +36,7 @@ usage: cargo xtask COMMAND
                   whole nodes on a simulated network, disk and clock, one run a seed; a planted bug needs its seed
   workflows [--count 1000] [--from SEED] [--subject asyncio|threads|node|rust]
                   generated workflows with crashes, in each library, against a reference; needs Python and Node.js
-  fixture COMMIT [--binary PATH]  records the stored data and the names of a release in tests/releases
+  fixture COMMIT [--binary PATH]  records the stored data of a release in tests/releases
   upgrade COMMIT | --binary PATH  rolling upgrades from that release under traffic: of a Raft cluster, and over a Redis Cluster
   package [--target T]... [--binary FILE]... [--only KIND]... [--out DIR] [--check]
                   binaries for Linux and macOS, and from them every package, in target/packages; --binary packs a finished

@@ -133,10 +133,6 @@ impl Workspace {
             for (name, within) in self.readers(path) {
                 match test_module(name, within) {
                     Some(module) => modules.insert((name, module)),
-                    // This part of the harness reads the source of all crates, and only one module uses it.
-                    None if within.starts_with("src/release/") => {
-                        modules.insert((SMOKE, "releases".to_owned()))
-                    }
                     None => tested.insert(name),
                 };
             }

@@ -11,9 +11,8 @@ use anyhow::{Context, Result};
 
 use super::Report;
 
-/// Files that are not searched for cited pages: this file, whose tests contain example paths, and the fixtures of
-/// earlier releases.
-const UNCHECKED: [&str; 2] = ["xtask/src/tidy/links.rs", "tests/releases/"];
+/// This file, which is not searched for cited pages because its tests contain example paths.
+const UNCHECKED: &str = "xtask/src/tidy/links.rs";
 /// The template for the top of a generated page, and that page's folder, which the template's links are relative to.
 const TEMPLATE: (&str, &str) = ("crates/api/rest-api/src/topics/page.md", "docs/reference");
 
@@ -56,7 +55,7 @@ fn faults<'a>(texts: &BTreeMap<&'a str, String>) -> Vec<(&'a str, String)> {
             for citation in prose.split('`').skip(1).step_by(2).flat_map(citations) {
                 follow("", citation);
             }
-        } else if !UNCHECKED.iter().any(|start| path.starts_with(start)) {
+        } else if !path.starts_with(UNCHECKED) {
             for citation in citations(text) {
                 follow("", citation);
             }

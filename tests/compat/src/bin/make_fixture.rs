@@ -8,8 +8,8 @@ use harness::release::{Program, make_fixture};
 
 fn main() -> Result<()> {
     let arguments: Vec<_> = env::args_os().skip(1).map(PathBuf::from).collect();
-    let [binary, source, folder] = &arguments[..] else {
-        bail!("usage: make-fixture BINARY SOURCE_TREE FIXTURE_FOLDER");
+    let [binary, folder] = &arguments[..] else {
+        bail!("usage: make-fixture BINARY FIXTURE_FOLDER");
     };
-    make_fixture(&Program::at(binary)?, source, folder)
+    make_fixture(&Program::at(binary)?, folder)
 }

@@ -1,7 +1,4 @@
 //! Fills a server with a sample of every kind of data that the server can store.
-//!
-//! The JSON fields of these calls are recorded in each release's name lists, so calls may be added but never changed or
-//! removed.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -14,6 +11,7 @@ use super::features::{
 };
 use super::receiver::Receiver;
 use super::site::{LIMIT, NODE_ADDRESSES, SNAPSHOT_LOG_BYTES, Site};
+use super::version::Version;
 use crate::wait_for;
 
 /// The maximum lease. Leases do not expire in a fixture, because stored time stands still while no server runs.
@@ -26,10 +24,8 @@ const SECOND: (&str, &str) = ("second", "222222222222");
 /// The features that a version supports beyond queues, accounts and keys.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Abilities {
-    pub(super) has_jobs: bool,
-    pub(super) has_topics: bool,
-    pub(super) has_redis: bool,
-    pub(super) has_outbox: bool,
+    /// Feature levels 3 to 11, which came in one release with jobs, topics, Redis mode and the outbox.
+    pub(super) has_level_11: bool,
     /// Feature levels 12 to 15, which came in one release.
     pub(super) has_level_15: bool,
     /// Feature levels 16 to 21, which came in 0.2.0.
@@ -42,6 +38,22 @@ pub(super) struct Abilities {
     pub(super) has_sealing: bool,
     /// Whether one of the workflows waits for its children.
     pub(super) has_gathering: bool,
+}
+
+impl Abilities {
+    /// Derives a version's features from the version's feature level.
+    pub(super) fn from_version(version: &Version) -> Self {
+        let level = version.feature_level;
+        Self {
+            has_level_11: level >= 11,
+            has_level_15: level >= 15,
+            has_level_21: level >= 21,
+            has_level_23: level >= 23,
+            has_level_26: level >= 26,
+            has_sealing: level >= 21,
+            has_gathering: level >= 21,
+        }
+    }
 }
 
 /// An account with content, and the secrets that only its clients have.
@@ -108,8 +120,7 @@ pub(super) fn fill(site: &mut Site, abilities: Abilities) -> Result<[Account; 2]
     Ok([first, second])
 }
 
-/// Fills an account, and adds the content that the name tour cannot use because it takes seconds, never ends, or needs
-/// a stored address.
+/// Fills an account, and adds the content that takes seconds, never ends, or needs a stored address.
 fn fill_stored_account(
     site: &mut Site,
     id: (&'static str, &'static str),
@@ -152,11 +163,7 @@ fn create_key(site: &mut Site, account: &str, options: Value) -> Result<Key> {
 }
 
 /// Creates an account with all its content.
-pub(super) fn fill_account(
-    site: &mut Site,
-    id: (&'static str, &'static str),
-    abilities: Abilities,
-) -> Result<Account> {
+fn fill_account(site: &mut Site, id: (&'static str, &'static str), abilities: Abilities) -> Result<Account> {
     let mut account = create_account(site, id)?;
     let name = account.name;
 
@@ -199,10 +206,8 @@ pub(super) fn fill_account(
 
 /// Adds the content of the features that not every release has.
 fn add_features(site: &mut Site, account: &mut Account, abilities: Abilities) -> Result<()> {
-    if abilities.has_jobs {
+    if abilities.has_level_11 {
         add_jobs(site, account)?;
-    }
-    if abilities.has_topics {
         add_topics(site, account)?;
     }
     if abilities.has_level_15 {

@@ -13,7 +13,6 @@ use super::content::{
     Abilities, Account, FIRST, create_account, fill, insert_outbox_rows, set_outbox_options,
 };
 use super::features::{encryption, histories, partitions, records, replays, upgraded};
-use super::names::{abilities, extract_names};
 use super::program::Program;
 use super::settings::{self, Configuration, NEW_SEAL_KEY, Settings};
 use super::site::{Site, TOKEN};
@@ -26,15 +25,14 @@ use crate::{Redis, Scratch, SeaweedFs};
 /// The file with the key of the backup in S3.
 const BACKUP_KEY_FILE: &str = "backup.key";
 
-/// Writes a release's fixture into `folder`, from the release's binary and source tree. Existing content is replaced.
-pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<()> {
+/// Writes a release's fixture into `folder`, from the release's binary. Existing content is replaced.
+pub fn make_fixture(program: &Program, folder: &Path) -> Result<()> {
     let draft = Scratch::new("fixture")?;
     let version = Version::of(program)?;
     version.write(draft.path())?;
-    let names = extract_names(program, source).context("cannot extract the names")?;
     let maker = Maker {
         program,
-        abilities: abilities(&names),
+        abilities: Abilities::from_version(&version),
         folder: draft.path().to_owned(),
     };
 
@@ -47,7 +45,7 @@ pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<(
     maker.single_server()?;
     maker.cluster()?;
     maker.client_files()?;
-    if maker.abilities.has_redis {
+    if maker.abilities.has_level_11 {
         maker.redis()?;
     }
     if maker.abilities.has_level_15 {
@@ -61,9 +59,9 @@ pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<(
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
-    names.write(folder)?;
+    fs::create_dir_all(folder)?;
     version.write(folder)?;
-    for store in Store::ALL.into_iter().filter(|store| store.is_in(&names)) {
+    for store in Store::ALL.into_iter().filter(|store| store.is_in(&version)) {
         fs::copy(store.archive(draft.path()), store.archive(folder))?;
     }
     Ok(())
@@ -355,7 +353,7 @@ impl Maker<'_> {
             &format!("{add} shop --region us-east-1 --access-key-id {id} --secret-access-key {secret} --use"),
         )?;
 
-        if self.abilities.has_outbox {
+        if self.abilities.has_level_11 {
             fs::write(
                 site.home().join(OUTBOX_KEY_FILE),
                 serde_json::to_vec(&account.key)?,
@@ -390,7 +388,7 @@ impl Maker<'_> {
             },
         )?;
 
-        if self.abilities.has_outbox {
+        if self.abilities.has_level_11 {
             self.outbox(&site)?;
         }
         Ok(())

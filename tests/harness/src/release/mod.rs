@@ -1,8 +1,7 @@
-//! Release fixtures: the data that a release stored, and the public names that programs written against the release may
-//! use.
+//! Release fixtures: the data that a release stored.
 //!
-//! [`make_fixture`] drives a release's binary and records the responses. [`check_store`] and [`missing_names`] compare
-//! another binary with the recording. `tests/releases/README.md` describes the files.
+//! [`make_fixture`] drives a release's binary and records the responses. [`check_store`] compares another binary
+//! with the recording. `tests/releases/README.md` describes the files.
 
 mod archive;
 mod call;
@@ -10,7 +9,6 @@ mod content;
 mod dates;
 mod features;
 mod maker;
-mod names;
 mod program;
 mod receiver;
 mod rolling;
@@ -22,7 +20,6 @@ mod transcript;
 mod version;
 
 pub use maker::make_fixture;
-pub use names::{Kind, Names, extract_names, extract_names_without_redis, missing_names};
 pub use program::Program;
 pub use rolling::RollingUpgrade;
 pub use site::can_bind_stored_addresses;

@@ -135,12 +135,7 @@ impl Site {
 
     /// Starts one more server on this data directory, and waits until all are ready.
     pub(super) fn serve(&mut self, data_dir: &str) -> Result<()> {
-        self.serve_with(data_dir, &[])
-    }
-
-    /// Starts a server like [`Self::serve`], with extra flags.
-    pub(super) fn serve_with(&mut self, data_dir: &str, flags: &[&str]) -> Result<()> {
-        self.start(data_dir, flags, &[])?;
+        self.start(data_dir, &[])?;
         self.wait_until_ready()
     }
 
@@ -157,7 +152,7 @@ impl Site {
                 // A busy machine must not cause an election in the middle of a transcript.
                 ("HOLDFAST_CLUSTER_ELECTION_SILENCE", "2s-2.5s"),
             ];
-            self.start(&format!("node{number}"), &[], &variables)?;
+            self.start(&format!("node{number}"), &variables)?;
         }
         self.wait_until_ready()
     }
@@ -174,7 +169,7 @@ impl Site {
             ("HOLDFAST_CLUSTER_LISTEN", INSTANCE_ADDRESS),
         ];
 
-        self.start("data", &[], &variables)?;
+        self.start("data", &variables)?;
         self.redis = Some(redis);
         self.wait_until_ready()
     }
@@ -195,7 +190,7 @@ impl Site {
         Ok(())
     }
 
-    fn start(&mut self, data_dir: &str, flags: &[&str], variables: &[(&str, &str)]) -> Result<()> {
+    fn start(&mut self, data_dir: &str, variables: &[(&str, &str)]) -> Result<()> {
         let mut command = self.command();
         command.args([
             "serve",
@@ -206,7 +201,7 @@ impl Site {
             "--data-dir",
             data_dir,
         ]);
-        command.args(flags).envs(variables.iter().copied()).envs([
+        command.envs(variables.iter().copied()).envs([
             ("HOLDFAST_ADMIN_TOKEN", TOKEN),
             ("HOLDFAST_SEGMENT_BYTES", "2MiB"),
             (

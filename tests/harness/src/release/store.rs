@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::archive::{forget_instances, load_bucket, load_redis, unpack};
 use super::call::{Call, Step};
-use super::names::{Names, abilities};
+use super::content::Abilities;
 use super::program::Program;
 use super::settings::Configuration;
 use super::site::{LIMIT, Site};
@@ -84,17 +84,16 @@ impl Store {
         fixture.join(format!("{}.tar.gz", name.trim_start_matches('-')))
     }
 
-    /// Returns whether a release has this store. The result depends on the release's commands, not the fixture's files,
+    /// Returns whether a release has this store. The result depends on the release's version, not the fixture's files,
     /// so a missing archive fails the test.
-    pub fn is_in(self, release: &Names) -> bool {
-        let abilities = abilities(release);
+    pub fn is_in(self, release: &Version) -> bool {
+        let abilities = Abilities::from_version(release);
         match self {
-            Self::Redis => abilities.has_redis,
+            Self::Redis | Self::Outbox => abilities.has_level_11,
             Self::Partitions | Self::PartitionsBackup => abilities.has_level_15,
             Self::HistoriesBackup => abilities.has_level_23,
             Self::Unsealed | Self::Upgraded => abilities.has_level_26,
             Self::S3Backup => abilities.has_level_21,
-            Self::Outbox => abilities.has_outbox,
             Self::Killed
             | Self::Stopped
             | Self::Cluster

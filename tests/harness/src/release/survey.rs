@@ -54,7 +54,7 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
         read_features(site, account, abilities)?;
     }
 
-    if abilities.has_topics {
+    if abilities.has_level_11 {
         for topic in list(&site.get("/api/v1/topics")?, "topics") {
             site.get(&format!(
                 "/api/v1/topics/{}/{}/subscriptions",
@@ -68,7 +68,7 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
 
 /// Reads an account's content of the features that not every release has.
 fn read_features(site: &mut Site, account: &Account, abilities: Abilities) -> Result<()> {
-    if abilities.has_jobs {
+    if abilities.has_level_11 {
         site.rest(&account.key, "GET /quarantine/exports", Value::Null)?;
         read_jobs(site, account, "exports", "payload=true")?;
     }
@@ -90,7 +90,7 @@ fn read_features(site: &mut Site, account: &Account, abilities: Abilities) -> Re
         sagas::read(site, account)?;
     }
 
-    if abilities.has_topics {
+    if abilities.has_level_11 {
         let arn = account.arn("sns", "news");
         account.sns(site, "GetTopicAttributes", json!({ "TopicArn": arn }))?;
         account.sns(site, "ListTagsForResource", json!({ "ResourceArn": arn }))?;
@@ -129,7 +129,7 @@ pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities
         account.send(site, "events.fifo", fifo_message("b1"))?;
 
         let mut queues = vec!["orders", "events.fifo", "dead", "moved", "paused"];
-        if abilities.has_topics {
+        if abilities.has_level_11 {
             queues.extend(["enveloped", "filtered", "news--readers", "prices.fifo"]);
         }
         for queue in queues {
@@ -141,10 +141,8 @@ pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities
         }
 
         use_keys(site, account, neighbour)?;
-        if abilities.has_jobs {
+        if abilities.has_level_11 {
             use_jobs(site, account)?;
-        }
-        if abilities.has_topics {
             use_topics(site, account)?;
         }
     }

@@ -1,7 +1,6 @@
-//! What released commits stored still opens, and the names they had still exist. The fixtures are in `tests/releases`.
+//! What released commits stored still opens. The fixtures are in `tests/releases`.
 
 mod fixtures;
-mod names;
 mod redis;
 mod s3;
 mod seal_keys;

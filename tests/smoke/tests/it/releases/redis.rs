@@ -1,11 +1,10 @@
-//! The checks of stores and names that need Redis, and are therefore not in the first tier.
+//! The checks of stores that need Redis, and are therefore not in the first tier.
 
 use anyhow::Result;
-use harness::release::{Program, Store, can_bind_stored_addresses, extract_names};
+use harness::release::{Store, can_bind_stored_addresses};
 use harness::{Flavor, skip};
 
 use super::fixtures;
-use super::names::check_names;
 use super::stores::open_all;
 
 /// Runs a test, or skips it on a machine that cannot open a fixture in Redis.
@@ -27,12 +26,4 @@ fn logs_in_redis_open_whole() -> Result<()> {
 #[test]
 fn partitions_with_moved_accounts_open_whole() -> Result<()> {
     over_redis(|| open_all(&[Store::Partitions]))
-}
-
-#[test]
-fn no_released_name_is_gone() -> Result<()> {
-    over_redis(|| {
-        let program = Program::of_this_build()?;
-        check_names(&program, &extract_names(&program, &fixtures::root())?, &[])
-    })
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use harness::release::{
-    Names, Program, SealKey, Store, can_bind_stored_addresses, check_store, check_store_with,
+    Program, SealKey, Store, Version, can_bind_stored_addresses, check_store, check_store_with,
 };
 
 use super::fixtures;
@@ -20,8 +20,8 @@ pub(super) fn open_all_with(stores: &[Store], seal_key: SealKey) -> Result<()> {
     let program = Program::of_this_build()?;
     let mut failures = Vec::new();
     for fixture in fixtures::all()? {
-        let names = Names::read(&fixture)?;
-        for &store in stores.iter().filter(|store| store.is_in(&names)) {
+        let version = Version::read(&fixture)?;
+        for &store in stores.iter().filter(|store| store.is_in(&version)) {
             if let Err(error) = check_store_with(&program, &fixture, store, seal_key, |_| Ok(())) {
                 failures.push(format!("{error:#}"));
             }

@@ -1,4 +1,4 @@
-//! A build that stores more than a release has a higher version, so users can tell which upgrade notes apply.
+//! A build that stores more than a release has a higher version, so users can tell which upgrade steps apply.
 
 use anyhow::{Context, Result};
 use harness::release::{Program, Version};

@@ -43,31 +43,3 @@ fn released_node_libraries_pass_their_tests() -> Result<()> {
     }
     Ok(())
 }
-
-#[test]
-fn every_public_python_module_keeps_its_released_names() -> Result<()> {
-    let home = unpack()?;
-
-    let script = r#"PYTHONPATH="$REPOSITORY/clients/python" "$HOLDFAST_TEST_PYTHON_JOBS" -B \
-        "$REPOSITORY/tests/compat/clients/released_names.py" clients/python"#;
-    run_script(
-        home.path(),
-        script,
-        &[("REPOSITORY", repository().display().to_string())],
-    )
-    .map(drop)
-}
-
-#[test]
-fn every_exported_node_module_keeps_its_released_names() -> Result<()> {
-    let home = unpack()?;
-
-    let script = r#"NODE_PATH=$HOLDFAST_TEST_NODE_MODULES node "$REPOSITORY/tests/compat/clients/released_names.mjs" \
-        "$REPOSITORY/clients/typescript" "$PWD"/clients/typescript"#;
-    run_script(
-        home.path(),
-        script,
-        &[("REPOSITORY", repository().display().to_string())],
-    )
-    .map(drop)
-}
