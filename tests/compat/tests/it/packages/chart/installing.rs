@@ -11,8 +11,6 @@ use crate::fixtures::api_server::ApiServer;
 use crate::fixtures::documents::{script, section_of};
 use crate::fixtures::helm::{CHART, Helm, NEEDS, blocks, secret_value, text};
 
-/// The manifest of the last release, which had no chart.
-const RELEASED: &str = include_str!("released.yaml");
 /// The kind that the Prometheus Operator installs, without its schema.
 const MONITOR_DEFINITION: &str = "
 apiVersion: apiextensions.k8s.io/v1
@@ -51,7 +49,7 @@ fn an_api_server_takes_the_chart_through_its_life() -> Result<()> {
     enter_restricted_namespace(&helm, "monitored")?;
     the_monitor_gets_a_token_that_an_existing_secret_lacks(&helm)?;
     enter_restricted_namespace(&helm, "manifest")?;
-    the_released_manifest_leads_to_the_new_one_and_to_helm(&helm)
+    helm_takes_over_the_plain_manifest(&helm)
 }
 
 fn an_installation_makes_a_secret_and_restricted_pods(helm: &Helm) -> Result<Value> {
@@ -239,12 +237,19 @@ fn instances_over_redis_are_a_deployment_of_any_size(helm: &Helm) -> Result<()> 
     helm.refused(&upgrade, "messages and access keys in Redis")
 }
 
-fn the_released_manifest_leads_to_the_new_one_and_to_helm(helm: &Helm) -> Result<()> {
+fn helm_takes_over_the_plain_manifest(helm: &Helm) -> Result<()> {
     helm.run(&blocks("The Secret", "sh")?[0])?;
-    helm.write("released.yaml", RELEASED)?;
-    helm.run("kubectl apply -f released.yaml")?;
-    // This also shows that the namespace enforces the standard.
-    helm.refused(&create_pod(helm, "holdfast")?, "seccompProfile")?;
+    let [apply, take_over] = &blocks("Without Helm", "sh")?[..] else {
+        anyhow::bail!("the section must have two commands");
+    };
+    helm.run(apply)?;
+    helm.run(&create_pod(helm, "holdfast")?)?;
+    // This shows that the namespace enforces the standard.
+    helm.refused(
+        "kubectl run plain --image=holdfast --dry-run=server",
+        "seccompProfile",
+    )?;
+
     let identities = || {
         let objects = helm.get("statefulsets,services,poddisruptionbudgets")?;
         let ids = list(&objects["items"])
@@ -253,11 +258,10 @@ fn the_released_manifest_leads_to_the_new_one_and_to_helm(helm: &Helm) -> Result
         Ok::<_, anyhow::Error>((ids.collect::<Vec<_>>(), helm.get("secret holdfast")?))
     };
     let before = identities()?;
-    for block in blocks("Without Helm", "sh")? {
-        helm.run(&block)?;
-        assert_eq!(identities()?, before, "{block}");
-        helm.run(&create_pod(helm, "holdfast")?)?;
-    }
+    helm.run(take_over)?;
+    assert_eq!(identities()?, before);
+    helm.run(&create_pod(helm, "holdfast")?)?;
+
     let settings = secret_value(&helm.get("secret holdfast-config")?, "holdfast.toml")?;
     assert!(settings.contains("[server]"));
     Ok(())
