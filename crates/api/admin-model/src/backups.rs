@@ -87,7 +87,7 @@ impl Route for ReportBackup {
     type Path = Nothing;
     type Query = Nothing;
     type Body = BackupReport;
-    type Reply = BackupReceipt;
+    type Reply = Nothing;
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -95,12 +95,6 @@ impl Route for ReportBackup {
 pub struct BackupReport {
     /// The id of the backup: 1 to 64 letters, digits and hyphens
     pub backup: String,
-}
-
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct BackupReceipt {
-    /// False below feature level 17, which cannot store the report
-    pub recorded: bool,
 }
 
 /// Restores the name, quotas, keys and roles of an account.

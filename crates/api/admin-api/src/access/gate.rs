@@ -12,7 +12,7 @@ use broker::Broker;
 use config::AdminToken;
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, StatusCode};
-use queue_core::{CONSOLE_LEVEL, Operators, RESTORES_LEVEL, SAFE_DEFAULTS_LEVEL, SIGN_OUTS_MAX};
+use queue_core::{Operators, SAFE_DEFAULTS_LEVEL, SIGN_OUTS_MAX};
 use tokio::time::timeout;
 use types::WallTime;
 
@@ -219,11 +219,6 @@ impl Gate {
 
         let key = self.session_keys(directory, broker, &caller)?.into_iter().next();
         let key = key.ok_or_else(|| self.unauthorized("this node does not have the operator's issuer"))?;
-
-        // Nodes of earlier versions would parse the additional operators as part of the person's name.
-        if broker.feature_level() < RESTORES_LEVEL {
-            caller.choices.truncate(1);
-        }
 
         let others = OperatorChoice::encode(caller.choices.get(1..).unwrap_or_default());
         let sign = |expires| {
@@ -482,10 +477,6 @@ impl Gate {
             (None, _) => &[],
         };
 
-        // Nodes of earlier versions derive the signing key without the seal key and the issuer's URL. While such nodes
-        // may exist, sign with their form of the key, so that they accept this node's cookies.
-        let has_earlier_nodes = (CONSOLE_LEVEL..RESTORES_LEVEL).contains(&broker.feature_level());
-
         // Below this level, a sign-out is not stored for good. All sessions from that time end when the level rises.
         let purpose: &[u8] = if broker.feature_level() >= SAFE_DEFAULTS_LEVEL {
             b"closable sessions "
@@ -501,12 +492,7 @@ impl Gate {
         {
             let server_key = broker.history_key(&[purpose, token].concat());
             let key = SessionKey::new(&server_key.map_err(|error| refused(&error))?, own_secret);
-            let bound: Vec<_> = seal_parts
-                .iter()
-                .map(|part| key.bound_to(part, issuer_url))
-                .collect();
-            keys.extend(has_earlier_nodes.then_some(key));
-            keys.extend(bound);
+            keys.extend(seal_parts.iter().map(|part| key.bound_to(part, issuer_url)));
         }
 
         Ok(keys)

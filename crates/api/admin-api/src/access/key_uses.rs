@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::Broker;
-use queue_core::{DIAGNOSIS_LEVEL, KeyUse, Operations, OperatorChange};
+use queue_core::{KeyUse, Operations, OperatorChange};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use types::WallTime;
 
@@ -46,7 +46,7 @@ impl Directory {
 
     async fn report_key_uses(&self, broker: &Broker) {
         let uses = self.uses_to_report();
-        if uses.is_empty() || broker.feature_level() < DIAGNOSIS_LEVEL {
+        if uses.is_empty() {
             return;
         }
 

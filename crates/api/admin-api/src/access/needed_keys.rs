@@ -19,8 +19,7 @@ pub struct NeededKeys {
     pub ids: BTreeSet<String>,
     /// Ids of the needed seal keys that the [`SecretBox`] lacks.
     pub missing: BTreeSet<String>,
-    /// Whether a needed seal key is missing and cannot be named, because secrets from before feature level 23 store no
-    /// key id.
+    /// Whether a needed seal key is missing and cannot be named, because a secret stores no key id.
     pub lacks_unknown: bool,
     /// Id of the deployment's seal key, as recorded in the state. A secret that stores no key id was most likely sealed
     /// with this key.
@@ -117,41 +116,41 @@ impl NeededKeys {
 mod tests {
     use std::sync::Arc;
 
-    use broker::KeyWrap;
     use config::SealKey;
-    use queue_core::{DeploymentKeys, RESTORES_LEVEL};
+    use queue_core::DeploymentKeys;
 
     use super::*;
+    use crate::access::legacy::without_key_id;
 
-    fn keys(text: &str, level: u32) -> SecretBox {
-        let keys = SecretBox::new(Some(&SealKey::new(text.to_owned().into())), None);
-        keys.follow_level(level);
-        keys
+    fn keys(text: &str) -> SecretBox {
+        SecretBox::new(Some(&SealKey::new(text.to_owned().into())), None)
     }
 
     #[test]
     fn a_missing_key_is_named_by_its_secret_or_else_by_the_state() {
-        let old = keys("old", 0).current;
-        let new = keys("new", 0);
-        for (level, recorded, expected) in [
-            (RESTORES_LEVEL, None, old),
-            (RESTORES_LEVEL, new.current, old),
-            (RESTORES_LEVEL - 1, old, old),
-            (RESTORES_LEVEL - 1, new.current, None),
-            (RESTORES_LEVEL - 1, None, None),
+        let sealer = keys("old");
+        let old = sealer.current;
+        let new = keys("new");
+        let named = sealer.seal("a", "hunter2");
+        let unnamed = without_key_id(&named);
+
+        for (stored, recorded, expected) in [
+            (&named, None, old),
+            (&named, new.current, old),
+            (&unnamed, old, old),
+            (&unnamed, new.current, None),
+            (&unnamed, None, None),
         ] {
             let mut first = Operations::default();
             first.sealing = Arc::new(DeploymentKeys {
                 seal_key: recorded.map(|id| id.0),
                 ..DeploymentKeys::default()
             });
-            let sealer = keys("old", level);
             let mut lacking = NeededKeys::new(&first);
-            let stored = sealer.seal("a", "hunter2");
             let mut having = lacking.clone();
-            assert!(lacking.add(&new, "a", &stored) && !lacking.is_complete());
+            assert!(lacking.add(&new, "a", stored) && !lacking.is_complete());
             assert_eq!(lacking.missing, expected.iter().map(KeyId::to_string).collect());
-            assert!(!having.add(&sealer, "a", &stored) && having.is_complete());
+            assert!(!having.add(&sealer, "a", stored) && having.is_complete());
             assert_eq!(having.ids, old.iter().map(KeyId::to_string).collect());
         }
     }

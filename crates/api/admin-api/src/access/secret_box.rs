@@ -1,9 +1,8 @@
 //! The stored form of secrets: encrypted with a seal key that is configured on every node, or in plain text.
 //!
 //! ```text
-//! u8 0 | secret                                                        without a key
-//! u8 1 | nonce (12) | AES-256-GCM of the secret                        bound to its name, such as the id of its access key
-//! u8 2 | id of the seal key (8) | nonce (12) | AES-256-GCM as above    from feature level 23 on
+//! u8 0 | secret                                                             without a key
+//! u8 2 | id of the seal key (8) | nonce (12) | AES-256-GCM of the secret    bound to its name, such as the id of its access key
 //! ```
 
 use std::fmt;
@@ -13,13 +12,13 @@ use std::sync::{Mutex, PoisonError};
 pub(crate) use admin_model::deployment::seal::KeyId;
 use broker::{KeyWrap, OsRandom, Random};
 use config::SealKey;
-use queue_core::RESTORES_LEVEL;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 
+use super::legacy;
+
 const PLAIN: u8 = 0;
-const SEALED: u8 = 1;
 const SEALED_WITH_ID: u8 = 2;
 
 /// The seal keys of this node.
@@ -34,8 +33,6 @@ pub struct SecretBox {
     pub(crate) current: Option<KeyId>,
     pub(crate) previous: Option<KeyId>,
     is_rotated: AtomicBool,
-    /// Whether new secrets store the id of their seal key, which requires that all nodes can read that format.
-    writes_ids: AtomicBool,
     is_shared: Mutex<Option<bool>>,
     has_keyless_peer: AtomicBool,
 }
@@ -78,7 +75,6 @@ impl SecretBox {
             current: current.map(id),
             previous: previous.map(id),
             is_rotated: AtomicBool::new(false),
-            writes_ids: AtomicBool::new(false),
             is_shared: Mutex::new(None),
             has_keyless_peer: AtomicBool::new(false),
         }
@@ -183,9 +179,8 @@ impl SecretBox {
         let (kind, rest) = stored.split_first()?;
         match *kind {
             PLAIN => Some((Protection::Plain, rest.to_vec())),
-            SEALED => self.decrypt(name, rest),
             SEALED_WITH_ID => self.decrypt(name, rest.get(size_of::<KeyId>()..)?),
-            _ => None,
+            _ => self.decrypt(name, legacy::encrypted_part(stored)?),
         }
     }
 
@@ -208,11 +203,7 @@ impl SecretBox {
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(name), &mut sealed)
             .expect("a secret is far shorter than the cipher allows");
 
-        Some(if self.writes_ids.load(Ordering::SeqCst) {
-            [&[SEALED_WITH_ID][..], &id.0, &nonce, &sealed].concat().into()
-        } else {
-            [&[SEALED][..], &nonce, &sealed].concat().into()
-        })
+        Some([&[SEALED_WITH_ID][..], &id.0, &nonce, &sealed].concat().into())
     }
 }
 
@@ -256,10 +247,6 @@ impl KeyWrap for SecretBox {
     fn has_keyless_peer(&self) -> bool {
         self.has_keyless_peer.load(Ordering::SeqCst)
     }
-
-    fn follow_level(&self, level: u32) {
-        self.writes_ids.store(level >= RESTORES_LEVEL, Ordering::SeqCst);
-    }
 }
 
 impl topics::Vault for SecretBox {
@@ -300,15 +287,17 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_names_its_key_only_once_all_nodes_can_read_that() {
+    fn a_secret_names_its_key_but_opens_without_the_name_too() {
         let keys = SecretBox::new(Some(&key("new")), None);
         // Computed from the format's description by another implementation.
         let golden = b"\x02\x30\x5c\xe3\x54\x2d\x27\x5f\x84\x07\x07\x07\x07\x07\x07\x07\x07\x07\x07\x07\x07\
                        \x14\xb9\x56\x51\xaf\x87\xbf\x74\xa9\x86\xc0\xa3\xb7\x7a\x02\xac\x83\xaf\x3d\x5e\x5e\xa8\xac";
         assert_eq!(keys.open("a", golden).as_deref(), Some("hunter2"));
-        keys.follow_level(RESTORES_LEVEL - 1);
-        assert_eq!(keys.seal("a", "hunter2")[0], SEALED);
-        keys.follow_level(RESTORES_LEVEL);
+        assert_eq!(
+            keys.open("a", &legacy::without_key_id(golden)).as_deref(),
+            Some("hunter2")
+        );
+
         let stored = keys.seal("a", "hunter2");
         assert_eq!((&stored[..9], stored.len()), (&golden[..9], golden.len()));
         for cut in 0..stored.len() {

@@ -91,7 +91,7 @@ impl AccessKeys {
         };
 
         self.audit
-            .change(caller, note, grant(&self.broker, caller, credential, None))
+            .change(caller, note, grant(caller, credential, None))
             .await?;
         if label.is_some() {
             self.label_key(caller, tenant, &id, label.as_deref()).await?;

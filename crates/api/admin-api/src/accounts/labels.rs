@@ -1,17 +1,14 @@
 //! Validation of labels, which describe the purpose of an access key.
 
-use broker::{Broker, BrokerError};
-use queue_core::{DIAGNOSIS_LEVEL, QueueError};
-
 use crate::protocol::answer::AdminAnswer;
-use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::refusals::invalid;
 
 /// Maximum length of a label.
 const LABEL_CHARACTERS_MAX: usize = 100;
 
 /// Validates a label and returns its stored form, or `None` for a blank label. Call this before making any change, so
 /// that an invalid label cannot leave a request partly applied.
-pub(crate) fn checked_label(broker: &Broker, label: Option<&str>) -> Result<Option<Box<str>>, AdminAnswer> {
+pub(crate) fn checked_label(label: Option<&str>) -> Result<Option<Box<str>>, AdminAnswer> {
     let Some(label) = label.map(str::trim).filter(|label| !label.is_empty()) else {
         return Ok(None);
     };
@@ -21,9 +18,6 @@ pub(crate) fn checked_label(broker: &Broker, label: Option<&str>) -> Result<Opti
             format!("a label has at most {LABEL_CHARACTERS_MAX} characters, and no control characters"),
             "use one short line, such as \"billing worker\"",
         ));
-    }
-    if broker.feature_level() < DIAGNOSIS_LEVEL {
-        return Err(refused(&BrokerError::Queue(QueueError::LevelTooLow)));
     }
     Ok(Some(label.into()))
 }

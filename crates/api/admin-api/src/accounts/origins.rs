@@ -1,10 +1,7 @@
 //! Records who created each operator, access key and role, and lists the credentials that trace back to an operator.
 
 use admin_model::accounts::operators::{CreatedCredential, CreatedCredentials, CredentialKind};
-use broker::Broker;
-use queue_core::{
-    Actor, Credential, Grant, NewCredential, Operations, OperatorChange, Origin, RESTORES_LEVEL,
-};
+use queue_core::{Actor, Credential, Grant, NewCredential, Operations, OperatorChange, Origin};
 use types::WallTime;
 
 use crate::protocol::caller::{ADMIN, Caller, DEV};
@@ -64,26 +61,9 @@ fn created_credential(
     }
 }
 
-/// Returns whether all nodes support recording the creator of a credential.
-pub(crate) fn records_creators(broker: &Broker) -> bool {
-    broker.feature_level() >= RESTORES_LEVEL
-}
-
-/// Returns the change that stores a credential and, if the feature level allows, records the caller as its creator. For
-/// a credential restored from a backup, `restored` is the creator information in that backup.
-pub(crate) fn grant(
-    broker: &Broker,
-    caller: &Caller,
-    credential: NewCredential,
-    restored: Option<Origin>,
-) -> OperatorChange {
-    // Only `Grant` can carry an operator's expiry. Use `Grant` even below its feature level, so that the cluster
-    // rejects the change instead of dropping the expiry.
-    let has_expiry = matches!(credential, NewCredential::Operator { expires: Some(_), .. });
-    if !records_creators(broker) && !has_expiry {
-        return without_creator(credential);
-    }
-
+/// Returns the change that stores a credential and records the caller as its creator. For a credential restored from a
+/// backup, `restored` is the creator information in that backup.
+pub(crate) fn grant(caller: &Caller, credential: NewCredential, restored: Option<Origin>) -> OperatorChange {
     let name = &*caller.name;
     let actor = Actor {
         name: caller.actor.as_str().into(),
@@ -94,44 +74,4 @@ pub(crate) fn grant(
         actor,
         restored,
     }))
-}
-
-fn without_creator(credential: NewCredential) -> OperatorChange {
-    match credential {
-        NewCredential::Operator {
-            name,
-            operator,
-            rule: Some(rule),
-            ..
-        } => OperatorChange::AddClaimOperator {
-            name,
-            operator: Box::new(operator),
-            rule,
-        },
-        NewCredential::Operator { name, operator, .. } => OperatorChange::AddOperator {
-            name,
-            role: operator.role,
-            reads_bodies: operator.reads_bodies,
-            accounts: operator.accounts,
-            token_hash: operator.token_hash,
-        },
-        NewCredential::Key { tenant, id, key } => OperatorChange::AddKey {
-            tenant,
-            id,
-            secret: key.secret,
-            scopes: key.scopes,
-            expires: key.expires,
-        },
-        NewCredential::Role {
-            tenant,
-            name,
-            role,
-            replaces,
-        } => OperatorChange::PutRole {
-            tenant,
-            name,
-            role: Box::new(role),
-            replaces,
-        },
-    }
 }

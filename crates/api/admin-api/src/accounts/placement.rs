@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use broker::Broker;
 use instances::Instance;
 use partitions::AccountLoad;
-use queue_core::{MovePhase, PARTITIONS_LEVEL, Sites};
+use queue_core::{MovePhase, Sites};
 use types::{PartitionId, TenantId};
 
 use crate::accounts::account::{Load, Loads};
@@ -101,16 +101,15 @@ impl Placements {
     /// Returns this server's [`Instance`] if the deployment supports several partitions. Otherwise returns an error
     /// with the message `what`.
     pub(crate) fn partitionable(&self, what: &str) -> Result<&Instance, AdminAnswer> {
-        let refuse =
-            |cause: &str, hint: &str| conflict("precondition", what.to_owned(), cause.to_owned(), hint);
-
         let Some(instance) = self.deployment.instance() else {
             let cause = match self.deployment.cluster() {
                 Some(_) => "a Raft cluster has one partition; several need Redis or Valkey",
                 None => "the embedded mode has one partition; several need Redis or Valkey",
             };
-            return Err(refuse(
-                cause,
+            return Err(conflict(
+                "precondition",
+                what.to_owned(),
+                cause.to_owned(),
                 "restore a backup into Redis, and start instances with redis.url",
             ));
         };
@@ -118,14 +117,6 @@ impl Placements {
         self.broker
             .knows_keys()
             .map_err(|error| crate::protocol::refusals::refused(&error))?;
-        if self.broker.feature_level() < PARTITIONS_LEVEL {
-            return Err(refuse(
-                &format!(
-                    "partitions need feature level {PARTITIONS_LEVEL}, and not every instance has this version yet"
-                ),
-                "upgrade all instances; the feature level rises a moment later",
-            ));
-        }
 
         Ok(instance)
     }

@@ -5,7 +5,7 @@
 
 use admin_model::backups::{Restore, RestorePath};
 use broker::{Broker, BrokerError};
-use queue_core::{HostChange, PlacementError, QueueError, RECOVERY_LEVEL, RESTORES_LEVEL, TransferStep};
+use queue_core::{HostChange, PlacementError, QueueError, TransferStep};
 use types::{QueueKey, QueueName, TenantId};
 
 use crate::protocol::caller::Caller;
@@ -78,8 +78,6 @@ impl Restores {
         tenant: TenantId,
         names: &[QueueName],
     ) -> Result<(), AdminAnswer> {
-        self.require_restore_level(RESTORES_LEVEL)?;
-
         for name in names {
             let key = QueueKey {
                 tenant,
@@ -125,7 +123,7 @@ impl Restores {
         conflict("conflict", QUEUES_REFUSED.to_owned(), cause, hint)
     }
 
-    /// Validates the backup id and the feature level, and returns the account to restore.
+    /// Validates the backup id, and returns the account to restore.
     pub(crate) fn restorable(
         &self,
         caller: &Caller,
@@ -142,11 +140,7 @@ impl Restores {
         }
 
         let account = self.resolver.own_account(caller, tenant)?;
-        let checked = self
-            .broker
-            .knows_keys()
-            .and_then(|()| self.broker.require_level(RECOVERY_LEVEL));
-        checked.map_err(|error| self.refuse_restore(account, &error))?;
+        self.broker.knows_keys().map_err(|error| refused(&error))?;
         Ok(account)
     }
 
@@ -187,8 +181,6 @@ impl Restores {
                 format!("account {account} has queues or topics, and a restore overwrites nothing"),
                 "to restore one empty or missing queue, add --queue NAME. If its messages are intact, add --record-only to restore only its name, limits and keys. Otherwise stop its clients, export what its queues still hold, and delete its queues and topics, also those that accept-loss has left empty; then run this again",
             )
-        } else if is(QueueError::LevelTooLow) {
-            return level_too_low(RECOVERY_LEVEL);
         } else if is(PlacementError::Stale.into()) {
             (
                 "conflict",

@@ -96,7 +96,6 @@ async fn poll_cluster(cluster: &Cluster) -> Vec<Node> {
                 Role::Learner => NodeRole::Learner,
             }),
             has_vote: node.has_vote,
-            feature_level: cluster.level_of(node.id),
             entry: node.report.map(|report| report.applied),
             vitals,
         }
@@ -138,7 +137,6 @@ async fn poll_instances(instance: &Instance) -> Vec<Node> {
                 }
             }),
             has_vote: false,
-            feature_level: None,
             entry: member.index.map(|index| index.0),
             vitals,
         }
@@ -146,7 +144,7 @@ async fn poll_instances(instance: &Instance) -> Vec<Node> {
     join_all(nodes).await
 }
 
-/// Parses a peer's vitals. Returns `None` if the bytes are invalid or missing, as with a peer of an older version.
+/// Parses a peer's vitals. Returns `None` if the bytes are invalid or missing.
 fn decode(bytes: Option<&[u8]>) -> Option<Vitals> {
     serde_json::from_slice(bytes?).ok()
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use broker::Broker;
 use diagnosis::findings::Watch;
-use queue_core::KEYS_LEVEL;
 use telemetry::Metrics;
 
 use crate::access::directory::Directory;
@@ -70,6 +69,6 @@ impl BackupMonitor {
     }
 
     fn knows_backups(&self) -> bool {
-        self.broker.knows_keys().is_ok() && self.broker.feature_level() >= KEYS_LEVEL
+        self.broker.knows_keys().is_ok()
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use broker::Broker;
 use diagnosis::findings::seal_report::SealReport;
 use diagnosis::findings::{Node, Watch};
-use queue_core::{OperatorChange, RESTORES_LEVEL, SealChange};
+use queue_core::{OperatorChange, SealChange};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tracing::{debug, error};
 
@@ -23,7 +23,7 @@ use crate::state::server_state::{FromState, ServerState};
 
 const COMPARE_EVERY: Duration = Duration::from_millis(500);
 /// Number of comparison rounds for which a starting node waits for peers to report their seal keys. The wait is limited
-/// because a peer may be down or run an older version.
+/// because a peer may be down.
 const WAITS_MAX: u32 = 10;
 /// Maximum age of the cached node survey (the vitals of all nodes) when checking whether a new access key may be
 /// created, or whether most nodes have a different seal key.
@@ -116,8 +116,7 @@ impl SealKeyCheck {
         let replaces = self.directory.records().sealing.seal_key;
         let secrets = &self.directory.secrets;
         let is_recorded = replaces == secrets.current.map(|id| id.0);
-        if is_recorded || secrets.sealing() != secrets.current || self.broker.feature_level() < RESTORES_LEVEL
-        {
+        if is_recorded || secrets.sealing() != secrets.current {
             return;
         }
 

@@ -75,9 +75,7 @@ impl Surveyor {
         findings.extend(of_traffic(&nodes, &tenants, now));
         findings.extend(of_symptoms(&nodes, now));
         findings.extend(of_settings(&nodes, now));
-        let is_encrypted = self.directory.records().sealing.encrypted_since.is_some();
-        let level = self.broker.feature_level();
-        findings.extend(of_encryption(&nodes, level, is_encrypted, now));
+        findings.extend(of_encryption(&nodes, now));
         findings.extend(of_issuers(&nodes, &self.directory.records(), now));
 
         // Skip this on a development server, which accepts expired keys.

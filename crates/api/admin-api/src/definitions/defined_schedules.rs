@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api_core::ApiError;
 use broker::{Broker, BrokerError};
 use job_core::Word;
 use queue_core::{QueueError, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep};
@@ -56,15 +55,11 @@ impl DefinedSchedule {
         let body = Value::Object(self.settings.clone()).to_string();
         let read = rest.read_schedule(key, &self.name, &body).await;
         let (name, wanted) = read.map_err(|error| {
-            if error == ApiError::FeatureLevelTooLow {
-                refused(&QueueError::LevelTooLow.into())
-            } else {
-                invalid(
-                    "the schedule is not valid",
-                    error.to_string(),
-                    "correct it in the file",
-                )
-            }
+            invalid(
+                "the schedule is not valid",
+                error.to_string(),
+                "correct it in the file",
+            )
         })?;
 
         let rejection = timing_rejection(broker, key, &name, &wanted.timing).await;

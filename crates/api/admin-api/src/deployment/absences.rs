@@ -19,7 +19,7 @@ pub(crate) fn quorum_from_vitals(nodes: &[Node]) -> Quorum {
 }
 
 /// Returns the reason that a node with these vitals counts as missing.
-pub(crate) fn absence_from_vitals(vitals: &Vitals) -> Option<Absence> {
+fn absence_from_vitals(vitals: &Vitals) -> Option<Absence> {
     Some(match vitals.status {
         NodeStatus::Unreachable => Absence::Unreachable,
         NodeStatus::Halted => Absence::Halted,

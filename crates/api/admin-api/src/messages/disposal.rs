@@ -435,11 +435,6 @@ impl Request<'_> {
                 "operation_running",
                 "wait for it to finish, or cancel it: holdfast ops list",
             )
-        } else if *refusal == QueueError::LevelTooLow {
-            (
-                "level_too_low",
-                "upgrade all nodes; the feature level of the cluster rises a moment later",
-            )
         } else if matches!(
             refusal,
             QueueError::NoSuchDestination | QueueError::WrongDestinationType

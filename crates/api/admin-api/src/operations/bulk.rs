@@ -9,8 +9,8 @@ use broker::{Broker, BrokerError};
 use job_core::Action;
 pub(crate) use queue_core::BulkPlan;
 use queue_core::{
-    ACCOUNT_BULKS_MAX, Bulk, BulkChange, BulkKind, BulkProgress, BulkStatus, DIAGNOSIS_LEVEL, Operations,
-    OperatorChange, QueueError, RUNNING_BULKS_MAX, TaskId,
+    ACCOUNT_BULKS_MAX, Bulk, BulkChange, BulkKind, BulkProgress, BulkStatus, Operations, OperatorChange,
+    QueueError, RUNNING_BULKS_MAX, TaskId,
 };
 use tokio::time::{Instant, sleep_until};
 
@@ -100,10 +100,7 @@ impl BulkActions {
         plan: BulkPlan,
         work: impl BulkWork,
     ) -> Result<Operation, AdminAnswer> {
-        // Repeat the state machine's checks here, because a dry run stops before the first write.
-        self.broker
-            .require_level(DIAGNOSIS_LEVEL)
-            .map_err(|error| not_started(&error))?;
+        // Repeat the state machine's check here, because a dry run stops before the first write.
         if !Bulk::has_room(
             &self.directory.records().bulks,
             plan.account,

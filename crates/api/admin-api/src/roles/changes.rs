@@ -7,9 +7,7 @@ use std::sync::Arc;
 
 use broker::{Broker, BrokerError};
 use identity::Issuers;
-use queue_core::{
-    IDENTITY_LEVEL, NewCredential, Operations, OperatorChange, Origin, QueueError, ROLES_MAX, Role,
-};
+use queue_core::{NewCredential, Operations, OperatorChange, Origin, QueueError, ROLES_MAX, Role};
 use types::TenantId;
 
 use crate::access::directory::Directory;
@@ -62,15 +60,13 @@ impl RoleStore {
         })
     }
 
-    /// Fails if `more` additional roles would exceed the account's limit, or if the cluster cannot store roles yet.
+    /// Fails if `more` additional roles would exceed the account's limit.
     pub(crate) fn require_role_capacity(
         &self,
         tenant: TenantId,
         more: usize,
         message: &str,
     ) -> Result<(), AdminAnswer> {
-        let level = self.broker.require_level(IDENTITY_LEVEL);
-        level.map_err(|error| refused_role(message, tenant, &error))?;
         let roles = self.directory.records().roles;
         if roles.get(&tenant).map_or(0, |roles| roles.len()) + more > ROLES_MAX {
             Err(refused_role(message, tenant, &QueueError::TooManyKeys.into()))
@@ -100,7 +96,7 @@ impl RoleStore {
             role: role.clone(),
             replaces: old.map(|old| old.id),
         };
-        let change = grant(&self.broker, caller, credential, restored);
+        let change = grant(caller, credential, restored);
         let stored = self.broker.operate(change.clone()).await;
         stored.map_err(|error| refused_role(&format!("cannot store role {name}"), tenant, &error))?;
         self.directory.wait_until_applied(&change).await;
@@ -171,13 +167,6 @@ pub(crate) fn refused_role(message: &str, tenant: TenantId, error: &BrokerError)
         (
             format!("account {tenant} would have more than {ROLES_MAX} roles"),
             "delete unused roles, or give one role several subjects",
-        )
-    } else if is(QueueError::LevelTooLow) {
-        (
-            format!(
-                "roles need feature level {IDENTITY_LEVEL}, and not every node of the cluster has this version yet"
-            ),
-            "upgrade all nodes; the feature level of the cluster rises a moment later",
         )
     } else {
         return refused(error);

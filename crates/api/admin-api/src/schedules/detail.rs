@@ -3,7 +3,7 @@
 use admin_model::schedules::{ScheduleDetail, SchedulePath, ScheduleRow};
 use broker::{Broker, BrokerError};
 use job_core::Word;
-use queue_core::{JOBS_2_LEVEL, QueueError, Schedule, ScheduleError};
+use queue_core::{QueueError, Schedule, ScheduleError};
 use rest_api::RestApi;
 use types::QueueKey;
 
@@ -24,11 +24,6 @@ pub(super) async fn find(
     let key = resolver.queue_key(context, &path.tenant, &path.queue).await?;
     let missing = || not_found("schedule", &path.name, None);
     let name = path.name.parse::<Word>().map_err(|_| missing())?;
-
-    // Below this feature level there are no schedules, and the leader may not understand the request.
-    if broker.feature_level() < JOBS_2_LEVEL {
-        return Err(missing());
-    }
 
     match broker.schedule(key.clone(), name).await {
         Ok(schedule) => Ok((key, schedule)),

@@ -14,8 +14,6 @@ pub struct Node {
     pub role: Option<NodeRole>,
     /// Whether the node is a voter of a cluster.
     pub has_vote: bool,
-    /// The highest feature level that a node of a cluster supports, if known.
-    pub feature_level: Option<u32>,
     /// Index of the last log entry that the node has.
     pub entry: Option<u64>,
     pub vitals: Vitals,

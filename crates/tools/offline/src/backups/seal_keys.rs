@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backup::{Manifest, Part};
-use broker::{Encryption, KeyWrap, Keyring};
+use broker::{Encryption, Keyring};
 use clap::ArgMatches;
 use config::ConfigError;
 use queue_core::{Command, Operations, OperatorChange, Partition, SealChange, Topic};
@@ -44,7 +44,6 @@ impl SealKeys {
     /// Seals the data keys that a backup carries, if a seal key is configured here. Otherwise the restored server does
     /// that when it starts.
     pub(crate) fn seal_data_keys(&self, state: &mut Partition) {
-        self.given.follow_level(state.level());
         let keyring = Keyring::new(Encryption {
             wrap: Some(self.given.clone()),
             ..Encryption::default()

@@ -37,7 +37,7 @@ impl Endpoint for ChangeKey {
         };
 
         if let Some(label) = label {
-            let label = checked_label(broker, label.as_deref())?;
+            let label = checked_label(label.as_deref())?;
             access_keys
                 .label_key(caller, tenant, &id, label.as_deref())
                 .await?;

@@ -31,7 +31,7 @@ impl Endpoint for CreateKey {
             label,
         } = call.body;
 
-        let label = checked_label(broker, label.as_deref())?;
+        let label = checked_label(label.as_deref())?;
         let scopes = checked_scopes(&scopes, REFUSED)?;
         if expires_in_seconds == Some(0) {
             return Err(invalid(

@@ -7,10 +7,7 @@ pub(crate) use admin_model::accounts::operators::CreateOperator;
 use admin_model::accounts::operators::{NewOperator, OperatorRequest};
 use broker::{Broker, BrokerError};
 use identity::Issuers;
-use queue_core::{
-    CONSOLE_LEVEL, ClaimRule, IDENTITY_LEVEL, KEYS_LEVEL, NewCredential, OPERATORS_MAX, QueueError,
-    RESTORES_LEVEL,
-};
+use queue_core::{ClaimRule, NewCredential, OPERATORS_MAX, QueueError};
 use types::{TenantId, WallTime};
 
 use crate::access::directory::Directory;
@@ -55,19 +52,12 @@ impl Endpoint for CreateOperator {
         let rule = claim_rule::checked(issuers, role, issuer.as_deref(), claim.as_deref())?;
         let expires = expiry(broker, expires_in_seconds)?;
 
-        let level = match role {
-            _ if expires.is_some() => ("operators that expire", RESTORES_LEVEL),
-            _ if rule.is_some() => ("operators with a claim", IDENTITY_LEVEL),
-            Role::Backup => ("operators with the role backup", KEYS_LEVEL),
-            Role::Viewer | Role::Operator | Role::Admin => ("operators", CONSOLE_LEVEL),
-        };
-
         let reads_bodies = reads_bodies || role == Role::Backup;
         let accounts = accounts(resolver, caller, role, &tenants)?;
 
         // Check for a duplicate here, because a dry run stops before the write that would detect it.
         if directory.records().operators.contains_key(&*name) {
-            return Err(refusal(&name, level, &QueueError::KeyExists.into()));
+            return Err(refusal(&name, &QueueError::KeyExists.into()));
         }
 
         // For an operator who signs in through an issuer, this token is never shown. The token's hash only
@@ -88,9 +78,9 @@ impl Endpoint for CreateOperator {
             expires,
         };
 
-        let change = grant(broker, caller, credential, None);
+        let change = grant(caller, credential, None);
         let added = broker.operate(change.clone()).await;
-        added.map_err(|error| refusal(&name, level, &error))?;
+        added.map_err(|error| refusal(&name, &error))?;
         directory.wait_until_applied(&change).await;
 
         let note = AuditNote {
@@ -178,7 +168,7 @@ fn accounts(
     }
 }
 
-fn refusal(name: &str, (which, level): (&str, u32), error: &BrokerError) -> AdminAnswer {
+fn refusal(name: &str, error: &BrokerError) -> AdminAnswer {
     let (cause, hint) = if *error == QueueError::KeyExists.into() {
         (
             "an operator with this name exists".to_owned(),
@@ -188,13 +178,6 @@ fn refusal(name: &str, (which, level): (&str, u32), error: &BrokerError) -> Admi
         (
             format!("the server has reached its limit of {OPERATORS_MAX} operators"),
             "remove unused operators",
-        )
-    } else if *error == QueueError::LevelTooLow.into() {
-        (
-            format!(
-                "{which} need feature level {level}, and not every node of the cluster has this version yet"
-            ),
-            "upgrade all nodes; the feature level of the cluster rises a moment later",
         )
     } else {
         return refused(error);

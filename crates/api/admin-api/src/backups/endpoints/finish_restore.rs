@@ -3,7 +3,7 @@
 pub(crate) use admin_model::backups::FinishRestore;
 use admin_model::backups::{FinishedRestore, QueueRestoreResult, RestoreEnd};
 use broker::Broker;
-use queue_core::{RESTORES_LEVEL, RestoredQueues, TransferStep};
+use queue_core::{RestoredQueues, TransferStep};
 
 use crate::backups::restores::{Restores, audit_detail, queue_names};
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Runs};
@@ -51,7 +51,6 @@ impl Endpoint for FinishRestore {
                 None,
             )
         } else {
-            restores.require_restore_level(RESTORES_LEVEL)?;
             let merged = broker.restore_queues(account, call.path.id, bytes, queues).await;
             let restored = merged.map_err(|error| restores.refuse_queues(account, &error))?;
             (restores.restore(account, call.path.id), Some(result(&restored)))

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use admin_model::backups::BackupReceipt;
 pub(crate) use admin_model::backups::ReportBackup;
+use admin_model::route::Nothing;
 use broker::Broker;
-use queue_core::{KEYS_LEVEL, OperatorChange};
+use queue_core::OperatorChange;
 
 use crate::access::directory::Directory;
 use crate::protocol::refusals::{invalid, refused};
@@ -20,10 +20,7 @@ impl Endpoint for ReportBackup {
     const ACCESS: Access = Access::Backup;
     type Services = (Broker, Arc<Directory>);
 
-    async fn run(
-        (broker, directory): &Self::Services,
-        call: Call<Self>,
-    ) -> Result<BackupReceipt, AdminAnswer> {
+    async fn run((broker, directory): &Self::Services, call: Call<Self>) -> Result<Nothing, AdminAnswer> {
         let id = call.body.backup;
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_plain) {
@@ -35,24 +32,20 @@ impl Endpoint for ReportBackup {
         }
 
         broker.has_state().await.map_err(|error| refused(&error))?;
-        let recorded = broker.feature_level() >= KEYS_LEVEL;
-        if recorded {
-            let change = OperatorChange::ReportBackup {
-                id: id.as_str().into(),
-            };
-            broker
-                .operate(change.clone())
-                .await
-                .map_err(|error| refused(&error))?;
-            directory.wait_until_applied(&change).await;
-        }
+        let change = OperatorChange::ReportBackup {
+            id: id.as_str().into(),
+        };
+        broker
+            .operate(change.clone())
+            .await
+            .map_err(|error| refused(&error))?;
+        directory.wait_until_applied(&change).await;
 
         tracing::info!(
             actor = call.context.caller.actor,
             backup = id,
-            recorded,
             "a backup was stored"
         );
-        Ok(BackupReceipt { recorded })
+        Ok(Nothing {})
     }
 }

@@ -7,8 +7,8 @@ use admin_model::backups::{RestoredRecord, SavedRecord};
 use admin_model::findings::seal_keys_text;
 use broker::Broker;
 use queue_core::{
-    DIAGNOSIS_LEVEL, KEYS_MAX, NewCredential, Note, ORIGIN_ACTORS_MAX, Operations, OperatorChange, Origin,
-    QueueError, Role, Tenant,
+    KEYS_MAX, NewCredential, Note, ORIGIN_ACTORS_MAX, Operations, OperatorChange, Origin, QueueError, Role,
+    Tenant,
 };
 use serde::Deserialize;
 use types::TenantId;
@@ -18,7 +18,7 @@ use crate::access::secret_box::SecretBox;
 use crate::accounts::endpoints::create_tenant::check_name;
 use crate::accounts::keys::AccessKeys;
 use crate::accounts::labels::checked_label;
-use crate::accounts::origins::{grant, records_creators};
+use crate::accounts::origins::grant;
 use crate::backups::restores::{REFUSED, Restores};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
@@ -38,7 +38,7 @@ const ACTOR_BYTES_MAX: usize = 1_024;
 
 pub(crate) type RestoreRecord = admin_model::backups::RestoreRecord<LabelledRecord>;
 
-// Labels, roles and origins are nested inside the account record, because earlier versions ignore unknown fields there.
+/// An account record with the labels of its keys, its roles, and the origins of both.
 #[derive(Debug, Deserialize)]
 pub(crate) struct LabelledRecord {
     #[serde(flatten)]
@@ -100,10 +100,9 @@ impl Endpoint for RestoreRecord {
         });
         let roles = renewed(role_store, broker, tenant, roles)?;
 
-        // Drop the labels if the cluster cannot store labels yet, so that the keys are still restored.
-        labels.retain(|id, _| record.keys.contains_key(id) && broker.feature_level() >= DIAGNOSIS_LEVEL);
+        labels.retain(|id, _| record.keys.contains_key(id));
         for label in labels.values() {
-            checked_label(broker, Some(label))?;
+            checked_label(Some(label))?;
         }
 
         let restored = RestoredRecord {
@@ -145,12 +144,8 @@ async fn store(
     mut origins: Origins,
     is_new: bool,
 ) -> Result<(), AdminAnswer> {
-    // `RestoreTenant` cannot record who created each key, so add the keys one by one if the cluster records creators.
-    let added = if is_new && !records_creators(broker) {
-        BTreeMap::new()
-    } else {
-        std::mem::take(&mut record.keys)
-    };
+    // `RestoreTenant` cannot record who created each key, so add the keys one by one.
+    let added = std::mem::take(&mut record.keys);
 
     if is_new {
         record.created = broker.wall_now();
@@ -162,7 +157,7 @@ async fn store(
     for (id, key) in added {
         let origin = origins.remove(&id).unwrap_or_default();
         let credential = NewCredential::Key { tenant, id, key };
-        let add = grant(broker, caller, credential, Some(origin));
+        let add = grant(caller, credential, Some(origin));
         audit.change(caller, note, add).await?;
     }
     Ok(())

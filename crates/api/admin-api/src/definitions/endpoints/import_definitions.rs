@@ -8,7 +8,7 @@ use admin_model::definitions::{Difference, Differences, SCHEMA};
 use admin_model::encoded_json::EncodedJson;
 use api_core::{ApiCore, OperatorRefusal};
 use broker::Broker;
-use queue_core::{ARCHIVE_LEVEL, OperatorChange, PlacementChange};
+use queue_core::{OperatorChange, PlacementChange};
 use rest_api::RestApi;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -556,10 +556,11 @@ impl Import {
         key: &TopicKey,
         change: &ArchiveChange<'_>,
     ) -> Result<(), AdminAnswer> {
-        let mut done = broker.require_level(ARCHIVE_LEVEL);
-        if done.is_ok() && !self.is_dry {
-            done = broker.change_topic(key, change.step(key)).await;
-        }
+        let done = if self.is_dry {
+            Ok(())
+        } else {
+            broker.change_topic(key, change.step(key)).await
+        };
 
         let target = key.to_string();
         if self.note(&target, done.map_err(|error| refused(&error)))? || self.is_dry {

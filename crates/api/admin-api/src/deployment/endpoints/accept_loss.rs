@@ -8,12 +8,12 @@ use admin_model::deployment::redis::AcceptedLoss;
 use broker::Broker;
 use instances::{Instance, PartitionStatus};
 use journal_redis::AcceptError;
-use queue_core::{LossCause, Placement, RECOVERY_LEVEL};
+use queue_core::{LossCause, Placement};
 use tokio::task::spawn_blocking;
 use types::PartitionId;
 
 use crate::parts::pause;
-use crate::protocol::refusals::{conflict, refused};
+use crate::protocol::refusals::conflict;
 use crate::routing::endpoint::{AdminAnswer, AdminError, Call, Endpoint, Runs, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::deployment::Deployment;
@@ -48,12 +48,7 @@ impl Endpoint for AcceptLoss {
         let accepted = match accepted {
             // No log is lost now, but an earlier loss left orphaned logs (logs of no partition), which are reattached
             // below.
-            Err(AcceptError::NothingLost) if is_first && own_orphans(deployment) > 0 => {
-                broker
-                    .require_level(RECOVERY_LEVEL)
-                    .map_err(|error| refused(&error))?;
-                None
-            }
+            Err(AcceptError::NothingLost) if is_first && own_orphans(deployment) > 0 => None,
             accepted => accepted.map_err(refusal)?,
         };
 

@@ -16,18 +16,6 @@ use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::resolver::Resolver;
 use crate::topics::subscriptions::{sees_secrets, without_path};
 
-/// The finding codes that instances of version 0.1 accept from a partition. Any other code would make those instances
-/// report the partition as unavailable.
-const FIRST_CODES: [FindingCode; 7] = [
-    FindingCode::AccountLimit,
-    FindingCode::Unread,
-    FindingCode::Undeleted,
-    FindingCode::Growing,
-    FindingCode::NewDeadLetters,
-    FindingCode::Quarantine,
-    FindingCode::Paused,
-];
-
 /// Returns whether `caller` may see `finding`. A finding about an expiring or expired token is visible only to admins
 /// and to the token's owner.
 fn is_shown_to(finding: &Finding, caller: &Caller) -> bool {
@@ -43,7 +31,7 @@ fn is_shown_to(finding: &Finding, caller: &Caller) -> bool {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FindingsQuestion {
     only: Option<TenantId>,
-    #[serde(default)]
+    /// Always true. Without this field, an instance of 0.4.0 returns only some of its findings.
     accepts_any_code: bool,
     max_age: Option<u32>,
 }
@@ -121,12 +109,6 @@ impl Endpoint for ListFindings {
     }
 }
 
-impl FindingsQuestion {
-    fn accepts(&self, code: FindingCode) -> bool {
-        self.accepts_any_code || FIRST_CODES.contains(&code)
-    }
-}
-
 impl Question for FindingsQuestion {
     const NAME: &'static str = "findings";
     type Part = Vec<SentFinding>;
@@ -147,32 +129,7 @@ impl Question for FindingsQuestion {
                 self.only,
             )
             .into_iter()
-            .filter(|finding| self.accepts(finding.code))
             .map(SentFinding::from)
             .collect())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_older_instance_gets_only_the_codes_that_it_knows() {
-        let accepted = |question: &str| {
-            let question: FindingsQuestion = serde_json::from_str(question).unwrap();
-            let codes = FindingCode::ALL.iter().filter(|code| question.accepts(**code));
-            let mut names: Vec<_> = codes.map(|code| code.name()).collect();
-            names.sort_unstable();
-            names
-        };
-        assert_eq!(
-            accepted(r#"{"only":null,"max_age":null}"#).join(" "),
-            "account_limit growing new_dead_letters paused quarantine undeleted unread"
-        );
-        assert_eq!(
-            accepted(r#"{"accepts_any_code":true}"#).len(),
-            FindingCode::ALL.len()
-        );
     }
 }

@@ -7,7 +7,7 @@ use diagnosis::findings::{Vitals, id_text};
 use futures_util::future::join_all;
 
 use crate::checkup::measure_cluster::measure_cluster;
-use crate::deployment::absences::{absence_from_vitals, document};
+use crate::deployment::absences::document;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::deployment::Deployment;
 
@@ -21,13 +21,7 @@ impl Endpoint for ListNodes {
         let cluster = deployment.require_cluster()?;
         let surveyed = cluster.survey().await;
         let vitals = join_all(surveyed.iter().map(|node| ask_vitals(cluster, node)));
-        let (mut quorum, vitals) = tokio::join!(cluster.quorum_of(&surveyed), vitals);
-
-        // A node of an older version does not test itself, but its vitals show most faults.
-        for (member, vitals) in quorum.members.iter_mut().zip(&vitals) {
-            let older = vitals.as_ref().filter(|vitals| vitals.encrypts.is_none());
-            member.absence = older.and_then(absence_from_vitals).or(member.absence);
-        }
+        let (quorum, vitals) = tokio::join!(cluster.quorum_of(&surveyed), vitals);
 
         let reports = || surveyed.iter().filter_map(|node| node.report.as_ref());
         let most = reports().map(|report| report.applied).max().unwrap_or(0);

@@ -12,7 +12,7 @@ use api_core::ApiCore;
 use broker::Broker;
 use diagnosis::findings::Node;
 use diagnosis::findings::seal_report::SealReport;
-use queue_core::{KEYS_LEVEL, OperatorChange, SealChange};
+use queue_core::{OperatorChange, SealChange};
 use tokio::time::interval;
 
 use crate::access::directory::Directory;
@@ -56,7 +56,7 @@ impl Endpoint for RotateSeal {
         call: Call<Self>,
     ) -> Result<SealStatus, AdminAnswer> {
         let context = &call.context;
-        let key = Box::pin(new_key(poll, meter, broker, directory)).await?;
+        let key = Box::pin(new_key(poll, meter, directory)).await?;
 
         let note = AuditNote {
             action: "seal.rotate",
@@ -103,12 +103,7 @@ impl Endpoint for RotateSeal {
 }
 
 /// Returns the key to rotate to, or an error if the deployment is not ready for the rotation.
-async fn new_key(
-    poll: &NodePoll,
-    meter: &VitalsMeter,
-    broker: &Broker,
-    directory: &Directory,
-) -> Result<KeyId, AdminAnswer> {
+async fn new_key(poll: &NodePoll, meter: &VitalsMeter, directory: &Directory) -> Result<KeyId, AdminAnswer> {
     let refuse = |cause: &str| precondition(REFUSED, cause, RESTART_HINT);
     let key = directory.secrets.current;
     let key = key.ok_or_else(|| refuse("this node has no auth.seal_key"))?;
@@ -120,9 +115,6 @@ async fn new_key(
         return Err(refuse("this node cannot decrypt the stored secrets"));
     }
 
-    broker
-        .require_level(KEYS_LEVEL)
-        .map_err(|error| refused(&error))?;
     Ok(key)
 }
 
@@ -146,9 +138,7 @@ async fn wait_for_nodes(
                 Some(Some(reported)) if reported == key => return None,
                 Some(Some(other)) => format!("reports the seal key {other}, not {key}"),
                 Some(None) => "has no seal key".to_owned(),
-                None => {
-                    "does not report its seal key: it is down, starting, or of an older version".to_owned()
-                }
+                None => "does not report its seal key: it is down or starting".to_owned(),
             };
             Some(format!("node {} {found}", node.address))
         });

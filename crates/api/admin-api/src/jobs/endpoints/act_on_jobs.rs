@@ -7,7 +7,7 @@ pub(crate) use admin_model::jobs::ActOnJobs;
 use admin_model::jobs::{JobActionRequest, NAMED_JOBS_MAX, OPERATION_JOBS_MAX};
 use broker::Broker;
 use job_core::Action;
-use queue_core::{BulkKind, BulkPlan, WORKFLOWS_2_LEVEL};
+use queue_core::{BulkKind, BulkPlan};
 use turns::aside;
 
 use crate::jobs::bulk_work::JobWork;
@@ -141,9 +141,7 @@ async fn pick(
 
     Ok(JobWork {
         action,
-        skips_unwanted: action == Action::Replay
-            && (named.is_empty() || asked.if_wanted == Some(true))
-            && broker.feature_level() >= WORKFLOWS_2_LEVEL,
+        skips_unwanted: action == Action::Replay && (named.is_empty() || asked.if_wanted == Some(true)),
         queues: jobs.queues,
         skipped: named.len().saturating_sub(picks.len()) as u64,
         picks: aside(|| picks.into_sorted_vec()).into(),

@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 pub(crate) use admin_model::schedules::EditSchedule;
 use admin_model::schedules::{ScheduleDetail, ScheduleEdit};
-use api_core::ApiError;
 use broker::Broker;
-use queue_core::{QueueError, ScheduleDefinition, ScheduleStep};
+use queue_core::{ScheduleDefinition, ScheduleStep};
 use rest_api::{RestApi, schedule_body, timing_rejection};
 use serde_json::value::to_raw_value;
 
@@ -52,13 +51,8 @@ impl Endpoint for EditSchedule {
         let fields = call.body.0.keys().cloned().collect::<Vec<_>>().join(", ");
         let body = merged(&old.definition, call.body);
         let read = rest.read_schedule(&key, &old.name, &body).await;
-        let (name, mut definition) = read.map_err(|error| {
-            if error == ApiError::FeatureLevelTooLow {
-                refused(&QueueError::LevelTooLow.into())
-            } else {
-                refuse(&error.to_string(), "correct the field and try again")
-            }
-        })?;
+        let (name, mut definition) =
+            read.map_err(|error| refuse(&error.to_string(), "correct the field and try again"))?;
 
         let rejection = timing_rejection(broker, &key, &name, &definition.timing).await;
         if let Some(reason) = rejection.map_err(|error| refused(&error))? {

@@ -1,13 +1,12 @@
 //! Signing in: where a cookie counts, and what ends it.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio};
-use harness::{Connection, Launch, Reply, Scratch, Server, Shell, TOKEN, VIEWER_TOKEN, wait_for};
+use harness::{Connection, Launch, Reply, Server, Shell, TOKEN, VIEWER_TOKEN, wait_for};
 use serde_json::{Value, json};
 
 const SHOP: &str = "200000000001";
@@ -192,32 +191,6 @@ fn nobody_signs_in_to_a_development_server() -> Result<()> {
     );
     ensure!(ask(&server, "POST", &[], "any")?.header("set-cookie").is_none());
     Ok(())
-}
-
-#[test]
-fn operators_can_be_created_when_the_last_node_is_upgraded() -> Result<()> {
-    let scratch = Scratch::new("version")?;
-    let old = scratch.path().join("faults.toml");
-    fs::write(&old, "feature_level = 12\n")?;
-    let mut trio = Trio::form_of(|node, launch| match node {
-        2 => launch.variable("HOLDFAST_FAULTS", &old.display().to_string()),
-        _ => launch,
-    })?;
-    let ana = json!({ "name": "ana", "role": "viewer", "tenants": [SHOP] });
-    let create = |server: &Server| server.admin().try_call("POST /operators", &ana);
-    let (status, refusal) = wait_for("a leader", LIMIT, || {
-        Ok(Some(create(&trio.nodes[0])?).filter(|(status, _)| *status != 503))
-    })?;
-    ensure!(
-        status == 409 && refusal.to_string().contains("feature level 13"),
-        "{refusal}"
-    );
-    trio.nodes[2].stop()?;
-    fs::remove_file(&old)?;
-    trio.nodes[2].restart()?;
-    wait_for("the level to rise", LIMIT, || {
-        Ok((create(&trio.nodes[0])?.0 == 201).then_some(()))
-    })
 }
 
 #[test]

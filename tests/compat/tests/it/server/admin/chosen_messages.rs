@@ -1,11 +1,10 @@
 //! Looking through messages, and moving or deleting those that were shown: by the admin API and from a shell.
 
-use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio, patiently};
-use harness::{Scratch, Server, Shell, wait_for};
+use harness::{Server, Shell, wait_for};
 use serde_json::{Value, json};
 
 const ACCOUNT: &str = "000000000000";
@@ -569,14 +568,8 @@ fn a_shell_does_the_same() -> Result<()> {
 }
 
 #[test]
-fn in_a_cluster_any_node_takes_messages_once_all_are_upgraded() -> Result<()> {
-    let folder = Scratch::new("chosen-messages")?;
-    let old = folder.path().join("old.toml");
-    fs::write(&old, "feature_level = 12")?;
-    let mut trio = Trio::form_of(|node, launch| match node {
-        0 => launch.variable("HOLDFAST_FAULTS", &old.display().to_string()),
-        _ => launch,
-    })?;
+fn in_a_cluster_any_node_takes_messages() -> Result<()> {
+    let trio = Trio::form()?;
     let mut sqs = trio.nodes[1].sqs();
     patiently(&mut sqs, "CreateQueue", json!({ "QueueName": "q" }))?;
     for body in ["1", "2", "3", "4"] {
@@ -592,12 +585,6 @@ fn in_a_cluster_any_node_takes_messages_once_all_are_upgraded() -> Result<()> {
         })
     };
     let first = json!({ "sequences": [1] });
-    post(&trio.nodes[1], "delete", first.clone(), &|answer| {
-        is_refused(answer, "level_too_low")
-    })?;
-    trio.nodes[0].stop()?;
-    fs::remove_file(&old)?;
-    trio.nodes[0].restart()?;
     post(&trio.nodes[1], "delete", first, &|answer| answer.0 == 200)?;
     let follower = &trio.nodes[(trio.leader()? + 1) % 3];
     let (_, kept) = post(follower, "move", json!({ "sequences": [2] }), &|answer| {

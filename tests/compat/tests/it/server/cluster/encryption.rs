@@ -4,7 +4,6 @@ use anyhow::{Context, Result, ensure};
 use harness::{Launch, Server, Shell, eventually, list};
 
 use super::faulty::{FaultyCluster, address_of};
-use super::operations::nodes;
 
 const ENCRYPTION: &str = "HOLDFAST_ENCRYPTION";
 const FINDING: &str = "encryption_lapsed";
@@ -15,8 +14,8 @@ fn sealed() -> Launch {
         .variable("HOLDFAST_SEAL_KEY", "a seal key of the tests that is long enough")
 }
 
-/// Checks that every node warns about the last node, and that `seal status` prints `warning`.
-fn check_lapse(nodes: &[Server], warning: &str) -> Result<()> {
+/// Checks that every node warns about the last node, and that `seal status` does too.
+fn check_lapse(nodes: &[Server]) -> Result<()> {
     let address = address_of(&nodes[2])?;
     for node in nodes {
         eventually(|| {
@@ -33,7 +32,7 @@ fn check_lapse(nodes: &[Server], warning: &str) -> Result<()> {
     let (report, _) = shell.run("doctor")?;
     ensure!(report.contains("encryption-lapsed"), "{report}");
     let status = eventually(|| shell.done("seal status"))?;
-    ensure!(status.contains(warning), "{status}");
+    ensure!(status.contains("store.encryption is not seal"), "{status}");
     Ok(())
 }
 
@@ -59,40 +58,12 @@ fn a_node_without_the_setting_is_a_finding_until_it_has_it() -> Result<()> {
     trio.nodes[2].stop()?;
     trio.nodes[2].set_variable(ENCRYPTION, "off");
     trio.nodes[2].restart()?;
-    check_lapse(&trio.nodes, "store.encryption is not seal").with_context(|| trio.logs())?;
+    check_lapse(&trio.nodes).with_context(|| trio.logs())?;
 
     trio.nodes[2].stop()?;
     trio.nodes[2].set_variable(ENCRYPTION, "seal");
     trio.nodes[2].restart()?;
     wait_for_no_lapse(&trio.nodes[0])
-}
-
-#[test]
-fn a_node_that_holds_the_feature_level_back_is_a_finding_until_it_is_upgraded() -> Result<()> {
-    let mut cluster = FaultyCluster::form_from(&sealed(), ["", "", "feature_level = 21"])?;
-    let servers = &cluster.trio.nodes;
-    check_lapse(servers, "until all nodes are upgraded").with_context(|| cluster.trio.logs())?;
-
-    let own = Shell::of(&servers[0]).json("version")?;
-    let old = address_of(&servers[2])?;
-    for node in nodes(&servers[0].control_url())? {
-        let is_old = node["address"] == old.as_str();
-        ensure!(node["version"] == own["version"], "{node}");
-        ensure!(
-            node["feature_level"]
-                == if is_old {
-                    21.into()
-                } else {
-                    own["feature_level"].clone()
-                },
-            "{node}"
-        );
-    }
-
-    cluster.trio.nodes[2].stop()?;
-    cluster.inject(2, "")?;
-    cluster.trio.nodes[2].restart()?;
-    wait_for_no_lapse(&cluster.trio.nodes[0])
 }
 
 #[test]

@@ -161,7 +161,9 @@ fn an_operator_sees_all_nodes_and_moves_the_leadership() -> Result<()> {
         let url = trio.nodes[0].control_url();
         let known = nodes(&url)?;
         ensure!(known.len() == 3 && with_role(&known, "leader") == 1, "{known:?}");
+        let own = Shell::of(&trio.nodes[0]).json("version")?;
         for node in &known {
+            ensure!(node["version"] == own["version"], "{node}");
             ensure!(node["applied_index"].as_u64() > Some(0), "{node}");
             ensure!(node["lag"].is_u64() && node["term"].is_u64(), "{node}");
         }

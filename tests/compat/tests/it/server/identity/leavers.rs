@@ -1,10 +1,7 @@
 //! People who leave are out: what they created is listed, operators expire, and an ended session stays ended.
 
-use std::fs;
-
 use anyhow::{Context, Result, ensure};
-use harness::cluster::Trio;
-use harness::{Launch, Reply, Scratch, Server, Shell, TOKEN, eventually, list};
+use harness::{Launch, Reply, Server, Shell, TOKEN, eventually, list};
 use serde_json::{Value, json};
 
 use super::sign_in::{PERSON, Site, add_operator, ask, document, launch, settings, with_session};
@@ -256,39 +253,5 @@ fn without_an_admin_token_a_session_needs_the_seal_key() -> Result<()> {
     let forged = open_session(&server, &token)?;
     restart(&mut server, sealed(new_key))?;
     ensure!(session_status(&server, &forged)? == 401);
-    Ok(())
-}
-
-#[test]
-fn creators_are_recorded_and_sessions_bound_once_the_last_node_is_upgraded() -> Result<()> {
-    let scratch = Scratch::new("version")?;
-    let faults = scratch.path().join("faults.toml");
-    fs::write(&faults, "feature_level = 22\n")?;
-    let current = Launch::managed().variable("HOLDFAST_TRUSTED_PROXIES", "127.0.0.0/8");
-    // Only a development server can act as an earlier version.
-    let mut trio = Trio::form_from(&current, |node, launch| match node {
-        2 => launch
-            .argument("--dev")
-            .variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
-        _ => launch,
-    })?;
-    let admin = Shell::of(&trio.nodes[0]).token(TOKEN);
-    let old = eventually(|| admin.json("operator create old --role admin"))?;
-    ensure!(old["created_by"].is_null(), "{old}");
-    admin.fails(
-        "operator create brief --role admin --expires 1h",
-        5,
-        "feature level 23",
-    )?;
-    let session = open_session(&trio.nodes[0], token_of(&old)?)?;
-    ensure!(session_status(&trio.nodes[0], &session)? == 200);
-
-    trio.nodes[2].stop()?;
-    fs::remove_file(&faults)?;
-    trio.nodes[2].restart()?;
-    eventually(|| admin.done("operator create new --role admin --expires 1h"))?;
-    ensure!(session_status(&trio.nodes[0], &session)? == 401);
-    let printed = admin.done("operator remove new --yes")?;
-    ensure!(printed.contains("without a recorded creator: 1"), "{printed}");
     Ok(())
 }

@@ -165,18 +165,6 @@ fn a_bad_role_is_refused_with_its_cause_also_in_a_dry_run() -> Result<()> {
 }
 
 #[test]
-fn roles_wait_for_their_feature_level() -> Result<()> {
-    let issuer = TestIssuer::start()?;
-    let settings = Settings::new(&issuer.settings(ISSUER))?;
-    let faults = settings.write("faults.toml", "feature_level = 20")?;
-    let launch = settings.launch().argument("--dev");
-    let server = Server::start(launch.variable("HOLDFAST_FAULTS", &faults.to_string_lossy()))?;
-    run(&server, "tenant create shop")?;
-    let create = "role create worker --tenant shop --issuer k8s --subject a --dry-run";
-    Shell::operator(&server).fails(create, 5, "roles need feature level 21")
-}
-
-#[test]
 fn an_operator_with_a_claim_has_no_token() -> Result<()> {
     let issuer = TestIssuer::start()?;
     let deployment = with_three_issuers(&issuer)?;

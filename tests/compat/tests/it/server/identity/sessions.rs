@@ -1,16 +1,14 @@
 //! What a role session can do, where it works, and how it ends.
 
-use std::fs;
-
 use anyhow::{Context, Result, ensure};
-use harness::cluster::{Trio, patiently};
+use harness::cluster::patiently;
 use harness::{Connection, Redis, Server, Shell, Signer, decode, eventually};
 use serde_json::{Value, json};
 
 use crate::fixtures::issuer::{
     ACCOUNT, Deployment, ISSUER, QUEUE, ROLE, ROLE_ARN, SEAL_KEY, SESSION_NAME, SUBJECT, Settings, TENANT,
     TestIssuer, assume_role, changed, cluster, create_role, delete_role, deployment, element, form, furnish,
-    now_seconds, post_form, session_in, wait_for_keys, wait_for_role,
+    now_seconds, post_form, session_in, wait_for_keys,
 };
 
 const UNKNOWN: &str = "UnrecognizedClientException";
@@ -346,30 +344,4 @@ fn a_session_works_and_ends_on_every_instance_and_partition_over_redis() -> Resu
         Ok(())
     })?;
     check_every_node(nodes, &issuer)
-}
-
-#[test]
-fn roles_can_be_created_when_the_last_node_is_upgraded() -> Result<()> {
-    let issuer = TestIssuer::start()?;
-    let settings = Settings::new(&issuer.settings(ISSUER))?;
-    let faults = settings.write("faults.toml", "feature_level = 20\n")?;
-    let mut trio = Trio::form_from(&settings.launch().argument("--dev"), |node, launch| match node {
-        2 => launch.variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
-        _ => launch,
-    })?;
-    let account = json!({ "name": TENANT, "account": ACCOUNT });
-    eventually(|| trio.nodes[0].admin().post("/tenants", account.clone()))?;
-    let role = json!({ "name": ROLE, "issuer": ISSUER, "subjects": [SUBJECT] });
-    let (status, answer) = trio.nodes[0]
-        .admin()
-        .try_call(&format!("POST /tenants/{TENANT}/roles"), &role)?;
-    assert!(
-        status == 409 && answer.to_string().contains("feature level 21"),
-        "{status} {answer}"
-    );
-    trio.nodes[2].stop()?;
-    fs::remove_file(&faults)?;
-    trio.nodes[2].restart()?;
-    furnish(&trio.nodes[0])?;
-    wait_for_role(&trio.nodes[2], ROLE)
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio};
-use harness::{Admin, Launch, Scratch, Server, Shell, TOKEN, run_over_redis, wait_for};
+use harness::{Admin, Server, Shell, TOKEN, run_over_redis, wait_for};
 use serde_json::{Value, json};
 
 const ACTIONS: &str = "/tenants/shop/job-actions";
@@ -426,30 +426,6 @@ fn the_replay_of_a_queue_takes_only_the_jobs_that_were_counted() -> Result<()> {
     shop.exhaust(2, "Down")?;
     shop.replay(&planned["input"])?;
     assert_eq!(shop.ids("--state quarantined")?, ["j2"]);
-    Ok(())
-}
-
-#[test]
-fn below_level_19_groups_can_still_be_replayed() -> Result<()> {
-    let folder = Scratch::new("job-actions")?;
-    let faults = folder.path().join("faults.toml");
-    std::fs::write(&faults, "feature_level = 18")?;
-    let server = Server::start(
-        Launch::dev()
-            .variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
-            .variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
-    )?;
-    let shop = Shop::create(&server)?;
-    shop.exhaust(0, "Down")?;
-    shop.exhaust(1, "Other")?;
-    for line in ["jobs replay q --code Down", "jobs discard --all"] {
-        let (said, code) = shop.shell.run(&format!("{line} --tenant shop --yes"))?;
-        ensure!(code != 0 && said.contains("upgrade"), "{said}");
-    }
-    let groups = &shop.admin.get("/quarantine")?["groups"];
-    assert_eq!(column(groups, "error_code"), ["max_attempts"]);
-    shop.replay(&groups[0]["replay"])?;
-    assert_eq!(shop.count("queued")?, 2);
     Ok(())
 }
 

@@ -196,12 +196,7 @@ fn a_refused_restore_of_a_queue_says_why_and_changes_nothing() -> Result<()> {
     shell.fails(&format!("{restore} orders"), 5, "its limit of messages")?;
     ensure!(account.sqs(&node).counters(QUEUE)? == [0; 3]);
 
-    let faults = backups.path().join("old.toml");
-    fs::write(&faults, "feature_level = 21\n")?;
-    let old = Launch::managed()
-        .argument("--dev")
-        .variable("HOLDFAST_FAULTS", &faults.display().to_string());
-    Shell::operator(&Server::start(old)?).fails(&format!("{restore} orders"), 5, "feature level 23")
+    Ok(())
 }
 
 /// Backs up the filtered group `eu` of the topic `orders`. Returns the command that restores the group's queue.

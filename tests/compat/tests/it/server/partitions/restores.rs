@@ -242,12 +242,6 @@ fn an_interrupted_restore_leaves_the_account_empty_and_can_be_run_again() -> Res
 fn a_refused_restore_says_why_and_changes_nothing() -> Result<()> {
     let (backups, to, ..) = large_backup()?;
     let restore = ["restore", &to, "--account", "team0"];
-    let faults = backups.path().join("old.toml");
-    fs::write(&faults, "feature_level = 15\n")?;
-    let old = Launch::managed()
-        .argument("--dev")
-        .variable("HOLDFAST_FAULTS", &faults.display().to_string());
-    Shell::operator(&Server::start(old)?).fails(&restore, 5, "feature level 16")?;
 
     let redis = Redis::start(&["--maxmemory", "4mb"])?;
     let instance = Server::start(launch(&redis.url()))?;
