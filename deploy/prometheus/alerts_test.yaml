@@ -116,8 +116,8 @@ tests:
   - name: a job is dropped; one server refuses ticks for good, and another only once
     interval: 1m
     input_series:
-      - {series: 'holdfast_jobs_dropped_total{job="holdfast", instance="a", reason="expired"}', values: '0x10 1x10'}
-      - {series: 'holdfast_jobs_dropped_total{job="holdfast", instance="a", reason="content_lost"}', values: '0x20'}
+      - {series: 'holdfast_jobs_dropped_total{job="holdfast", instance="a", reason="content_lost"}', values: '0x10 1x10'}
+      - {series: 'holdfast_jobs_dropped_total{job="other", instance="b", reason="content_lost"}', values: '0x20'}
       - {series: 'holdfast_schedule_ticks_total{job="holdfast", instance="a", outcome="refused"}', values: '0+1x20'}
       - {series: 'holdfast_schedule_ticks_total{job="other", instance="b", outcome="refused"}', values: '0x3 1x17'}
       - {series: 'holdfast_schedule_ticks_total{job="other", instance="b", outcome="overlap"}', values: '0+1x20'}
@@ -125,7 +125,7 @@ tests:
       - expr: count by (alertname, job, reason) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples:
-          - {labels: '{alertname="HoldfastJobsDropped", job="holdfast", reason="expired"}', value: 1}
+          - {labels: '{alertname="HoldfastJobsDropped", job="holdfast", reason="content_lost"}', value: 1}
           - {labels: '{alertname="HoldfastScheduleRefused", job="holdfast"}', value: 1}
 
   - name: one topic drops messages, and another only filters them

@@ -30,8 +30,6 @@ pub struct DeclaredOption {
     pub flag: Option<&'static str>,
     /// One paragraph of documentation; its first sentence is the flag's help.
     pub doc: &'static str,
-    /// The version that introduced the option.
-    pub since: &'static str,
 }
 
 /// The name of an option's environment variable in another program, accepted to ease migration.
@@ -157,7 +155,6 @@ impl DeclaredOption {
         aliases: &[],
         flag: None,
         doc: "",
-        since: "0.1",
     };
 
     /// Returns the environment variables that set the option: Holdfast's own variable first, then the aliases.

@@ -7,8 +7,6 @@ use crate::queues;
 use crate::table::foreign::FOREIGN;
 use crate::table::{self, OPTIONS};
 
-const FIRST_VERSION: &str = "0.1";
-
 const INTRODUCTION: &str = "\
 # Configuration
 
@@ -95,11 +93,11 @@ const ISSUERS: &str = "
 ## Issuers
 
 Each `[[auth.issuers]]` table of the file is an OpenID Connect issuer, for [workloads](../operations/identity.md) or
-[people](../operations/operators.md#single-sign-on). All nodes need the same tables. Every value is a string. Since 0.2.
+[people](../operations/operators.md#single-sign-on). All nodes need the same tables. Every value is a string.
 
 - `name`: what roles and operators call it; 1 to 64 letters, digits, dots, underscores and hyphens.
 - `url`: exactly the claim `iss` of its tokens. It begins with `https://`, or `http://` on this machine.
-- `discovery_url`: where the server fetches the discovery document if it [cannot reach `url`](../operations/operators.md#a-provider-with-an-internal-address). It needs `https://` too, except on this machine. Since 0.3.
+- `discovery_url`: where the server fetches the discovery document if it [cannot reach `url`](../operations/operators.md#a-provider-with-an-internal-address). It needs `https://` too, except on this machine.
 - `audience`: what the tokens of workloads must have in `aud`. It needs `auth.seal_key`, except with `--dev`.
 - `ca_file`: the file of the authorities that are trusted for it, in place of the system's.
 - `bearer_file`: the file of a token with which its discovery document and keys are fetched.
@@ -266,9 +264,6 @@ fn section(page: &mut String, option: &DeclaredOption) {
 
     if !option.in_file {
         page.push_str("- Not in the file\n");
-    }
-    if option.since != FIRST_VERSION {
-        write_to(page, &format!("- Since: {}\n", option.since));
     }
     page.push('\n');
 }

@@ -162,7 +162,6 @@ pub(crate) static OTHER_SERVICES_URL: DeclaredOption = DeclaredOption {
     flag: Some("other-services-url"),
     doc: "The server that gets the requests for AWS services other than SQS and SNS, such as moto. It needs \
           `--compat localstack`. Without it, such requests get 501.",
-    since: "0.2",
     ..DeclaredOption::BLANK
 };
 

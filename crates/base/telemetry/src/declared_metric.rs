@@ -15,8 +15,6 @@ pub struct DeclaredMetric {
     pub meaning: &'static str,
     /// Names of the metric's labels.
     pub labels: &'static [&'static str],
-    /// Version that introduced the metric.
-    pub since: &'static str,
 }
 
 /// The kinds of metrics.

@@ -21,7 +21,6 @@ pub(crate) static DECLARED: DeclaredMetric = DeclaredMetric {
     meaning: "Messages, jobs, scheduled runs and schedules that went away unprocessed, by the causes in docs/guarantees.md. It survives \
               a restart, and is the same on every node that holds the partition: aggregate nodes with max.",
     labels: &["cause", "partition"],
-    since: "0.2",
 };
 
 /// Renders the loss metrics.

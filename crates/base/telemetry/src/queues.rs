@@ -66,14 +66,6 @@ const fn queue_metric(
         unit,
         meaning,
         labels: &["tenant", "queue"],
-        since: "0.1",
-    }
-}
-
-const fn since_0_3(declared: DeclaredMetric) -> DeclaredMetric {
-    DeclaredMetric {
-        since: "0.3",
-        ..declared
     }
 }
 
@@ -99,22 +91,22 @@ static JOBS: DeclaredMetric = DeclaredMetric {
 
 static WAITING_JOBS: DeclaredMetric = DeclaredMetric {
     labels: &["tenant", "queue", "reason"],
-    ..since_0_3(queue_metric(
+    ..queue_metric(
         "holdfast_queue_waiting_jobs",
         Kind::Gauge,
         "jobs",
         "Queued and waiting jobs of a queue, by why they wait: due, held (by a pause or a limit), scheduled, retrying, unsupported, snoozed, sleeping, awaiting_signal, awaiting_children or awaiting_room. Absent for a queue without jobs.",
-    ))
+    )
 };
 
 static FINDINGS: DeclaredMetric = DeclaredMetric {
     labels: &["tenant", "queue", "code", "level"],
-    ..since_0_3(queue_metric(
+    ..queue_metric(
         "holdfast_queue_findings",
         Kind::Gauge,
         "",
         "1 for each code among the findings about a queue, at its worst level, renewed every 10 s. Absent for a queue without findings.",
-    ))
+    )
 };
 
 static LIMIT: DeclaredMetric = DeclaredMetric {
@@ -157,12 +149,12 @@ static READINGS: [(DeclaredMetric, Reading); 11] = [
         |queue| queue.oldest_age_seconds,
     ),
     (
-        since_0_3(queue_metric(
+        queue_metric(
             "holdfast_queue_oldest_due_message_age_seconds",
             Kind::Gauge,
             "seconds",
             "How long the oldest due message of a queue has waited; 0 if it has none. Delayed and in-flight messages are not due, nor jobs that wait or are quarantined, nor those behind such a job in a FIFO group.",
-        )),
+        ),
         |queue| queue.oldest_due_age_seconds,
     ),
     (
@@ -220,21 +212,21 @@ static READINGS: [(DeclaredMetric, Reading); 11] = [
         |queue| number(queue.deduplicated),
     ),
     (
-        since_0_3(queue_metric(
+        queue_metric(
             "holdfast_queue_failed_attempts_total",
             Kind::Counter,
             "attempts",
             "Attempts in a queue that failed or timed out. A job that is snoozed or given back as unsupported has not failed.",
-        )),
+        ),
         |queue| number(queue.failed_attempts),
     ),
     (
-        since_0_3(queue_metric(
+        queue_metric(
             "holdfast_queue_expired_leases_total",
             Kind::Counter,
             "leases",
             "Leases of jobs and visibility timeouts of messages that ran out in a queue.",
-        )),
+        ),
         |queue| number(queue.expired_leases),
     ),
 ];

@@ -16,8 +16,8 @@ number. Of accounts, 200 of those that ask most have series of requests of their
 `GET /metrics/cloudwatch` has the names under which YACE exports those of CloudWatch.
 [Shared resources](resources.md) lists the values of the label `resource`, with their units.
 
-| metric | kind | unit | labels | meaning | since |
-|---|---|---|---|---|---|
+| metric | kind | unit | labels | meaning |
+|---|---|---|---|---|
 ";
 
 /// Returns the reference page, in Markdown.
@@ -27,13 +27,12 @@ pub fn render_reference() -> String {
     let rows = metrics.chain(&topics::DECLARED).map(|metric| {
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         format!(
-            "| `{}` | {} | {} | {} | {} | {} |\n",
+            "| `{}` | {} | {} | {} | {} |\n",
             metric.name,
             metric.kind,
             metric.unit,
             labels.join(", "),
-            metric.meaning,
-            metric.since
+            metric.meaning
         )
     });
     INTRODUCTION.to_owned() + &rows.collect::<String>()

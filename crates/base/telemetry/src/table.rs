@@ -16,7 +16,6 @@ const fn metric(name: &'static str, kind: Kind, unit: &'static str, meaning: &'s
         unit,
         meaning,
         labels: &[],
-        since: "0.1",
     }
 }
 
@@ -167,7 +166,7 @@ metrics! {
     findings_complete: Reading as Gauge, "holdfast_findings_complete", "", [],
         "1 if `holdfast_findings` covers all those nodes and queues, 0 if some did not answer. Absent for the first 10 s.";
     backup_last_success: Reading as Gauge, "holdfast_backup_last_success_seconds", "seconds", [],
-        "When `holdfast backup create` last reported a complete backup, in Unix time; 0 if it never has. Absent below feature level 17.";
+        "When `holdfast backup create` last reported a complete backup, in Unix time; 0 if it never has.";
     backup_overdue: Reading as Gauge, "holdfast_backup_overdue", "", [],
         "1 if `backup.expect_every` has passed since the last backup or, without one, since this node started, else 0. Absent without that setting.";
     connections_open: Gauge as Gauge, "holdfast_connections_open", "connections", [],
@@ -209,8 +208,8 @@ metrics! {
     jobs_quarantined: Counters(&["max_attempts", "worker_crashed", "unsupported", "expired", "worker"]) as Counter,
         "holdfast_jobs_quarantined_total", "jobs", ["reason"],
         "Jobs that were quarantined, by reason: max_attempts, worker_crashed, unsupported, expired, or worker for a permanent error.";
-    jobs_dropped: Counters(&["expired", "content_lost"]) as Counter, "holdfast_jobs_dropped_total", "jobs", ["reason"],
-        "Jobs that were discarded although nobody asked for it, by reason: expired (unclaimed for the whole retention, without a dead-letter queue; only below feature level 18) or content_lost.";
+    jobs_dropped: Counters(&["content_lost"]) as Counter, "holdfast_jobs_dropped_total", "jobs", ["reason"],
+        "Jobs that were discarded although nobody asked for it, by reason: content_lost.";
     jobs_timed_out: Counter as Counter, "holdfast_jobs_timed_out_total", "attempts", [],
         "Attempts of jobs that failed with the code timeout.";
     jobs_repeated: Counter as Counter, "holdfast_jobs_repeated_total", "submissions", [],

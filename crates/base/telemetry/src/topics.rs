@@ -23,7 +23,6 @@ pub(crate) static DECLARED: [DeclaredMetric; 3] = [
         unit: "messages",
         meaning: "Messages published to a topic through this node, without duplicates.",
         labels: &["tenant", "topic"],
-        since: "0.1",
     },
     DeclaredMetric {
         name: "holdfast_topic_deliveries_total",
@@ -32,7 +31,6 @@ pub(crate) static DECLARED: [DeclaredMetric; 3] = [
         meaning: "Messages published through this node, once for each subscription, by result: delivered, filtered, \
                   dead_lettered or dropped.",
         labels: &["tenant", "topic", "result"],
-        since: "0.1",
     },
     DeclaredMetric {
         name: "holdfast_metrics_topics_omitted",
@@ -40,7 +38,6 @@ pub(crate) static DECLARED: [DeclaredMetric; 3] = [
         unit: "topics",
         meaning: "Topics without their own series because there are too many. `/metrics?queues=N` raises this limit too.",
         labels: &[],
-        since: "0.1",
     },
 ];
 

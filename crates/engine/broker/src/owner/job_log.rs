@@ -17,8 +17,8 @@ use crate::owner::observer::JobCount;
 const INFO_LINES_MAX: u32 = 100;
 /// The codes with which the server itself quarantines a job.
 const SERVER_CODES: [&str; 4] = ["max_attempts", "worker_crashed", "unsupported", "expired"];
-/// The codes with which the server discards a job on its own, without a request.
-const DROP_CODES: [&str; 2] = ["expired", "content_lost"];
+/// The code with which the server discards a job on its own, without a request.
+const DROP_CODE: &str = "content_lost";
 
 /// The rate-limited logger of job events.
 #[derive(Debug, Default)]
@@ -133,7 +133,7 @@ fn drop_reason(command: &Command, job: &Job, event: EventKind) -> Option<&'stati
     let code = &job.error.as_ref()?.code;
     let is_asked = matches!(command, Command::Job { call, .. }
         if call.id == job.spec.id && matches!(&call.step, JobStep::Discard { code: chosen } if chosen == code));
-    DROP_CODES.into_iter().find(|own| **own == **code && !is_asked)
+    (**code == *DROP_CODE && !is_asked).then_some(DROP_CODE)
 }
 
 /// Returns the decrypted key of a job's result. Returns `None` if the job has no result, or if this node cannot decrypt
