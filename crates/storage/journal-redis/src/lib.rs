@@ -10,9 +10,6 @@
 //! Start with `lease/session.rs` (follow, take over, lead), then [`Store`] (every operation on Redis) and
 //! `docs/internals/formats/redis.md`. This crate does not know what an entry means, nor how instances reach each other
 //! ([`Peers`]).
-//!
-//! Each file that logs declares a fixed `LOG_TARGET`. Operators filter by target, so the target must not change when a
-//! module moves.
 
 #![forbid(unsafe_code)]
 

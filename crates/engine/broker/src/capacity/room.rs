@@ -7,8 +7,6 @@ use admission::Resource;
 use journal::Space;
 use tracing::{info, warn};
 
-/// Log target of the disk space messages. The manual documents this target, so log alerts may match it.
-const LOG_TARGET: &str = "broker::room";
 /// Maximum size of the default reserve (the disk space that is kept free).
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 /// Maximum size of the default reserve, in percent of the file system.
@@ -382,14 +380,12 @@ impl Room {
 
         if is_short && !self.is_short {
             warn!(
-                target: LOG_TARGET,
                 available_bytes = space.available,
                 reserve_bytes = reserve,
                 "storage is almost full: sends are refused until there is space again, here or on most nodes of a cluster"
             );
         } else if !is_short && self.is_short {
             info!(
-                target: LOG_TARGET,
                 available_bytes = space.available,
                 "there is space again: sends are accepted"
             );

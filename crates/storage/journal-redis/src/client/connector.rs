@@ -23,8 +23,6 @@ use crate::topology::route::Route;
 use crate::topology::tags::Shards;
 use crate::topology::watcher::Topology;
 
-const LOG_TARGET: &str = "journal_redis::connector";
-
 /// Number of hash tags to consider for new partitions, as `(base, extra per partition)`. The base is large enough to
 /// reach every shard that has at least 1% of the slots.
 pub(crate) const CANDIDATES: (usize, usize) = (1_024, 4);
@@ -186,7 +184,7 @@ impl Connect for Connector {
             let has_old_keys = redis.has_old_keys()?;
             self.old_keys.call_once(|| {
                 if has_old_keys {
-                    info!(target: LOG_TARGET, "Redis has keys of shared-sqs: they are neither read nor changed, see `holdfast docs shared-sqs`");
+                    info!("Redis has keys of shared-sqs: they are neither read nor changed, see `holdfast docs shared-sqs`");
                 }
             });
         }

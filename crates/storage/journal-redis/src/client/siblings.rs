@@ -14,8 +14,6 @@ use crate::protocol::dialer::ServerConnection;
 use crate::protocol::refusal::{is_transient, refusal};
 use crate::protocol::resp::{Command, Reply};
 
-const LOG_TARGET: &str = "journal_redis::siblings";
-
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
     pub(crate) found: Vec<Sibling>,
@@ -116,7 +114,7 @@ impl Connector {
 
         for tag in std::iter::once(0).chain(further.map(|sibling| sibling.tag)) {
             if let Err(error) = Archive::open(self, tag).and_then(|mut archive| visit(&mut archive)) {
-                debug!(target: LOG_TARGET, tag, %error, "cannot read an archive");
+                debug!(tag, %error, "cannot read an archive");
             }
         }
         Ok(())

@@ -18,8 +18,6 @@ use crate::log::shared::{Candidacy, Handover, JournalInner, Neighbours, Problem,
 use crate::repair::loss::{AcceptError, ReadSegment, SalvagedState};
 use crate::repair::rescue::DEPOSIT_FILE;
 
-const LOG_TARGET: &str = "journal_redis::handle";
-
 /// One instance's handle to a log in Redis. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct RedisLog {
@@ -86,7 +84,7 @@ impl RedisLog {
     pub fn end(&self) {
         let _span = self.shared.span.enter();
         if let Err(error) = self.session().end() {
-            warn!(target: LOG_TARGET, %error, "cannot release the lease: another instance takes over when it expires");
+            warn!(%error, "cannot release the lease: another instance takes over when it expires");
         }
     }
 

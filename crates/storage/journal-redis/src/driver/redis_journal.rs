@@ -23,8 +23,6 @@ use crate::log::shared::{Handover, JournalInner, PendingRecord, State};
 use crate::log::snapshot::{PIECE_BYTES, Upload};
 use crate::server::caveat::Caveat;
 
-const LOG_TARGET: &str = "journal_redis::driver";
-
 /// The journal of one instance. Dropping the journal releases the lease.
 #[derive(Debug)]
 pub struct RedisJournal {
@@ -348,7 +346,7 @@ impl Drop for RedisJournal {
         self.shared.lock().is_closed = true;
         self.shared.nudge();
         if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            error!(target: LOG_TARGET, "the thread that talks to Redis has panicked");
+            error!("the thread that talks to Redis has panicked");
         }
     }
 }

@@ -16,8 +16,6 @@ use crate::format::record::Cursor;
 use crate::lease::session::{Role, Session, Stop};
 use crate::server::redis_server::Server;
 
-const LOG_TARGET: &str = "journal_redis::session::admission";
-
 /// Time without a heartbeat after which the development instances of a log count as stopped. A running instance writes
 /// a heartbeat every second.
 const STOPPED_AFTER: Duration = Duration::from_secs(3);
@@ -224,7 +222,7 @@ impl Session {
             }
             match self.admit_sibling(&*connect) {
                 Err(Stop::Store(error)) => {
-                    debug!(target: LOG_TARGET, tag = sibling.tag, %error, "cannot check the log of a partition");
+                    debug!(tag = sibling.tag, %error, "cannot check the log of a partition");
                 }
                 admitted => admitted?,
             }

@@ -30,8 +30,6 @@ use crate::log::writer::Writer;
 use crate::protocol::refusal::migrating;
 use crate::server::caveat::Caveat;
 
-const LOG_TARGET: &str = "journal_redis::session";
-
 /// Interval at which a follower polls the log, and at which a lost connection is retried.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which the session inspects the server, renews its registration and collects garbage.
@@ -292,11 +290,11 @@ impl Session {
             return;
         }
         match problem {
-            None => info!(target: LOG_TARGET, "the log in Redis is available again"),
+            None => info!("the log in Redis is available again"),
             Some(Problem::Waiting(reason)) => {
-                warn!(target: LOG_TARGET, reason, "the log in Redis is not available")
+                warn!(reason, "the log in Redis is not available")
             }
-            Some(Problem::Lost(reason)) => error!(target: LOG_TARGET,
+            Some(Problem::Lost(reason)) => error!(
                 reason,
                 "Redis has lost acknowledged entries: this instance has stopped serving"
             ),
@@ -458,7 +456,7 @@ impl Session {
         self.shared.lock().lease = None;
         store.release(fence)?;
         self.step_down();
-        info!(target: LOG_TARGET, term = fence.term.0, "released the lease");
+        info!(term = fence.term.0, "released the lease");
         self.shared.options.peers.announce();
         Ok(())
     }
@@ -831,7 +829,7 @@ impl Session {
         });
         drop(state);
 
-        info!(target: LOG_TARGET,
+        info!(
             had = own.cursor().end.index.0,
             last_index = head.end.index.0,
             "read the snapshot and the log from Redis"

@@ -12,8 +12,6 @@ use crate::format::voucher::{Reach, Voucher};
 use crate::lease::session::{Role, Session, Stop};
 use crate::log::shared::Candidacy;
 
-const LOG_TARGET: &str = "journal_redis::session::takeover";
-
 impl Session {
     pub(super) fn may_take_over(
         &self,
@@ -321,7 +319,7 @@ impl Session {
             .map(|server| server.promise(state.status.waits_for));
         drop(state);
 
-        info!(target: LOG_TARGET, term = fence.term.0, promise, "this instance owns the log");
+        info!(term = fence.term.0, promise, "this instance owns the log");
         self.shared.options.peers.announce();
         Ok(())
     }

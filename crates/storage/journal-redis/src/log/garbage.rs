@@ -11,8 +11,6 @@ use crate::format::key::Key;
 use crate::format::manifest::Manifest;
 use crate::log::shared::JournalInner;
 
-const LOG_TARGET: &str = "journal_redis::garbage";
-
 /// Grace period before an unneeded key is removed, because other instances may still be reading the key.
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Grace period once more than a quarter of Redis's memory is used, or erasure is urgent. An instance that still needed
@@ -130,7 +128,7 @@ impl Garbage {
                 .and_then(|number| shared.lock().tail.segment(number));
             match (in_memory, key.segment()) {
                 (Some(bytes), _) => {
-                    warn!(target: LOG_TARGET, %key, "a segment was deleted from Redis: writing it again");
+                    warn!(%key, "a segment was deleted from Redis: writing it again");
                     store.put(head.fence, *key, &bytes)?;
                 }
                 (None, Some(number)) if number < first => lost.push(number),
@@ -139,11 +137,11 @@ impl Garbage {
         }
 
         if needs_snapshot && !std::mem::replace(&mut shared.lock().needs_snapshot, true) {
-            warn!(target: LOG_TARGET, "keys of the log were deleted from Redis: writing a new snapshot");
+            warn!("keys of the log were deleted from Redis: writing a new snapshot");
         }
         if !std::mem::replace(&mut self.has_lost_contents, !lost.is_empty()) && !lost.is_empty() {
             let command = shared.accept_command();
-            error!(target: LOG_TARGET, segments = ?lost, "message bodies were deleted from Redis: `{command}` on this instance drops their messages");
+            error!(segments = ?lost, "message bodies were deleted from Redis: `{command}` on this instance drops their messages");
         }
         Ok(())
     }

@@ -13,8 +13,6 @@ use crate::log::shared::JournalInner;
 use crate::server::caveat::Caveat;
 use crate::server::redis_server::Server;
 
-const LOG_TARGET: &str = "journal_redis::quorum";
-
 /// Time for which writes stop waiting for a replica after a `WAIT` timed out. By the end of this time, the primary
 /// itself reports the replica as unresponsive.
 const SILENT_FOR: Duration = Duration::from_secs(3);
@@ -158,7 +156,7 @@ impl Quorum {
     }
 
     fn drop_to(&mut self, count: u32) -> Result<(), StoreError> {
-        warn!(target: LOG_TARGET,
+        warn!(
             answering = count,
             of = self.known,
             "a replica of Redis does not answer"

@@ -14,8 +14,6 @@ use crate::format::record::{End, Record};
 use crate::format::tail::{Run, TrimmedRuns};
 use crate::server::redis_server::Server;
 
-const LOG_TARGET: &str = "journal_redis::spill";
-
 /// Name of the spill file, which is unlinked immediately after its creation.
 const NAME: &str = "redis-spill";
 /// Size up to which adjacent runs (groups of consecutive records) are merged, so that the list of runs stays short.
@@ -90,7 +88,7 @@ impl Spill {
         match trimmed.map(|trimmed| spilled.append(trimmed)) {
             None => {
                 if !spilled.runs.is_empty() {
-                    warn!(target: LOG_TARGET,
+                    warn!(
                         "this instance has read its state from Redis again, so it drops the log that it kept on disk"
                     );
                 }
@@ -127,7 +125,7 @@ impl Spill {
     }
 
     fn fail(&mut self, error: &io::Error) {
-        warn!(target: LOG_TARGET, %error, "cannot keep the log on disk: a failover of Redis before a replica has caught up can lose messages");
+        warn!(%error, "cannot keep the log on disk: a failover of Redis before a replica has caught up can lose messages");
         *self = Self::Failed;
     }
 }
@@ -144,7 +142,7 @@ impl SpilledRecords {
         let bytes_max = disk
             .space()?
             .map_or(bytes_max, |space| bytes_max.min(space.available / 2));
-        info!(target: LOG_TARGET,
+        info!(
             bytes_max,
             "keeping the log on disk until a replica of Redis has caught up"
         );

@@ -15,8 +15,6 @@ use crate::log::shared::{JournalInner, PendingRecord};
 use crate::server::caveat::Caveat;
 use crate::server::redis_server::Server;
 
-const LOG_TARGET: &str = "journal_redis::writer";
-
 /// Maximum size of one append, unless a single record is larger.
 const APPEND_BYTES: usize = 1 << 20;
 /// Maximum size of a record that the owner's thread sends itself. The socket accepts this much without blocking.
@@ -245,7 +243,7 @@ impl Writer {
             end = last.after.end;
         }
 
-        warn!(target: LOG_TARGET,
+        warn!(
             entries = end.index.0 - stored.index.0,
             "Redis had lost the end of the log: it was written again"
         );

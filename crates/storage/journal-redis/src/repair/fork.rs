@@ -15,8 +15,6 @@ use crate::lease::repair_state::Fork;
 use crate::lease::session::Session;
 use crate::log::reader::{read_log, read_next};
 
-const LOG_TARGET: &str = "journal_redis::session::fork";
-
 impl Session {
     /// Reads the head (the log's metadata) as it will be once any dead branch (uncommitted records from a former
     /// primary) is truncated. Callers then see a forked log as a log that is too short.
@@ -103,7 +101,7 @@ impl Session {
 
         let end = stored.cursor().end;
         store.truncate(fence, common.place)?;
-        warn!(target: LOG_TARGET,
+        warn!(
             entries = end.index.0 - common.index.0,
             "Redis has promoted a server with entries that were never committed: truncated its log"
         );

@@ -12,8 +12,6 @@ use crate::lease::session::{POLL_INTERVAL, Role, Session, Stop};
 use crate::log::segment::outage_error;
 use crate::log::snapshot::{Upload, read_whole};
 
-const LOG_TARGET: &str = "journal_redis::session::loss";
-
 /// Number of segment numbers skipped after an accepted loss, so that the log continues beyond any position that an
 /// instance has reached.
 const SEGMENTS_SKIPPED: u32 = 1_000;
@@ -161,7 +159,7 @@ impl Session {
         // Only log a failed renewal: the loss is already accepted, whichever instance takes over. The renewal merely
         // clears the takeover requirement `Head::floor`.
         if let Err(error) = store.renew(fence, end, self.shared.options.ttl) {
-            warn!(target: LOG_TARGET, %error, "lost the lease right after accepting the loss");
+            warn!(%error, "lost the lease right after accepting the loss");
         }
         Ok(())
     }

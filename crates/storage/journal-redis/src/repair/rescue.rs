@@ -15,8 +15,6 @@ use crate::lease::session::{Session, Stop};
 use crate::log::reader::read_log;
 use crate::server::redis_server::Server;
 
-const LOG_TARGET: &str = "journal_redis::session::rescue";
-
 /// The file in which a stopping instance saves records that Redis may lack, for its own next start.
 pub(crate) const DEPOSIT_FILE: &str = "redis-deposit";
 /// Interval between searches for deposits (records that stopped instances saved) while entries are missing.
@@ -53,7 +51,7 @@ impl Session {
 
         if after != before {
             self.fork = Fork::Unknown;
-            info!(target: LOG_TARGET,
+            info!(
                 entries = after.end.index.0 - before.end.index.0,
                 "took over entries from an instance that has stopped"
             );
@@ -77,7 +75,7 @@ impl Session {
         {
             Some(Ok(saved)) => excerpts.extend(saved),
             Some(Err(error)) => {
-                warn!(target: LOG_TARGET, %error, "cannot read the entries that this instance saved at its last stop")
+                warn!(%error, "cannot read the entries that this instance saved at its last stop")
             }
             None => {}
         }
@@ -174,18 +172,17 @@ impl Session {
         }
 
         if acknowledged <= common {
-            return info!(target: LOG_TARGET, "dropped an entry that a former owner could not commit");
+            return info!("dropped an entry that a former owner could not commit");
         }
 
         let name = format!("redis-dropped-{}-{:016x}", end.index, end.chain);
         let file = self.shared.disk_for_records().and_then(|disk| {
             let saved = Excerpt::save(Excerpt::from_records(own.since(common)).into_iter(), disk, &name);
-            let saved = saved
-                .inspect_err(|error| warn!(target: LOG_TARGET, %error, "cannot save the dropped entries"));
+            let saved = saved.inspect_err(|error| warn!(%error, "cannot save the dropped entries"));
             saved.ok().map(|()| disk.describe(&name))
         });
 
-        error!(target: LOG_TARGET,
+        error!(
             entries,
             file, "Redis lost entries, and another owner went on without them: they are dropped"
         );

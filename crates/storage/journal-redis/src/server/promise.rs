@@ -6,8 +6,6 @@ use tracing::{info, warn};
 use crate::server::caveat::Caveat;
 use crate::server::redis_server::{Persistence, Server};
 
-const LOG_TARGET: &str = "journal_redis::promise";
-
 impl Server {
     /// Describes the possible data loss if each write waits for `waits_for` replicas. The most severe loss comes last.
     pub fn promise(&self, waits_for: u32) -> String {
@@ -66,23 +64,23 @@ impl Server {
     pub(crate) fn log_changes(&self, before: Option<&Self>, waits_for: u32) {
         for caveat in &self.caveats {
             if before.is_none_or(|before| !before.has(*caveat)) {
-                warn!(target: LOG_TARGET, "{}", caveat.warning());
+                warn!("{}", caveat.warning());
             }
         }
 
         let Some(before) = before else { return };
         match (before.replicas, self.replicas) {
             (1.., 0) => {
-                warn!(target: LOG_TARGET, "Redis has lost its last replica: do not fail over until one has caught up")
+                warn!("Redis has lost its last replica: do not fail over until one has caught up")
             }
-            (0, replicas @ 1..) => info!(target: LOG_TARGET, replicas, "a replica of Redis has caught up"),
+            (0, replicas @ 1..) => info!(replicas, "a replica of Redis has caught up"),
             (_, _) => {}
         }
 
         if before.persistence != self.persistence {
             let appendfsync = self.persistence.name();
             let promise = self.promise(waits_for);
-            warn!(target: LOG_TARGET, appendfsync, promise, "the persistence of Redis has changed");
+            warn!(appendfsync, promise, "the persistence of Redis has changed");
         }
     }
 

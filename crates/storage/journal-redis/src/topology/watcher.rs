@@ -19,8 +19,6 @@ use crate::topology::map::Map;
 use crate::topology::view::{Site, View, foreign};
 use crate::topology::{cluster, sentinel};
 
-const LOG_TARGET: &str = "journal_redis::topology";
-
 /// Interval at which Sentinels or Cluster nodes are polled. After a planned failover, the old primary keeps accepting
 /// writes for several seconds.
 const REFRESH_EVERY: Duration = Duration::from_millis(500);
@@ -272,7 +270,7 @@ impl Topology {
         if self.is_sentinel()
             && let Some(address) = view.primary(0).filter(|address| **address != **named)
         {
-            info!(target: LOG_TARGET, address, "Sentinel names the primary");
+            info!(address, "Sentinel names the primary");
             address.clone_into(named);
         }
 
