@@ -13,20 +13,6 @@ const DOCS: &str = "../../docs";
 /// The folder of the pages for contributors, which are not part of the manual.
 const INTERNALS: &str = "internals";
 
-/// Pages that released versions have published under their bare file name. These pages keep that name even if another
-/// page has the same file name.
-const RELEASED_PAGES: [&str; 9] = [
-    "migrate/shared-sqs",
-    "operations/disaster-recovery",
-    "operations/encryption",
-    "operations/identity",
-    "operations/redis",
-    "operations/runbooks",
-    "operations/secrets",
-    "reference/jobs",
-    "reference/rest",
-];
-
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
 
@@ -55,11 +41,7 @@ fn write_pages() -> io::Result<()> {
             .filter(|other| file_of(other) == file_of(path))
             .count()
             == 1;
-        let name = if is_unique || RELEASED_PAGES.contains(&path.as_str()) {
-            file_of(path)
-        } else {
-            path
-        };
+        let name = if is_unique { file_of(path) } else { path };
         let file = format!("/{DOCS}/{path}.md");
         let text = format!("include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {file:?}))");
         table += &format!("Page {{ name: {name:?}, path: {path:?}, text: {text} }},\n");

@@ -158,7 +158,7 @@ static ERROR_TEXTS: &[(&[Code], ErrorText)] = &[
         ErrorText(
             "method_not_allowed",
             "this path accepts other methods",
-            "see `holdfast docs jobs`",
+            "see `holdfast docs reference/jobs`",
         ),
     ),
     (
@@ -319,6 +319,10 @@ const fn error_text_by_status(status: u16) -> ErrorText {
             "the server cannot do this at the moment",
             "repeat the same call; it is idempotent",
         ),
-        _ => ErrorText("invalid", "the request is not valid", "see `holdfast docs jobs`"),
+        _ => ErrorText(
+            "invalid",
+            "the request is not valid",
+            "see `holdfast docs reference/jobs`",
+        ),
     }
 }

@@ -116,15 +116,10 @@ fn every_page_of_the_manual_is_printed_by_its_path_and_no_other() -> Result<()> 
 }
 
 #[test]
-fn a_page_is_found_by_its_released_name_its_file_or_a_link() -> Result<()> {
+fn a_page_is_found_by_its_file_name_or_a_link() -> Result<()> {
     for (name, path) in [
         ("runbooks", "operations/runbooks"),
         ("redis", "operations/redis"),
-        ("disaster-recovery", "operations/disaster-recovery"),
-        ("secrets", "operations/secrets"),
-        ("encryption", "operations/encryption"),
-        ("identity", "operations/identity"),
-        ("jobs", "reference/jobs"),
         ("rest", "reference/rest"),
         ("shared-sqs", "migrate/shared-sqs"),
         ("workflows", "guides/workflows"),
@@ -142,6 +137,7 @@ fn a_page_is_found_by_its_released_name_its_file_or_a_link() -> Result<()> {
 fn an_unknown_page_or_section_is_explained() -> Result<()> {
     for (line, code, words) in [
         ("docs nothing", 4, "redis, runbooks, secrets"),
+        ("docs jobs", 4, "guides/jobs"),
         ("docs runbook", 4, "try:   holdfast docs runbooks\n"),
         (
             "docs runbooks disk",

@@ -371,7 +371,7 @@ impl Session {
             }
 
             // The server cites its HTTP reference, but users of the command line need the guide.
-            if failure.hint == "see `holdfast docs jobs`" {
+            if failure.hint == "see `holdfast docs reference/jobs`" {
                 failure.hint = format!("see `holdfast docs {}`", guide_for(path));
             }
             failure
