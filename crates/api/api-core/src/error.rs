@@ -153,12 +153,7 @@ pub enum ApiError {
     Exhausted(Resource),
     /// The cluster's feature level is too low for the request, because some node is not upgraded yet.
     #[error(
-        "The feature level of the cluster is too low: jobs need level {jobs}, and topics level {topics}. Schedules, limits, \
-         outputs and the newer options of jobs need level {jobs_2}, and workflows level {workflows}. It rises when every node is upgraded.",
-        workflows = queue_core::WORKFLOWS_LEVEL,
-        jobs_2 = queue_core::JOBS_2_LEVEL,
-        jobs = queue_core::JOBS_LEVEL,
-        topics = queue_core::TOPICS_LEVEL
+        "The feature level of the cluster is too low for this request. It rises when every node is upgraded."
     )]
     FeatureLevelTooLow,
     /// The tenant has reached its limit of concurrent requests.

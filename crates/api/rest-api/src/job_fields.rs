@@ -1,12 +1,11 @@
 //! Job fields that several calls accept or return, and their validation.
 
-use api_core::{ApiError, Context};
+use api_core::ApiError;
 use job_core::options::BackoffOptions;
 pub(crate) use job_core::options::{
     METADATA_ENTRIES_MAX, Metadata, RESERVED_PREFIX, check_max_attempts, check_timeout,
 };
 use job_core::{Backoff, Progress, UniqueUntil, limits};
-use queue_core::{JOBS_2_LEVEL, WORKERS_LEVEL};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -90,29 +89,14 @@ impl From<Progress> for ProgressJson {
     }
 }
 
-/// Drops a field of a worker's report if the feature level is below [`WORKERS_LEVEL`], where some nodes could not read
-/// the field. The rest of the report still applies.
-pub(crate) fn if_workers_level<T>(context: &Context<'_>, field: Option<T>) -> Option<T> {
-    if context.broker.feature_level() >= WORKERS_LEVEL {
-        field
-    } else {
-        None
-    }
-}
-
-/// Returns `unique_until` for a response. The default is omitted, so that older servers can import exported
-/// definitions.
+/// Returns `unique_until` for a response, which omits the default.
 pub(crate) fn shown_unique_until(until: UniqueUntil) -> Option<&'static str> {
     (until != UniqueUntil::Ended).then(|| until.name())
 }
 
 /// Validates the number of seconds by which a worker postpones a job.
-pub(crate) fn check_wait(context: &Context<'_>, field: Field, seconds: u32) -> Result<(), ApiError> {
+pub(crate) fn check_wait(field: Field, seconds: u32) -> Result<(), ApiError> {
     field.require(seconds <= limits::WAIT_SECONDS_MAX)?;
-    if seconds > types::limits::VISIBILITY_SECONDS_MAX {
-        // Below `JOBS_2_LEVEL`, the job could expire during such a long wait.
-        context.broker.require_level(JOBS_2_LEVEL)?;
-    }
     Ok(())
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct PartView<'a> {
     #[schemars(extend("enum" = PartType::ALL.map(PartType::name)))]
     kind: &'static str,
     name: &'a str,
-    /// The order in which steps, signals and timers were recorded, from 1; none if it was recorded below feature level 23
+    /// The order in which steps, signals and timers were recorded, from 1; none if the stored part has no position
     #[serde(skip_serializing_if = "Option::is_none")]
     sequence: Option<u32>,
     /// The state of a child; `succeeded` or `failed` for a step, and `succeeded` for a signal that was received

@@ -30,8 +30,7 @@ call: nothing happens twice. A repeated replay gets 409, and a message for an in
   number beyond 1e308, counts as text.
 - Payloads and outputs keep every digit of their numbers, and every string, also one with half of a surrogate pair. In the texts of a
   failure or of progress, such a half becomes U+FFFD. Other fields refuse it.
-- A claimed job has the server's `feature_level`. Send `error_type`, `stack` and `max_attempts` in reports only if it is 18 or more: older
-  servers refuse them. `own_max_attempts` says whether the job has its own limit, which wins over the handler's.
+- A claimed job's `own_max_attempts` says whether the job has its own limit, which wins over the handler's.
 - Jobs of a FIFO queue need a `group`, and run in order: a claim holds at most one job of each group.
 - A `send:` key submits jobs. A `recv:` key claims jobs, makes the calls that take a `lease`, and reads payloads. Both can show and list
   jobs. Run, cancel, replay, discard, and changes of schedules and limits need a key without scopes.

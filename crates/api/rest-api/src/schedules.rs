@@ -42,7 +42,7 @@ impl RestApi {
 
     /// Returns the name and the definition that a `PUT` of this schedule would store. The caller checks
     /// the timing with [`crate::timing_rejection`].
-    pub async fn read_schedule(
+    pub fn read_schedule(
         &self,
         key: &QueueKey,
         name: &str,
@@ -50,7 +50,7 @@ impl RestApi {
     ) -> Result<(Word, ScheduleDefinition), ApiError> {
         let (name, schedule) = checked(key, name, body)?;
         let context = Context::for_operator(&self.core, key.tenant, "", Protocol::Rest, "PutSchedule");
-        let definition = schedule.into_definition(&context, key).await?;
+        let definition = schedule.into_definition(&context, key)?;
         Ok((name, definition))
     }
 }

@@ -187,8 +187,7 @@ pub(super) struct ClaimView<'a> {
     pub(super) cancel: bool,
     pub(super) metadata: BTreeMap<&'a str, &'a str>,
     pub(super) group: Option<&'a str>,
-    /// The server's feature level. From 18 on, reports can have `error_type`, `stack` and `max_attempts`; from 20 on, a
-    /// job can have parts
+    /// The server's feature level, by which a worker recognises a server that is too old for it
     pub(super) feature_level: u32,
     /// Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply
     pub(super) own_max_attempts: bool,

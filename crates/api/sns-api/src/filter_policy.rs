@@ -5,7 +5,6 @@ use topics::Filter;
 
 use crate::context::{Caller, Context};
 use crate::error::{SnsError, invalid};
-use crate::level;
 
 /// Checks the filter policy in a subscription's attributes, if there is a policy.
 pub(crate) fn check_new(context: &Context<'_>, attributes: &Texts) -> Result<(), SnsError> {
@@ -15,9 +14,6 @@ pub(crate) fn check_new(context: &Context<'_>, attributes: &Texts) -> Result<(),
         && let Some(filter) = Filter::from_attributes(attributes).map_err(invalid)?
     {
         filter.check_keys().map_err(invalid)?;
-    }
-    if Filter::needs_newer_nodes(attributes) {
-        level::require(context, "This filter policy")?;
     }
     Ok(())
 }

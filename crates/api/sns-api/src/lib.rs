@@ -16,7 +16,6 @@ mod delivery_policy;
 mod dry_run;
 mod error;
 mod filter_policy;
-mod level;
 mod message;
 mod message_attributes;
 mod mobile;

@@ -2,7 +2,7 @@
 
 use api_core::topic_policy::POLICY;
 use auth::Policy;
-use queue_core::{ARCHIVE_LEVEL, ARCHIVE_POLICY, ArchiveStep, Texts, Topic, TopicStep};
+use queue_core::{ARCHIVE_POLICY, ArchiveStep, Texts, Topic, TopicStep};
 use serde_json::{Map, Value, json};
 use topics::{
     LARGE_MESSAGE_PROTOCOLS, LARGE_MESSAGE_SUBSCRIPTIONS_MAX, Leniencies, Leniency, MAXIMUM_MESSAGE_SIZE,
@@ -190,18 +190,12 @@ pub(crate) fn is_ignored(leniencies: &Leniencies, topic: &str, name: &str, value
         && leniencies.allow(Leniency::TopicAttribute, format_args!("{name} of {topic}"))
 }
 
-/// Returns the step that stores a value returned by [`parse`], if the topic's current state allows the value. `level` is
-/// the cluster's feature level.
-pub(crate) fn change_step(
-    topic: &Topic,
-    name: &str,
-    value: Option<&str>,
-    level: u32,
-) -> Result<TopicStep, SnsError> {
+/// Returns the step that stores a value returned by [`parse`], if the topic's current state allows the value.
+pub(crate) fn change_step(topic: &Topic, name: &str, value: Option<&str>) -> Result<TopicStep, SnsError> {
     let has_archive = topic.archive.is_some();
     let is_archive_policy = name == ARCHIVE_POLICY && topic.key.name.is_fifo();
 
-    if is_archive_policy && (has_archive || level >= ARCHIVE_LEVEL) {
+    if is_archive_policy {
         match archive_seconds(value.unwrap_or_default()) {
             Ok(retention_seconds) => {
                 return Ok(TopicStep::Archive(ArchiveStep::Configure {

@@ -1,7 +1,7 @@
 //! DryRun: runs another action or a REST call up to its first write, for the command line's `--dry-run`.
 //!
-//! DryRun is a separate action rather than a header or parameter, so that an older server rejects the request instead
-//! of running the real call. DryRun is not in the table of actions: policies and scopes apply to the inner call.
+//! DryRun is a separate action rather than a header or parameter, so that any other SQS server rejects the request
+//! instead of running the real call. DryRun is not in the table of actions: policies and scopes apply to the inner call.
 
 use api_core::{Access, ApiError, Context, Reply, RestDryRun, no_dry_run};
 use serde::{Deserialize, Serialize};

@@ -4,8 +4,7 @@ use std::ops::{Range, RangeInclusive};
 
 use broker::{ArchivedMessage, BrokerError};
 use queue_core::{
-    ARCHIVE_LEVEL, ARCHIVE_POLICY, ArchiveStep, Content, REPLAY_BATCH, Subscription, Topic, TopicError,
-    TopicStep,
+    ARCHIVE_POLICY, ArchiveStep, Content, REPLAY_BATCH, Subscription, Topic, TopicError, TopicStep,
 };
 use serde_json::{Value, json};
 use types::{Sequence, TopicKey, WallTime};
@@ -78,9 +77,6 @@ impl Publisher {
         let Some(retention_seconds) = missing_archive(topic) else {
             return Ok(false);
         };
-        if self.broker.feature_level() < ARCHIVE_LEVEL {
-            return Ok(false);
-        }
 
         let mut revision = topic.revision;
         let policy = topic.attributes.get(ARCHIVE_POLICY);

@@ -17,9 +17,9 @@ use admission::RateLimit;
 use broker::{Broker, BrokerError, KnownTopic};
 use digests::{Hash, Md5};
 use queue_core::{
-    ARCHIVE_LEVEL, Audience, COMMAND_BYTES_MAX, Content, DELIVERY_LEVEL, DeniedQueues, EncryptedHead, Fate,
-    Obstacle, Publication, Publish, PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent,
-    Subscription, Texts, Topic, TopicError, TopicStep,
+    Audience, COMMAND_BYTES_MAX, Content, DeniedQueues, EncryptedHead, Fate, Obstacle, Publication, Publish,
+    PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent, Subscription, Texts, Topic,
+    TopicError, TopicStep,
 };
 use turns::LongWork;
 use types::{QueueName, Region, TopicKey, limits};
@@ -191,8 +191,6 @@ impl Publisher {
         wanted: &Subscription,
         request: ReplayRequest,
     ) -> Result<(Arc<KnownTopic>, u32), BrokerError> {
-        self.broker.require_level(ARCHIVE_LEVEL)?;
-
         let step = TopicStep::SubscribeAndReplay {
             subscription: wanted.clone(),
             request: Box::new(request),
@@ -206,10 +204,6 @@ impl Publisher {
         wanted: &Subscription,
         step: TopicStep,
     ) -> Result<(Arc<KnownTopic>, u32), BrokerError> {
-        if Filter::needs_newer_nodes(&wanted.attributes) {
-            self.broker.require_level(DELIVERY_LEVEL)?;
-        }
-
         if wanted.is_external() {
             // The state machine cannot detect a duplicate endpoint that was stored under another data key or
             // unencrypted, so check here.
@@ -320,7 +314,7 @@ impl Publisher {
         let entries = self.entries(region, key, messages).await?;
         let drafts = self.drafts(key, messages, &entries);
 
-        let denied = if self.policies(key).are_in_force() {
+        let denied = if self.broker.has_policies() {
             Box::pin(self.policies(key).denied(&entries, &self.long_work)).await?
         } else {
             DeniedQueues::default()

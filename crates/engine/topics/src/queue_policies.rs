@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use auth::Policy;
 use broker::{Broker, BrokerError, QueuePolicy};
-use queue_core::{DELIVERY_LEVEL, DeniedQueues, PublishEntry, WEBHOOK_QUEUE_PREFIX};
+use queue_core::{DeniedQueues, PublishEntry, WEBHOOK_QUEUE_PREFIX};
 use turns::LongWork;
 use types::{QueueKey, QueueName, TopicKey};
 
@@ -43,7 +43,7 @@ impl QueuePolicies<'_> {
         }
 
         let key = self.topic.queue(queue);
-        let policy = self.broker.policy(&key).filter(|_| self.are_in_force());
+        let policy = self.broker.policy(&key);
         policy.is_none_or(|policy| self.admits(&key, &policy, &self.arns.topic_in_policy(self.topic)))
     }
 
@@ -66,12 +66,6 @@ impl QueuePolicies<'_> {
         // to a stale policy.
         self.broker.current_topics_of(self.topic.tenant).await?;
         Ok(self.denied_now(entries, long_work).await)
-    }
-
-    /// Returns whether queue policies are enforced on deliveries. Enforcement requires [`DELIVERY_LEVEL`], because
-    /// older nodes would not understand a denial.
-    pub(crate) fn are_in_force(self) -> bool {
-        self.broker.has_policies() && self.broker.feature_level() >= DELIVERY_LEVEL
     }
 
     async fn denied_now(self, entries: &[PublishEntry], long_work: &LongWork) -> DeniedQueues {

@@ -53,7 +53,7 @@ impl DefinedSchedule {
         key: &QueueKey,
     ) -> Result<(Word, ScheduleDefinition, Option<String>), AdminAnswer> {
         let body = Value::Object(self.settings.clone()).to_string();
-        let read = rest.read_schedule(key, &self.name, &body).await;
+        let read = rest.read_schedule(key, &self.name, &body);
         let (name, wanted) = read.map_err(|error| {
             invalid(
                 "the schedule is not valid",

@@ -127,7 +127,6 @@ impl Call for AddParts {
         let handle = open_lease(context, &key, &body.lease)?;
 
         let report = run_report::check(
-            context,
             body.retries.as_deref().unwrap_or_default(),
             body.cancel_children.as_deref().unwrap_or_default(),
             body.path_changed.as_ref(),
@@ -144,9 +143,9 @@ impl Call for AddParts {
         }
 
         let work = inputs.len() * JOB_WORK_BYTES;
-        let checking = Box::pin(check(context, path, inputs));
+        let checking = || check(context, path, inputs);
         let CheckedParts { parts, outputs, seen } =
-            context.long_work.begin(key.tenant, work, checking).await?;
+            context.long_work.run(|| Some(key.tenant), work, checking).await?;
 
         // The response to an already recorded step contains the stored result, so the caller needs the permission to
         // receive.
@@ -187,7 +186,7 @@ impl Call for AddParts {
     }
 }
 
-async fn check<'a>(
+fn check<'a>(
     context: &Context<'_>,
     params: CallParams<'_>,
     inputs: Vec<&'a RawValue>,
@@ -201,7 +200,7 @@ async fn check<'a>(
     for (position, input) in inputs.into_iter().enumerate() {
         let within = |error: ApiError| error.within(&format!("parts[{position}]"));
         let input: PartInput<'a> = read(input.get().as_bytes()).map_err(within)?;
-        let part = new_part(context, params, &input).await.map_err(within)?;
+        let part = new_part(context, params, &input).map_err(within)?;
 
         if !keys.insert(part.key()) {
             return Err(within(invalid("An earlier part of this call has the same name.")));
@@ -223,7 +222,7 @@ async fn check<'a>(
     Ok(CheckedParts { parts, outputs, seen })
 }
 
-async fn new_part(
+fn new_part(
     context: &Context<'_>,
     params: CallParams<'_>,
     input: &PartInput<'_>,
@@ -232,7 +231,7 @@ async fn new_part(
     match (input.output, input.job) {
         (Some(output), None) if !input.random_id => Ok(NewPart::Step {
             name,
-            value: PartValue(check_output(context, output)?),
+            value: PartValue(check_output(output)?),
             millis: input.duration_ms.unwrap_or_default(),
             failed: input
                 .failed
@@ -242,7 +241,7 @@ async fn new_part(
             is_gather: input.gather,
         }),
         (None, Some(job)) if input.duration_ms.is_none() && input.failed.is_none() && !input.gather => {
-            let mut child = follow_up(context, params, job, Relation::Child).await?;
+            let mut child = follow_up(context, params, job, Relation::Child)?;
             if let Some(job) = &mut child.entry.job {
                 job.extras.has_random_id = input.random_id;
             }

@@ -1,6 +1,6 @@
 //! Reports that an attempt of a job has failed.
 
-use job_core::{ErrorDetail, Failure, FailureClass, PartName, WORKFLOWS_2_LEVEL};
+use job_core::{ErrorDetail, Failure, FailureClass, PartName};
 use queue_core::WorkStep;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use super::{
     Access, ApiError, Call, CallParams, Context, Reply, Shape, WORKER, WorkedView, parse_field, work,
 };
 use crate::field;
-use crate::job_fields::{BackoffJson, check_max_attempts, check_wait, if_workers_level};
+use crate::job_fields::{BackoffJson, check_max_attempts, check_wait};
 use crate::lossy_text::LossyText;
 
 /// The call that reports a failed attempt.
@@ -35,7 +35,7 @@ pub(crate) struct Body<'a> {
     /// The stack trace; its first 4096 bytes are kept
     #[schemars(with = "Option<String>")]
     stack: Option<LossyText>,
-    /// The name of the step that the error came from; kept from feature level 23 on
+    /// The name of the step that the error came from
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     failed_step: Option<Text<'a>>,
@@ -72,15 +72,15 @@ impl Call for FailJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step(context)?;
+        let (lease, step) = body.into_step()?;
         work(context, path, &lease, step).await
     }
 }
 
 impl<'a> Body<'a> {
     /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self, context: &Context<'_>) -> Result<(Text<'a>, WorkStep), ApiError> {
-        check_wait(context, field::RETRY_AFTER, self.retry_after_seconds.unwrap_or(0))?;
+    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+        check_wait(field::RETRY_AFTER, self.retry_after_seconds.unwrap_or(0))?;
         let (class, name) = match self.class {
             Class::Transient => (FailureClass::Transient, "transient"),
             Class::Permanent => (FailureClass::Permanent, "permanent"),
@@ -92,17 +92,15 @@ impl<'a> Body<'a> {
         let mut detail = ErrorDetail::new(self.error_type.as_deref(), self.stack.as_deref());
         if let Some(name) = self.failed_step.as_deref() {
             let name: PartName = parse_field("failed_step", name)?;
-            if context.broker.feature_level() >= WORKFLOWS_2_LEVEL {
-                detail = Some(ErrorDetail::in_step(detail, name));
-            }
+            detail = Some(ErrorDetail::in_step(detail, name));
         }
 
         let step = WorkStep::Fail {
             failure: Failure::new(class, code, self.message.as_deref().unwrap_or_default()),
             retry_after_seconds: self.retry_after_seconds,
             backoff: self.backoff.map(BackoffJson::check).transpose()?,
-            detail: if_workers_level(context, detail),
-            max_attempts: if_workers_level(context, self.max_attempts),
+            detail,
+            max_attempts: self.max_attempts,
         };
         Ok((self.lease, step))
     }

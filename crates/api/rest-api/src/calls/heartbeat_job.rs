@@ -1,7 +1,7 @@
 //! Extends a worker's lease on a job.
 
 use job_core::limits::TIMEOUT_SECONDS;
-use job_core::{Checkpoint, StepReport, WORKFLOWS_3_LEVEL};
+use job_core::{Checkpoint, StepReport};
 use queue_core::WorkStep;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use super::{
     invalid, parse_field, send_work_step,
 };
 use crate::field;
-use crate::job_fields::{ProgressJson, check_max_attempts, check_timeout, if_workers_level};
+use crate::job_fields::{ProgressJson, check_max_attempts, check_timeout};
 
 /// The call that extends the lease on a job.
 pub(crate) struct HeartbeatJob;
@@ -65,7 +65,7 @@ impl Call for HeartbeatJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step(context)?;
+        let (lease, step) = body.into_step()?;
         let (answer, _) = send_work_step(context, path, &lease, step).await?;
         Ok(context.reply(&KeptLease::from(answer)))
     }
@@ -73,7 +73,7 @@ impl Call for HeartbeatJob {
 
 impl<'a> Body<'a> {
     /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self, context: &Context<'_>) -> Result<(Text<'a>, WorkStep), ApiError> {
+    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
         check_seconds("lease_seconds", self.lease_seconds, 1)?;
         check_timeout(self.timeout_seconds)?;
         check_max_attempts(self.max_attempts)?;
@@ -84,18 +84,18 @@ impl<'a> Body<'a> {
         )?;
 
         let step = WorkStep::Heartbeat {
-            steps: self.step_report(context)?,
+            steps: self.step_report()?,
             seconds: self.lease_seconds,
             checkpoint: self.checkpoint.map(|text| Checkpoint(text.into())),
             progress: self.progress.map(ProgressJson::check).transpose()?,
             timeout_seconds: self.timeout_seconds,
-            max_attempts: if_workers_level(context, self.max_attempts),
+            max_attempts: self.max_attempts,
         };
         Ok((self.lease, step))
     }
 
     /// Returns the heartbeat's report on the steps of a workflow, or `None` if there is nothing to report.
-    fn step_report(&self, context: &Context<'_>) -> Result<Option<Box<StepReport>>, ApiError> {
+    fn step_report(&self) -> Result<Option<Box<StepReport>>, ApiError> {
         if self.checkpoint_step.is_some() && self.checkpoint.is_none() {
             return Err(invalid("checkpoint_step needs a checkpoint."));
         }
@@ -121,11 +121,6 @@ impl<'a> Body<'a> {
             checkpoint_of: checkpoint_of.transpose()?,
             declares_cleanup: self.cleanup == Some(true),
         };
-        if report == StepReport::default() {
-            return Ok(None);
-        }
-
-        context.broker.require_level(WORKFLOWS_3_LEVEL)?;
-        Ok(Some(Box::new(report)))
+        Ok((report != StepReport::default()).then(|| Box::new(report)))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use broker::{PartPage, PartQuery};
 use job_core::limits::PARTS_PER_PAGE_MAX;
-use job_core::{PartKey, PartSearch, PartType, WORKFLOWS_LEVEL};
+use job_core::{PartKey, PartSearch, PartType};
 use queue_core::Part;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,6 @@ impl Call for ListParts {
             return Err(invalid("max must be from 1 to 1000. Example: ?max=500"));
         }
 
-        context.broker.require_level(WORKFLOWS_LEVEL)?;
         let receiver = Access::Policy("ReceiveMessage");
         if query.output {
             queue_for(context, path.queue, receiver)?;

@@ -1,6 +1,5 @@
 //! Lists the schedules of a queue.
 
-use queue_core::JOBS_2_LEVEL;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -54,7 +53,6 @@ impl Call for ListSchedules {
         }
         let after = query.after.map(|name| parse_field("after", &name)).transpose()?;
 
-        context.broker.require_level(JOBS_2_LEVEL)?;
         let page = context.broker.schedules(key.clone(), after, max).await?;
         let names = page
             .schedules

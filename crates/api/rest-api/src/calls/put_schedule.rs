@@ -30,7 +30,7 @@ impl Call for PutSchedule {
         body: ScheduleInput<'a>,
     ) -> Result<Reply, ApiError> {
         let (key, name) = named(context, path)?;
-        let definition = body.check(&key, &name)?.into_definition(context, &key).await?;
+        let definition = body.check(&key, &name)?.into_definition(context, &key)?;
         if let Some(reason) = timing_rejection(context.broker, &key, &name, &definition.timing).await? {
             return Err(invalid(&reason));
         }

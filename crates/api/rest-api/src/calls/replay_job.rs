@@ -1,10 +1,8 @@
 //! Replays a job, optionally with a new payload.
 
 use broker::PartQuery;
-use job_core::{
-    Carryover, Family, Job, PartSearch, PartType, Spec, SubmissionSource, WORKFLOWS_2_LEVEL, WORKFLOWS_LEVEL,
-};
-use queue_core::{Content, JobStep, QueueError, RESTORES_LEVEL};
+use job_core::{Carryover, Family, Job, PartSearch, PartType, Spec, SubmissionSource};
+use queue_core::{Content, JobStep, QueueError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -114,9 +112,6 @@ impl Call for ReplayJob {
                 "if_wanted cannot be combined with payload, body, fresh or keep_steps.",
             ));
         }
-        if is_fresh {
-            context.broker.require_level(WORKFLOWS_LEVEL)?;
-        }
         if !has_payload && (body.payload_version.is_some() || body.group.is_some()) {
             return Err(invalid("payload_version and group need a payload or a body."));
         }
@@ -135,7 +130,7 @@ impl Call for ReplayJob {
                 replay(context, &key, path.id, JobStep::ReplayAfresh).await?,
                 parts,
             )
-        } else if is_if_wanted && context.broker.feature_level() >= RESTORES_LEVEL {
+        } else if is_if_wanted {
             let step = JobStep::ReplayIfWanted { stamp: None };
             (replay(context, &key, path.id, step).await?, None)
         } else {
@@ -224,14 +219,11 @@ async fn replay_with_payload(
         metadata,
         ..Submission::default()
     };
-    let mut entry = submission
-        .into_entry(context, key, &spec.id, SubmissionSource::Replay)
-        .await?;
+    let mut entry = submission.into_entry(context, key, &spec.id, SubmissionSource::Replay)?;
 
     let extras = &mut entry.job.as_mut().ok_or(ApiError::Internal)?.extras;
     extras.is_fresh = body.fresh == Some(true);
     if body.keep_steps == Some(true) {
-        context.broker.require_level(WORKFLOWS_2_LEVEL)?;
         extras.carryover = Some(Box::new(Carryover::Parts));
     }
 

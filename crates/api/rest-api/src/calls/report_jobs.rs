@@ -156,10 +156,10 @@ async fn report(
         succeed(for_success, params, read(&fields)?).await?
     } else {
         let (lease, step) = match name.as_str() {
-            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_step(context)?,
+            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_step()?,
             "result" => read::<set_job_result::Body<'_>>(&fields)?.into_step()?,
-            "fail" => read::<fail_job::Body<'_>>(&fields)?.into_step(context)?,
-            "snooze" => read::<snooze_job::Body<'_>>(&fields)?.into_step(context)?,
+            "fail" => read::<fail_job::Body<'_>>(&fields)?.into_step()?,
+            "snooze" => read::<snooze_job::Body<'_>>(&fields)?.into_step()?,
             _ => return Err(bad_step()),
         };
         send_work_step(context, params, &lease, step).await?

@@ -7,7 +7,7 @@ use queue_core::RunReport;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{ApiError, Context, bad_field, parse_field};
+use super::{ApiError, bad_field, parse_field};
 use crate::field;
 use crate::job_fields::check_wait;
 use crate::lossy_text::LossyText;
@@ -45,7 +45,6 @@ pub(super) struct PathChangeInput {
 
 /// Validates the fields, and returns the report.
 pub(super) fn check(
-    context: &Context<'_>,
     retries: &[RetryInput],
     cancel_children: &[String],
     path_changed: Option<&PathChangeInput>,
@@ -63,7 +62,7 @@ pub(super) fn check(
     }
 
     let retries = retries.iter().enumerate().map(|(position, retry)| {
-        let checked = retry.check(context);
+        let checked = retry.check();
         checked.map_err(|error| error.within(&format!("retries[{position}]")))
     });
     let gathers = cancel_children
@@ -79,11 +78,11 @@ pub(super) fn check(
 }
 
 impl RetryInput {
-    fn check(&self, context: &Context<'_>) -> Result<StepRetry, ApiError> {
+    fn check(&self) -> Result<StepRetry, ApiError> {
         if !MAX_ATTEMPTS.contains(&self.attempt) {
             return Err(bad_field("attempt", "from 1 to 1000", "1"));
         }
-        check_wait(context, field::SNOOZE, self.seconds)?;
+        check_wait(field::SNOOZE, self.seconds)?;
 
         let class = FailureClass::Transient;
         let code = parse_field("code", self.code.as_deref().unwrap_or(class.name()))?;

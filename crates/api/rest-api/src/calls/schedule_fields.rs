@@ -7,8 +7,7 @@ use broker::{Broker, BrokerError};
 use job_core::limits::SCHEDULE_JOB_BYTES_MAX;
 use job_core::{MissedTicks, Overlap, Rule, SubmissionSource, Timing, Word};
 use queue_core::{
-    JOBS_2_LEVEL, JobTemplate, OverdueTick, QueueError, Schedule, ScheduleDefinition, ScheduleError,
-    ScheduleStep, WORKERS_LEVEL,
+    JobTemplate, OverdueTick, QueueError, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -153,15 +152,12 @@ impl CheckedSchedule<'_> {
     }
 
     /// Returns the definition to store. The job template is built by the same code as a submitted job.
-    pub(crate) async fn into_definition(
+    pub(crate) fn into_definition(
         self,
         context: &Context<'_>,
         key: &QueueKey,
     ) -> Result<ScheduleDefinition, ApiError> {
-        let entry = self
-            .job
-            .into_entry(context, key, "-", SubmissionSource::Call)
-            .await?;
+        let entry = self.job.into_entry(context, key, "-", SubmissionSource::Call)?;
         Ok(ScheduleDefinition {
             timing: self.timing,
             missed: self.missed,
@@ -184,7 +180,6 @@ pub async fn timing_rejection(
         return Ok(None);
     };
 
-    broker.require_level(JOBS_2_LEVEL)?;
     let is_repeated = match broker.schedule(key.clone(), name.clone()).await {
         Ok(stored) => warning.is_repeated(timing, &stored.definition.timing),
         Err(BrokerError::Queue(missing))
@@ -392,11 +387,9 @@ impl<'a> ScheduleView<'a> {
     /// Creates the view of a schedule, without the payload.
     pub(crate) fn new(queue: &'a str, schedule: &'a Schedule, context: &Context<'_>) -> Self {
         let now = context.broker.schedule_now();
-        let level = context.broker.feature_level();
         let definition = &*schedule.definition;
         let timetable = Timetable::new(&definition.timing)
             .ok()
-            .map(|timetable| timetable.with_fixed_times(level < WORKERS_LEVEL))
             .filter(|_| !schedule.is_paused);
         let next = timetable
             .iter()
@@ -429,12 +422,10 @@ impl<'a> ScheduleView<'a> {
     }
 }
 
-/// Returns the queue key and the schedule name from the path, after checking the caller's permission and that all nodes
-/// support schedules.
+/// Returns the queue key and the schedule name from the path, after checking the caller's permission.
 pub(super) fn named(context: &Context<'_>, params: CallParams<'_>) -> Result<(QueueKey, Word), ApiError> {
     let key = queue(context, params)?;
     let name = parse_field("name", params.id)?;
-    context.broker.require_level(JOBS_2_LEVEL)?;
     Ok((key, name))
 }
 

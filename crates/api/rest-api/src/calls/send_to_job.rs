@@ -62,7 +62,7 @@ impl Call for SendToJob {
 
         let step = WorkflowStep::Send {
             channel: channel.clone(),
-            value: PartValue(check_output(context, output)?),
+            value: PartValue(check_output(output)?),
             digest: value_digest(output.get()),
             id: id.map(check_id).transpose()?,
         };

@@ -42,7 +42,7 @@ impl Call for SignalJob {
         let output = body.output.unwrap_or(RawValue::NULL);
         let step = WorkflowStep::Signal {
             name: parse_field("name", &path.part_name())?,
-            value: PartValue(check_output(context, output)?),
+            value: PartValue(check_output(output)?),
             digest: value_digest(output.get()),
         };
         let call = WorkflowCall::new(parse_field("id", path.id)?, step);

@@ -36,16 +36,16 @@ impl Call for SnoozeJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step(context)?;
+        let (lease, step) = body.into_step()?;
         work(context, path, &lease, step).await
     }
 }
 
 impl<'a> Body<'a> {
     /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self, context: &Context<'_>) -> Result<(Text<'a>, WorkStep), ApiError> {
+    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
         let Self { lease, seconds } = self;
-        check_wait(context, field::SNOOZE, seconds)?;
+        check_wait(field::SNOOZE, seconds)?;
         Ok((lease, WorkStep::Snooze { seconds }))
     }
 }

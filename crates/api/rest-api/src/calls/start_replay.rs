@@ -1,7 +1,6 @@
 //! Starts a bulk replay of quarantined jobs.
 
-use job_core::{ERROR_HISTORY_LEVEL, JobsSnapshot, ReplayPlan};
-use queue_core::WORKFLOWS_2_LEVEL;
+use job_core::{JobsSnapshot, ReplayPlan};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -50,12 +49,6 @@ impl Call for StartReplay {
 
         let home = context.broker.job_summary(key.clone()).await?.home;
         let snapshots = &path.resources.snapshots;
-        if let Err(too_low) = context.broker.require_level(ERROR_HISTORY_LEVEL) {
-            let needs_level = |snapshot: &JobsSnapshot| snapshot.selects_by_error_code(home, &filter);
-            if snapshots.read(context.broker, key.tenant, needs_level).await? {
-                return Err(refused(too_low));
-            }
-        }
 
         let count = |snapshot: &JobsSnapshot| match until {
             Some(until) => snapshot.quarantined_until(home, &filter, until),
@@ -72,9 +65,8 @@ impl Call for StartReplay {
 
         // Child jobs that the replay skips count towards `expected`, but not towards `max`. Otherwise the same skipped
         // children would use up the `max` of every replay.
-        let may_skip = context.broker.feature_level() >= WORKFLOWS_2_LEVEL;
         let plan = ReplayPlan {
-            expected: if may_skip { count } else { most },
+            expected: count,
             filter,
             rate: body.rate,
             canary: body.canary.unwrap_or(0),

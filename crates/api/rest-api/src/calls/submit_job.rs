@@ -6,8 +6,8 @@ use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION
 use broker::SubmitOutcome;
 use http::StatusCode;
 use job_core::options::{CheckedOptions, Options, RUN_AT};
-use job_core::{Job, NewJob, SubmissionSource, UniqueKey, UniqueUntil};
-use queue_core::{EnqueueEntry, JOBS_2_LEVEL, QueueError, WORKERS_LEVEL};
+use job_core::{Job, NewJob, SubmissionSource, UniqueKey};
+use queue_core::{EnqueueEntry, QueueError};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -107,9 +107,7 @@ impl Call for SubmitJob {
         }
         body.check_queue(&key)?;
 
-        let entry = body
-            .into_entry(context, &key, path.id, SubmissionSource::Call)
-            .await?;
+        let entry = body.into_entry(context, &key, path.id, SubmissionSource::Call)?;
         let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
 
         let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
@@ -185,7 +183,7 @@ impl Submission<'_> {
 
     /// Builds the entry for the message that carries the job. The message is the same as if an SQS client had submitted
     /// the job.
-    pub(super) async fn into_entry(
+    pub(super) fn into_entry(
         self,
         context: &Context<'_>,
         key: &QueueKey,
@@ -202,7 +200,6 @@ impl Submission<'_> {
         // Read the clock only if the job has a `run_at`, which most jobs do not.
         let now = self.run_at.as_ref().map(|_| context.broker.wall_now());
         let (checked, run_at) = self.check(key, id, now.unwrap_or_default())?;
-        check_delay_level(context, key, checked.delay_seconds.unwrap_or(0)).await?;
 
         let version = self.payload_version.map(|version| version.to_string());
         let texts = [
@@ -239,8 +236,7 @@ impl Submission<'_> {
         Ok(entry)
     }
 
-    /// Sets the job fields that are not encoded in the message's attributes, and checks that the feature level supports
-    /// those fields.
+    /// Sets the job fields that are not encoded in the message's attributes.
     fn describe(
         &self,
         context: &Context<'_>,
@@ -263,14 +259,6 @@ impl Submission<'_> {
         job.created = created
             .transpose()?
             .map(|created| created.min(context.broker.wall_now()));
-
-        if self.timeout_seconds.is_some() || self.backoff.is_some() || self.unique_key.is_some() {
-            // Check here, because the owner would reject the whole command, including the other jobs of a batch.
-            context.broker.require_level(JOBS_2_LEVEL)?;
-        }
-        if job.extras.unique_until != UniqueUntil::Ended {
-            context.broker.require_level(WORKERS_LEVEL)?;
-        }
         Ok(())
     }
 }
@@ -300,16 +288,4 @@ pub(super) fn time(name: &str, text: &str) -> Result<WallTime, ApiError> {
     millis
         .map(WallTime::from_millis)
         .map_err(|_| ApiError::invalid_value(text, name, "it is before 1970"))
-}
-
-/// Rejects a delay that is at least as long as the queue's retention period, if the feature level is below
-/// [`JOBS_2_LEVEL`]. At those levels retention counts from the submission, so the job would expire before running.
-async fn check_delay_level(context: &Context<'_>, key: &QueueKey, seconds: u32) -> Result<(), ApiError> {
-    if seconds > 0 && context.broker.feature_level() < JOBS_2_LEVEL {
-        let queue = context.broker.describe_queue(key.clone()).await?;
-        if seconds >= queue.attributes.message_retention_seconds {
-            return Err(ApiError::FeatureLevelTooLow);
-        }
-    }
-    Ok(())
 }

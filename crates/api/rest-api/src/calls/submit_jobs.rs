@@ -105,7 +105,7 @@ async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> R
     let mut entries = Vec::new();
     let mut checks = Vec::new();
     for job in jobs {
-        checks.push(entry(context, &key, job).await.map(|entry| entries.push(entry)));
+        checks.push(entry(context, &key, job).map(|entry| entries.push(entry)));
     }
 
     if entries
@@ -141,11 +141,11 @@ async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> R
         .await)
 }
 
-async fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<EnqueueEntry, ApiError> {
+fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<EnqueueEntry, ApiError> {
     let mut job: Submission<'_> = read(job.get().as_bytes())?;
     let id = job.id.take().ok_or_else(|| invalid("Each job needs an id."))?;
     job.check_queue(key)?;
-    job.into_entry(context, key, &id, SubmissionSource::Call).await
+    job.into_entry(context, key, &id, SubmissionSource::Call)
 }
 
 /// Returns how many of the leading entries fit into one command, at least 1. All entries fit unless the call is near

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use broker::BrokerError;
-use job_core::limits::{FOLLOW_UPS_MAX, OTHER_PARTS_MAX, OUTPUT_BYTES_MAX, SHORT_OUTPUT_BYTES_MAX};
-use job_core::{Carryover, Lineage, SubmissionSource, WORKFLOWS_2_LEVEL};
+use job_core::limits::{FOLLOW_UPS_MAX, OTHER_PARTS_MAX, OUTPUT_BYTES_MAX};
+use job_core::{Carryover, Lineage, SubmissionSource};
 use queue_core::{FollowUp, FollowUpError, JobAnswer, QueueError, Success, WorkStep};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
@@ -103,10 +103,7 @@ pub(super) async fn succeed(
         id: parse_field("id", params.id)?,
         handle: open_lease(context, &key, &body.lease)?,
         result,
-        output: body
-            .output
-            .map(|output| check_output(context, output))
-            .transpose()?,
+        output: body.output.map(check_output).transpose()?,
         follow_ups: Vec::new(),
     };
 
@@ -125,12 +122,12 @@ pub(super) async fn succeed(
         };
 
         let work = jobs.len() * JOB_WORK_BYTES;
-        let checking = Box::pin(follow_ups(context, params, jobs, kept.as_ref()));
-        success.follow_ups = context.long_work.begin(key.tenant, work, checking).await?;
+        let checking = || follow_ups(context, params, jobs, kept.as_ref());
+        success.follow_ups = context.long_work.run(|| Some(key.tenant), work, checking).await?;
     }
     let queues: Vec<_> = success.follow_ups.iter().map(|next| next.queue.clone()).collect();
     if let Some(carryover) = carryover {
-        mark_continuation(context, &key, &mut success, carryover)?;
+        mark_continuation(&key, &mut success, carryover)?;
     }
 
     let answer = context.broker.succeed_job(key.clone(), success).await;
@@ -170,12 +167,7 @@ fn carryover(
 
 /// Marks the follow-up job that has the same queue and id as the finished job as that job's continuation. Does nothing
 /// if there is no such follow-up.
-fn mark_continuation(
-    context: &Context<'_>,
-    key: &QueueKey,
-    success: &mut Success,
-    carryover: Carryover,
-) -> Result<(), ApiError> {
+fn mark_continuation(key: &QueueKey, success: &mut Success, carryover: Carryover) -> Result<(), ApiError> {
     let in_queue = success
         .follow_ups
         .iter_mut()
@@ -190,24 +182,16 @@ fn mark_continuation(
         return Err(invalid("jobs: Only one follow-up can have the job's own id."));
     }
 
-    context.broker.require_level(WORKFLOWS_2_LEVEL)?;
     job.extras.carryover = Some(Box::new(carryover));
     success.output = None;
     Ok(())
 }
 
-pub(super) fn check_output(context: &Context<'_>, output: &RawValue) -> Result<Arc<[u8]>, ApiError> {
+pub(super) fn check_output(output: &RawValue) -> Result<Arc<[u8]>, ApiError> {
     let text = output.get();
-    // Below `WORKFLOWS_2_LEVEL`, the total size of a job's steps and signals is not limited, so each output must be
-    // short.
-    let bytes_max = if context.broker.feature_level() >= WORKFLOWS_2_LEVEL {
-        OUTPUT_BYTES_MAX
-    } else {
-        SHORT_OUTPUT_BYTES_MAX
-    };
-    if text.len() > bytes_max {
+    if text.len() > OUTPUT_BYTES_MAX {
         return Err(ApiError::TooLarge(format!(
-            "output has {} bytes, and can have {bytes_max}. Store it elsewhere and return its name. Example: \
+            "output has {} bytes, and can have {OUTPUT_BYTES_MAX}. Store it elsewhere and return its name. Example: \
              \"output\": {{\"file\": \"reports/42.csv\"}}",
             text.len()
         )));
@@ -225,7 +209,7 @@ pub(super) fn check_output(context: &Context<'_>, output: &RawValue) -> Result<A
     }
 }
 
-async fn follow_ups(
+fn follow_ups(
     context: &Context<'_>,
     params: CallParams<'_>,
     jobs: Vec<&RawValue>,
@@ -234,7 +218,7 @@ async fn follow_ups(
     let mut all = Vec::with_capacity(jobs.len());
     let mut bytes = 0;
     for (position, job) in jobs.into_iter().enumerate() {
-        let checked = follow_up(context, params, job, Relation::FollowUp(kept)).await;
+        let checked = follow_up(context, params, job, Relation::FollowUp(kept));
         let follow_up = checked.map_err(|error| error.within(&format!("jobs[{position}]")))?;
         bytes += u64::from(follow_up.entry.size_bytes);
         if bytes > limits::BATCH_BYTES_MAX {
@@ -254,7 +238,7 @@ pub(super) enum Relation<'a> {
 }
 
 /// Parses and validates a follow-up job or a child job. Both have the same format.
-pub(super) async fn follow_up(
+pub(super) fn follow_up(
     context: &Context<'_>,
     params: CallParams<'_>,
     job: &RawValue,
@@ -282,13 +266,9 @@ pub(super) async fn follow_up(
     let is_child = matches!(relation, Relation::Child);
     let given_key = job.key.take().as_deref().map(parse_key).transpose()?;
     let lineage = Lineage::from_submission(given_key, job.returns.take_if(|_| is_child) == Some(true));
-    if lineage.is_some() {
-        context.broker.require_level(WORKFLOWS_2_LEVEL)?;
-    }
 
     let mut entry = job
         .into_entry(context, &key, &id, SubmissionSource::Call)
-        .await
         .map_err(named)?;
     let new_job = entry.job.as_mut().ok_or(ApiError::Internal)?;
     new_job.extras.lineage = lineage;

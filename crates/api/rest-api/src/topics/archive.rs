@@ -2,7 +2,7 @@
 
 use api_core::topic_policy::GET_ATTRIBUTES;
 use api_core::{Access, ApiError, Context, Reply};
-use queue_core::{ARCHIVE_LEVEL, ArchiveView, ReplayView, Topic, TopicReplayStatus};
+use queue_core::{ArchiveView, ReplayView, Topic, TopicReplayStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{ARCHIVE_SECONDS, configure_archive, describe_failure};
@@ -147,9 +147,6 @@ impl Call for ShowArchive {
         let name = TopicInPath::new(context, params)?;
         check_scope(context, GET_ATTRIBUTES, name.key.name.as_str())?;
 
-        // Report the level even for a missing topic, so that a client can find out before it creates the topic.
-        context.broker.require_level(ARCHIVE_LEVEL)?;
-
         let topic = name.find(context).await?;
         show(context, &topic).await
     }
@@ -209,7 +206,6 @@ impl Call for SetArchive {
         let seconds = body.retention.seconds()?;
         let topic = TopicInPath::new(context, params)?.find(context).await?;
         check_policy(context, &topic, SET_ATTRIBUTES, None)?;
-        context.broker.require_level(ARCHIVE_LEVEL)?;
 
         let step = configure_archive(&topic.key, Some(seconds));
         context.broker.change_topic(&topic.key, step).await?;
@@ -238,7 +234,6 @@ impl Call for RemoveArchive {
     ) -> Result<Reply, ApiError> {
         let topic = TopicInPath::new(context, params)?.find(context).await?;
         check_policy(context, &topic, SET_ATTRIBUTES, None)?;
-        context.broker.require_level(ARCHIVE_LEVEL)?;
 
         // Repeat the state machine's check here, because a dry run stops before the write.
         if let Some(archive) = context.broker.archive(&topic.key).await?

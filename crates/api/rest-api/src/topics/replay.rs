@@ -5,9 +5,7 @@ use std::sync::Arc;
 use api_core::topic_policy::SUBSCRIBE;
 use api_core::{Access, ApiError, Context, Reply, queue_url};
 use broker::{BrokerError, KnownTopic};
-use queue_core::{
-    ARCHIVE_LEVEL, ArchiveStep, ReplayRequest, ReplayView, Subscription, TopicError, TopicStep,
-};
+use queue_core::{ArchiveStep, ReplayRequest, ReplayView, Subscription, TopicError, TopicStep};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{parse_replay_end, parse_replay_start};
@@ -197,7 +195,6 @@ async fn change(
     id: MessageId,
     step: ArchiveStep,
 ) -> Result<ReplayJson, ApiError> {
-    context.broker.require_level(ARCHIVE_LEVEL)?;
     context.broker.change_topic(key, TopicStep::Archive(step)).await?;
 
     let topic = context.broker.current_topic(key).await?;

@@ -10,9 +10,7 @@ use api_core::{Access, ApiError, Context, Reply, queue_url, topic_policy};
 use auth::{Decision, Requester};
 use broker::{BrokerError, KnownTopic};
 use http::StatusCode;
-use queue_core::{
-    AttributeChange, QueueError, Subscription, Texts, Topic, TopicStep, UNREAD_TAG, WEBHOOKS_LEVEL,
-};
+use queue_core::{AttributeChange, QueueError, Subscription, Texts, Topic, TopicStep, UNREAD_TAG};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::DEFAULT_QUEUE_TAG;
@@ -333,15 +331,7 @@ pub(super) fn check_may_create(context: &Context<'_>, what: &str) -> Result<(), 
 
 /// Creates a topic's default queue if it is missing. A new one is tagged as unread, until its first receive.
 async fn ensure_default_queue(context: &Context<'_>, name: &Name) -> Result<(), ApiError> {
-    // Below this level, a receive would not remove the tag.
-    let tracks_reads = context.broker.require_level(WEBHOOKS_LEVEL).is_ok();
-    ensure_tagged_queue(
-        context,
-        &name.queue,
-        &name.given,
-        tracks_reads.then_some(UNREAD_TAG),
-    )
-    .await
+    ensure_tagged_queue(context, &name.queue, &name.given, Some(UNREAD_TAG)).await
 }
 
 /// Creates a queue, and tags the queue with `given`, the name as the client spelled it. An existing queue is used

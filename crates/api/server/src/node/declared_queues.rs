@@ -126,8 +126,8 @@ impl PendingDeclarations {
         self.make_archives().await
     }
 
-    /// Creates the archives, and returns the reason if the rest must wait. Archives come last, so that nothing else waits
-    /// for their feature level during an upgrade.
+    /// Creates the archives, and returns the reason if the rest must wait. This is a separate step, so that a topic
+    /// with a rejected subscription still gets its archive.
     async fn make_archives(&mut self) -> Option<String> {
         while let Some(topic) = self.archives.pop_front() {
             let declared = async {

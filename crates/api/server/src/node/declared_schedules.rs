@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use api_core::ApiError;
 use api_router::Api;
 use broker::{Broker, BrokerError};
 use config::{ConfigError, DeclaredSchedule, Options};
@@ -56,7 +55,7 @@ pub(crate) async fn check_timings(api: &Api, visitor: &Visitor, options: &Option
     for (schedule, _) in misleading {
         let DeclaredSchedule { key, name, body, .. } = schedule;
         if visitor.reach(key.tenant).await.is_ok()
-            && let Ok((name, definition)) = api.rest.read_schedule(key, name, body).await
+            && let Ok((name, definition)) = api.rest.read_schedule(key, name, body)
             && let Ok(Some(reason)) =
                 timing_rejection(api.core.broker(), key, &name, &definition.timing).await
         {
@@ -70,7 +69,7 @@ pub(crate) async fn check_timings(api: &Api, visitor: &Visitor, options: &Option
 /// after an election or an upgrade.
 pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<(), BrokerError> {
     let DeclaredSchedule { key, name, body, .. } = declared;
-    let reason = match api.rest.read_schedule(key, name, body).await {
+    let reason = match api.rest.read_schedule(key, name, body) {
         Ok((word, definition)) => {
             let broker = api.core.broker();
             let store = async {
@@ -97,7 +96,6 @@ pub(crate) async fn declare(api: &Api, declared: &DeclaredSchedule) -> Result<()
                 Err(wait) => return Err(wait),
             }
         }
-        Err(ApiError::FeatureLevelTooLow) => return Err(QueueError::LevelTooLow.into()),
         Err(reason) => reason.to_string(),
     };
     error!(queue = %key, schedule = name, reason, "cannot store a schedule of the configuration file");

@@ -4,7 +4,7 @@
 use api_router::Api;
 use broker::{Broker, BrokerError};
 use config::{ConfigError, DeclaredSubscription, DeclaredTopic, Options};
-use queue_core::{ARCHIVE_LEVEL, ARCHIVE_POLICY, Subscription, Texts, TopicError};
+use queue_core::{ARCHIVE_POLICY, Subscription, Texts, TopicError};
 use serde_json::{Value, json};
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, archive_policy_seconds, configure_archive};
 use tracing::{info, warn};
@@ -109,7 +109,7 @@ pub(crate) async fn declare_archive(broker: &Broker, declared: &DeclaredTopic) -
     let topic = topic.ok_or(TopicError::NoSuchTopic)?;
     let stored = match (topic.archive, topic.attributes.get(ARCHIVE_POLICY)) {
         (Some(archive), _) => Some(archive.retention_seconds),
-        // After an upgrade, the leader creates the archive that the policy describes.
+        // The leader creates a missing archive that a stored policy describes.
         (None, Some(policy)) if key.name.is_fifo() => archive_policy_seconds(policy),
         (None, _) => None,
     };
@@ -120,7 +120,6 @@ pub(crate) async fn declare_archive(broker: &Broker, declared: &DeclaredTopic) -
         return Ok(());
     }
 
-    broker.require_level(ARCHIVE_LEVEL)?;
     broker
         .change_topic(key, configure_archive(key, Some(seconds)))
         .await?;

@@ -13,7 +13,7 @@ use super::{Action, Doc, optional, required};
 use crate::context::{Caller, Context, Reply};
 use crate::error::{Code, SnsError, invalid};
 use crate::tags::Tags;
-use crate::{level, new_topic, topic_attributes};
+use crate::{new_topic, topic_attributes};
 
 pub(crate) struct CreateTopic;
 
@@ -127,9 +127,6 @@ async fn create(
     attributes: &Texts,
     tags: &Texts,
 ) -> Result<Arc<KnownTopic>, SnsError> {
-    if attributes.contains_key(MAXIMUM_MESSAGE_SIZE) {
-        level::require(context, MAXIMUM_MESSAGE_SIZE)?;
-    }
     for (name, value) in attributes {
         topic_attributes::check_new(context, &key.name, name, value, None)?;
     }
@@ -157,8 +154,7 @@ async fn take_over(
                 return Ok(None);
             }
 
-            let feature_level = context.broker().feature_level();
-            Ok(topic_attributes::change_step(topic, name, Some(value), feature_level).ok())
+            Ok(topic_attributes::change_step(topic, name, Some(value)).ok())
         });
         changed.await?;
     }

@@ -1,12 +1,10 @@
 //! SetTopicAttributes: sets or removes one attribute of a topic.
 
 use queue_core::{ARCHIVE_POLICY, TopicError};
-use topics::MAXIMUM_MESSAGE_SIZE;
 
 use super::{Action, Doc, TOPIC_ARN, optional, required};
 use crate::context::{Caller, Context, Reply};
 use crate::error::Code;
-use crate::level;
 use crate::topic_attributes::{self, Source};
 
 pub(crate) struct SetTopicAttributes;
@@ -62,9 +60,6 @@ impl Action for SetTopicAttributes {
         let is_empty_archive_policy = name == ARCHIVE_POLICY && value.is_empty() && !source.is_operator;
         let value = topic_attributes::parse(&key.name, name, value, source)?;
         let changed = context.change(&key, |topic| {
-            if name == MAXIMUM_MESSAGE_SIZE {
-                level::require(context, name)?;
-            }
             // AWS rejects an empty value too. A tool sends one when the policy is merely left out of its file.
             if is_empty_archive_policy && key.name.is_fifo() && topic.archive.is_some() {
                 return Err(crate::error::invalid(
@@ -75,8 +70,7 @@ impl Action for SetTopicAttributes {
             let text = value.as_deref().unwrap_or_default();
             topic_attributes::check_new(context, &key.name, name, text, Some(topic))?;
 
-            let feature_level = context.broker().feature_level();
-            topic_attributes::change_step(topic, name, value.as_deref(), feature_level).map(Some)
+            topic_attributes::change_step(topic, name, value.as_deref()).map(Some)
         });
         changed.await?;
         context.reply(&())

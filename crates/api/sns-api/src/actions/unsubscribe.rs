@@ -1,6 +1,6 @@
 //! Unsubscribe: deletes a subscription.
 
-use queue_core::{DELIVERY_LEVEL, Subscription, Texts, TopicError, TopicStep};
+use queue_core::{Subscription, Texts, TopicError, TopicStep};
 use topics::{Cancellation, DEFAULT_QUEUE_TAG};
 use types::TopicKey;
 
@@ -75,12 +75,7 @@ impl Action for Unsubscribe {
 /// UnsubscribeConfirmation. If storing fails, for example in a full account, the subscription stays deleted.
 async fn notify_endpoint(context: &Context<'_>, key: &TopicKey, number: u32, deleted: &Subscription) {
     let broker = context.broker();
-    // Store no record below `DELIVERY_LEVEL`: an older node would show the record, including its token, among the
-    // topic's attributes.
-    if !subscription::is_http(&deleted.protocol)
-        || deleted.is_pending
-        || broker.feature_level() < DELIVERY_LEVEL
-    {
+    if !subscription::is_http(&deleted.protocol) || deleted.is_pending {
         return;
     }
 

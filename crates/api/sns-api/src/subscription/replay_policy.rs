@@ -4,15 +4,14 @@
 
 use broker::{BrokerError, KnownTopic};
 use queue_core::{
-    ARCHIVE_LEVEL, ArchiveStep, QueueError, ReplayRequest, Texts, Topic, TopicError, TopicReplay,
-    TopicReplayStatus, TopicStep,
+    ArchiveStep, QueueError, ReplayRequest, Texts, Topic, TopicError, TopicReplay, TopicReplayStatus,
+    TopicStep,
 };
 use serde_json::{Map, Value};
 use types::{TopicKey, WallTime};
 
 use crate::context::Context;
 use crate::error::{SnsError, invalid};
-use crate::level;
 
 /// The name of the attribute.
 pub(crate) const NAME: &str = "ReplayPolicy";
@@ -91,8 +90,6 @@ pub(crate) async fn prepare(
     key: &TopicKey,
     request: ReplayRequest,
 ) -> Result<ReplayRequest, SnsError> {
-    level::require_at_least(context, ARCHIVE_LEVEL, NAME)?;
-
     // The state machine checks the times too, but a dry run stops before that check.
     let broker = context.broker();
     broker.archived_range(key, request.from, request.to).await?;

@@ -1,7 +1,6 @@
 //! ChangeMessageVisibilityBatch: sets how long up to ten received messages stay invisible, counted from now.
 
 use api_core::{Access, ApiError, Code, Context, Reply, Subject};
-use queue_core::WEBHOOKS_LEVEL;
 use serde::Deserialize;
 use wire::Text;
 
@@ -87,7 +86,10 @@ impl Action for ChangeMessageVisibilityBatch {
             checked.push((entry.id.as_deref().unwrap_or_default(), subject, refused));
         }
 
-        let lease_seconds = lease_seconds(context, request.holdfast_lease_seconds)?;
+        let lease_seconds = request
+            .holdfast_lease_seconds
+            .map(check_lease_seconds)
+            .transpose()?;
         if let Some(lease_seconds) = lease_seconds
             && !changes.is_empty()
         {
@@ -108,18 +110,9 @@ impl Action for ChangeMessageVisibilityBatch {
     }
 }
 
-/// Validates `HoldfastLeaseSeconds`. Below [`WEBHOOKS_LEVEL`] the parameter is ignored, as it is by older nodes.
-fn lease_seconds(context: &Context<'_>, seconds: Option<i64>) -> Result<Option<u32>, ApiError> {
-    let Some(seconds) = seconds else {
-        return Ok(None);
-    };
-    if context.broker.feature_level() < WEBHOOKS_LEVEL {
-        return Ok(None);
-    }
-
+fn check_lease_seconds(seconds: i64) -> Result<u32, ApiError> {
     check_visibility(
         seconds,
         "HoldfastLeaseSeconds must be a valid visibility timeout.",
     )
-    .map(Some)
 }

@@ -87,8 +87,6 @@ impl Action for ReceiveMessage {
             "On a FIFO queue a second receive with the same `ReceiveRequestAttemptId` gives the same messages with the \
              same handles, and their visibility timeouts begin anew: for five minutes, and while these timeouts run. \
              Once one of the messages was deleted or its visibility changed, it is an InvalidParameterValue.",
-            "If the [feature level](../operations/upgrade.md) rises to 22 between a receive and its repeat, the \
-             repeat returns the handles in their new form, of 74 characters. Both forms are valid.",
             "On a standard queue `ReceiveRequestAttemptId` is ignored and not checked.",
             "A wait ends with the first message; it never waits for more.",
             "The body of the request may have 16 KiB, and each list of attribute names 100 names: they are held while the receive waits.",

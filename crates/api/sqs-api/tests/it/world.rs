@@ -214,7 +214,7 @@ impl World {
             name: queue.parse().unwrap(),
         };
         self.runtime.block_on(async {
-            let (name, definition) = self.api.rest.read_schedule(&key, name, body).await.unwrap();
+            let (name, definition) = self.api.rest.read_schedule(&key, name, body).unwrap();
             let step = ScheduleStep::Put(Arc::new(definition));
             self.broker.change_schedule(key, name, step).await.unwrap();
         });

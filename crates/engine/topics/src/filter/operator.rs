@@ -45,15 +45,6 @@ impl Operator {
         }
     }
 
-    /// Returns whether a valid rule uses a form that older nodes cannot parse: `wildcard`, `exactly`, a
-    /// case-insensitive `prefix` or `suffix`, or `anything-but` with a pattern other than a single `prefix`.
-    pub(super) fn is_extended(rule: &Value) -> bool {
-        let but = &rule["anything-but"];
-        ["wildcard", "exactly"].iter().any(|name| rule[name].is_string())
-            || ["prefix", "suffix"].iter().any(|name| rule[name].is_object())
-            || (but.is_object() && !but["prefix"].is_string())
-    }
-
     pub(super) fn wildcards(&self) -> impl Iterator<Item = &Wildcard> {
         let patterns: &[Pattern] = match self {
             Self::Text(pattern) => std::slice::from_ref(pattern),

@@ -48,7 +48,6 @@ pub struct Filter {
     scope: Scope,
     rules: Vec<Rule>,
     alternatives: Alternatives,
-    is_extended: bool,
 }
 
 /// The policy with every `$or` expanded: one list of rule indexes per combination of branches. Each list is sorted by
@@ -90,12 +89,6 @@ impl Filter {
         policy.map(|text| Self::parse(text, scope)).transpose()
     }
 
-    /// Returns whether the policy in these attributes has an operator that earlier versions cannot parse. Those
-    /// versions would let every message through.
-    pub fn needs_newer_nodes(attributes: &Texts) -> bool {
-        Self::from_attributes(attributes).is_ok_and(|filter| filter.is_some_and(|filter| filter.is_extended))
-    }
-
     /// Compiles a policy. `{}` matches every message.
     pub fn parse(text: &str, scope: Scope) -> Result<Self, FilterError> {
         if text.len() > POLICY_BYTES_MAX {
@@ -114,7 +107,6 @@ impl Filter {
             scope,
             rules: Vec::new(),
             alternatives: Vec::new(),
-            is_extended: false,
         };
         (filter.alternatives, _) = filter.add_object(&policy, &[], 1)?;
         for alternative in &mut filter.alternatives {
@@ -345,7 +337,6 @@ impl Filter {
                 let number = u8::try_from(self.rules.len()).map_err(|_| too_complex())?;
                 let wildcards = operators.iter().flat_map(Operator::wildcards);
                 let scans = wildcards.filter(|wildcard| wildcard.scans()).count();
-                self.is_extended |= list.iter().any(Operator::is_extended);
                 self.rules.push(Rule {
                     path,
                     scans,

@@ -164,32 +164,3 @@ fn a_scope_sees_only_its_own_part_and_no_binary_attribute() {
         assert_eq!(filter.refusal(&message), Ok(Some(missing.to_owned())));
     }
 }
-
-#[test]
-fn only_the_later_operators_need_newer_nodes() {
-    let needs = |rule: &str| {
-        let policy = format!(r#"{{"a":[1],"$or":[{{"b":[1]}},{{"k":["x",{rule}]}}]}}"#);
-        Filter::needs_newer_nodes(&[("FilterPolicy".into(), policy.into())].into())
-    };
-    for rule in [
-        r#"{"wildcard":"a"}"#,
-        r#"{"exactly":"a"}"#,
-        r#"{"prefix":{"equals-ignore-case":"a"}}"#,
-        r#"{"suffix":{"equals-ignore-case":"a"}}"#,
-        r#"{"anything-but":{"prefix":["a"]}}"#,
-        r#"{"anything-but":{"suffix":"a"}}"#,
-        r#"{"anything-but":{"wildcard":"a"}}"#,
-        r#"{"anything-but":{"equals-ignore-case":"a"}}"#,
-    ] {
-        assert!(needs(rule), "{rule}");
-    }
-    for rule in [
-        r#""wildcard""#,
-        r#"{"prefix":"*"}"#,
-        r#"{"equals-ignore-case":"a"}"#,
-        r#"{"anything-but":["a"]}"#,
-        r#"{"anything-but":{"prefix":"a"}}"#,
-    ] {
-        assert!(!needs(rule), "{rule}");
-    }
-}

@@ -50,7 +50,7 @@ impl Endpoint for EditSchedule {
         let (key, old) = find(resolver, broker, context, &call.path).await?;
         let fields = call.body.0.keys().cloned().collect::<Vec<_>>().join(", ");
         let body = merged(&old.definition, call.body);
-        let read = rest.read_schedule(&key, &old.name, &body).await;
+        let read = rest.read_schedule(&key, &old.name, &body);
         let (name, mut definition) =
             read.map_err(|error| refuse(&error.to_string(), "correct the field and try again"))?;
 

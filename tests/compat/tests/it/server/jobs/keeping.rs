@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Launch, Server, Signer, poll};
+use harness::{Server, Signer, poll};
 use serde_json::{Value, json};
 
 use crate::fixtures::jobs::{call, developer, work};
@@ -14,10 +14,6 @@ const DAY: Duration = Duration::from_secs(24 * 3_600);
 
 fn sqs(server: &Server, action: &str, input: &Value) -> Result<(u16, Value)> {
     Signer::configured().call(server.sqs_address(), action, input)
-}
-
-fn state(server: &Server, id: &str) -> Result<Value> {
-    Ok(call(server, &format!("GET /jobs/exports/{id}"), &Value::Null)?["state"].take())
 }
 
 #[test]
@@ -68,63 +64,6 @@ fn a_backlog_behind_a_rate_runs_and_an_unclaimed_job_is_quarantined_with_its_pay
         job["state"] == "quarantined" && job["error"]["code"] == "expired" && job["payload"] == 7,
         "{job}"
     );
-    Ok(())
-}
-
-#[test]
-fn below_level_18_only_a_job_that_nobody_claims_is_dropped_and_the_server_says_so() -> Result<()> {
-    let faults = tempfile::NamedTempFile::new()?;
-    std::fs::write(&faults, "feature_level = 17")?;
-    let mut server =
-        Server::start(Launch::dev().variable("HOLDFAST_FAULTS", &faults.path().display().to_string()))?;
-    sqs(&server, "CreateQueue", &json!({ "QueueName": "exports" }))?;
-    call(
-        &server,
-        "PUT /jobs/exports/failed",
-        &json!({ "payload": { "month": 5 } }),
-    )?;
-    work(&server, Some("boom"))?;
-    call(
-        &server,
-        "PUT /jobs/exports/late",
-        &json!({ "delay_seconds": 5_750 * 60 }),
-    )?;
-    server.advance(Duration::from_secs(5_751 * 60))?;
-    let claimed = call(
-        &server,
-        "POST /claims/exports",
-        &json!({ "lease_seconds": 3_600 }),
-    )?;
-    server.advance(Duration::from_secs(20 * 60))?;
-    let lease = json!({ "lease": claimed["jobs"][0]["lease"] });
-    call(&server, "POST /jobs/exports/late/succeed", &lease)?;
-
-    call(&server, "PUT /jobs/exports/unclaimed", &json!({}))?;
-    call(&server, "PUT /jobs/exports/given-up", &json!({}))?;
-    call(
-        &server,
-        "POST /jobs/exports/given-up/discard",
-        &json!({ "code": "expired" }),
-    )?;
-    server.advance(5 * DAY)?;
-    ensure!(state(&server, "unclaimed")? == "discarded");
-    let metrics = server.get("/metrics")?.text();
-    ensure!(metrics.contains(r#"holdfast_jobs_dropped_total{reason="expired"} 1"#));
-    server.stop()?;
-    let log = String::from_utf8_lossy(&server.log()).into_owned();
-    let lines: Vec<_> = log.lines().filter(|line| line.contains("nobody asked")).collect();
-    ensure!(lines.len() == 1 && lines[0].contains("unclaimed"), "{lines:?}");
-
-    faults.close()?;
-    server.restart()?;
-    server.advance(5 * DAY)?;
-    let kept = call(&server, "GET /jobs/exports/failed?payload=true", &Value::Null)?;
-    ensure!(
-        kept["state"] == "quarantined" && kept["payload"]["month"] == 5,
-        "{kept}"
-    );
-    call(&server, "POST /jobs/exports/failed/replay", &Value::Null)?;
-    ensure!(work(&server, None)? == "failed");
     Ok(())
 }
 

@@ -7,5 +7,4 @@ mod lost_filters;
 pub(crate) mod operations;
 mod replay_commands;
 mod replays;
-pub(crate) mod sns_settings;
 pub(crate) mod webhooks;

@@ -3,8 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use harness::cluster::{LIMIT, Trio};
-use harness::{Launch, Scratch, Server, Shell, wait_for};
+use harness::{Launch, Scratch, Server, Shell};
 use serde_json::{Value, json};
 
 const TOPICS: &str = r#"
@@ -469,30 +468,4 @@ fn topics_of_the_file_are_created_and_never_changed() -> Result<()> {
         "{said}"
     );
     Ok(())
-}
-
-#[test]
-fn topics_of_the_file_wait_for_the_last_node_of_an_upgrade() -> Result<()> {
-    let folder = Scratch::new("topics")?;
-    let config = file(&folder, "holdfast.toml", TOPICS)?;
-    let old = file(&folder, "old.toml", "feature_level = 6")?;
-    let mut trio = Trio::form_of(|node, launch| match node {
-        0 => launch.variable("HOLDFAST_FAULTS", &old),
-        _ => launch.variable("HOLDFAST_CONFIG", &config),
-    })?;
-    let listed = |trio: &Trio, list: &str, field: &str| -> Result<Value> {
-        let page = trio.nodes[1].get(&format!("/api/v1/{list}"))?.json()?;
-        Ok(column(&page[list], field))
-    };
-    wait_for("the queues", LIMIT, || {
-        Ok((listed(&trio, "queues", "name")? == json!(["all", "books.fifo", "dead", "large"])).then_some(()))
-    })?;
-    assert_eq!(listed(&trio, "topics", "name")?, json!([]));
-    trio.nodes[0].stop()?;
-    fs::remove_file(&old)?;
-    trio.nodes[0].restart()?;
-    let created = wait_for("the topics", LIMIT, || {
-        Ok((listed(&trio, "topics", "subscriptions")? == json!([1, 2])).then_some(()))
-    });
-    created.with_context(|| trio.logs())
 }

@@ -1,10 +1,7 @@
 //! A call that is refused names the cause or the limit, and stores nothing.
 
-use std::fs;
-
 use anyhow::{Result, ensure};
-use harness::cluster::Trio;
-use harness::{Scratch, Server};
+use harness::Server;
 use serde_json::{Value, json};
 
 use super::caller::{Caller, check_equal, child, step};
@@ -227,49 +224,4 @@ fn a_job_takes_parts_up_to_each_limit_and_repeats_beyond_it() -> Result<()> {
         "A job can have at most 8 ancestors.",
     )?;
     caller.check_idle()
-}
-
-#[test]
-fn a_cluster_refuses_workflows_until_its_last_node_is_upgraded() -> Result<()> {
-    let scratch = Scratch::new("versions")?;
-    let faults = scratch.path().join("faults.toml");
-    fs::write(&faults, "feature_level = 19\n")?;
-    let mut trio = Trio::form_of(|node, launch| match node {
-        2 => launch.variable("HOLDFAST_FAULTS", &faults.display().to_string()),
-        _ => launch,
-    })?;
-    let [new, _, old] = &mut trio.nodes[..] else {
-        unreachable!("a trio has three nodes");
-    };
-    let caller = Caller::of(new).with_queues()?;
-    let claim = caller.start("flows/a")?;
-    let long = json!({ "output": "x".repeat(16_383) });
-    claim.refused("succeed", long, "413 too_large", "can have 16384")?;
-    let parts = claim.leased(json!({ "parts": [step("x", 1), child("x")] }));
-    let wait = claim.leased(json!({ "name": "x", "for": "time", "seconds": 0 }));
-    for (request, body) in [
-        ("POST /jobs/flows/a/parts", &parts),
-        ("POST /jobs/flows/a/wait", &wait),
-        ("PUT /jobs/flows/a/signals/x", &json!({})),
-        ("GET /jobs/flows/a/parts", &Value::Null),
-        ("POST /jobs/flows/a/replay", &json!({ "fresh": true })),
-    ] {
-        let (status, answer) = new.rest().key(&caller.key).try_call(request, body)?;
-        let message = answer["error"]["message"].as_str().unwrap_or_default();
-        ensure!(
-            status == 503 && message.contains("level 20"),
-            "{request}: {status} {answer}"
-        );
-    }
-
-    old.stop()?;
-    fs::remove_file(&faults)?;
-    old.restart()?;
-    check_equal(&caller.parts("flows/a")?, &json!([]))?;
-    ensure!(caller.ask("GET /jobs/kids/x", &Value::Null)?.0 == 404);
-    claim.add(&[step("x", 2)])?;
-    check_equal(
-        &Caller::of(old).parts("flows/a")?,
-        &json!([["step", "x", "succeeded", 2]]),
-    )
 }

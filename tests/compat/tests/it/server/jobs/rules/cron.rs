@@ -9,24 +9,19 @@ use serde_json::json;
 use super::queue::{DAY, Queue};
 
 #[test]
-fn a_wildcard_ticks_through_the_repeated_hour_from_level_18() -> Result<()> {
-    let folder = Scratch::new("job-rules")?;
-    let faults = folder.path().join("faults.toml");
-    for (level, times) in [
-        (17, ["00:45", "02:00", "02:15", "02:30", "02:45"]),
-        (18, ["00:45", "01:00", "01:15", "01:30", "01:45"]),
-    ] {
-        fs::write(&faults, format!("feature_level = {level}"))?;
-        let queue = Queue::launched(Launch::dev().variable("HOLDFAST_FAULTS", &faults.to_string_lossy()))?;
-        queue.advance_to("2060-10-31T00:31:00Z")?;
-        let definition = json!({ "cron": "*/15 * * * *", "timezone": "Europe/Berlin", "missed": "all" });
-        let schedule = queue.call("PUT /schedules/q/s", definition)?;
-        let ticks = times.map(|time| format!("2060-10-31T{time}:00.000Z"));
-        ensure!(schedule["next"] == json!(ticks), "{schedule}");
-        queue.advance(3 * 3_600)?;
-        for tick in ticks {
-            ensure!(queue.claim()?["scheduled_at"] == tick);
-        }
+fn a_wildcard_ticks_through_the_repeated_hour() -> Result<()> {
+    let queue = Queue::new()?;
+    queue.advance_to("2060-10-31T00:31:00Z")?;
+
+    let definition = json!({ "cron": "*/15 * * * *", "timezone": "Europe/Berlin", "missed": "all" });
+    let schedule = queue.call("PUT /schedules/q/s", definition)?;
+    let times = ["00:45", "01:00", "01:15", "01:30", "01:45"];
+    let ticks = times.map(|time| format!("2060-10-31T{time}:00.000Z"));
+    ensure!(schedule["next"] == json!(ticks), "{schedule}");
+
+    queue.advance(3 * 3_600)?;
+    for tick in ticks {
+        ensure!(queue.claim()?["scheduled_at"] == tick);
     }
     Ok(())
 }

@@ -1,9 +1,7 @@
 //! What a failure report carries: the handler's limit of attempts, and the error's type and stack trace.
 
-use std::fs;
-
 use anyhow::{Result, ensure};
-use harness::{Launch, Rest, Scratch, Server};
+use harness::{Launch, Rest, Server};
 use serde_json::{Value, json};
 
 use super::queue::Queue;
@@ -34,7 +32,7 @@ fn the_handlers_limit_holds_for_a_job_without_its_own() -> Result<()> {
         queue.run("schedule run q/s")?;
         let job = queue.claim()?;
         ensure!(
-            job["own_max_attempts"] == own.is_some() && job["feature_level"].as_u64() >= Some(18),
+            job["own_max_attempts"] == own.is_some() && job["feature_level"].as_u64() >= Some(26),
             "{job}"
         );
         ensure!(queue.report(&job, "fail", failure())?["state"] == state);
@@ -56,27 +54,6 @@ fn the_handlers_limit_holds_for_a_job_without_its_own() -> Result<()> {
             "max_attempts must be",
         )
         .map(drop)
-}
-
-#[test]
-fn below_level_18_a_report_counts_without_its_new_fields() -> Result<()> {
-    let folder = Scratch::new("job-rules")?;
-    let faults = folder.path().join("faults.toml");
-    fs::write(&faults, "feature_level = 17")?;
-    let queue = Queue::launched(Launch::dev().variable("HOLDFAST_FAULTS", &faults.to_string_lossy()))?;
-    let jobs =
-        ["ended", "started"].map(|until| json!({ "id": until, "unique_key": until, "unique_until": until }));
-    let results = &queue.call("POST /jobs/q", json!({ "jobs": jobs }))?["results"];
-    ensure!(
-        results[0]["status"] == 201 && results[1]["error"].is_object(),
-        "{results}"
-    );
-    let job = queue.claim()?;
-    ensure!(job["feature_level"] == 17);
-    queue.report(&job, "heartbeat", json!({ "max_attempts": 1 }))?;
-    ensure!(queue.report(&job, "fail", failure())?["state"] == "waiting");
-    ensure!(!queue.run("jobs show q/ended --payload")?.contains("Secret"));
-    Ok(())
 }
 
 #[test]
