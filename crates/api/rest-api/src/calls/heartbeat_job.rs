@@ -39,8 +39,6 @@ pub(crate) struct Body<'a> {
     /// Moves the deadline of the attempt to at least this far from now
     step_timeout_seconds: Option<u32>,
     /// The step that `checkpoint` belongs to, instead of the job
-    // The alias works only outside a batch of reports, where `step` is the name of the call.
-    #[serde(alias = "step")]
     checkpoint_step: Option<String>,
     /// Declares that a cancel must let the handler clean up
     cleanup: Option<bool>,

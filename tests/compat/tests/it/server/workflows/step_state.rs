@@ -48,7 +48,10 @@ fn each_step_has_its_own_checkpoint_which_only_a_claim_shows() -> Result<()> {
     let caller = Caller::of(&server).with_queues()?;
     let claim = caller.start("flows/a")?;
 
-    claim.tell("heartbeat", json!({ "checkpoint": "page 3", "step": "first" }))?;
+    claim.tell(
+        "heartbeat",
+        json!({ "checkpoint": "page 3", "checkpoint_step": "first" }),
+    )?;
     let report =
         json!({ "id": "a", "step": "heartbeat", "checkpoint": "page 5", "checkpoint_step": "second" });
     caller.done(
