@@ -22,7 +22,6 @@ from . import recording
 from . import tracing as _tracing
 from .errors import BatchError, HoldfastError
 from .handle import AsyncJobHandle, JobHandle
-from .refused_field import unknown_field
 from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from .wire.credentials import Given
 from .wire.endpoint import Endpoint, Request, path_of, refusal
@@ -338,7 +337,7 @@ class AsyncClient:
             try:
                 for submission in batch:
                     await _middleware.enter(stack, self._middleware, submission)
-                await self._send_traced(batch, send, trace)
+                await send(batch, trace)
             except BaseException as error:
                 failure = error
                 raise
@@ -350,17 +349,6 @@ class AsyncClient:
             if (job := submission.job) and job["state"] == "quarantined" and job["id"] != submission.id:
                 log.warning('job %s/%s was not submitted: the quarantined job %s holds its unique key (try: replay or discard that job, '
                             'and submit with unique_until="failed")', submission.queue, submission.id, job["id"])
-
-    async def _send_traced(self, batch: list[Submission], send: Callable[[list[Submission], Mapping[str, str]], Awaitable[None]],
-                           trace: Mapping[str, str]) -> None:
-        try:
-            await send(batch, trace)
-        except HoldfastError as error:
-            # An older server rejects `metadata`. Resend without the trace context, so that tracing cannot block a
-            # submission.
-            if not trace or unknown_field(error) != "metadata":
-                raise
-            await send(batch, {})
 
     async def _put(self, batch: list[Submission], trace: Mapping[str, str]) -> None:
         for submission in batch:

@@ -39,10 +39,6 @@ def check(queue: str, id: str, fields: Mapping[str, Any]) -> None:
         raise ValueError("payload must be less than 1 MiB of JSON, with the metadata (try: pass the key of the data instead)")
 
 
-def is_id(name: object) -> bool:
-    return _RULES["id"][0](name)
-
-
 def is_part_name(name: object) -> bool:
     """Returns whether `name` can name a step, a wait, a signal or a channel."""
     return isinstance(name, str) and bool(_PART_NAME.fullmatch(name))

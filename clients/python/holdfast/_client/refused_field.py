@@ -1,4 +1,4 @@
-"""Extraction of the offending field from an error message. Batch entries and older servers report only a code and a message."""
+"""Extraction of the offending field from an error message. An error has no member that names the field."""
 
 from __future__ import annotations
 
@@ -6,15 +6,8 @@ import re
 
 from .errors import HoldfastError
 
-# Both patterns match only at the start, because the rest of a message may quote user-supplied names and values.
-_UNKNOWN = re.compile(r"(?:jobs\[\d+\]: )?The body is not valid: unknown field `(\w+)`")
+# The pattern matches only at the start, because the rest of a message may quote user-supplied names and values.
 _REFUSED = re.compile(r"(\w+) (?:has|must be) ")
-
-
-def unknown_field(error: HoldfastError) -> str | None:
-    """Returns the name of the field that an older server rejected as unknown, if any."""
-    found = _UNKNOWN.match(error.message)
-    return found[1] if found and error.code == "invalid" else None
 
 
 def refused_field(error: HoldfastError) -> str | None:

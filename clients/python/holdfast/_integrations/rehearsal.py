@@ -18,7 +18,7 @@ from .._client.wire.transport import run_now
 from .._replay.history import OTHER_PARTS_MAX, Part
 from .._replay.job import Job, is_async
 from .._replay.mode import ASYNC, BLOCKING
-from .._replay.rules import STEP_STATE_LEVEL, TASK, WORKFLOW, Rules
+from .._replay.rules import TASK, WORKFLOW, Rules
 from .._replay.runs import deliver, output_of
 from .._values.endings import Permanent, Snooze, Unsupported
 from .._values.failures import blame_of
@@ -56,8 +56,7 @@ class Rehearsal:
     def __init__(self, claim: dict[str, Any], signals: Mapping[str, Any], handlers: Mapping[str, Callable[[Job], Any]],
                  messages: Mapping[str, list[Any]]):
         digest = hashlib.sha256(repr((claim["kind"], claim["payload_version"], claim["payload"])).encode()).hexdigest()[:16]
-        self._claim = {**claim, "attempt": 1, "failures": 0, "max_attempts": _ATTEMPTS, "feature_level": STEP_STATE_LEVEL,
-                       "digest": digest, "rehearsal": True}
+        self._claim = {**claim, "attempt": 1, "failures": 0, "max_attempts": _ATTEMPTS, "digest": digest, "rehearsal": True}
         self._signals = signals
         self._handlers = handlers
         self._messages = messages

@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import Any
 
 from .children import Children
-from .delivery import Delivery, current_actor, has_sequences
+from .delivery import current_actor
 from .history import History, Part, is_abandoned, is_cancelled
 from .mode import Event, Mode
 from .step_states import StepState
@@ -102,9 +102,9 @@ class Call:
         """Returns the failed step that ends the call without an error of the application."""
         return {**ending(code), **({"gather": True} if self.children else {})}
 
-    def entry_of(self, job: Delivery, fields: dict[str, Any]) -> dict[str, Any]:
+    def entry_of(self, fields: dict[str, Any]) -> dict[str, Any]:
         """Returns the step that records `fields` as the call's outcome."""
-        return {"name": self.name, **fields, **({"seen": self.seen} if has_sequences(job) else {})}
+        return {"name": self.name, **fields, "seen": self.seen}
 
     def outcome_in(self, history: History) -> Part | None:
         step = history.find("step", self.name)

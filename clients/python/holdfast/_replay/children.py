@@ -17,7 +17,7 @@ from .._values.endings import Permanent, Snooze
 from .._values.plain import encode
 from .._values.recorded import Unfaithful, copy_of
 from . import gather_record
-from .delivery import Delivery, has_sequences, key_of, reading_of
+from .delivery import Delivery, key_of, reading_of
 from .gather_record import DIGEST_DIGITS, FAILED_STATES, Failures, digest_of
 from .history import History, Part, output_of
 from .mode import Mode
@@ -121,9 +121,6 @@ class Children:
         raises = bool(failures) and not self._allows_failures
         if raises and not self._job._rules.records_failures:
             return None
-
-        if not has_sequences(self._job):
-            return {"output": gather_record.pack_for_older_server(failures)} if failures else None
 
         record = {"count": len(self._jobs), "digests": "".join(self._digests), **gather_record.pack(failures)}
         if raises:
@@ -239,9 +236,7 @@ class Children:
         for (place, child), fields in zip(children.items(), prepared, strict=False):
             name = self._names[place]
             is_random = not child._has_own_id and fields["id"] == child.id
-            entry: dict[str, Any] = {"name": name, "job": fields}
-            if has_sequences(job):
-                entry.update(seen=seen, random_id=is_random)
+            entry = {"name": name, "job": fields, "seen": seen, "random_id": is_random}
             if job._rules.passes_on_identity:
                 fields.update({"returns": True, "key": key_of(job, f"child\n{name}")} if is_random else {"returns": True})
 

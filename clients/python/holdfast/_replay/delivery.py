@@ -14,7 +14,7 @@ from .._values.recorded import Reading
 from .._values.references import HandleMaker
 from .driver import Mailbox
 from .history import History
-from .rules import SEQUENCE_LEVEL, STEP_STATE_LEVEL, Rules
+from .rules import Rules
 from .step_states import StepState, StepStates
 
 # A thread or a task that runs a handler's code.
@@ -87,14 +87,6 @@ class Stepping:
 def current_actor() -> Actor:
     loop = asyncio._get_running_loop()
     return (asyncio.current_task(loop) if loop else None) or threading.current_thread()
-
-
-def has_sequences(job: Delivery) -> bool:
-    return bool(job._claim.get("feature_level", 0) >= SEQUENCE_LEVEL)
-
-
-def has_step_states(job: Delivery) -> bool:
-    return job._rules.keeps_step_states and bool(job._claim.get("feature_level", 0) >= STEP_STATE_LEVEL)
 
 
 def is_last_attempt(job: Delivery) -> bool:

@@ -10,7 +10,7 @@ from .branches.activity import Activity
 from .branches.races import Races
 from .call import WORKING, Call, State
 from .calls import Calls
-from .delivery import Delivery, has_step_states, is_last_attempt
+from .delivery import Delivery, is_last_attempt
 from .history import History
 from .path import Path
 from .turns import Allowance, Turns
@@ -31,7 +31,7 @@ class Gate:
         self._turns = turns
         self._path = path
         self._stop = stop
-        self._has_step_states = has_step_states(job)
+        self._has_step_states = job._rules.keeps_step_states
         self._for_unasked = Allowance()
         self.races = Races(calls.actors)
 

@@ -11,12 +11,9 @@ import string
 from typing import Any
 
 from .._client.submission import NewJob
-from .._values.plain import encode
 
 DIGEST_DIGITS = 8
 FAILED_STATES = ("quarantined", "cancelled", "discarded")
-# Maximum size of a step's output on a server below `SEQUENCE_LEVEL`.
-OLDER_STEP_BYTES_MAX = 16 * 1024
 _SYMBOLS = string.digits + string.ascii_letters
 
 # The state and error code of each failed child, by index. Either is None if the record had no space for it.
@@ -35,12 +32,6 @@ def pack(failures: Failures) -> dict[str, Any]:
     for place, failure in failures.items():
         groups.setdefault(failure, []).append(place)
     return {"failed": [{"state": state, "code": code, "places": places} for (state, code), places in groups.items()]}
-
-
-def pack_for_older_server(failures: Failures) -> dict[str, Any]:
-    """Packs failures for an older server, whose steps can hold thousands of failures only as a bitmap."""
-    record = pack(failures)
-    return record if len(encode(record)) <= OLDER_STEP_BYTES_MAX else {"failed_bits": f"{sum(1 << place for place in failures):x}"}
 
 
 def unpack(record: Any) -> Failures:

@@ -14,15 +14,15 @@ from typing import Any, NamedTuple, Unpack
 from .._client.errors import HoldfastError
 from .._client.submission import JobOptions, NewJob
 from .._client.wire.transport import run_now
-from .._values.endings import Permanent, Stopped, Suspended, Unsupported, in_seconds
+from .._values.endings import Permanent, Stopped, Suspended, in_seconds
 from .._values.options import Duration, Name
 from .._values.references import HandleMaker, without_client
 from .._values.stack import shorten
-from .delivery import Actor, Send, Stepping, _current, _stepping, has_step_states
+from .delivery import Actor, Send, Stepping, _current, _stepping
 from .driver import Mailbox
 from .history import History
 from .mode import Mode
-from .rules import STEP_STATE_LEVEL, TASK
+from .rules import TASK
 from .step_states import StepStates
 from .steps import Steps
 
@@ -74,7 +74,7 @@ class Job:
         self._attempt: int = claim["attempt"]
 
         # Crashes count as attempts, but not towards `max_attempts`.
-        self._failures: int = claim.get("failures", self._attempt - 1 - claim.get("crashes", 0))
+        self._failures: int = claim.get("failures", 0)
         self.max_attempts: int | None = claim.get("max_attempts")  # None for a message that was not submitted as a job.
         self.payload: Any = claim.get("payload", claim.get("body"))
         self.payload_version: int = claim.get("payload_version", 1)
@@ -198,8 +198,6 @@ class Job:
         """Makes a workflow start over with this payload once its handler has returned. The job keeps the options that are not given."""
         if not self._rules.keeps_step_states:
             raise Permanent("invalid_follow_up", "only a workflow can continue its job (try: use worker.workflow)")
-        if not has_step_states(self):
-            raise Unsupported(f"continue_with needs feature level {STEP_STATE_LEVEL} (try: upgrade the server)")
 
         options.setdefault("payload_version", self.payload_version)
         self.follow_up(self.kind or "", payload, id=self.id, **options)

@@ -8,7 +8,7 @@ from collections.abc import Container
 from .._values.endings import Permanent
 from .._values.failures import Blame, blame
 from .call import Call
-from .delivery import Delivery, has_step_states
+from .delivery import Delivery
 from .history import History, is_abandoned, is_own_name
 
 log = logging.getLogger("holdfast")
@@ -24,7 +24,7 @@ class Path:
         self._job = job
         self._history = history
         self._asked = asked
-        self._is_checked = has_step_states(job)
+        self._is_checked = job._rules.keeps_step_states
         self.is_strict = job._rules.is_strict and not claim.get("accepts_divergence")
 
         # The wait that woke the job, and the waits that were pending at the claim.

@@ -4,14 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-# The feature level from which the server orders parts, records failures and keeps sets of waits.
-SEQUENCE_LEVEL = 23
-# The feature level from which a step has its own attempts and checkpoint, and a job has an inbox and can clean up.
-STEP_STATE_LEVEL = 25
-
 
 class Rules(NamedTuple):
-    level: int  # The feature level that steps need.
     records_failures: bool  # If false, errors of a step or of the library reach the handler unchanged.
     waits_as_set: bool  # If false, the job has one wait at a time.
     checks_divergence: bool
@@ -27,5 +21,5 @@ class Rules(NamedTuple):
     cleans_up: bool = False  # The option `cleanup`.
 
 
-TASK = Rules(20, False, False, False, False, False, False, False, False)
-WORKFLOW = Rules(SEQUENCE_LEVEL, True, True, True, True, True, True, True, True)
+TASK = Rules(False, False, False, False, False, False, False, False)
+WORKFLOW = Rules(True, True, True, True, True, True, True, True)

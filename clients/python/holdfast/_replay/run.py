@@ -23,7 +23,7 @@ from .branches.activity import Activity
 from .branches.suspension import Suspension
 from .call import WORKING, Call, State
 from .calls import Calls
-from .delivery import Delivery, current_actor, has_sequences, has_step_states, is_last_attempt
+from .delivery import Delivery, current_actor, is_last_attempt
 from .driver import Driver, Request
 from .gate import Gate
 from .history import History, Part, is_abandoned, lost, seconds_between
@@ -130,7 +130,7 @@ class Run:
     def submit(self, call: Call, entry: dict[str, Any] | None) -> None:
         """Queues a step's `entry` for recording. If `entry` is None, queues the prepared children of a gather instead."""
         is_alone = not (call.mode.is_async or call.blocked_loop or self._activity.is_concurrent or self._driver.is_active or self._stop)
-        part = self._server.record_now(call.entry_of(self._job, entry)) if entry and is_alone else None
+        part = self._server.record_now(call.entry_of(entry)) if entry and is_alone else None
 
         with self._lock:
             if self._is_closed:
@@ -310,7 +310,7 @@ class Run:
         seconds = time.monotonic() - call.asked_at
         is_open = call.state in (State.ASKED, State.WAITING, State.RETRYING) or (call.children and call.state is State.RUNNING)
 
-        if has_step_states(self._job) and (call.state is State.ADDING or (is_open and (call.is_resumed() or call.retry))):
+        if self._rules.keeps_step_states and (call.state is State.ADDING or (is_open and (call.is_resumed() or call.retry))):
             self._calls.discard(call)
             self.cancel(call, seconds)
         elif call.state in (State.RECORDING, State.WAITING, State.READY) and not self._job._has_ended:
@@ -358,7 +358,7 @@ class Run:
         self._calls.release(call, State.RUNNING)
 
     def _queue(self, call: Call, entry: dict[str, Any]) -> None:
-        call.entry = call.entry_of(self._job, entry)
+        call.entry = call.entry_of(entry)
         self._calls.add(call)
         self._calls.move(call, State.RECORDING)
 
@@ -571,7 +571,7 @@ class Run:
                 call.cancels_children = False
                 self.cancel(call, time.monotonic() - call.asked_at)
 
-        self._cancelled = [call for call in self._cancelled if call.entry and call.entry.get("gather") and has_step_states(self._job)]
+        self._cancelled = [call for call in self._cancelled if call.entry and call.entry.get("gather") and self._rules.keeps_step_states]
         has_any = bool(self._cancelled)
         self._record_cancelled()
         return has_any
@@ -744,7 +744,7 @@ class Run:
             self.stop(error)
 
     async def _wait_for_one(self, call: Call) -> None:
-        fields = {**(call.wait or {}), **({"seen": call.seen} if has_sequences(self._job) else {})}
+        fields = {**(call.wait or {}), "seen": call.seen}
         try:
             if (await self._server.call("wait", fields))["state"] == "running":
                 await self._read_outcomes([call])
@@ -758,8 +758,7 @@ class Run:
         if not calls:
             return
         self._sent = ([call for call in self._sent[0] if call not in calls], 0, 0)
-        if has_sequences(self._job):
-            await self._server.read_news()
+        await self._server.read_news()
 
         for call in calls:
             if call.is_step:
@@ -770,7 +769,7 @@ class Run:
             wait = call.wait or {}
             type = "signal" if wait["for"] == "signal" else "timer"
             name = wait.get("of", call.name)
-            if not call.outcome_in(self.history) and not (call.children and has_sequences(self._job)):
+            if not call.outcome_in(self.history) and not call.children:
                 await self._server.read(type=type, prefix=name)
 
             if call.outcome_in(self.history):

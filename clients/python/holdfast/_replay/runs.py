@@ -7,25 +7,21 @@ from collections.abc import Callable
 from typing import Any
 
 from .._client import recording
-from .._values.endings import Cancelled, Suspended, Unsupported
+from .._values.endings import Cancelled, Suspended
 from .._values.failures import is_final, leaves_of
 from .._values.output import checked_output
 from .._values.recorded import copy_of, record
 from .._values.signature import return_annotation
 from . import transactions
 from .branches import neighbours
-from .delivery import _current, current_actor, has_step_states
+from .delivery import _current, current_actor
 from .job import Job, invoke
 from .mode import Mode
-from .rules import STEP_STATE_LEVEL
 from .step.own_calls import OwnCalls
 
 
 async def deliver(job: Job, mode: Mode, handler: Callable[[Job], Any]) -> Any:
     """Runs the handler, and returns or raises its outcome once every started step is recorded. Suspends only for an async handler."""
-    if (job._rules.is_strict or job._rules.cleans_up) and not has_step_states(job):
-        raise Unsupported(f"the options strict and cleanup need feature level {STEP_STATE_LEVEL} (try: upgrade the server)")
-
     job._make_handle = getattr(handler, "make_handle", job._make_handle)
     payload = copy_of(job.payload) if job._rules.waits_as_set else job.payload
     depths = await transactions.begin_attempt(job, mode)

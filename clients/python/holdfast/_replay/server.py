@@ -18,7 +18,7 @@ from .._client.wire.sts import NoSession
 from .._client.wire.transport import pause_after
 from .._values.endings import Permanent, Snooze, Stopped
 from .._values.plain import encode
-from .delivery import Delivery, has_sequences, has_step_states
+from .delivery import Delivery
 from .driver import Mailbox
 from .history import History, Part
 
@@ -179,7 +179,7 @@ class Server:
         if not error.retryable:
             raise Permanent(error.code, error.message) from error
 
-        if error._has_no_room and has_sequences(job):
+        if error._has_no_room:
             if is_past_room:
                 raise NoRoom from error
         elif error.status == 429 and is_past_rate:
@@ -189,7 +189,7 @@ class Server:
         job = self._job
         fields: dict[str, Any] = {"parts": entries, "restart_timeout": True} if job._rules.works_by_step else {"parts": entries}
         unwanted = [entry["name"] for entry in entries if entry.get("gather") and entry.get("failed") in ("abandoned", "cancelled")]
-        if unwanted and has_step_states(job):
+        if unwanted and job._rules.keeps_step_states:
             fields["cancel_children"] = unwanted
 
         parts: list[Part] = (await self.call("parts", fields, rate_seconds, room_seconds))["parts"]

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast, overload
 from .._client import job_rules
 from .._client.submission import Backoff, NewJob
 from .._client.wire.transport import run_now
-from .._values.endings import Cancelled, Permanent, Unsupported, WaitTimedOut
+from .._values.endings import Cancelled, Permanent, WaitTimedOut
 from .._values.failures import Blame, blame, rebuild
 from .._values.options import Duration, normalize, whole_seconds
 from .._values.recorded import BASIC, MARK, Annotation, Reading, Unfaithful, copy_of, read, record, unchanged
@@ -20,10 +20,9 @@ from .._values.signature import has_plain_result, return_annotation
 from . import transactions
 from .call import Call
 from .children import Children
-from .delivery import Delivery, has_sequences, reading_of
+from .delivery import Delivery, reading_of
 from .history import CHILDREN_MAX, Part, is_cancelled, output_of
 from .mode import ASYNC, BLOCKING, Mode
-from .rules import SEQUENCE_LEVEL, STEP_STATE_LEVEL, TASK
 from .run import Run
 from .step.attempts import Attempts, Code
 
@@ -31,7 +30,6 @@ log = logging.getLogger("holdfast")
 
 T = TypeVar("T")
 
-WORKFLOWS_LEVEL = TASK.level
 WAIT_SECONDS_MAX = 400 * 86_400
 _NO_DEFAULT: Any = object()
 
@@ -164,28 +162,15 @@ class Steps:
 
     def _check(self, name: str) -> None:
         job = self._job
-        self._require_level(job._rules.level, "steps need")
         if "digest" not in job._claim:
             raise Permanent("invalid", "a message that was not submitted as a job cannot have steps")
         if job.queue.endswith(".fifo"):
             raise Permanent("invalid", "a job in a FIFO queue cannot have steps, because a wait would block its group")
-        self._check_name(name, "a step")
-
-    def _check_name(self, name: str, subject: str) -> str:
-        if not job_rules.is_id(name):
-            if not job_rules.is_part_name(name):
-                raise Permanent("invalid", f'the name of {subject} must be 1 to 128 letters, digits and "._-@+:=", not {name!r}')
-            self._require_level(STEP_STATE_LEVEL, f"the name {name} needs")
-        return name
+        _checked_name(name, "a step")
 
     def _require_workflow(self, call: Call, option: str) -> None:
         if not self._job._rules.keeps_step_states:
             raise Permanent("invalid", f"{call.name} has the option {option}, which only a workflow has (try: use worker.workflow)")
-        self._require_level(STEP_STATE_LEVEL, f"the option {option} needs")
-
-    def _require_level(self, level: int, subject: str) -> None:
-        if self._job._claim.get("feature_level", 0) < level:
-            raise Unsupported(f"{subject} feature level {level} (try: upgrade the server)")
 
     async def _step(self, call: Call, function: Callable[[str], Any], limits: dict[str, Any], shield: bool) -> Any:
         if limits := {name: value for name, value in limits.items() if value is not None}:
@@ -235,7 +220,7 @@ class Steps:
         if cancel:
             self._require_workflow(call, "cancel")
         call.cancels_children = cancel
-        call.wait = _wait(name, "gather" if has_sequences(job) else "children", seconds)
+        call.wait = _wait(name, "gather", seconds)
         call.children = Children(job, run.history, name, jobs, allow_failures)
 
         run.ask(call)
@@ -260,8 +245,7 @@ class Steps:
     async def _signal(self, call: Call, of: str | None, seconds: Duration | None, default: Any) -> Any:
         call.wait = _wait(call.name, "signal", seconds)
         if of is not None:
-            self._require_level(SEQUENCE_LEVEL, "a wait with `of` needs")
-            call.wait["of"] = self._check_name(of, "a signal")
+            call.wait["of"] = _checked_name(of, "a signal")
         if (signal := of or call.name) in self._read_signals:
             log.warning("job %s: the signal %s was already read, and has only one value (try: send and receive)", self._job._label, signal)
 
@@ -279,8 +263,7 @@ class Steps:
         return default
 
     async def _receive(self, call: Call, of: str | None, seconds: Duration | None, default: Any) -> Any:
-        self._require_level(STEP_STATE_LEVEL, "receive needs")
-        call.wait = {**_wait(call.name, "message", seconds), "of": call.name if of is None else self._check_name(of, "a channel")}
+        call.wait = {**_wait(call.name, "message", seconds), "of": call.name if of is None else _checked_name(of, "a channel")}
         self._channels.add(call.wait["of"])
         await self._wait_for(call)
 
@@ -298,6 +281,12 @@ class Steps:
 
 def _listed(jobs: Iterable[NewJob]) -> list[NewJob]:
     return list(islice(jobs, CHILDREN_MAX + 1))  # One extra item detects an excess, even in an infinite iterable.
+
+
+def _checked_name(name: str, subject: str) -> str:
+    if not job_rules.is_part_name(name):
+        raise Permanent("invalid", f'the name of {subject} must be 1 to 128 letters, digits and "._-@+:=", not {name!r}')
+    return name
 
 
 def _checked_limits(name: str, limits: dict[str, Any]) -> dict[str, Any]:

@@ -19,11 +19,8 @@ Name = str | int | UUID
 
 
 def normalize(options: Mapping[str, Any]) -> dict[str, Any]:
-    converted = {name: _CONVERSIONS[name](value, name) if value is not None and name in _CONVERSIONS else value
-                 for name, value in options.items()}
-    if converted.get("unique_until", "") in (None, "ended"):  # An older server rejects the field, even with its default value.
-        del converted["unique_until"]
-    return converted
+    return {name: _CONVERSIONS[name](value, name) if value is not None and name in _CONVERSIONS else value
+            for name, value in options.items()}
 
 
 def seconds(value: object, name: str) -> float:

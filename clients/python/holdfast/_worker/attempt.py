@@ -17,7 +17,6 @@ from typing import Any
 from .._client.errors import HoldfastError
 from .._client.refused_field import refused_field
 from .._client.wire.sts import NoSession
-from .._replay.delivery import has_sequences, has_step_states
 from .._replay.job import Job
 from .._replay.rules import TASK
 from .._values.endings import Stopped
@@ -32,10 +31,6 @@ from .slots import Slots
 from .timeout import Timeout
 
 log = logging.getLogger("holdfast")
-
-# Feature level from which a report may include error details and the handler's `max_attempts`, and snoozes count
-# towards no limit.
-WORKERS_LEVEL = 18
 
 
 class Attempt:
@@ -59,7 +54,6 @@ class Attempt:
         if self._handler:
             self.job._rules = self._handler.rules
         self._has_step_failed = False
-        self._has_workers_level: bool = claim.get("feature_level", 0) >= WORKERS_LEVEL
         self._limit: dict[str, int] = {}
         self.timeout: Timeout | None = None
         self.has_begun = False
@@ -245,7 +239,7 @@ class Attempt:
         job = self.job
         if handler.backoff and not job._claim.get("backoff"):
             job._claim["backoff"] = handler.backoff
-        if handler.max_attempts and self._has_workers_level and job.max_attempts and not job._claim.get("own_max_attempts"):
+        if handler.max_attempts and job.max_attempts and not job._claim.get("own_max_attempts"):
             job.max_attempts = handler.max_attempts
             self._limit = {"max_attempts": handler.max_attempts}
         if seconds := job.timeout_seconds or handler.timeout_seconds:
@@ -285,12 +279,12 @@ class Attempt:
     @property
     def _declares_cleanup(self) -> bool:
         job = self.job
-        return job._rules.cleans_up and has_step_states(job) and "digest" in job._claim and not job.queue.endswith(".fifo")
+        return job._rules.cleans_up and "digest" in job._claim and not job.queue.endswith(".fifo")
 
     @property
     def _counts_snoozes(self) -> bool:
-        """Whether a snooze counts towards a limit: an older server's 1,000 deliveries per job, or a plain message's receive count."""
-        return not self._has_workers_level or self.job.kind is None
+        """Whether a snooze counts towards a limit, as it does towards the receive count of a plain message."""
+        return self.job.kind is None
 
     def _give_back(self, seconds: int, counted_seconds: int) -> Outcome:
         return Outcome("snooze", {"seconds": random.randint(counted_seconds, 2 * counted_seconds) if self._counts_snoozes else seconds})
@@ -346,15 +340,12 @@ class Attempt:
             self._engine.spawn(self._report(outcome))
 
     async def _report(self, outcome: Outcome, may_replace: bool = True) -> None:
-        step, fields, details = outcome
+        step, fields = outcome
         if step == "fail":
             self._log_failure(fields["code"], fields["class"])
             if outcome.is_transient_failure and self._handler and self._handler.backoff and may_replace:
                 fields = {**fields, "backoff": self._handler.backoff}
-            if self._has_workers_level:
-                fields = {**fields, **(details or {}), **self._limit}
-                if not has_sequences(self.job):
-                    fields.pop("failed_step", None)
+            fields = {**fields, **self._limit}
 
         try:
             await self._send(step, fields)

@@ -27,7 +27,9 @@ log = logging.getLogger("holdfast")
 # response would count as crashed.
 CLAIM_WAIT_SECONDS = 2
 CLAIM_JOBS_MAX = 100
-OLDER_CLAIM_JOBS_MAX = 10
+# The lowest feature level of a server that a worker supports, and the release that has that level.
+BASELINE = 26
+BASELINE_RELEASE = "0.4.0"
 # Time allowed for returning unfinished jobs to the server, after `stop_seconds` has passed.
 RETURN_SECONDS = 3
 # Pause in claiming after a job that could not begin was returned. The pause ends early when a handler ends.
@@ -40,8 +42,6 @@ IDLE_POLL_SECONDS = 0.1
 
 class Engine(Shared):
     """The claim loop and the shutdown of a worker. Must be created and used on its own event loop."""
-
-    _claim_max = CLAIM_JOBS_MAX
 
     async def run(self, on_ready: Callable[[], None], on_stopping: Callable[[], None]) -> None:
         """Runs until `stop`.
@@ -78,7 +78,7 @@ class Engine(Shared):
                 self._is_crowded = False
                 continue
 
-            count = min(self._free(), self._claim_max)
+            count = min(self._free(), CLAIM_JOBS_MAX)
             asked_at = self.loop.time()
             held = len(self._attempts)
             try:
@@ -92,6 +92,7 @@ class Engine(Shared):
                 failures += 1
                 continue
 
+            await self._require_baseline(claims)
             for claim in claims:
                 attempt = Attempt(self, claim)
                 self._attempts.add(attempt)
@@ -111,6 +112,20 @@ class Engine(Shared):
                 # A partial batch does not prove that the queue is empty, because the queue's limits may have reduced
                 # the batch.
                 await self._pace(not claims or self.loop.time() - asked_at > DRAINED_SECONDS)
+
+    async def _require_baseline(self, claims: list[dict[str, Any]]) -> None:
+        """Returns the jobs to their queues and raises an error, if the server's feature level is below `BASELINE`."""
+        outdated = next((claim for claim in claims if claim.get("feature_level", 0) < BASELINE), None)
+        if not outdated:
+            return
+
+        # A snooze uses no attempt. If it fails, the job returns when its lease ends.
+        snoozes = [self.reports(claim["queue"]).send(claim["id"], "snooze", {"lease": claim["lease"], "seconds": 0}) for claim in claims]
+        await asyncio.gather(*snoozes, return_exceptions=True)
+
+        level = f"feature level {outdated['feature_level']}" if "feature_level" in outdated else "no feature level"
+        remedy = f"upgrade the server to {BASELINE_RELEASE} or later"
+        raise HoldfastError(200, "server_too_old", f"the server reports {level}, and this worker needs {BASELINE} (try: {remedy})")
 
     async def _stop_if_idle(self, held: int) -> None:
         """Handles an empty claim.
@@ -151,15 +166,6 @@ class Engine(Shared):
         return reasons
 
     async def _claim(self, count: int, served: bool) -> list[dict[str, Any]]:
-        while True:
-            try:
-                return await self._claim_creating(count, served)
-            except HoldfastError as error:
-                if error.code != "invalid" or count <= OLDER_CLAIM_JOBS_MAX:
-                    raise
-            count = self._claim_max = OLDER_CLAIM_JOBS_MAX
-
-    async def _claim_creating(self, count: int, served: bool) -> list[dict[str, Any]]:
         request = self._claim_request(count, served)
         try:
             answer = await self._transport.send(request)

@@ -138,7 +138,7 @@ class Lease:
         except HoldfastError as error:
             pause = min(pause / 4, 1)
             if news and not is_lease_lost(error) and self._loop.time() < self._expires:
-                # The server may not support progress. Drop this value, because renewing the lease matters more.
+                # The progress may have caused the error. Drop this value, because renewing the lease matters more.
                 self._progress_sent = progress
                 log.warning("job %s/%s: cannot report progress: %s", self._queue, self._id, error.code)
             elif not error.retryable or self._loop.time() >= self._expires:

@@ -14,8 +14,7 @@ from .._client.wire.endpoint import Request, path_of, refusal
 from .._client.wire.transport import Transport
 from .._values.plain import encode
 
-# Time for which reports are sent individually after the server rejects a batch. The server may be upgraded in the
-# meantime.
+# Time for which reports are sent individually after a proxy rejects a batch.
 UNBATCHED_SECONDS = 60
 
 
@@ -79,8 +78,7 @@ class Reports:
             if error.retryable:
                 for report in batch:
                     _settle(report, error)
-            # An older server lacks the batch endpoint, and a proxy may reject the path or size. Fall back to individual
-            # requests.
+            # A proxy may reject the path or the size. Fall back to individual requests.
             elif any(await asyncio.gather(*map(self._send_one, batch))) and error.code != "invalid":
                 self._unbatched_until = time.monotonic() + UNBATCHED_SECONDS
             return

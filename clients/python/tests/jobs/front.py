@@ -82,15 +82,3 @@ class Forwarder(BaseHTTPRequestHandler):
 
 def error(status: int, code: str, message: str) -> Answer:
     return status, json.dumps({"error": {"code": code, "message": message, "hint": "none"}}).encode()
-
-
-def older_server(path: str, body: Any, ask: Callable[[], Answer]) -> Answer | None:
-    """Refuses what the release before batched reports did not know, in its words."""
-    if path.startswith("/reports") or path == "/claims":
-        return 400, b"<ErrorResponse><Error><Type>Sender</Type><Code>MissingAction</Code></Error></ErrorResponse>"
-    if path.startswith("/claims") and body["max"] > 10:
-        return error(400, "invalid", "max must be from 1 to 10, and wait_seconds from 0 to 20.")
-    for field in ("timeout_seconds", "backoff", "unique_key", "metadata", "progress", "output", "queues"):
-        if field in (body or {}):
-            return error(400, "invalid", f"The body is not valid: unknown field `{field}`")
-    return None

@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import re
 import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
@@ -10,7 +9,7 @@ from contextlib import suppress
 from decimal import Decimal
 
 import pytest
-from holdfast import Client, NewJob, Permanent, Stopped, Worker, current_job, run_twice
+from holdfast import Client, Permanent, Stopped, Worker, current_job, run_twice
 from holdfast._replay import run
 from waiting import LIMIT, events, until
 
@@ -290,27 +289,3 @@ def test_a_task_is_advised_once_and_a_handle_returns_a_workflows_types(client, c
     worker.drain()
     assert [job.result(0) for job in jobs] == ["202020", "202020", Decimal(60)]
     assert ["task older" in message and "worker.workflow" in message for message in caplog.messages] == [True]
-
-
-def test_below_the_level_of_sequences_a_task_works_as_before_and_a_workflow_waits(client, front):
-    worker = Worker(Client(front.url), "q")
-    worker.on("child", output=True)(lambda job: job.payload or decline(""))
-
-    def flow():
-        steps = current_job().steps
-        steps.sleep("none", 0)
-        good, bad = steps.gather("all", [NewJob("child", 1), NewJob("child", 0)], allow_failures=True)
-        return [steps.run("step", lambda key: good), *steps.gather("more", [NewJob("child", 2)]), bad.code, steps.signal("go")]
-
-    def older_server(path, body, ask):
-        status, answer = ask()
-        return status, re.sub(rb'"sequence":\d+,|,"sequence":\d+', b"", re.sub(rb'"feature_level":\d+', b'"feature_level":21', answer))
-
-    front.rule = older_server
-    task, workflow = worker.task(kind="task", output=True)(flow).submit(), worker.workflow(flow).submit()
-    worker.drain()
-    task.signal("go", 3)
-    worker.drain()
-    assert task.result(0) == [1, 2, "declined", 3]
-    assert not re.search("'(seen|gather|random_id|any|returns)'|since=", repr(front.requests))
-    assert workflow.refresh()["error"]["class"] == "unsupported"

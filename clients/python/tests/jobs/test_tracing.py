@@ -2,7 +2,6 @@
 
 import in_child
 import pytest
-from front import older_server
 from holdfast import Client, RetryAfter, Worker
 from holdfast._client import tracing as _tracing
 from opentelemetry import trace
@@ -44,11 +43,8 @@ def test_one_trace_runs_through_attempts_follow_ups_and_child_processes(client, 
     assert "SECRET" not in first.to_json()
 
 
-def test_a_trace_never_gets_a_job_refused(client, front, spans):
+def test_a_trace_never_gets_a_job_refused(client, spans):
     assert client.submit("q", kind="full", metadata={f"key{number}": "x" for number in range(7)})["state"] == "queued"
-    front.rule = older_server
-    assert Client(front.url).submit("q", kind="old")["state"] == "queued"
-    assert ["metadata" in body for _, body in front.requests] == [True, False]
 
 
 def test_tracing_can_be_turned_off(client, front, spans):

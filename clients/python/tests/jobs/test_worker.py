@@ -2,11 +2,12 @@
 
 import asyncio
 import os
+import re
 import threading
 from pathlib import Path
 
 import pytest
-from front import older_server
+from front import error
 from holdfast import AsyncClient, Client, HoldfastError, JobFailed, NewJob, Permanent, RetryAfter, Snooze, Worker, current_job, run_twice
 from waiting import LIMIT, events, until, until_state
 
@@ -263,22 +264,41 @@ def test_one_claim_fills_all_slots_and_their_heartbeats_share_a_request(client, 
     assert front.connections <= 3
 
 
-def test_a_worker_without_new_features_works_with_an_older_server(client, start, front):
-    front.rule = older_server
+def test_reports_go_one_by_one_through_a_proxy_that_rejects_batches(client, start, front):
+    front.rule = lambda path, *_: error(404, "not_found", "no such path") if path.startswith("/reports") else None
     run_together(client, start, front, 16)
     assert [path for path, _ in front.requests].count("/reports/q") == 1
 
 
 def test_an_output_that_the_server_refuses_is_not_retried(client, start, front):
-    front.rule = older_server
+    front.rule = lambda path, body, _: error(400, "invalid", "The body is not valid") if "output" in body else None
     worker = Worker(Client(front.url), "q")
     worker.on("give", output=True)(lambda job: 1)
     start(worker)
     assert failure_of(client.submit("q", kind="give")).startswith("invalid_output: The body is not valid")
 
 
-def test_a_stack_keeps_the_cause_and_goes_only_to_a_server_that_takes_it(client, start, front):
-    worker = Worker(Client(front.url), "q")
+@pytest.mark.parametrize(("field", "says"), [(b'"feature_level":25', "feature level 25"), (b'"unknown":0', "no feature level")])
+def test_a_server_below_the_baseline_ends_the_worker_and_gets_its_jobs_back(client, front, field, says):
+    def with_level(path, body, ask):
+        status, answer = ask()
+        return status, re.sub(rb'"feature_level":\d+', field, answer)
+
+    front.rule = with_level
+    runs = []
+    worker = Worker(Client(front.url), "q", concurrency=2)
+    worker.on("known")(runs.append)
+    client.submit_many("q", [NewJob("known"), NewJob("unknown")])
+
+    with pytest.raises(HoldfastError, match=f"{says}.*upgrade the server to 0.4.0 or later"):
+        worker.drain()
+
+    assert not runs
+    assert [job["attempt"] for job in client.call("POST", "/claims/q", {"max": 2})["jobs"]] == [1, 1]
+
+
+def test_a_stack_keeps_the_cause(client, start):
+    worker = Worker(client, "q")
 
     @worker.on("fail", max_attempts=1)
     def fail(job):
@@ -287,17 +307,10 @@ def test_a_stack_keeps_the_cause_and_goes_only_to_a_server_that_takes_it(client,
         except KeyError as error:
             raise Permanent("wrapped") from error
 
-    def without_level(path, body, ask):
-        status, answer = ask()
-        return status, answer.replace(b'"feature_level"', b'"unknown"') if b'"id":"older"' in answer else answer
-
-    front.rule = without_level
     start(worker)
-    for id in ("newer", "older"):
-        client.submit("q", id, "fail").wait(LIMIT)
-    error = client.job("q", "newer", payload=True)["error"]
+    client.submit("q", "a", "fail").wait(LIMIT)
+    error = client.job("q", "a", payload=True)["error"]
     assert error["error_type"] == "holdfast.job.Permanent" and "KeyError: 'é" in error["stack"] and "* 9000]" in error["stack"]
-    assert dict(front.requests)["/jobs/q/older/fail"].keys() == {"lease", "class", "code", "message"}
 
 
 def test_w15_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):

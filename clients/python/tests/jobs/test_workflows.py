@@ -1,7 +1,6 @@
 """Workflows against a server: what is special to this library. `tests/contract` has the rules that all workers share."""
 
 import asyncio
-import re
 import threading
 from datetime import date
 
@@ -218,22 +217,13 @@ def test_a_child_needs_its_queue(client):
         assert create_queues or job["error"]["code"] == "not_found"
 
 
-def test_steps_are_refused_before_their_code_where_they_cannot_work(client, front):
+def test_steps_are_refused_before_their_code_where_they_cannot_work(client):
     client.create_queue("q.fifo")
-    worker, runs = Worker(Client(front.url), ["q", "q.fifo"]), []
+    worker, runs = Worker(client, "q.fifo"), []
     worker.on("k")(lambda job: job.steps.run("step", runs.append))
     ordered = client.submit("q.fifo", kind="k", group="g")
     worker.drain()
     assert ordered.refresh()["error"]["code"] == "invalid" and "FIFO" in ordered["error"]["message"]
-
-    def older_server(path, body, ask):
-        status, answer = ask()
-        return status, re.sub(rb'"feature_level":\d+', b'"feature_level":19', answer)
-
-    front.rule = older_server
-    early = client.submit("q", kind="k")
-    worker.drain()
-    assert early.refresh()["error"]["class"] == "unsupported" and "upgrade the server" in early["error"]["message"]
     assert not runs
 
 

@@ -13,12 +13,11 @@ from typing import Any, NamedTuple
 from ..._client.errors import HoldfastError
 from ..._values.endings import Permanent, RetryAfter, Snooze, Unsupported
 from ..._values.failures import Blame, blame, blame_of, code_of, describe, leaves_of
-from ..._values.output import OUTPUT_BYTES_MAX, checked_output
+from ..._values.output import checked_output
 from ..._values.stack import details_of, frames_of, message_of
 from .. import transactions
 from ..call import Call
-from ..delivery import Delivery, Stepping, _current, _stepping, has_sequences, has_step_states, is_last_attempt, key_of
-from ..gather_record import OLDER_STEP_BYTES_MAX
+from ..delivery import Delivery, Stepping, _current, _stepping, is_last_attempt, key_of
 from ..run import Run
 from .backoff import DELAY_SECONDS_MAX, delay_seconds
 from .timed import call_with_timeout
@@ -46,7 +45,7 @@ class Attempts:
         self._code = code
         self.error: BaseException | None = None  # The error of the latest attempt.
 
-        self._state = call.step_state = job._states.of(call.name) if has_step_states(job) else None
+        self._state = call.step_state = job._states.of(call.name) if job._rules.keeps_step_states else None
         if state := self._state:
             call.may_have_begun = state.is_interrupted or (job._attempt > 1 and state.is_due)
 
@@ -131,7 +130,7 @@ class Attempts:
             call.mode.check_result(value)
             if not call.is_own:
                 await transactions.refuse_left_open(job, call.mode, call.name)
-            return checked_output(value, self._code.convert, "too_large", OUTPUT_BYTES_MAX if has_sequences(job) else OLDER_STEP_BYTES_MAX)
+            return checked_output(value, self._code.convert, "too_large")
         except Permanent as error:
             raise Permanent(error.code, f"step {call.name}: {error}") from error
         except asyncio.CancelledError:

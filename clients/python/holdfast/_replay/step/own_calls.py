@@ -12,7 +12,7 @@ from typing import Any
 from ..._client import job_rules
 from ..._client.submission import NewJob
 from ..._client.wire.transport import run_now
-from ..delivery import Delivery, _stepping, has_step_states, key_of
+from ..delivery import Delivery, _stepping, key_of
 from ..history import OTHER_PARTS_MAX
 from ..mode import ASYNC, BLOCKING, Mode
 
@@ -38,7 +38,7 @@ class OwnCalls:
     def is_recording(self) -> bool:
         job = self._job
         can_have_steps = "digest" in job._claim and not job.queue.endswith(".fifo")
-        return can_have_steps and has_step_states(job) and not _stepping.get() and not _is_sending.get()
+        return can_have_steps and job._rules.keeps_step_states and not _stepping.get() and not _is_sending.get()
 
     def next_name(self, verb: str, subject: str | None) -> str:
         prefix = verb if subject is None else f"{verb}:{subject}"

@@ -15,10 +15,10 @@ from ..._client import middleware as _middleware
 from ..._client.async_client import AsyncClient
 from ..._client.drivers import is_django_loaded
 from ..._client.submission import Backoff, NewJob, Submission
-from ..._replay.delivery import _current, has_sequences, key_of
+from ..._replay.delivery import _current, key_of
 from ..._replay.job import Job
 from ..._replay.mode import ASYNC, BLOCKING
-from ..._replay.rules import SEQUENCE_LEVEL, TASK, Rules
+from ..._replay.rules import TASK, Rules
 from ..._replay.runs import deliver, output_of
 from ..._values.endings import Cancelled, Permanent, RetryAfter, Snooze, Suspended, Unsupported
 from ..._values.plain import encode
@@ -202,9 +202,6 @@ def _identify(job: Job, entries: list[dict[str, Any]]) -> dict[str, Any]:
         if not job._rules.passes_on_identity:
             if is_own:
                 log.warning("job %s: a follow-up with its own id adds no job (try: declare it with worker.workflow)", job._label)
-        elif not has_sequences(job):
-            if is_own:
-                raise Unsupported(f"continuing a job needs feature level {SEQUENCE_LEVEL} (try: upgrade the server)")
         elif "digest" in job._claim and (is_own or (not given._has_own_id and entry["id"] == given.id)):
             entry["key"] = key_of(job, f"follow-up\n{number}")
             if is_own:

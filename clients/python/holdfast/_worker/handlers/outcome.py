@@ -16,8 +16,6 @@ from ..._values.stack import details_of, message_of
 class Outcome(NamedTuple):
     step: str
     fields: dict[str, Any]
-    # Error details, kept apart from `fields` because an older server would reject them.
-    details: dict[str, str] | None = None
 
     @property
     def is_transient_failure(self) -> bool:
@@ -25,19 +23,26 @@ class Outcome(NamedTuple):
 
 
 def failure(failure_class: str, code: object, message: object = "", **fields: Any) -> Outcome:
-    details = details_of(message) if isinstance(message, BaseException) else None
-    return Outcome("fail", {"class": failure_class, "code": word(code), "message": message_of(message), **fields}, details)
+    details = details_of(message) if isinstance(message, BaseException) else {}
+    return Outcome("fail", {"class": failure_class, "code": word(code), "message": message_of(message), **fields, **details})
 
 
 def of_error(error: BaseException) -> Outcome:
     cause = blame_of(error)
     if not cause:
         return _of_class(error)
+
     # A recorded failure is permanent, because another attempt would raise the same failure again.
-    step, fields, details = failure("permanent", cause.code, error) if cause.code else _of_class(error)
-    if "message" in fields and not cause.keeps_message:
+    outcome = failure("permanent", cause.code, error) if cause.code else _of_class(error)
+    if outcome.step != "fail":
+        return outcome
+
+    fields = {**outcome.fields, **(cause.details or {})}
+    if not cause.keeps_message:
         fields["message"] = message_of(f"step {cause.step}: {fields['message']}")
-    return Outcome(step, fields, {**(cause.details or details or {}), **({"failed_step": cause.step} if is_part_name(cause.step) else {})})
+    if is_part_name(cause.step):
+        fields["failed_step"] = cause.step
+    return Outcome("fail", fields)
 
 
 def _of_class(error: BaseException) -> Outcome:
