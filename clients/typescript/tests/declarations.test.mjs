@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import { describe, test } from "node:test";
 import { Client, Permanent, Unsupported, Worker } from "holdfast";
 import { startServer } from "holdfast/testing";
-import { LIMIT, behindProxy, client, inState, newQueue, setUp } from "./harness.mjs";
+import { LIMIT, client, inState, newQueue, setUp } from "./harness.mjs";
 
 const { z } = createRequire(import.meta.url)("zod");
 
@@ -119,15 +119,6 @@ describe("declarations", { concurrency: true }, () => {
     for (const job of await task.submitMany(thrown.keys())) errors.push((await client.job(queue, (await job.wait(LIMIT)).id, { payload: true })).error);
     assert.deepEqual(errors.map((error) => error.error_type), ["TypeError", "String", "object"]);
     assert.match(errors[0].stack, /^TypeError: x+\n +at .*declarations\.test[^]*\nCaused by: RangeError: root\n +at /);
-  });
-
-  test("a server below level 18 gets none of that level's fields", async (t) => {
-    const proxy = await behindProxy((_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":17')]));
-    const { queue, worker, start } = await setUp(t, { client: proxy.client });
-    worker.on("k", (job) => (job.progress({ done: 1 }), assert.fail()), { maxAttempts: 1, timeoutSeconds: 600 });
-    start();
-    await inState(await client.submit(queue, { kind: "k" }), "waiting");
-    assert.doesNotMatch(JSON.stringify(proxy.calls), /"(max_attempts|error_type|stack)"/);
   });
 });
 

@@ -86,11 +86,10 @@ describe("a handler", { concurrency: true }, () => {
     const report = { step: "succeed", fields: { output: 1, jobs: [{}] } };
     for (const [message, expected] of [
       ["output must be JSON with fewer than 128 levels", "invalid_output"],
-      ["The body is not valid: unknown field `output`", "invalid_output"],
       ["jobs[0]: metadata: Message (user) attribute name 'output' is given twice.", "invalid_follow_up"],
     ]) {
       const error = Object.assign(new Error(message), { status: 400, code: "invalid" });
-      assert.equal(replacement(report, error, assert.fail).fields.code, expected);
+      assert.equal(replacement(report, error).fields.code, expected);
     }
   });
 

@@ -77,12 +77,3 @@ export async function behindProxy(answer = (call, forward) => forward()) {
 }
 
 export const refusal = (status, code, message) => [status, JSON.stringify({ error: { code, message, hint: "none" } })];
-
-/** For `behindProxy`: answers as a server from before `/reports`, larger claims and the new fields. */
-export function asOlderServer({ path, fields }, forward) {
-  if (/^\/reports|^\/claims$/.test(path)) return [400, "<ErrorResponse><Error><Code>MissingAction</Code></Error></ErrorResponse>"];
-  const unknown = ["timeout_seconds", "backoff", "metadata", "progress", "output", "queues"].find((name) => name in fields);
-  if (unknown) return refusal(400, "invalid", `The body is not valid: unknown field \`${unknown}\``);
-  if (fields.max > 10 || fields.retry_after_seconds > 43_200) return refusal(400, "invalid", "out of range");
-  return forward();
-}

@@ -5,7 +5,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { describe, test } from "node:test";
 import { Client, Permanent, enqueue } from "holdfast";
-import { LIMIT, asOlderServer, behindProxy, client, newQueue, setUp, until } from "./harness.mjs";
+import { LIMIT, client, newQueue, setUp, until } from "./harness.mjs";
 
 const require = createRequire(import.meta.url);
 const { SpanKind, SpanStatusCode, trace } = require("@opentelemetry/api");
@@ -44,7 +44,7 @@ describe("with other packages", { concurrency: true }, () => {
   test("a trace never keeps a job from being submitted, and can be turned off", async () => {
     const queue = await newQueue();
     const full = Object.fromEntries([..."abcdefg"].map((name) => [name, name]));
-    for (const [sender, metadata] of [[client, full], [(await behindProxy(asOlderServer)).client, {}], [new Client({ tracing: false }), {}]]) {
+    for (const [sender, metadata] of [[client, full], [new Client({ tracing: false }), {}]]) {
       await sender.submit(queue, { kind: "k", metadata });
       assert.deepEqual((await claim(queue)).metadata, metadata);
     }

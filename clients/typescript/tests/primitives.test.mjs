@@ -320,35 +320,6 @@ test("an output with an undefined member keeps it for a library, and is plain JS
   assert.deepEqual((await client.call("GET", `/jobs/${job.queue}/${job.id}?output=true&plain=true`)).output, { id: 7 });
 });
 
-describe("a server below level 25", { concurrency: true }, () => {
-  const older = () => behindProxy((_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":24')]));
-  const features = {
-    receive: [({ steps }) => steps.receive("a")],
-    "a step's option": [({ steps }) => steps.run("a", assert.fail, { maxAttempts: 2 })],
-    "a name with @": [({ steps }) => steps.run("a@b", assert.fail)],
-    continueWith: [(job) => job.continueWith(null)],
-    cleanup: [assert.fail, { cleanup: true }],
-  };
-
-  for (const [feature, [handler, options]] of Object.entries(features)) {
-    test(`leaves a job with ${feature} to a later server`, async (t) => {
-      const { worker, job } = await submitted(t, handler, options, { client: (await older()).client });
-      await worker.drain();
-
-      assert.equal((await job.refresh()).error.class, "unsupported");
-    });
-  }
-
-  test("retries a failed step with its job", async (t) => {
-    const proxy = await older();
-    const { worker, job } = await submitted(t, (job) => job.steps.run("a", () => (assert.equal(job.attempt, 2), "done")), {}, { client: proxy.client });
-    await worker.drain();
-
-    assert.equal(await job.result(0), "done");
-    assert.doesNotMatch(JSON.stringify(proxy.calls), /"(retries|steps)"/);
-  });
-});
-
 describe("runTwice", { concurrency: true }, () => {
   test("delivers messages in order, and then lets a receive time out", async () => {
     const results = [];

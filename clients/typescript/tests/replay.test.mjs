@@ -408,9 +408,8 @@ describe("a delivery", { concurrency: true }, () => {
     assert.equal(digestOf({ kind: "k", payload: { b: 1e21, 10: "é", 9: [] } }), "967af3b1");
   });
 
-  test("begun by a task on an older server finishes as a workflow, with the same keys", async (t) => {
-    const older = await behindProxy((_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":21').replace(/"sequence":\d+,?/g, "").replaceAll(",}", "}")]));
-    const { worker, queue } = await setUp(t, { client: older.client });
+  test("begun by a task finishes as a workflow, with the same keys", async (t) => {
+    const { worker, queue } = await setUp(t);
     const keys = [];
     const handler = async (_, { steps }) => {
       const results = await steps.gather("g", [0, 1].map((payload) => ({ kind: "child", payload })), { allowFailures: true });
@@ -421,7 +420,6 @@ describe("a delivery", { concurrency: true }, () => {
     worker.on("child", ({ payload }) => payload || Promise.reject(new Permanent("odd")), { output: true });
     const job = await worker.task("flow", handler).submit();
     await worker.drain();
-    assert.doesNotMatch(JSON.stringify(older.calls), /"(seen|gather|random_id|returns|any)"|since=/);
     await client.replay(queue, job.id);
     const upgraded = new Worker(client, queue);
     upgraded.workflow("flow", handler, { output: true });

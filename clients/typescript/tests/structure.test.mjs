@@ -19,7 +19,7 @@ for (const folder of FOLDERS) {
 }
 
 test("only entry points are outside the folders", () => {
-  const entryPoints = ["holdfast-thread.js", "index.cjs", "index.d.cts", "index.d.ts", "index.js", "testing"];
+  const entryPoints = ["index.cjs", "index.d.cts", "index.d.ts", "index.js", "testing"];
   assert.deepEqual(readdirSync("src").sort(), [...FOLDERS, ...entryPoints].sort());
 });
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RetryAfter, Worker } from "holdfast";
-import { LIMIT, asOlderServer, behindProxy, client, events, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
+import { LIMIT, behindProxy, client, events, gate, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const numbers = (count) => Array.from({ length: count }, (_, at) => at);
 const counts = async (queue) => (await client.call("GET", `/jobs/${queue}?max=1`)).counts;
@@ -138,19 +138,38 @@ describe("a worker", { concurrency: true }, () => {
     assert.equal(await (await client.get(job.queue, job.id)).result(LIMIT), "late");
   });
 
-  test("works with an older server", async (t) => {
-    const proxy = await behindProxy(asOlderServer);
-    const { queue, worker, start, logged } = await setUp(t, { client: proxy.client, concurrency: 16 });
-    const later = worker.task("later", () => Promise.reject(new RetryAfter(86_400)));
-    const noted = worker.task("noted", (_, job) => job.progress({ done: 1 }));
-    await worker.task("k", () => {}).submitMany(numbers(40));
-    start();
-    await drained(queue, 40);
-    await (await client.get(queue, (await noted.submit()).id)).result(LIMIT);
-    await logged("the server refused progress");
-    const job = await later.submit();
-    await inState(job, "waiting");
-    assert.equal(job.timeline.at(-1).seconds, 43_200);
-    await logged("asking for 12 hours");
+  test("keeps the lease of a job whose progress is rejected", async (t) => {
+    const proxy = await behindProxy(({ fields }, forward) => (fields.progress ? refusal(400, "invalid", "no") : forward()));
+    const { worker, lines } = await setUp(t, { client: proxy.client });
+    const job = await worker.task("k", (_, job) => job.progress({ done: 1 })).submit();
+    await worker.drain();
+
+    assert.equal((await job.refresh()).state, "succeeded");
+    assert.match(lines.join(), /the server refused progress/);
   });
+
+  test("sends reports singly if their batch is too large", async (t) => {
+    const proxy = await behindProxy(({ path }, forward) => (path.startsWith("/reports") ? [413, ""] : forward()));
+    const { queue, worker } = await setUp(t, { client: proxy.client, concurrency: 4 });
+    await worker.task("k", () => {}).submitMany(numbers(8));
+    await worker.drain();
+
+    assert.ok(proxy.calls.some(({ path }) => path.startsWith("/reports")));
+    assert.equal((await counts(queue)).succeeded, 8);
+  });
+
+  for (const [field, found] of [['"feature_level":25', "is at level 25"], ['"other":0', "reports none"]]) {
+    test(`ends and returns its jobs if the server ${found}`, async (t) => {
+      const proxy = await behindProxy((_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, field)]));
+      const { queue, worker } = await setUp(t, { client: proxy.client, concurrency: 2 });
+      const handler = t.mock.fn();
+      await worker.task("k", handler).submitMany(numbers(2));
+
+      await assert.rejects(worker.run(), { message: `this worker needs feature level 26, but the server ${found} (try: upgrade the server to 0.4.0 or later)` });
+      assert.equal(handler.mock.callCount(), 0);
+
+      const { jobs } = await client.call("POST", `/claims/${queue}`, { max: 2 });
+      assert.deepEqual(jobs.map(({ attempt }) => attempt), [1, 1]);
+    });
+  }
 });

@@ -7,8 +7,6 @@ import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ChildError, Client, Permanent, Snooze, Suspended, Worker, runTwice } from "holdfast";
 import { startServer } from "holdfast/testing";
-import { readRecord, writeSmallRecord } from "../src/replay/gather-record.js";
-import { toOutput } from "../src/values/output.js";
 import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const HOUR = 3600;
@@ -106,16 +104,12 @@ describe("a step", { concurrency: true }, () => {
     for (const [message, handler] of cases) await assert.rejects(runTwice(handler), { name: "TypeError", message });
   });
 
-  test("does not run in a FIFO queue, or with a server that is too old", async (t) => {
+  test("does not run in a FIFO queue", async (t) => {
     const handler = ({ steps }) => steps.run("a", () => assert.fail("the code ran"));
     const fifo = await setUp(t, { queues: await newQueue(".fifo") });
     const ordered = await fifo.worker.task("k", (_, job) => handler(job)).submit(null, { group: "g" });
-    const older = await watched(t, (_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":19')]));
-    const job = await older.submit(handler);
-    await Promise.all([fifo.worker.drain(), older.worker.drain()]);
+    await fifo.worker.drain();
     await assert.rejects(ordered.result(0), { code: "invalid" });
-    assert.equal((await job.refresh()).error.class, "unsupported");
-    assert.match(job.error.message, /upgrade the server/);
   });
 
   test("keeps its lease and its value while the server refuses the record", async (t) => {
@@ -330,13 +324,6 @@ describe("a gather", { concurrency: true }, () => {
     await lenient.signal("go");
     await worker.drain();
     assert.deepEqual([await strict.result(0), await lenient.result(0)], [[0, 1, 2], [0, ["quarantined", "odd"], 2]]);
-  });
-
-  test("records the failed places of 10,000 children in one step of an older server", () => {
-    const codeOf = (n) => String(n).padStart(64, "e");
-    const failures = Array.from({ length: 10_000 }, (_, n) => (n % 2 ? undefined : ["quarantined", codeOf(n)]));
-    const recorded = readRecord(toOutput(writeSmallRecord(failures), { takesLarge: false })).failures;
-    assert.deepEqual(failures.map((_, n) => recorded.get(n)?.[1]), failures.map((_, n) => (n % 2 ? undefined : n < 2 * 59 ? codeOf(n) : "quarantined")));
   });
 
   test("that has timed out stays so, and one whose child is lost says so", async (t) => {

@@ -5,7 +5,6 @@ import { checkPayload } from "../values/json.js";
 import { newId, taskOf, toBatches, toFields, toMetadata, toText } from "./fields.js";
 import { HoldfastError, pathOf, refusal, retry, send } from "./http.js";
 import { through } from "./middleware.js";
-import { unknownField } from "./refused-field.js";
 import { traceSubmission, withTrace } from "./tracing.js";
 
 /** @typedef {import("../index.js").JobRecord} JobRecord */
@@ -93,17 +92,13 @@ export class Submitter {
 
     return through(tracing ? [traceSubmission, ...this.middleware] : this.middleware, submission, async () => {
       const { queue, id, kind, payload, options } = submission;
-      const fields = { kind, payload: checkPayload(payload ?? null), ...toFields(options) };
       const own = Object.keys(submission.metadata).length > 0 ? submission.metadata : undefined;
-      const metadata = tracing ? withTrace(own) : own;
+      const fields = { kind, payload: checkPayload(payload ?? null), ...toFields(options), metadata: tracing ? withTrace(own) : own };
 
-      const record = await deliver(queue, id, { ...fields, metadata }).catch(async (error) => {
-        if (!(error instanceof HoldfastError)) throw error;
-        // If the server is too old to support metadata, submit the job without its trace.
-        if (!own && metadata && unknownField(error) === "metadata") return deliver(queue, id, fields);
-        if (!createsQueue || error.code !== "not_found") throw error;
+      const record = await deliver(queue, id, fields).catch(async (error) => {
+        if (!createsQueue || !(error instanceof HoldfastError) || error.code !== "not_found") throw error;
         await this.#createQueue(queue);
-        return deliver(queue, id, { ...fields, metadata });
+        return deliver(queue, id, fields);
       });
 
       this.warnIfBlocked(id, record);

@@ -7,7 +7,7 @@ import { taskOf } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { HoldfastError } from "../client/http.js";
 import { OTHER_PARTS_MAX } from "../replay/parts.js";
-import { STEP_STATE_LEVEL, TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
+import { TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
 import { Cancelled, Permanent, Snooze, Unsupported } from "../values/errors.js";
 import { checkPayload } from "../values/json.js";
 import { Attempt } from "../worker/job.js";
@@ -77,7 +77,7 @@ class JobInMemory {
   constructor({ id, queue, kind, payload, payload_version = 1, group, metadata, max_attempts, backoff, key, returns }, standIns) {
     const digest = createHash("sha256").update(inspect([kind, payload_version, payload], WHOLE)).digest("hex").slice(0, 16);
     const fields = { id, queue, kind, payload, payload_version, group, metadata, backoff, digest, key, returns };
-    this.#claim = { ...fields, attempt: 0, failures: 0, lease: "", row: 0, max_attempts: max_attempts ?? ATTEMPTS_MAX, feature_level: STEP_STATE_LEVEL };
+    this.#claim = { ...fields, attempt: 0, failures: 0, lease: "", row: 0, max_attempts: max_attempts ?? ATTEMPTS_MAX };
     this.#standIns = standIns;
     this.#inbox = new Map(Object.entries(standIns.messages ?? {}).map(([channel, values]) => [channel, [...values]]));
   }

@@ -4,9 +4,8 @@ import { TASK, followUpFields, taskOf } from "../client/fields.js";
 import { Permanent } from "../values/errors.js";
 import { checkPayload, escapeNoncharacters } from "../values/json.js";
 import { checkFields, checkName } from "../values/rules.js";
-import { FAILED_STATES, digestOf, writeRecord, writeSmallRecord } from "./gather-record.js";
+import { FAILED_STATES, digestOf, writeRecord } from "./gather-record.js";
 import { CHILDREN_MAX, keyOf, outputOf } from "./parts.js";
-import { WORKFLOW_LEVEL } from "./rules.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
 /** @typedef {import("./gather-record.js").ChildFailure} ChildFailure */
@@ -125,9 +124,8 @@ export class Gather {
     this.#record = record;
   }
 
-  /** @param {boolean} takesLarge */
-  record(takesLarge) {
-    return takesLarge ? writeRecord(this.#failures(), this.#children.map(({ job }) => digestOf(job))) : writeSmallRecord(this.#failures());
+  record() {
+    return writeRecord(this.#failures(), this.#children.map(({ job }) => digestOf(job)));
   }
 
   refuseLost() {
@@ -186,9 +184,8 @@ export class Gather {
 
       const hasRandomId = (job.id ?? undefined) === undefined;
       const identity = { key: rules.passesIdentity && hasRandomId ? keyOf(claim, `child\n${name}`) : undefined, returns: rules.keepsTypes || undefined };
-      const random_id = (hasRandomId && (claim.feature_level ?? 0) >= WORKFLOW_LEVEL) || undefined;
 
-      const text = JSON.stringify({ name, job: { ...fields, payload: checkPayload(payload), ...identity }, random_id });
+      const text = JSON.stringify({ name, job: { ...fields, payload: checkPayload(payload), ...identity }, random_id: hasRandomId || undefined });
       const bytes = Buffer.byteLength(escapeNoncharacters(text));
       if (bytes > CHILD_BYTES_MAX) throw new Permanent("too_large", `the child ${name} has ${bytes} bytes; the limit is 1 MiB (try: store the data elsewhere)`);
 

@@ -1,5 +1,7 @@
 // Delivers the outcomes of a run's calls in the order in which they were recorded, in the first run as in every replay.
 
+import { unsequencedPlaceOf } from "./legacy.js";
+
 /** @typedef {import("../index.js").PartRecord} Part */
 
 /**
@@ -23,11 +25,9 @@ const RIVAL_MILLIS = { each: 1000, total: 5000 };
 const RIVAL_MISSES_MAX = 2;
 /** Time by which a step may have begun before its `started`, which the server derives from the arrival of the record. */
 const RECORD_LATENCY_MILLIS = 250;
-/** An offset that sorts parts recorded by older servers before all parts that have a sequence number. */
-const BEFORE_SEQUENCES = -1e15;
 
 /** @param {Part} part */
-export const placeOf = ({ sequence, ended }) => sequence ?? BEFORE_SEQUENCES + Date.parse(ended ?? "");
+export const placeOf = (part) => part.sequence ?? unsequencedPlaceOf(part);
 
 /** @param {Part} part */
 export const isReceivedSignal = ({ type, state }) => type === "signal" && state !== "timed_out";

@@ -5,9 +5,8 @@ import { setMaxListeners } from "node:events";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { PAGE_PARTS_MAX, toBatches } from "../client/fields.js";
 import { HoldfastError, backoff } from "../client/http.js";
-import { Permanent, Snooze, Stopped } from "../values/errors.js";
+import { Permanent, Stopped } from "../values/errors.js";
 import { isGatherRecord, isReceivedSignal, placeOf } from "./order.js";
-import { STEP_STATE_LEVEL, WORKFLOW_LEVEL } from "./rules.js";
 import { unwinding } from "./unwinding.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
@@ -30,8 +29,6 @@ const PERMANENT_CODES = ["too_many_parts", "job_conflict", "invalid", "too_large
 const QUIET_TRIES = 3;
 /** Time for which storing a result is retried before the job waits for capacity. */
 const RESULT_SECONDS = 2;
-/** Time for which adding a single child is retried at an older server's quota. A rate limit returns the same error, but clears within this time. */
-const QUOTA_SECONDS = 1;
 
 /** The account, the memory or the disk is full, so the job has to wait. */
 export class NoRoom extends Error {
@@ -95,13 +92,11 @@ export class Parts {
    * @param {import("./link.js").Link} link
    */
   constructor(attempt, link) {
-    const { parts = 0, children = {}, feature_level = 0 } = attempt.claim;
+    const { parts = 0, children = {} } = attempt.claim;
     this.#attempt = attempt;
     this.#link = link;
     this.#children = Object.values(children).reduce((sum, count) => sum + count, 0);
     if (parts === this.#children) this.#loaded = Promise.resolve();
-    this.hasSequences = feature_level >= WORKFLOW_LEVEL;
-    this.hasInbox = feature_level >= STEP_STATE_LEVEL;
   }
 
   get hasChildren() {
@@ -125,7 +120,7 @@ export class Parts {
       if (await this.#loadKept()) return;
 
       /** @type {Part["type"][]} */
-      const types = this.hasInbox ? ["step", "signal", "timer", "message"] : ["step", "signal", "timer"];
+      const types = ["step", "signal", "timer", "message"];
       await this.#learn((await Promise.all(this.hasChildren ? types.map((type) => this.read({ type })) : [this.read({})])).flat());
     }));
   }
@@ -136,7 +131,6 @@ export class Parts {
    * @param {number} seen
    */
   keep(seen) {
-    if (!this.hasInbox) return;
     const parts = this.all().filter((part) => placeOf(part) <= seen);
     const bytes = parts.reduce((sum, { output_bytes = 0 }) => sum + output_bytes + PART_BYTES, 0);
     if (parts.at(-1)?.sequence) this.#attempt.handling.keptParts?.keep(this.#keptKey, parts, bytes);
@@ -207,7 +201,7 @@ export class Parts {
       for (let done = 0; done < batch.length; ) {
         const parts = batch.slice(done, done + size);
         const stored = await this.#offerChildren(gather, parts);
-        if (!stored && parts.length === 1) throw this.#noRoomForChild(gather);
+        if (!stored && parts.length === 1) throw new NoRoom(gather.name);
         if (!stored) size = Math.floor(parts.length / 2);
         added.push(...(stored ?? []));
         done += stored?.length ?? 0;
@@ -251,7 +245,7 @@ export class Parts {
   waitForOne(wait, seen) {
     return this.#inTurn(async () => {
       if ((await this.#call("wait", { ...wait, seen })).state !== "running") return false;
-      await this.#learn(await this.read(this.hasSequences ? { since: String(this.#sequence) } : { type: wait.for === "signal" ? "signal" : "timer", prefix: wait.name }));
+      await this.#learn(await this.read({ since: String(this.#sequence) }));
       return true;
     });
   }
@@ -352,10 +346,7 @@ export class Parts {
    * @returns {Promise<Part[] | undefined>}
    */
   async #offerChildren(gather, parts) {
-    /** @type {(error: HoldfastError) => boolean} */
-    const isFull = (error) => (this.hasSequences ? error.noRoom : error.code === "quota_exceeded");
-    const fullSeconds = this.hasSequences || parts.length > 1 ? 0 : QUOTA_SECONDS;
-    const add = () => this.#add(parts, (error) => (isFull(error) ? fullSeconds : (this.#link.retrySeconds ?? Infinity)));
+    const add = () => this.#add(parts, (error) => (error.noRoom ? 0 : (this.#link.retrySeconds ?? Infinity)));
 
     try {
       return await add().catch(async (error) => {
@@ -364,19 +355,9 @@ export class Parts {
         return add();
       });
     } catch (error) {
-      if (error instanceof HoldfastError && isFull(error)) return undefined;
+      if (error instanceof HoldfastError && error.noRoom) return undefined;
       throw error;
     }
-  }
-
-  /**
-   * Returns the error that frees this job's slot, which earlier children may need. With an older server, the job can only snooze.
-   * @param {Gather} gather
-   */
-  #noRoomForChild(gather) {
-    if (this.hasSequences) return new NoRoom(gather.name);
-    this.#link.log(`job ${this.#attempt.label}: no room for another child of ${gather.name}, will retry: quota_exceeded`);
-    return unwinding(new Snooze(QUOTA_SECONDS));
   }
 
   async #recordAll() {
@@ -391,7 +372,7 @@ export class Parts {
   /** @param {Unrecorded[]} batch */
   async #recordBatch(batch) {
     /** @type {(error: unknown) => boolean} */
-    const isFull = (error) => this.hasSequences && error instanceof HoldfastError && error.noRoom;
+    const isFull = (error) => error instanceof HoldfastError && error.noRoom;
     try {
       const steps = batch.map(({ step }) => step);
       const gathers = steps.filter(({ gather, failed = "" }) => gather && CANCELLING_CODES.includes(failed)).map(({ name }) => name);

@@ -1,12 +1,11 @@
 // The replay of a handler in one delivery. A delivery has one run, unless a wait ends while the handler unwinds, or the
 // handler was unwound too early.
 
-import { Snooze, Suspended, Unsupported } from "../values/errors.js";
+import { Snooze, Suspended } from "../values/errors.js";
 import { inScope } from "../values/scope.js";
 import { Parts } from "./parts.js";
 import { Path } from "./path.js";
 import { Patience } from "./patience.js";
-import { STEP_STATE_LEVEL } from "./rules.js";
 import { Run } from "./run.js";
 import { StepStates } from "./step-states.js";
 import { Steps } from "./steps.js";
@@ -37,14 +36,12 @@ export class Replay {
 
   /** @param {() => Promise<unknown>} handler Retrying middleware may run the handler again. */
   follow(handler) {
-    const { attempt, states } = this.#delivery;
-    const { claim, handling } = attempt;
-    const option = handling.cleanup ? "cleanup" : handling.strict && "strict";
-    if (option && !states.areKept) throw new Unsupported(`the option ${option} needs a server at feature level ${STEP_STATE_LEVEL} (try: upgrade the server)`);
+    const { attempt } = this.#delivery;
+    const { claim } = attempt;
 
     if (this.run.hasEnded && !this.isLeaving) this.#renew();
     const { run, steps } = this;
-    const recordsOwnCalls = states.areKept && claim.digest && !claim.queue.endsWith(".fifo");
+    const recordsOwnCalls = claim.digest && !claim.queue.endsWith(".fifo");
     return recordsOwnCalls ? inScope({ attempt, run, record: steps.recordOwnCall }, () => run.follow(handler)) : run.follow(handler);
   }
 

@@ -1,15 +1,6 @@
 // The differences between handlers of `worker.workflow` and handlers of `worker.task` or `worker.on`.
 
-/** From this feature level on, a job can have steps. */
-export const STEPS_LEVEL = 20;
-/** From this feature level on, parts have sequence numbers, and the server accepts failed steps, sets of waits and results of 1 MiB. */
-export const WORKFLOW_LEVEL = 23;
-/** From this feature level on, a step has its own attempts and checkpoint, and a job has an inbox and can clean up after a cancel. */
-export const STEP_STATE_LEVEL = 25;
-
 export const TASK_RULES = {
-  /** The feature level that the calls need. */
-  level: STEPS_LEVEL,
   /** Whether a step's final error is recorded. If so, any other error stops the run, even if the handler catches it. */
   recordsFailures: false,
   /** Whether the job waits for all its waits at once, and drops them when the handler ends. Otherwise waits happen one at a time. */
@@ -30,7 +21,6 @@ export const TASK_RULES = {
 
 /** @type {Rules} */
 export const WORKFLOW_RULES = {
-  level: WORKFLOW_LEVEL,
   recordsFailures: true,
   waitsTogether: true,
   checksDivergence: true,

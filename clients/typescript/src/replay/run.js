@@ -145,7 +145,7 @@ export class Run {
 
   /** The highest sequence number delivered to the handler. A new part stores it, to mark the outcomes that the part may depend on. */
   get seen() {
-    return (this.#delivery.parts.hasSequences && this.order.seen) || undefined;
+    return this.order.seen || undefined;
   }
 
   /** Whether the run may be about to release a limiter. */
@@ -160,7 +160,8 @@ export class Run {
 
   /** Whether the job is cancelling, and no call has been interrupted yet. */
   get isCancelDue() {
-    return this.#delivery.attempt.isCancelling && this.#delivery.states.areKept && !this.cancelRecord;
+    const { isCancelling, rules } = this.#delivery.attempt;
+    return isCancelling && rules.keepsStepState && !this.cancelRecord;
   }
 
   /** The error that a new call gets, once the run is stopped or over. */
@@ -220,7 +221,7 @@ export class Run {
     try {
       await this.#until(() => this.#isSettled);
       if (this.stop?.waits) await this.#awaitLateBranches(this.stop.waits);
-      if (this.#delivery.states.areKept && !this.late) await this.#reportPathChange();
+      if (this.#delivery.attempt.rules.keepsStepState && !this.late) await this.#reportPathChange();
 
       const output = this.#result();
       if (this.#rules.checksDivergence) await this.#checkDivergence();
@@ -513,9 +514,8 @@ export class Run {
   }
 
   async #checkDivergence() {
-    const { attempt, parts } = this.#delivery;
-    const { woken_by, accepts_divergence } = attempt.claim;
-    if (accepts_divergence || !parts.hasSequences) return;
+    const { woken_by, accepts_divergence } = this.#delivery.attempt.claim;
+    if (accepts_divergence) return;
     await this.load();
 
     const missed = () => {
@@ -852,8 +852,8 @@ export class Run {
 
   /** Compares the calls that are about to add a part with the recorded path. Returns whether they may begin. */
   #checkPath() {
-    const { path, states } = this.#delivery;
-    if (!states.areKept || this.stop) this.#unchecked.clear();
+    const { attempt, path } = this.#delivery;
+    if (!attempt.rules.keepsStepState || this.stop) this.#unchecked.clear();
 
     for (const call of this.#unchecked) {
       const ahead = this.#calls.has(call) ? path.aheadOf(call, this.order.names) : undefined;

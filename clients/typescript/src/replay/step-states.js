@@ -1,7 +1,6 @@
 // The unfinished steps of a delivery: their attempts, their checkpoints, and which of them are running.
 
 import { TIMEOUT_SECONDS_MAX } from "../values/timeout.js";
-import { STEP_STATE_LEVEL } from "./rules.js";
 
 /** @typedef {import("./link.js").StepState} StepState */
 
@@ -28,8 +27,6 @@ export class StepStates {
     this.#attempt = attempt;
     this.#link = link;
     this.#states = new Map(attempt.claim.steps?.map((state) => [state.name, { ...state }]));
-    /** Whether steps have their own state. Otherwise they share the job's attempts and checkpoint. */
-    this.areKept = attempt.rules.keepsStepState && (attempt.claim.feature_level ?? 0) >= STEP_STATE_LEVEL;
   }
 
   /** @param {string} name */

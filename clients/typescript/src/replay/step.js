@@ -110,7 +110,7 @@ export class Step {
     const { name } = this.#call;
     const { timeoutSeconds } = this.#settings;
 
-    if (states.areKept) {
+    if (attempt.rules.keepsStepState) {
       states.begin(name, timeoutSeconds);
       if (timeoutSeconds || attempt.claim.attempt > 1 || parts.isLastAttempt) await states.announce();
     }
@@ -126,7 +126,7 @@ export class Step {
     }
 
     const { keepsTypes } = attempt.rules;
-    const output = toStepOutput(value, name, { keepsTypes, takesLarge: parts.hasSequences });
+    const output = toStepOutput(value, name, { keepsTypes });
     const loss = !keepsTypes && findLoss(value ?? null);
     if (loss) link.log(`job ${attempt.label}: step ${name}: result${loss}, which JSON does not keep as it is`);
     return { name, output, duration_ms: duration() };
@@ -134,13 +134,13 @@ export class Step {
 
   /** @param {string} key */
   async #execute(key) {
-    const { attempt, states } = this.#delivery;
+    const { attempt } = this.#delivery;
     const { timeoutSeconds, signal } = this.#settings;
     const { name, attempts, checkpoint = null } = this.#state;
 
     const controller = timeoutSeconds || signal ? new AbortController() : undefined;
     const unlink = controller && follow(controller, signal ? [attempt.signal, signal] : [attempt.signal]);
-    const own = states.areKept ? { attempt: attempts + 1, checkpoint, signal: controller?.signal } : undefined;
+    const own = attempt.rules.keepsStepState ? { attempt: attempts + 1, checkpoint, signal: controller?.signal } : undefined;
     const step = { name, hasEnded: false, own };
 
     try {
@@ -189,14 +189,14 @@ export class Step {
    * @returns {Promise<Result | undefined>}
    */
   async #failed(error) {
-    const { attempt, parts, states } = this.#delivery;
+    const { attempt, parts } = this.#delivery;
     const [run, call] = [this.#run, this.#call];
     if (!attempt.rules.recordsFailures || parts.refusal) throw error;
     if (call.isAborted && !run.stop) return endingRecord(call, "abandoned");
 
     // A step gets no attempt after its handler has ended, unless it has a shield. If the handler has never awaited the step, the whole
     // job is retried instead.
-    const retriesAlone = states.areKept && (run.outlastsHandler(call) || !(run.hasEnded && call.isUnattended));
+    const retriesAlone = run.outlastsHandler(call) || !(run.hasEnded && call.isUnattended);
     if (this.#isFinal(error, retriesAlone)) return this.#failure(error);
 
     const concernsJob = error instanceof Snooze || error instanceof Unsupported || (error instanceof RetryAfter && !(error.seconds <= DELAY_SECONDS_MAX));

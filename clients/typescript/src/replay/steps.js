@@ -2,17 +2,17 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { toFields } from "../client/fields.js";
-import { Permanent, Unsupported } from "../values/errors.js";
+import { Permanent } from "../values/errors.js";
 import { findBigint, withBigints } from "../values/json.js";
-import { checkFields, checkName, isPlainName } from "../values/rules.js";
+import { checkFields, checkName } from "../values/rules.js";
 import { currentScope, outsideScope } from "../values/scope.js";
 import { readRecord } from "./gather-record.js";
 import { Gather } from "./gather.js";
+import { wasPassedUnrecorded } from "./legacy.js";
 import { placeAt } from "./order.js";
 import { Outcomes, at, cancelledAt, endingRecord } from "./outcomes.js";
 import { OwnCalls, isRejection } from "./own-calls.js";
 import { keyOf, outputOf } from "./parts.js";
-import { STEP_STATE_LEVEL, WORKFLOW_LEVEL } from "./rules.js";
 import { Step } from "./step.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
@@ -123,7 +123,6 @@ export class Steps {
     const { names } = this.#run.order;
 
     this.refuseInsideStep(`the call ${String(name)}`);
-    if ((claim.feature_level ?? 0) < this.#rules.level) throw new Unsupported(`job.steps needs a server at feature level ${this.#rules.level} (try: upgrade the server)`);
     if (!claim.digest) throw new Permanent("invalid", "a plain message cannot have steps (try: submit it as a job)");
     if (claim.queue.endsWith(".fifo")) throw new Permanent("invalid", "a job in a FIFO queue cannot have steps: it would block its group (try: a standard queue)");
 
@@ -137,12 +136,6 @@ export class Steps {
   /** @param {string} name */
   #checkName(name) {
     checkName(name, (message) => new Permanent("invalid", message));
-    if (!isPlainName(name)) this.#requireLevel(`the name ${name}`);
-  }
-
-  /** @param {string} feature */
-  #requireLevel(feature) {
-    if (!this.#parts.hasInbox) throw new Unsupported(`${feature} needs a server at feature level ${STEP_STATE_LEVEL} (try: upgrade the server)`);
   }
 
   /**
@@ -153,7 +146,6 @@ export class Steps {
   #applyOptions(kind, call, options) {
     const { common, workflow } = OPTIONS[kind];
     checkOptions(`the ${kind} ${call.name}`, options, this.#rules.keepsStepState ? [...common, ...workflow] : common);
-    for (const option of workflow) if (options?.[option]) this.#requireLevel(`the option ${option}`);
 
     const signal = options?.signal;
     if (!signal) return;
@@ -235,7 +227,6 @@ export class Steps {
     this.#applyOptions("signal", call, options);
     const wait = { ...newWait(name, "signal", options.seconds ?? WAIT_SECONDS_MAX), of: options.of ?? undefined };
     if (wait.of !== undefined) this.#checkName(wait.of);
-    if (wait.of !== undefined && !this.#parts.hasSequences) throw new Unsupported(`the option of needs a server at feature level ${WORKFLOW_LEVEL} (try: upgrade the server)`);
 
     const signal = wait.of ?? name;
     if (this.#run.readSignals.has(signal)) this.#delivery.path.warn(`the signal ${signal} was already read, and has only one value (try: send and steps.receive)`);
@@ -259,7 +250,6 @@ export class Steps {
   async #receive(call, options) {
     const { name } = call;
     this.#admit(name);
-    this.#requireLevel("steps.receive");
     this.#applyOptions("receive", call, options);
     const wait = { ...newWait(name, "message", options.seconds ?? WAIT_SECONDS_MAX), of: options.of ?? name };
     this.#checkName(wait.of);
@@ -303,7 +293,7 @@ export class Steps {
     this.#admit(name);
     this.#applyOptions("gather", call, options);
     const { allowFailures = false, seconds = WAIT_SECONDS_MAX, cancel = false } = options;
-    const wait = newWait(name, parts.hasSequences ? "gather" : "children", seconds);
+    const wait = newWait(name, "gather", seconds);
     const gather = new Gather(name, jobs, { tracing: this.#link.tracing, rules: this.#rules, claim: this.#attempt.claim });
 
     /** @type {Promise<unknown> | undefined} The request that adds children, which a cancel of the children must follow. */
@@ -325,9 +315,7 @@ export class Steps {
     if (gather.size === 0) return { place: -Infinity, value: [] };
     if (record && this.#adopt(gather, record, allowFailures)) return this.#outcomeOf(gather, allowFailures, at(record));
 
-    const endedAt = gather.hasEnded ? gather.endedAt() : Infinity;
-    if (parts.all().some((part) => part.type !== "signal" && Date.parse(part.started) >= endedAt) && !this.#attempt.isCancelling) {
-      // A 0.2.0 library continued past this gather without recording it.
+    if (gather.hasEnded && wasPassedUnrecorded(gather.endedAt(), parts.all()) && !this.#attempt.isCancelling) {
       return run.hold(() => this.#conclude(gather, allowFailures, !record && gather.hasFailures));
     }
 
@@ -421,12 +409,12 @@ export class Steps {
     const parts = this.#parts;
     gather.refuseLost();
     const error = gather.hasFailures && !allowFailures ? gather.failure() : undefined;
-    const isRecorded = mayRecord && (error ? this.#rules.recordsFailures : parts.hasSequences || gather.hasFailures);
+    const isRecorded = mayRecord && (!error || this.#rules.recordsFailures);
     if (!isRecorded) return this.#outcomeOf(gather, allowFailures, { place: placeAt(gather.endedAt(), parts.all()) });
 
     const { name } = gather;
-    const output = { ...gather.record(parts.hasSequences), ...(error && { code: error.code, message: error.message, permanent: true }) };
-    const record = await parts.record({ name, output, failed: error?.code, gather: parts.hasSequences || undefined });
+    const output = { ...gather.record(), ...(error && { code: error.code, message: error.message, permanent: true }) };
+    const record = await parts.record({ name, output, failed: error?.code, gather: true });
     this.#run.hasRecorded = true;
     this.#adopt(gather, record, true);
     return this.#outcomeOf(gather, allowFailures, at(record));

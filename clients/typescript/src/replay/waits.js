@@ -1,14 +1,13 @@
 // The pending waits of a delivery.
 
 import { IO_GRACE_MILLIS } from "./patience.js";
-import { STEP_STATE_LEVEL } from "./rules.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
 /** @typedef {import("./parts.js").Wait} Wait */
 /** @typedef {{ wait: Wait, call: import("./call.js").Call, resolve(part: Part | undefined): void }} Pending */
 
 /** The waits that end without a part of their own. */
-const ENDING_WITHOUT_PART = ["gather", "children", "retry"];
+const ENDING_WITHOUT_PART = ["gather", "retry"];
 
 export class Waits {
   /** Whether a wait has been added since the set was sent. */
@@ -22,7 +21,7 @@ export class Waits {
   #mayHaveEarlier;
   /** @type {Set<string>} The waits that the handler has given up. */
   #dropped = new Set();
-  /** @type {string[] | undefined} The names of the waits that earlier deliveries have left, if the claim has them. */
+  /** @type {string[]} The names of the waits that earlier deliveries have left. */
   #earlier;
   #seen = 0;
   /** @type {number | undefined} The time until which polls are postponed for a receive that the run has not reached. */
@@ -35,7 +34,7 @@ export class Waits {
   constructor(parts, claim) {
     this.#parts = parts;
     this.#mayHaveEarlier = Boolean(claim.woken_by || claim.parts || claim.attempt > 1);
-    this.#earlier = (claim.feature_level ?? 0) >= STEP_STATE_LEVEL ? (claim.wait_names ?? []) : undefined;
+    this.#earlier = claim.wait_names ?? [];
     parts.onChange = () => this.#end([]);
   }
 
@@ -168,7 +167,7 @@ export class Waits {
   async #readEarlier() {
     this.#mayHaveEarlier = false;
     const isKnown = (/** @type {string} */ name) => this.#pending.has(name) || /** @type {const} */ (["message", "timer", "signal", "step"]).some((type) => this.#parts.get(type, name));
-    if (this.#earlier?.every(isKnown)) return;
+    if (this.#earlier.every(isKnown)) return;
 
     for (const { name, for: what, of } of await this.#parts.readWaits()) {
       if (what !== "room" && what !== "retry") this.#started.set(name, { name, for: what === "children" ? "gather" : what, of });

@@ -7,17 +7,18 @@ import { encode } from "./recorded.js";
 /**
  * @typedef {object} Format
  * @property {boolean} keepsTypes Whether the value must be restored with its JavaScript types, rather than as plain JSON.
- * @property {boolean} takesLarge Whether the server accepts 1 MiB, rather than only 16 KiB.
  */
+
+const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 /**
  * Returns a job's output as the server will store it, or throws `Permanent`.
  * @param {unknown} value
  * @param {Format} format
  */
-export function toOutput(value, { keepsTypes, takesLarge }) {
+export function toOutput(value, { keepsTypes }) {
   const text = keepsTypes ? typedText(value, "the output", "output") : plainText(value, "the output", refuseLoss);
-  return parseWithin(text, takesLarge, "the output", "invalid_output");
+  return parseWithin(text, "the output", "invalid_output");
 }
 
 /**
@@ -27,9 +28,9 @@ export function toOutput(value, { keepsTypes, takesLarge }) {
  * @param {string} name
  * @param {Format} format
  */
-export function toStepOutput(result, name, { keepsTypes, takesLarge }) {
+export function toStepOutput(result, name, { keepsTypes }) {
   const label = `the result of the step ${name}`;
-  return parseWithin(keepsTypes ? typedText(result, label, "result") : plainText(result ?? null, label, refuseHiddenData), takesLarge, label, "too_large");
+  return parseWithin(keepsTypes ? typedText(result, label, "result") : plainText(result ?? null, label, refuseHiddenData), label, "too_large");
 }
 
 /**
@@ -63,15 +64,13 @@ function plainText(value, label, replacer) {
 
 /**
  * @param {string} text
- * @param {boolean} takesLarge
  * @param {string} label
  * @param {string} code
  * @returns {unknown}
  */
-function parseWithin(text, takesLarge, label, code) {
+function parseWithin(text, label, code) {
   const bytes = Buffer.byteLength(escapeNoncharacters(text));
-  const limit = takesLarge ? { bytes: 1024 * 1024, text: "1 MiB" } : { bytes: 16 * 1024, text: "16 KiB" };
-  if (bytes > limit.bytes) throw new Permanent(code, `${label} has ${bytes} bytes; the limit is ${limit.text} (try: store it elsewhere, and return its name)`);
+  if (bytes > OUTPUT_BYTES_MAX) throw new Permanent(code, `${label} has ${bytes} bytes; the limit is 1 MiB (try: store it elsewhere, and return its name)`);
   return JSON.parse(text);
 }
 

@@ -48,9 +48,6 @@ const RULES = {
 /** Returns whether a value is a valid name for a part, a signal or a channel. */
 export const isName = matches(/^(?!\.\.?$)[\w.@+:=-]{1,128}$/);
 
-/** Returns whether a name follows the rule for ids, which older servers also apply to parts. */
-export const isPlainName = RULES.id[0];
-
 /**
  * Throws for a name that a part cannot have.
  * @param {unknown} name

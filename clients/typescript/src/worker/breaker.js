@@ -2,18 +2,14 @@
 // other jobs go back to the queue. An outage must not use up their attempts, and a healthy worker may be able to run
 // them.
 
-import { WORKERS_LEVEL } from "./job.js";
-
-/** @typedef {import("../replay/link.js").Claim} Claim */
-
 const RECENT_RUNS = 20;
 /** The pause after a failed probe, which doubles each time. */
 const PAUSE_MILLIS = { min: 50, max: 1000 };
 /** Multiplier of the pause for a job that has failed before. Each failure lengthens a job's backoff, so new jobs are preferred as probes. */
 const PAUSES_BEFORE_RETRY = 5;
 const SNOOZE_SECONDS_MAX = 900;
-/** Fractions that are added to a snooze: of the time spent rejecting jobs and, for older servers, of the outage's duration. */
-const SNOOZE_GROWTH = { refusing: 0.25, outage: 0.1 };
+/** The fraction of the time spent rejecting jobs that is added to a snooze. */
+const SNOOZE_GROWTH = 0.25;
 
 export class Breaker {
   running = 0;
@@ -47,15 +43,11 @@ export class Breaker {
 
   /**
    * Returns the snooze for a job that was not admitted. A snoozed job returns to the front of its queue, so the snooze grows until the
-   * worker reaches jobs of other kinds. Older servers count a snooze towards a job's 1,000 deliveries, so there the snooze also grows with
-   * the outage.
-   * @param {Claim} claim
+   * worker reaches jobs of other kinds.
    * @param {number} refusingSince The time since which claims have returned only jobs with open breakers.
    */
-  snoozeSeconds({ feature_level = 0 }, refusingSince) {
-    const now = performance.now();
-    const outage = feature_level >= WORKERS_LEVEL ? 0 : now - (this.#openedAt ?? now);
-    const seconds = Math.min(1 + ((now - refusingSince) * SNOOZE_GROWTH.refusing + outage * SNOOZE_GROWTH.outage) / 1000, SNOOZE_SECONDS_MAX);
+  snoozeSeconds(refusingSince) {
+    const seconds = Math.min(1 + ((performance.now() - refusingSince) * SNOOZE_GROWTH) / 1000, SNOOZE_SECONDS_MAX);
     return Math.round(seconds * (1 + Math.random()));
   }
 

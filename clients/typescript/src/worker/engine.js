@@ -20,6 +20,8 @@ import { LeaseThread } from "./thread.js";
  *   & { health?: import("./health.js").Address, middleware: import("../index.js").RunningJobMiddleware[], routes: import("./execution.js").Route[] }} Options
  */
 
+/** The oldest server that the worker supports. */
+const OLDEST_SERVER = { version: "0.4.0", level: 26 };
 const CRASHES_ALONE = 2;
 /** Time for a handler to react to its abort signal before it counts as abandoned. */
 const ABANDON_MILLIS = 1000;
@@ -257,6 +259,21 @@ export class Engine {
       this.#unstarted.add(execution);
       this.#slots.add(execution);
     }
+
+    this.#checkServer(jobs);
+  }
+
+  /**
+   * Stops the worker if the server is too old. The stop returns the claimed jobs to their queue, without using an attempt.
+   * @param {import("../replay/link.js").Claim[]} jobs
+   */
+  #checkServer(jobs) {
+    const claim = jobs.find(({ feature_level = 0 }) => feature_level < OLDEST_SERVER.level);
+    if (!claim) return;
+
+    const found = claim.feature_level === undefined ? "reports none" : `is at level ${claim.feature_level}`;
+    const remedy = `upgrade the server to ${OLDEST_SERVER.version} or later`;
+    this.#fail(new Error(`this worker needs feature level ${OLDEST_SERVER.level}, but the server ${found} (try: ${remedy})`));
   }
 
   /** @param {HoldfastError} error */
@@ -327,7 +344,6 @@ export class Engine {
   async #report(execution, outcome, mayCreateQueues = true) {
     const { attempt } = execution;
     const { step, fields } = outcome;
-    const log = (/** @type {string} */ line) => this.#options.log(`job ${attempt.label}: ${line}`);
     const hasCleanedUp = attempt.isCancelling && fields.code === "cancelled" && fields.class === "permanent";
     if (hasCleanedUp) this.#options.log(`job ${attempt.label} cancelled`);
     // The message may quote the payload, so it is not logged.
@@ -343,8 +359,8 @@ export class Engine {
       if (fields.jobs && error.code === "not_found" && mayCreateQueues && (this.#options.createQueues || attempt.creatableQueues)) {
         return this.#report(execution, (await this.#createFollowUpQueues(attempt)) ?? outcome, false);
       }
-      log(`cannot report ${step}: ${error.code}`);
-      const other = replacement(outcome, error, log);
+      this.#options.log(`job ${attempt.label}: cannot report ${step}: ${error.code}`);
+      const other = replacement(outcome, error);
       return other ? this.#report(execution, other) : false;
     }
   }

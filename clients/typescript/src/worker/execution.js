@@ -5,7 +5,6 @@ import { setImmediate } from "node:timers/promises";
 import { through } from "../client/middleware.js";
 import { traceAttempt } from "../client/tracing.js";
 import { runningAttempts } from "../replay/patience.js";
-import { WORKFLOW_LEVEL } from "../replay/rules.js";
 import { Stopped } from "../values/errors.js";
 import { findBigint, findLoss, withBigints } from "../values/json.js";
 import { isName } from "../values/rules.js";
@@ -13,7 +12,6 @@ import { describeError, framesOf } from "../values/stack.js";
 import { TIMEOUT_SECONDS_MAX, TIMER_MILLIS_MAX, startMillisMax } from "../values/timeout.js";
 import { runAs } from "./attribution.js";
 import { TIMED_OUT, UNKNOWN } from "./board.js";
-import { WORKERS_LEVEL } from "./job.js";
 import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessage, undecodable } from "./outcome.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
@@ -79,9 +77,9 @@ export class Execution {
     this.#host = host;
     this.#provenUntil = provenUntil;
     this.#arrived = arrived;
-    const { row, feature_level = 0, own_max_attempts, max_attempts } = attempt.claim;
+    const { row, own_max_attempts, max_attempts } = attempt.claim;
     this.#owner = { row };
-    if (route?.maxAttempts && feature_level >= WORKERS_LEVEL && !own_max_attempts && route.maxAttempts !== max_attempts) {
+    if (route?.maxAttempts && !own_max_attempts && route.maxAttempts !== max_attempts) {
       this.#maxAttempts = attempt.maxAttempts = attempt.job.maxAttempts = route.maxAttempts;
     }
   }
@@ -97,14 +95,14 @@ export class Execution {
   }
 
   /**
-   * Returns the fields of an outcome's report. Newer fields are omitted for older servers, which reject unknown fields.
+   * Returns the fields of an outcome's report.
    * @param {Outcome} outcome
    */
   fieldsOf({ step, fields, thrown, failedStep }) {
-    const { feature_level = 0 } = this.attempt.claim;
-    if (step !== "fail" || feature_level < WORKERS_LEVEL) return fields;
+    if (step !== "fail") return fields;
+
     const max_attempts = fields.class === "transient" ? this.#maxAttempts : undefined;
-    const failed_step = feature_level >= WORKFLOW_LEVEL && isName(failedStep) ? failedStep : undefined;
+    const failed_step = isName(failedStep) ? failedStep : undefined;
     return { ...fields, max_attempts, failed_step, ...(thrown !== undefined && describeError(thrown)) };
   }
 

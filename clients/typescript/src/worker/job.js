@@ -5,9 +5,9 @@ import { followUpFields, taskOf } from "../client/fields.js";
 import { HoldfastError } from "../client/http.js";
 import { keyOf } from "../replay/parts.js";
 import { Replay } from "../replay/replay.js";
-import { STEP_STATE_LEVEL, TASK_RULES, WORKFLOW_LEVEL } from "../replay/rules.js";
+import { TASK_RULES } from "../replay/rules.js";
 import { unwinding } from "../replay/unwinding.js";
-import { Permanent, Stopped, Unsupported } from "../values/errors.js";
+import { Permanent, Stopped } from "../values/errors.js";
 import { checkPayload } from "../values/json.js";
 import { toOutput } from "../values/output.js";
 import { currentScope } from "../values/scope.js";
@@ -15,9 +15,6 @@ import { cut } from "../values/text.js";
 
 /** @typedef {import("../replay/link.js").Claim} Claim */
 /** @typedef {import("../replay/link.js").Link} Link */
-
-/** From this feature level on, reports accept a handler's attempt limit and an error's stack, and snoozes count towards no limit. */
-export const WORKERS_LEVEL = 18;
 
 const PROGRESS_TEXT_BYTES_MAX = 256;
 const ATTEMPT = Symbol("attempt");
@@ -205,9 +202,8 @@ export class Attempt {
    * @param {unknown} result
    */
   toOutput(result) {
-    const { returns, feature_level = 0 } = this.claim;
-    if (!returns && (!this.handling.output || result === undefined)) return undefined;
-    return toOutput(result ?? null, { keepsTypes: this.keepsOutputTypes, takesLarge: feature_level >= WORKFLOW_LEVEL });
+    if (!this.claim.returns && (!this.handling.output || result === undefined)) return undefined;
+    return toOutput(result ?? null, { keepsTypes: this.keepsOutputTypes });
   }
 
   /** @param {string} reason */
@@ -333,8 +329,7 @@ export class Attempt {
 
   /** @type {import("../index.js").WorkflowJob["continueWith"]} */
   #continueWith(payload, options) {
-    const { id, queue, kind, payload_version, feature_level = 0 } = this.claim;
-    if (feature_level < STEP_STATE_LEVEL) throw new Unsupported(`continueWith needs a server at feature level ${STEP_STATE_LEVEL} (try: upgrade the server)`);
+    const { id, queue, kind, payload_version } = this.claim;
 
     // A trace alone would count as new metadata, and replace the job's.
     const tracing = Boolean(options?.metadata) && this.#link.tracing;
@@ -379,7 +374,6 @@ export class Attempt {
    * @param {boolean} hasId
    */
   #followUpKey(isOwn, hasId) {
-    if ((this.claim.feature_level ?? 0) < WORKFLOW_LEVEL) throw new Unsupported(`a workflow needs a server at feature level ${WORKFLOW_LEVEL} (try: upgrade the server)`);
     return isOwn || !hasId ? keyOf(this.claim, `follow-up\n${this.followUps.length}`) : undefined;
   }
 

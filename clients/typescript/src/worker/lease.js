@@ -121,7 +121,7 @@ export class Lease {
     }
   }
 
-  /** Sends a heartbeat with the pending notes. If the server rejects the notes, as an older server may, resends without them to keep the lease. */
+  /** Sends a heartbeat with the pending notes. If the server rejects the notes, resends without them to keep the lease. */
   async #sendNotes() {
     const notes = this.#notes;
     this.#notes = undefined;
@@ -129,9 +129,10 @@ export class Lease {
       return await this.#keeper.heartbeat({ ...notes });
     } catch (error) {
       if (!notes || !(error instanceof HoldfastError)) throw error;
-      if (error.code === "invalid") this.#keeper.log(`the server refused ${Object.keys(notes).join(" and ")}: ${error.message}`);
-      else if (error.retryable) this.#notes = Object.assign(notes, this.#notes);
-      if (!["invalid", "unavailable"].includes(error.code)) throw error;
+      if (error.retryable) this.#notes = Object.assign(notes, this.#notes);
+      if (error.code !== "invalid") throw error;
+
+      this.#keeper.log(`the server refused ${Object.keys(notes).join(" and ")}: ${error.message}`);
       return this.#keeper.heartbeat({});
     }
   }

@@ -18,8 +18,6 @@ import { Watchdog } from "./watchdog.js";
 // Short, because a stopping worker waits for its last claim: jobs in an abandoned response would count as crashed.
 const CLAIM_WAIT_SECONDS = 2;
 const CLAIM_JOBS_MAX = 100;
-/** The claim size that older servers allow, and the time before the worker tries a larger claim again. */
-const OLDER_CLAIM = { jobsMax: 10, millis: 60_000 };
 const LAST_STEPS = ["succeed", "fail", "snooze"];
 /** @type {Record<string, { method: string, path: string, expect: string }>} The workflow calls, which cannot be batched with reports. */
 const PARTS_CALLS = {
@@ -51,7 +49,6 @@ export class Leases {
   #outgoing;
   #served = false;
   #reachesServer = false;
-  #smallClaimsUntil = 0;
   /** @type {Watchdog | undefined} */
   #watchdog;
   /** @type {(() => void) | undefined} */
@@ -227,7 +224,7 @@ export class Leases {
     const { queues, name, leaseSeconds } = this.#setup;
     const asked = sharedClock();
     const order = drawOrder(queues);
-    const max = Math.min(wanted, asked < this.#smallClaimsUntil ? OLDER_CLAIM.jobsMax : CLAIM_JOBS_MAX);
+    const max = Math.min(wanted, CLAIM_JOBS_MAX);
     const fields = { worker: name, max, lease_seconds: leaseSeconds };
 
     try {
@@ -256,16 +253,7 @@ export class Leases {
     const waits = this.#served && !this.#board.hasOpenBreaker && !this.#setup.drains;
     const body = JSON.stringify({ ...fields, queues: several, wait_seconds: waits ? CLAIM_WAIT_SECONDS : 0 });
 
-    try {
-      return (await send(this.#setup.settings, "POST", path, body, { expect: "jobs", served: this.#served })).jobs;
-    } catch (error) {
-      // An older server rejects a large claim as `invalid`, and a cluster that is being upgraded rejects it as
-      // `unavailable`.
-      if (!(error instanceof HoldfastError && ["invalid", "unavailable"].includes(error.code)) || fields.max <= OLDER_CLAIM.jobsMax) throw error;
-      const jobs = await this.#claimAlone(order, { ...fields, max: OLDER_CLAIM.jobsMax });
-      this.#smallClaimsUntil = sharedClock() + OLDER_CLAIM.millis;
-      return jobs;
-    }
+    return (await send(this.#setup.settings, "POST", path, body, { expect: "jobs", served: this.#served })).jobs;
   }
 
   /**

@@ -13,8 +13,6 @@ import { word } from "../values/text.js";
 export const SUSPENDED = { step: "wait", fields: {} };
 
 const STEP_NAMES_MAX = 5;
-/** The longest delay that older servers accept. */
-const OLDER_DELAY_SECONDS_MAX = 43_200;
 
 /**
  * @param {import("./job.js").Attempt} attempt
@@ -106,21 +104,11 @@ export function undecodable(error) {
  * expire, and the job would run again only to end the same way.
  * @param {Outcome} outcome
  * @param {import("../client/http.js").HoldfastError} error
- * @param {(line: string) => void} log
  * @returns {Outcome | undefined}
  */
-export function replacement({ step, fields }, error, log) {
+export function replacement({ fields }, error) {
   const { status, code } = error;
   if (fields.code === "report_refused") return undefined;
-
-  const delay = step === "snooze" ? "seconds" : "retry_after_seconds";
-  if (fields[delay] > OLDER_DELAY_SECONDS_MAX && ["invalid", "unavailable"].includes(code)) {
-    log(`the server did not take a delay of ${fields[delay]} seconds; asking for 12 hours, the limit of older servers`);
-    return { step, fields: { ...fields, [delay]: OLDER_DELAY_SECONDS_MAX } };
-  }
-
-  // A cluster that is being upgraded does not support `backoff` yet.
-  if (fields.backoff && code === "unavailable") return { step, fields: { ...fields, backoff: undefined } };
 
   const hasOutput = fields.output !== undefined;
   if ((hasOutput || fields.jobs) && ["unavailable", "quota_exceeded"].includes(code)) return failure("transient", code, error);

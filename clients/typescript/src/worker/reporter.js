@@ -7,9 +7,6 @@ import { HoldfastError, pathOf, refusal, send } from "../client/http.js";
 /** @typedef {{ id: string, step: string, body: string, resolve(answer: { cancel?: boolean }): void, reject(error: unknown): void }} Report */
 /** @typedef {{ fields: object, resolve(jobs: import("../replay/link.js").Claim[] | undefined): void }} Rider A claim sent with reports. */
 
-/** Time for which reports are sent singly after the server rejected a batch. The server may be upgraded meanwhile. */
-const UNBATCHED_MILLIS = 60_000;
-
 export class Reporter {
   #settings;
   #queue;
@@ -17,7 +14,6 @@ export class Reporter {
   #requestsMax;
   #requests = 0;
   #isScheduled = false;
-  #unbatchedUntil = 0;
   /** @type {Report[]} */
   #waiting = [];
   /** @type {Rider | undefined} */
@@ -43,7 +39,6 @@ export class Reporter {
    * @returns {Promise<{ cancel?: boolean }>}
    */
   send(id, step, body) {
-    if (performance.now() < this.#unbatchedUntil) return this.#sendAlone({ id, step, body });
     return new Promise((resolve, reject) => {
       this.#waiting.push({ id, step, body, resolve, reject });
       this.#schedule();
@@ -103,14 +98,9 @@ export class Reporter {
       }
       rider?.resolve(jobs);
     } catch (error) {
-      // An older server treats the path as an SQS call, and its 400 looks like a proxy's error page. Single requests
-      // distinguish the two.
-      if (!(error instanceof HoldfastError && [400, 403, 404, 405, 413].includes(error.status))) throw error;
-      const sendAlone = async (/** @type {Report} */ report) => {
-        report.resolve(await this.#sendAlone(report));
-        if (error.status !== 413) this.#unbatchedUntil = performance.now() + UNBATCHED_MILLIS;
-      };
-      await Promise.all(batch.map((report) => sendAlone(report).catch(report.reject)));
+      // One malformed or oversized report fails the whole request, and must not take the other reports with it.
+      if (!(error instanceof HoldfastError && [400, 413].includes(error.status))) throw error;
+      await Promise.all(batch.map((report) => this.#sendAlone(report).then(report.resolve, report.reject)));
     }
   }
 

@@ -90,7 +90,7 @@ export class Slots {
     const breaker = this.#breakerOf(execution);
     const { claim } = execution.attempt;
     if (this.#ready.delete(execution) && breaker && !breaker.admits(claim.attempt)) {
-      return breaker.snoozeSeconds(claim, (this.#refusingSince ??= performance.now()));
+      return breaker.snoozeSeconds((this.#refusingSince ??= performance.now()));
     }
 
     if (!breaker?.isOpen) this.#refusingSince = undefined;

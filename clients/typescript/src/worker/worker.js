@@ -145,9 +145,7 @@ export class Worker {
     /** @type {import("../index.js").RunningJobHandler<any>} */
     const handle = (job) => handler(job.payload, job);
 
-    // Call `on`, so that a subclass that overrides `on` sees the tasks too.
-    if (rules === TASK_RULES) this.on(kind, handle, options);
-    else this.#addRoute(kind, handle, options, rules, ofWorkflow);
+    this.#addRoute(kind, handle, options, rules, ofWorkflow);
     this.#taskQueues.add(queue);
 
     /** @type {import("../index.js").RunningJobHandler<any>} */
