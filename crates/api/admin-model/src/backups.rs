@@ -40,8 +40,8 @@ pub struct BackupQuery {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(!skip_serializing_if)]
     pub adopted: String,
-    /// Sends the data keys decrypted, so that the bodies need no seal key. A server always does that, unless it already
-    /// encrypted before feature level 27
+    /// Sends the data keys decrypted, so that the bodies need no seal key. A server always does that, unless the
+    /// deployment began to encrypt before version 0.5.0
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(!skip_serializing_if)]
     pub data_keys: bool,

@@ -24,8 +24,7 @@ pub trait Route: 'static {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Nothing {}
 
-/// Returns whether a field has its default value and can be omitted from a request. Older servers reject unknown
-/// fields.
+/// Returns whether a field has its default value and can be omitted from a request.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -58,7 +58,6 @@ pub(crate) async fn seal_status(
             .sealing
             .encrypted_since
             .map(WallTime::to_rfc3339),
-        awaits_upgrade: false,
         nodes: nodes.into_iter().map(node_seal_keys).collect(),
         access_keys,
         signing_keys,

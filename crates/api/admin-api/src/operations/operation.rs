@@ -231,7 +231,6 @@ pub(crate) struct TasksPart {
     /// serialised [`MoveTask`] omits the selection.
     tasks: Vec<(QueueKey, MoveTask, Option<Box<SelectiveTask>>)>,
     /// The replays of topics, each with its start time.
-    #[serde(default)]
     replays: Vec<(WallTime, Operation)>,
     /// Number of tasks and replays, including those beyond `max`.
     total: usize,

@@ -42,21 +42,16 @@ pub(crate) struct QueueMeasurement {
     /// Cumulative message counts, in order: sent, received, deleted, dead-lettered, expired and deduplicated.
     totals: [u64; 6],
     oldest_age_seconds: f64,
-    /// Time for which the oldest due message has been due. `None` in responses from older instances.
-    oldest_due_age_seconds: Option<f64>,
+    /// Time for which the oldest due message has been due.
+    oldest_due_age_seconds: f64,
     /// Job counts in the order of [`State::ALL`]. Empty if the queue has no jobs.
     jobs: Vec<u64>,
     limits: JobLimits,
-    // Responses from older instances lack the fields below.
-    #[serde(default)]
     failed_attempts: u64,
-    #[serde(default)]
     expired_leases: u64,
     /// Job counts in the order of [`JobBacklog::by_reason`]. Empty if the queue has no jobs.
-    #[serde(default)]
     backlog: Vec<u64>,
     /// The queue's finding codes, each with its most severe level.
-    #[serde(default)]
     findings: Vec<(FindingCode, FindingLevel)>,
 }
 
@@ -157,7 +152,7 @@ impl QueueMeasurement {
                 totals.deduplicated,
             ],
             oldest_age_seconds: queue.oldest.unwrap_or_default().as_secs_f64(),
-            oldest_due_age_seconds: Some(queue.oldest_due.unwrap_or_default().as_secs_f64()),
+            oldest_due_age_seconds: queue.oldest_due.unwrap_or_default().as_secs_f64(),
             jobs,
             limits: queue.limits,
             failed_attempts: totals.failed_attempts,
@@ -178,7 +173,7 @@ impl QueueMeasurement {
             delayed,
             bytes,
             oldest_age_seconds: self.oldest_age_seconds,
-            oldest_due_age_seconds: self.oldest_due_age_seconds.unwrap_or(self.oldest_age_seconds),
+            oldest_due_age_seconds: self.oldest_due_age_seconds,
             sent,
             received,
             deleted,

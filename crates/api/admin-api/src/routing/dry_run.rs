@@ -1,6 +1,6 @@
 //! `/api/v1/dry-run/...`: runs an endpoint up to its first write, for the command line's `--dry-run`.
 //!
-//! Dry runs have separate paths, so that an older server returns an error instead of making the change.
+//! Dry runs have separate paths, so that a request for a dry run can never make the change.
 
 use axum::Router;
 use axum::extract::Request;

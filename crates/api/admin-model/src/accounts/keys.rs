@@ -18,10 +18,9 @@ pub struct Key {
     pub scopes: Vec<Box<str>>,
     pub label: Option<Box<str>>,
     pub created: String,
-    /// The creator of the key, as named in the audit log; null for keys created before feature level 23
+    /// The creator of the key, as named in the audit log; null if the creator is not recorded
     pub created_by: Option<String>,
-    /// Time of the key's last authenticated request on any node, to within a minute; null if no use is recorded. Uses
-    /// before feature level 19 are not recorded
+    /// Time of the key's last authenticated request on any node, to within a minute; null if no use is recorded
     pub last_used: Option<String>,
     /// Seconds since `last_used`
     pub last_used_seconds: Option<u64>,

@@ -24,7 +24,7 @@ pub struct Operator {
     /// The claim that a person needs to sign in as this operator, as NAME=VALUE
     pub claim: Option<String>,
     pub created: String,
-    /// The creator of the operator, as named in the audit log; null for operators created before feature level 23
+    /// The creator of the operator, as named in the audit log; null if the creator is not recorded
     pub created_by: Option<String>,
     /// Time at which the operator's token, sign-in and sessions stop working; null for never
     pub expires: Option<String>,
@@ -186,8 +186,7 @@ pub struct CreatedCredentials {
     #[serde(default)]
     #[schemars(!default)]
     pub credentials: Vec<CreatedCredential>,
-    /// Number of operators, keys and roles on the server with no recorded creator, because they predate feature level
-    /// 23
+    /// Number of operators, keys and roles on the server with no recorded creator
     #[serde(default)]
     #[schemars(!default)]
     pub unknown_creators: usize,

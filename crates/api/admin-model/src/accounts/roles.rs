@@ -26,7 +26,7 @@ pub struct WorkloadRole {
     /// Maximum session duration that a workload can request
     pub max_session_seconds: u32,
     pub created: String,
-    /// The creator of the role, as named in the audit log; null for roles created before feature level 23
+    /// The creator of the role, as named in the audit log; null if the creator is not recorded
     pub created_by: Option<String>,
 }
 

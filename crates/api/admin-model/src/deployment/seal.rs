@@ -72,9 +72,6 @@ pub struct SealStatus {
     pub roles: usize,
     /// Time since which new message bodies are encrypted; null if bodies are not encrypted
     pub encrypted_since: Option<String>,
-    /// Whether the feature level is too low to encrypt the texts of jobs, schedules and subscriptions
-    #[serde(default)]
-    pub awaits_upgrade: bool,
     pub nodes: Vec<NodeSealKeys>,
     pub access_keys: SecretCounts,
     /// The keys that sign SNS messages
@@ -103,7 +100,7 @@ impl SealStatus {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NodeSealKeys {
     pub address: String,
-    /// Whether the node reports its keys; false for a node that is down, starting or of an older version
+    /// Whether the node reports its keys; false for a node that is down or starting
     pub reports: bool,
     /// Whether the node's `store.encryption` is `seal`; null if the node does not report the setting
     #[serde(default)]

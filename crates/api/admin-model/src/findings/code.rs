@@ -113,7 +113,7 @@ codes! {
     ContentsLost = "contents_lost": Some("HoldfastJobsDropped"), "jobs-dropped", "Messages or jobs were removed within the last day because their bodies were lost";
     JobsForgotten = "jobs_forgotten": None, "jobs-forgotten-early", "Finished jobs are forgotten within a day, so a repeated submission runs again";
     QueuesUnwatched = "queues_unwatched": Some("HoldfastQueuesUnwatched"), "queues-without-metrics", "The last scrape of the metrics left out queues";
-    EncryptionLapsed = "encryption_lapsed": None, "encryption-lapsed", "A node is set to encrypt, but another node's setting or version lets data be stored unencrypted";
+    EncryptionLapsed = "encryption_lapsed": None, "encryption-lapsed", "A node is set to encrypt, but another node's setting lets data be stored unencrypted";
     KeysUnencrypted = "keys_unencrypted": None, "unencrypted-keys", "Secrets of access keys are stored unencrypted";
     WeakDurability = "weak_durability": None, "weak-durability", "store.fsync is off, or the shard's settings can lose all its data";
     PublicUrlMissing = "public_url_missing": None, "webhooks-failing", "The URLs in a webhook's envelopes may name a single node, because server.public_url is not set";

@@ -33,7 +33,7 @@ pub struct FindingsQuery {
 pub struct FindingList {
     /// The findings, most severe first, then oldest first
     pub findings: Vec<Finding>,
-    /// Whether every node and partition was checked. Absent before version 0.2
+    /// Whether every node and partition was checked
     pub complete: Option<bool>,
     /// False while this node cannot read its queues; findings about queues are then missing
     pub knows_queues: bool,

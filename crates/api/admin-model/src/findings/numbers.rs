@@ -142,9 +142,6 @@ pub struct Numbers {
     /// The round-trip time from the node to a majority of the cluster
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_trip_millis: Option<f64>,
-    /// The feature level that keeps data from being encrypted
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub feature_level: Option<u32>,
     /// The address of the other node in a conflict
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,

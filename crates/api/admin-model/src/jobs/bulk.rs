@@ -65,8 +65,6 @@ pub struct JobMatchesQuery {
     /// Only jobs with one of these ids, separated by commas
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ids: Option<String>,
-    /// Has no effect: a count is always current
-    pub max_age: Option<u32>,
 }
 
 /// The action to apply. `run` applies to queued and waiting jobs, `cancel` also to running jobs, and `replay` and
@@ -129,11 +127,10 @@ pub struct AccountMatches {
     /// The name of the account, if it is managed
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// Every queue that has matches, largest count first; absent if an instance of an earlier version did the count
+    /// Every queue that has matches, largest count first
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queues: Option<Vec<QueueMatches>>,
-    /// For cancel and discard: every queue with unfinished children, at any depth, that would be cancelled too; absent
-    /// if an instance of an earlier version did the count
+    /// For cancel and discard: every queue with unfinished children, at any depth, that would be cancelled too
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_queues: Option<Vec<String>>,
 }

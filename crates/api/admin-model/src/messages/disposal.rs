@@ -39,8 +39,7 @@ impl Route for DeleteMessages {
     type Reply = DisposalResult;
 }
 
-// An older server rejects unknown fields, so `None` is omitted. `Some(None)` is serialized as null, and deserialized as
-// `None`.
+// `None` is omitted. `Some(None)` is serialized as null, and deserialized as `None`.
 /// The messages to move or delete, selected by either `sequences` or `until`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -97,6 +97,4 @@ pub struct MessageQuery {
     pub reveal: bool,
     /// Rejects the call if the queue no longer has this incarnation
     pub incarnation: Option<u64>,
-    /// Ignored: a single message is always read afresh
-    pub max_age: Option<u32>,
 }

@@ -33,7 +33,7 @@ pub struct SubscriptionsQuery {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SubscriptionList {
     pub subscriptions: Vec<SubscriptionRow>,
-    /// Null without a leader, and until all nodes have feature level 19
+    /// Null without a leader
     pub totals: Option<PublishTotals>,
     /// Missing if the topic has no archive
     #[serde(default, skip_serializing_if = "Option::is_none")]

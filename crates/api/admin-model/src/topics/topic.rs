@@ -87,7 +87,7 @@ pub struct Topic {
     /// Only with `subscribers`
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subscribers: Option<Vec<SubscriptionRow>>,
-    /// Only with `subscribers`; missing without a leader, and until all nodes have feature level 19
+    /// Only with `subscribers`; missing without a leader
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub totals: Option<PublishTotals>,
 }

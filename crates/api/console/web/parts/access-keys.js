@@ -82,7 +82,7 @@ function revoke(key) {
   });
 }
 
-/** Shows a key's last use. Never shows "never": an earlier version may have used the key without recording it. @param {Api.Key} key */
+/** Shows a key's last use. Never shows "never": a key may have been used before uses were recorded. @param {Api.Key} key */
 function lastUsed({ last_used, last_used_seconds: seconds }) {
   if (seconds == null) return html`<span class="faint">${w.noUseRecorded}</span>`;
   return html`<span title=${time(last_used)}>${seconds < 60 ? w.justUsed : say(w.ago, { seconds })}</span>`;

@@ -64,13 +64,12 @@ function subjectName({ account, tenant, queue, topic, node, partition, shard }) 
 }
 
 /** Returns the sentence template for a finding. An unknown code is shown by its name. @type {(finding: Api.Finding) => string} */
-function template({ behind_seconds, code, count, feature_level, kind, loss, paused_since, resource, seconds_left, subject }) {
+function template({ behind_seconds, code, count, kind, loss, paused_since, resource, seconds_left, subject }) {
   if (resource) return w.shortResource;
   if (paused_since) return w.pausedByReplay;
   if (code == "certificate" && !seconds_left) return w.badCertificate;
   if (code == "issuer_failing" && !count) return w.noIssuerKeys;
   if (code == "unsupported" && !kind) return w.unsupportedWithoutKind;
-  if (code == "encryption_lapsed" && feature_level) return w.encryptionAwaitsUpgrade;
   if (code == "stalled" && behind_seconds != null) return w.staysBehind;
   if (code == "stalled" && count) return w.keepsSnoozing;
   if (code == "weak_durability" && subject.shard) return w.weakShard;

@@ -49,8 +49,7 @@ const newOperator = (identity) => ask({
 async function removeOperator(name) {
   /** @type {Api.RemovedOperator} */
   const { credentials } = await call("DELETE", path`/operators/${name}`);
-  // An older node does not return this list.
-  if (!credentials?.length) return;
+  if (!credentials.length) return;
   const kinds = { operator: w.roles.operator, key: w.accessKey, role: w.role };
   tell(name, html`<p>${w.createdThrough}</p>${table(name, credentials, [
     [w.name, (one) => html`${one.name}<p class="soft">${kinds[one.kind]} ${one.account}</p>`, "wrap"],

@@ -24,13 +24,12 @@ function filterOf({ tenant, queue, state, wait, kind, reason, payload_version, t
 }
 
 /**
- * Requests a page of jobs, with running jobs longest first. The default order applies to its own cursors, and during an
- * upgrade, while an older instance rejects `sort`.
+ * Requests a page of jobs, with running jobs longest first. The default order applies to its own cursors.
  * @type {(get: Get, query: Query) => Promise<unknown>}
  */
 function getJobs(get, query) {
   if (query.state != "running" || /^\d/.test(`${query.after}`)) return get("/jobs", query);
-  return get("/jobs", { ...query, sort: "longest_running" }).catch((failure) => (failure.status == 400 ? get("/jobs", query) : Promise.reject(failure)));
+  return get("/jobs", { ...query, sort: "longest_running" });
 }
 
 /** @type {{ question?: string, version?: string, at: number, answer?: unknown }} */

@@ -138,7 +138,6 @@ pub struct SentFinding {
     queue: Option<String>,
     topic: Option<String>,
     partition: Option<u32>,
-    #[serde(default)]
     is_subject_gone: bool,
     since: WallTime,
     total: u64,

@@ -161,8 +161,7 @@ fn memory(shard: &Shard) -> Verdict {
     ))
 }
 
-/// Checks a shard's memory using the instances' vitals. Unlike the shard's own report, vitals include the fill rate and
-/// also come from instances of earlier versions.
+/// Checks a shard's memory using the instances' vitals. Unlike the shard's own report, vitals include the fill rate.
 ///
 /// An instance's vitals describe its fullest shard. That shard is identified as the shard with the closest amount of
 /// free memory.

@@ -61,8 +61,7 @@ pub struct Vitals {
     /// certificate.
     pub certificate_option: Option<String>,
     pub seal: Option<crate::findings::seal_report::SealReport>,
-    /// The token issuers configured on the node; `None` if the node did not report, or if its version does not support
-    /// issuers.
+    /// The token issuers configured on the node; `None` if the node did not report.
     pub issuers: Option<Vec<IssuerReport>>,
     pub last_backup_age_seconds: Option<u64>,
     /// Account numbers, each with the account's throttled requests per second.
@@ -89,7 +88,7 @@ pub struct Vitals {
     pub token_uses: Vec<(Box<str>, types::WallTime)>,
     /// Whether `store.fsync` is off.
     pub skips_sync: bool,
-    /// Whether `store.encryption` is `seal`; `None` for a version that does not report the setting.
+    /// Whether `store.encryption` is `seal`; `None` if the node did not report.
     pub encrypts: Option<bool>,
     pub has_insecure_links: bool,
     pub jobs_remembered_seconds: Option<u64>,
@@ -113,7 +112,7 @@ pub struct IssuerReport {
     pub is_failing: bool,
 }
 
-/// A webhook to which a request has failed recently. An earlier version sends only the first four fields.
+/// A webhook to which a request has failed recently.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct FailingWebhook {
     pub account: u64,

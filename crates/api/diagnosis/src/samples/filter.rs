@@ -23,10 +23,8 @@ pub struct Filter {
     /// Text that the queue name must contain, ignoring case.
     pub text: String,
     pub show: Show,
-    /// The sort key. Never `OldestDue`, which an instance of version 0.2 would reject. That key is sent as `Oldest`
-    /// with `is_by_due_age`, a field that version 0.2 ignores.
     pub sort: Sort,
-    #[serde(default)]
+    /// Whether `sort` stands for [`Sort::OldestDue`]. Only an instance of 0.4.0 sets this field.
     pub is_by_due_age: bool,
     pub order: Option<Order>,
 }

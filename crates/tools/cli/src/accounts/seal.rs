@@ -149,9 +149,6 @@ fn lapses(status: &SealStatus) -> String {
             node.address
         );
     }
-    if status.awaits_upgrade {
-        lines += "Warning: some data is not encrypted until all nodes are upgraded.\n";
-    }
     lines
 }
 

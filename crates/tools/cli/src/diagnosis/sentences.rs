@@ -50,13 +50,6 @@ fn stalled(numbers: &Numbers, age: &str) -> Option<String> {
     ))
 }
 
-fn encryption_lapsed(numbers: &Numbers) -> String {
-    match numbers.feature_level {
-        Some(level) => format!("feature level {level} is too low to encrypt everything; upgrade all nodes"),
-        None => "store.encryption is not seal, unlike on other nodes, so messages are stored unencrypted when it leads".into(),
-    }
-}
-
 fn subject(subject: &FindingSubject) -> String {
     match subject.account_name() {
         Some(account) if let Some(topic) = &subject.topic => format!("topic {topic} of account {account}"),
@@ -115,7 +108,7 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::NodeDown => node_down(*level, numbers),
         Code::SlowLink => format!("round trips to a majority take {:.0} ms, so it cannot lead; raise {}", numbers.round_trip_millis?, numbers.option.as_ref()?),
         Code::LastGoodCopy | Code::TwoClusters | Code::NodeIsClone | Code::CloneRefused | Code::NodeRemoved | Code::NoVote => problem_of_members(finding)?,
-        Code::EncryptionLapsed => encryption_lapsed(numbers),
+        Code::EncryptionLapsed => "store.encryption is not seal, unlike on other nodes, so messages are stored unencrypted when it leads".into(),
         Code::NodeBehind => "catching up".into(),
         Code::Incomplete => "did not answer every check, so findings may be missing".into(),
         Code::QueuesUnwatched => format!("{} missing from the metrics; scrape /metrics?queues=N", count("queue")?),

@@ -42,14 +42,6 @@ for (const colorScheme of ["light", "dark"]) {
   }, { colorScheme });
 }
 
-visit("running jobs are still listed while an older instance rejects their order", async (page) => {
-  await own.sqs("CreateQueue", { QueueName: "upgrade" });
-  await start("upgrade", "a", "fine");
-  await page.route(/sort=longest_running/, (route) => route.fulfill({ status: 400, json: { error: { code: "invalid" } } }));
-  await page.open("/jobs?queue=upgrade&state=running");
-  await eventually(() => page.rows("Jobs").count(), 1);
-}, { failing: /400/ });
-
 visit("a snoozed job of a failing kind is held back", async (page) => {
   await own.sqs("CreateQueue", { QueueName: "payments" });
   for (let i = 0; i < 11; i++) {

@@ -254,14 +254,14 @@ fn lacks_seal_key() -> AdminAnswer {
     not_taken(StatusCode::CONFLICT, "precondition", cause, hint)
 }
 
-/// Returns the error for a request that names no partition. A client of an earlier version would mistake the first
-/// partition for the whole deployment.
+/// Returns the error for a request that names no partition. The client could mistake the first partition for the
+/// whole deployment.
 fn partitioned() -> AdminAnswer {
     let error = AdminError {
         code: "partitioned",
         message: "no backup was taken".to_owned(),
         cause: "this server has several partitions, and the request names none".to_owned(),
-        hint: "run `holdfast backup create --to DIR` in the version of the server".to_owned(),
+        hint: "run `holdfast backup create --to DIR`, which backs up every partition".to_owned(),
         retryable: false,
     };
     AdminAnswer::refused(StatusCode::CONFLICT, &error)

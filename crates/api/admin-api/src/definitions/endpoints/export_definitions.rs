@@ -31,8 +31,8 @@ use crate::protocol::answer::{JSON, encode};
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Reply, StatusCode};
 
-/// The lists that follow the accounts in the document. Empty lists other than `queues` are omitted, so that older
-/// versions can read the document. Instances identify a list by its index, so a new list must go last.
+/// The lists that follow the accounts in the document. Empty lists other than `queues` are omitted.
+/// Instances identify a list by its index, so a new list must go last.
 const LISTS: [&str; 5] = ["queues", "topics", "schedules", "warnings", "roles"];
 /// Length of the sort key at the start of each line: one digit for the list's index, and 12 for the account.
 const KEY_BYTES: usize = 13;

@@ -47,8 +47,7 @@ pub(crate) struct FindQuestion {
     /// The cursor of each partition that has not finished its search, or `None` to start a new search.
     after: Option<Vec<(PartitionId, Cursor)>>,
     max_age: Option<u32>,
-    /// Whether to search schedules. Absent in requests from older instances, which cannot parse schedule results.
-    #[serde(default)]
+    /// Always true. Without this field, an instance of 0.4.0 does not search schedules.
     with_schedules: bool,
 }
 
@@ -157,9 +156,7 @@ impl Question for FindQuestion {
         let _turn = lookups.find_turn.lock().await;
         if self.after.is_none() {
             search.names(broker, sampler, self.max_age).await?;
-            if self.with_schedules {
-                search.schedules(schedule_index, self.max_age).await?;
-            }
+            search.schedules(schedule_index, self.max_age).await?;
         }
 
         let row = match row {

@@ -42,10 +42,8 @@ pub(crate) type ListJobs = admin_model::jobs::ListJobs<JobStatus>;
 /// One page of a partition's jobs.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct JobsPart {
-    #[serde(default)]
     searched: usize,
     /// Position of the last job that an input search read, or `None` if no older jobs remain to be searched.
-    #[serde(default)]
     stopped_at: Option<ListPosition>,
     jobs: Vec<(ListPosition, EncodedJson<ListedJob<JobStatus>>)>,
     has_more: bool,

@@ -46,9 +46,6 @@ pub(crate) struct JobQuery {
     /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of errors and progress; needs the right to read bodies, and the audit log records it
     #[serde(default)]
     reveal: bool,
-    /// Has no effect: a job is always read afresh
-    #[serde(rename = "max_age")]
-    _max_age: Option<u32>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]

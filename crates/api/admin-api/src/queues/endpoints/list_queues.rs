@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use admin_model::encoded_json::EncodedJson;
 pub(crate) use admin_model::queues::ListQueues;
-use admin_model::queues::{QuarantineSums, Queue, QueueCounts, QueueList, QueueSums, SampleTime, Sort};
+use admin_model::queues::{QuarantineSums, Queue, QueueCounts, QueueList, QueueSums, SampleTime};
 use broker::Broker;
 use diagnosis::findings::Watch;
 use diagnosis::samples::{Filter, PageEnd, Sample, Window, add_sums};
@@ -48,7 +48,6 @@ pub(crate) struct QueuesPart {
     total: usize,
     counts: QueueCounts,
     sums: QueueSums,
-    #[serde(default)]
     quarantined: QuarantineSums,
     sampled: SampleTime,
 }
@@ -66,15 +65,14 @@ impl Endpoint for ListQueues {
         let wanted = call.query;
         let only = resolver.optional_account(&context.caller, wanted.tenant.as_deref())?;
 
-        let is_by_due_age = wanted.sort == Sort::OldestDue;
         let filter = Filter {
             accounts: context.caller.accounts_meant(only),
             hides_webhooks: !context.caller.sees_webhook_queues(),
             prefix: wanted.prefix,
             text: wanted.text,
             show: wanted.show,
-            sort: if is_by_due_age { Sort::Oldest } else { wanted.sort },
-            is_by_due_age,
+            sort: wanted.sort,
+            is_by_due_age: false,
             order: wanted.order,
         };
 

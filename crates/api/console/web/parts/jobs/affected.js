@@ -21,22 +21,21 @@ export function byQueue(jobs) {
   return [...queues.values()];
 }
 
-/** Lists the match counts by queue. An older instance reports only a count per account. @type {(matches: Api.JobMatches) => AffectedQueue[]} */
+/** Lists the match counts by queue. @type {(matches: Api.JobMatches) => AffectedQueue[]} */
 export function matchesByQueue({ accounts }) {
-  return accounts.flatMap(({ account, tenant, count, queues }) => (queues ?? [{ count }]).map((counted) => ({ account, tenant, ...counted })));
+  return accounts.flatMap(({ account, tenant, queues }) => (queues ?? []).map((counted) => ({ account, tenant, ...counted })));
 }
 
 /**
- * Returns the queues whose children are cancelled with the matches, or null if an older instance did not report them.
- * @type {(accounts: Api.AccountMatches[]) => string[] | null}
+ * Returns the queues whose children are cancelled with the matches.
+ * @type {(accounts: Api.AccountMatches[]) => string[]}
  */
 export function childQueues(accounts) {
-  if (accounts.some((matches) => !matches.child_queues)) return null;
   return [...new Set(accounts.flatMap(({ account, tenant, child_queues }) => (child_queues ?? []).map((queue) => `${queue} (${tenant ?? account})`)))];
 }
 
 /**
- * Fetches the child queues of the selected jobs. Returns null on failure, as when an older instance rejects the request.
+ * Fetches the child queues of the selected jobs. Returns null on failure.
  * @type {(action: Api.JobAction, jobs: Api.JobRow[]) => Promise<string[] | null>}
  */
 export async function readChildQueues(action, jobs) {
@@ -70,7 +69,7 @@ export async function readChildren(job, states) {
 /** Lists every queue, the largest count first. @param {AffectedQueue[]} queues */
 export function affectedTable(queues) {
   const rows = table(w.affectedQueues, queues.toSorted((a, b) => b.count - a.count), [
-    [w.queue, ({ queue }) => queue ?? w.unknownQueues, "wrap"],
+    [w.queue, ({ queue }) => queue, "wrap"],
     [w.account, ({ account, tenant }) => tenant ?? account, "wrap soft"],
     [w.tabs.jobs, (row) => count(row.count), "n"],
   ], { isStatic: true });

@@ -5,7 +5,7 @@ import { section } from "../controls.js";
 import { table } from "../table.js";
 import { count, say, span, text, w } from "../words.js";
 
-/** Renders the workers, or nothing if no job is running or an older instance serves the queue. @param {Api.QueueDetails} queue */
+/** Renders the workers, or nothing if no job is running. @param {Api.QueueDetails} queue */
 export function busyWorkers({ account, tenant, name: queue, workers, workers_total }) {
   if (!workers?.length) return "";
 

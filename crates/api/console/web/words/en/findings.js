@@ -126,7 +126,6 @@ export default {
   shortResource: "{refusals} {refusals|request|requests} throttled in the last minute by the limit on {resource}.[ Raise {option}.][ For one client, raise {client_option}.]",
   badCertificate: "[{option}: ]The certificate has expired, or the new one cannot be used.",
   noIssuerKeys: "Cannot fetch the keys of issuer {issuer}. Its tokens are rejected.",
-  encryptionAwaitsUpgrade: "Feature level {feature_level} is too low to encrypt everything. Upgrade all nodes.",
   keepsSnoozing: "{count} {count|job keeps|jobs keep} snoozing; none has finished.",
   pausedByReplay: "An EndingPoint has paused the subscription[ of {queue}]. To resume it, replay from {paused_since}.",
   staysBehind: "{behind_seconds} behind. {visible} {visible|message|messages} waiting.",

@@ -153,7 +153,6 @@ export default {
   },
   laterJobsStay: "Jobs that arrive later are not affected.",
   affectedQueues: "Affected queues",
-  unknownQueues: "queues unknown",
   childrenCancelledIn: "Unfinished children are cancelled too, in these queues: {queues}.",
   anyChildrenCancelled: "Unfinished children are cancelled too, in any queue.",
   noJobApplies: "This action applies to none of the selected jobs.",

@@ -51,7 +51,7 @@ export default {
     dropped: "{messages} dropped",
   },
   publishedSince: "{published} {published|message|messages} published since {since}",
-  noTotals: "Totals are unavailable during an upgrade or without a leader.",
+  noTotals: "Totals are unavailable without a leader.",
   publish: "Publish",
   publishTo: "Publish to {name}",
   publishedAs: "Published {id}[: {outcome}]",

@@ -127,7 +127,6 @@ export default {
   shortResource: "Peticiones rechazadas por el recurso {resource} en un minuto: {refusals}.[ {option} aumenta el límite.][ Por cliente: {client_option}.]",
   badCertificate: "[{option}: ]El certificado ha caducado, o el nuevo no es válido.",
   noIssuerKeys: "No puede obtener las claves del emisor {issuer}. Rechaza sus tokens.",
-  encryptionAwaitsUpgrade: "El nivel de funciones {feature_level} no permite cifrarlo todo. Actualice todos los nodos.",
   keepsSnoozing: "{count} {count|tarea se pospone|tareas se posponen} una y otra vez; ninguna ha terminado.",
   pausedByReplay: "Un EndingPoint ha pausado la suscripción[ de {queue}]. Para reanudarla, repita desde {paused_since}.",
   staysBehind: "{behind_seconds} de retraso. {visible} {visible|mensaje espera|mensajes esperan}.",

@@ -154,7 +154,6 @@ export default {
   },
   laterJobsStay: "No afecta a las tareas que lleguen después.",
   affectedQueues: "Colas afectadas",
-  unknownQueues: "colas desconocidas",
   childrenCancelledIn: "También se cancelan las tareas hijas sin terminar, en estas colas: {queues}.",
   anyChildrenCancelled: "También se cancelan las tareas hijas sin terminar, en cualquier cola.",
   noJobApplies: "La acción no se aplica a ninguna de estas tareas.",

@@ -52,7 +52,7 @@ export default {
     dropped: "{messages} {messages|descartado|descartados}",
   },
   publishedSince: "Publicados desde {since}: {published}",
-  noTotals: "No hay totales durante una actualización o sin líder.",
+  noTotals: "No hay totales sin líder.",
   publish: "Publicar",
   publishTo: "Publicar en {name}",
   publishedAs: "Publicado {id}[: {outcome}]",

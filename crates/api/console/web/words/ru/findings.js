@@ -127,7 +127,6 @@ export default {
   shortResource: "Отказов из-за ресурса {resource} за минуту: {refusals}.[ Лимит задаёт {option}.][ Для клиента: {client_option}.]",
   badCertificate: "[{option}: ]Сертификат истёк, или новый не подходит.",
   noIssuerKeys: "Не удаётся получить ключи издателя {issuer}. Его токены отклоняются.",
-  encryptionAwaitsUpgrade: "На уровне возможностей {feature_level} шифруется не всё. Обновите все узлы.",
   keepsSnoozing: "Задач, которые всё время откладываются: {count}. Ни одна не завершилась.",
   pausedByReplay: "EndingPoint приостановил подписку[ {queue}]. Чтобы возобновить её, запустите повтор с {paused_since}.",
   staysBehind: "Отставание: {behind_seconds}. Сообщений ждёт: {visible}.",

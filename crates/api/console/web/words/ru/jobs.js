@@ -154,7 +154,6 @@ export default {
   },
   laterJobsStay: "Новые задачи не затрагиваются.",
   affectedQueues: "Затронутые очереди",
-  unknownQueues: "очереди неизвестны",
   childrenCancelledIn: "Незавершённые дочерние задачи тоже отменяются, в этих очередях: {queues}.",
   anyChildrenCancelled: "Незавершённые дочерние задачи тоже отменяются, в любой очереди.",
   noJobApplies: "Действие не подходит ни одной из задач.",

@@ -52,7 +52,7 @@ export default {
     dropped: "отброшено {messages}",
   },
   publishedSince: "Опубликовано с {since}: {published}",
-  noTotals: "Итоги недоступны при обновлении и без лидера.",
+  noTotals: "Итоги недоступны без лидера.",
   publish: "Опубликовать",
   publishTo: "Опубликовать в {name}",
   publishedAs: "Опубликовано {id}[: {outcome}]",
