@@ -70,15 +70,9 @@ export interface FollowUp<Payload = unknown> extends NewJob<Payload> {
 }
 
 /** A job created by a task's `newJob`. */
-export interface TaskJob<Payload = unknown, Output = unknown> extends NewJob<Payload> {
-  /** Never set at run time. Carries the output's type to `steps.gather`. */
-  readonly "~types"?: { output: Output };
-}
-
-/** A `TaskJob` that also carries its handler's return type, which is the type that a workflow's `gather` returns. */
-export interface ReturningJob<Payload = unknown, Output = unknown, Returned = unknown> extends TaskJob<Payload, Output> {
-  /** Never set at run time. Carries the handler's return type. */
-  readonly "~returns"?: { value: Returned };
+export interface TaskJob<Payload = unknown, Output = unknown, Returned = unknown> extends NewJob<Payload> {
+  /** Never set at run time. Carries the types of the output and of the handler's return value to `steps.gather`. */
+  readonly "~types"?: { output: Output; returned: Returned };
 }
 
 export interface Progress {
@@ -482,7 +476,7 @@ export interface Steps {
 /** The type that a parent's `gather` returns for a child whose handler returns `T`. */
 type Gathered<T> = unknown extends T ? T : T extends void ? null : T;
 
-type ReturnedBy<Child> = "~returns" extends keyof Child ? (Child extends { "~returns"?: { value: infer Value } } ? Gathered<Value> : unknown) : unknown;
+type ReturnedBy<Child> = "~types" extends keyof Child ? (Child extends { "~types"?: { returned: infer Value } } ? Gathered<Value> : unknown) : unknown;
 
 /**
  * The calls in a handler of `worker.workflow`. Results, failures and their order are recorded, so `try`, `Promise.race` and the like take the
@@ -513,7 +507,7 @@ export class ChildError extends Error {
   code: string;
 }
 
-/** One attempt at a job. Users' tests build `Job` objects by hand, so new members go into `RunningJob` instead. */
+/** One attempt at a job, as handlers and middleware get it. In a test, `testJob` builds one. */
 export interface Job<Payload = unknown> {
   readonly id: string;
   readonly queue: string;
@@ -521,6 +515,10 @@ export interface Job<Payload = unknown> {
   /** An idempotency key for calls to other services: `queue/id`, or a key derived from the workflow that added the job. */
   readonly key: string;
   readonly attempt: number;
+  /** The job's own attempt limit, else the handler's, else the default. Null for a plain message. */
+  readonly maxAttempts: number | null;
+  /** The time of the tick, for a job of a schedule. */
+  readonly scheduledAt: Date | null;
   readonly payload: Payload;
   readonly payloadVersion: number;
   readonly group: string | null;
@@ -530,6 +528,10 @@ export interface Job<Payload = unknown> {
   readonly lastCheckpoint: string | null;
   /** Aborted with `Stopped` when the handler should stop. Stop by throwing: returning means success. */
   readonly signal: AbortSignal;
+  /** True after SIGTERM, Ctrl-C or `worker.stop()`. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
+  readonly stopping: boolean;
+  /** Durable steps, children, sleeps and signals. */
+  readonly steps: Steps;
   /** Produces the job's result unless an earlier attempt did, and returns its key. */
   effect(key: string, steps: Effect): Promise<string>;
   /** Saves up to 1 KiB of progress. The next attempt gets it as `lastCheckpoint`. */
@@ -540,33 +542,14 @@ export interface Job<Payload = unknown> {
   followUp(job: FollowUp): string;
 }
 
-/** The job that a worker passes to handlers and middleware. Annotate a parameter with it to use these members. */
-export interface RunningJob<Payload = unknown> extends Job<Payload> {
-  /** The job's own attempt limit, else the handler's, else the default. Null for a plain message. */
-  readonly maxAttempts: number | null;
-  /** The time of the tick, for a job of a schedule. */
-  readonly scheduledAt: Date | null;
-  /** True after SIGTERM, Ctrl-C or `worker.stop()`. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
-  readonly stopping: boolean;
-  /** Durable steps, children, sleeps and signals. */
-  readonly steps: Steps;
-}
-
 /** The job passed to a handler of `worker.workflow`. A follow-up with this job's id continues the job, with new parts and keys. */
-export interface WorkflowJob<Payload = unknown> extends Omit<RunningJob<Payload>, "steps"> {
+export interface WorkflowJob<Payload = unknown> extends Omit<Job<Payload>, "steps"> {
   readonly steps: WorkflowSteps;
   /** Continues the job with this payload once the handler returns. The job keeps its group, unique key, metadata and other options. */
   continueWith(payload: Payload, options?: SubmitOptions): void;
 }
 
-/** A handler that needs only a `Job`, so that a test can call it with a hand-built job. */
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
-
-/** A handler that may use the members of `RunningJob`. Every `Handler` is also a `RunningJobHandler`. */
-export type RunningJobHandler<Payload = unknown> = (job: RunningJob<Payload>) => unknown;
-
-/** Makes TypeScript compare a callback as an object, so that a subclass may still declare it as `Handler` or `AttemptMiddleware`. */
-type Overridable<Callback> = Callback & { readonly name: string };
 
 export interface HandlerOptions {
   /** The time limit of one attempt, unless the job has its own. Default: none. */
@@ -615,18 +598,13 @@ export type Sendable<T> = unknown extends T ? T : T extends Json ? T : T extends
 export type Received<T> = unknown extends T ? T : T extends Json ? T : T extends { toJSON(): infer Plain } ? Plain : { [Key in keyof T]: Received<T[Key]> };
 
 /** Submits jobs of one kind. The worker that defined it need not run in this process. */
-export interface Task<Payload = unknown, Output = unknown> {
+export interface Task<Payload = unknown, Output = unknown, Returned = unknown> {
   readonly queue: string;
   readonly kind: string;
   submit(payload: Payload, options?: JobOptions): Promise<JobHandle<Output>>;
   submitMany(payloads: Iterable<Payload>): Promise<JobHandle<Output>[]>;
   /** Builds a job without submitting it. `job.followUp` and `steps.gather` use the task's queue; calls with a queue argument use that queue. */
-  newJob(payload: Payload, options?: JobOptions): TaskJob<Payload, Output>;
-}
-
-/** The task that `worker.task` returns. Tests build a `Task` by hand, so new members go here. */
-export interface WorkerTask<Payload = unknown, Output = unknown, Returned = unknown> extends Task<Payload, Output> {
-  newJob(payload: Payload, options?: JobOptions): ReturningJob<Payload, Output, Returned>;
+  newJob(payload: Payload, options?: JobOptions): TaskJob<Payload, Output, Returned>;
   /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
   enqueue(connection: Transaction, payload: Payload, options?: JobOptions & EnqueueOptions): Promise<string>;
 }
@@ -637,9 +615,6 @@ export interface WorkerTask<Payload = unknown, Output = unknown, Returned = unkn
  * failure.
  */
 export type AttemptMiddleware = (job: Job, next: () => Promise<unknown>) => unknown;
-
-/** An `AttemptMiddleware` that may use the members of `RunningJob`. */
-export type RunningJobMiddleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
 
 export interface WorkerOptions {
   /** Default: 1. */
@@ -671,24 +646,24 @@ export interface RunOptions {
 
 export class Worker {
   /** A list of queues is served in strict order, and an object by weight, such as `{ urgent: 3, bulk: 1 }`. At most 16. */
-  constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: Omit<WorkerOptions, "middleware"> & { middleware?: RunningJobMiddleware[] });
+  constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: WorkerOptions);
   /** Adds the handler of a kind, by default for version 1. Throws if a version has a handler already. */
-  on<Payload>(kind: string | null, handler: Overridable<RunningJobHandler<Payload>>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
+  on<Payload>(kind: string | null, handler: Handler<Payload>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
   /** Adds a handler that takes the payload, and returns the task that submits its jobs. */
-  task<Payload, Output>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: Decoding<Payload> & { output: true }): WorkerTask<Payload, Received<Awaited<Output>>, Awaited<Output>>;
-  task<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: Decoding<Payload> & { output?: false }): WorkerTask<Payload, undefined, Awaited<Output>>;
-  task<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: Decoding<Payload>): WorkerTask<Payload, unknown, Awaited<Output>>;
-  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): WorkerTask<Payload & Sendable<Payload>, Received<Awaited<Output>>, Awaited<Output>>;
-  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options?: TaskOptions<Payload> & { output?: false }): WorkerTask<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
-  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: RunningJob<Payload>) => Output, options: TaskOptions<Payload>): WorkerTask<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
+  task<Payload, Output>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Received<Awaited<Output>>, Awaited<Output>>;
+  task<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
+  task<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload>): Task<Payload, unknown, Awaited<Output>>;
+  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Received<Awaited<Output>>, Awaited<Output>>;
+  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
+  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
   /** Adds a handler like `task`, but under the replay rules of `WorkflowSteps`. The output keeps its types, as a step's result does. */
-  workflow<Payload, Output>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output: true }): WorkerTask<Payload, Awaited<Output>, Awaited<Output>>;
-  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output?: false }): WorkerTask<Payload, undefined, Awaited<Output>>;
-  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules): WorkerTask<Payload, unknown, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload> & { output: true }): WorkerTask<Payload & Sendable<Payload>, Awaited<Output>, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options?: WorkflowOptions<Payload> & { output?: false }): WorkerTask<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload>): WorkerTask<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
-  use(middleware: Overridable<RunningJobMiddleware>): this;
+  workflow<Payload, Output>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output: true }): Task<Payload, Awaited<Output>, Awaited<Output>>;
+  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
+  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules): Task<Payload, unknown, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Awaited<Output>, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options?: WorkflowOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
+  use(middleware: AttemptMiddleware): this;
   /** Runs jobs until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is rejected. May be called again afterwards. */
   run(options?: RunOptions): Promise<void>;
   /** For tests: serves the queues of the worker and its tasks until no job is ready or running. Jobs that wait for a time or a signal remain. */
@@ -749,15 +724,21 @@ export interface WorkflowStandIns {
   cancelAt?: string;
   /** Handlers for children, by kind. Other children run in the handlers of their tasks. A child fails by throwing `Permanent`. */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Each kind has a payload type of its own.
-  children?: Record<string, RunningJobHandler<any>>;
+  children?: Record<string, Handler<any>>;
 }
 
 /**
  * For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success. For a workflow, the
  * worker also dies after each step's code has run but before the step is recorded. Sleeps end at once, and children run in the same way.
  */
-export function runTwice<Payload>(handler: RunningJobHandler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number; workflow?: false } & WorkflowStandIns): Promise<void>;
+export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number; workflow?: false } & WorkflowStandIns): Promise<void>;
 /** Runs a handler twice under the rules of `worker.workflow`. A step that throws is retried without a real delay, up to its last attempt. */
 export function runTwice<Payload>(handler: (job: WorkflowJob<Payload>) => unknown, payload: Payload, options: { id?: string; payloadVersion?: number; workflow: true } & WorkflowRules & WorkflowStandIns): Promise<void>;
 /** Runs the handler of a task from `worker.task` or `worker.workflow` twice, under that task's rules. */
-export function runTwice<Payload>(handler: WorkerTask<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
+export function runTwice<Payload>(handler: Task<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
+
+/**
+ * For tests, without a server: builds a job's first attempt, to call a handler or middleware with. `members` replace the job's fields and
+ * methods. Steps and effects run once, and a wait rejects with `Suspended`.
+ */
+export function testJob<Payload>(payload: Payload, members?: Partial<Omit<Job<Payload>, "payload">>): Job<Payload>;

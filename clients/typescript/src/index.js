@@ -6,5 +6,6 @@ export { HoldfastError } from "./client/http.js";
 export { enqueue } from "./client/outbox.js";
 export { enqueueCancel, enqueueMessage, enqueueSignal } from "./client/outbox-calls.js";
 export { runTwice } from "./integrations/run-twice.js";
+export { testJob } from "./integrations/test-job.js";
 export { BatchError } from "./client/submitter.js";
 export { Worker } from "./worker/worker.js";

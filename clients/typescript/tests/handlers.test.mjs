@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { describe, test } from "node:test";
-import { Permanent, RetryAfter, Snooze, Stopped, Worker, runTwice } from "holdfast";
+import { Permanent, RetryAfter, Snooze, Stopped, Suspended, Worker, runTwice, testJob } from "holdfast";
 import { replacement } from "../src/worker/outcome.js";
 import { LIMIT, client, events, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
 
@@ -243,4 +243,32 @@ test("the server hears the progress and enforces the timeout of a handler that b
   start();
   await until(() => states.length === 2);
   assert.deepEqual([states, events(await job.refresh(), "failed")[0].code], [["running", "quarantined"], "timeout"]);
+});
+
+describe("testJob", () => {
+  test("has the members of a worker's job", async (t) => {
+    const { worker } = await setUp(t);
+    const job = await worker.task("k", (_, job) => Object.keys(job), { output: true }).submit();
+    await worker.drain();
+
+    assert.deepEqual(Object.keys(testJob(null)), await job.result(0));
+  });
+
+  test("takes any payload, and members that replace its own", () => {
+    const payload = { at: new URL("https://example.com") };
+    const job = testJob(payload, { id: "a", attempt: 3, stopping: true });
+
+    assert.equal(job.payload, payload);
+    assert.deepEqual([job.key, job.attempt, job.stopping], ["test/a", 3, true]);
+  });
+
+  test("runs steps and effects once, and ends at a wait", async (t) => {
+    const job = testJob(null);
+    const code = t.mock.fn(() => 42);
+
+    assert.equal(await job.steps.run("answer", code), 42);
+    assert.equal(await job.effect("report", { probe: assert.fail, run: code }), "report");
+    assert.equal(code.mock.callCount(), 2);
+    await assert.rejects(job.steps.sleep("rest", 60), Suspended);
+  });
 });

@@ -1,6 +1,6 @@
 // Must pass `tsc --strict`.
 
-import { BatchError, ChildError, Client, type Connection, type Job, JobFailed, type JobRecord, type RunningJob, type Task, Worker, enqueue, runTwice } from "holdfast";
+import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice, testJob } from "holdfast";
 
 const client = new Client().use((submission, next) => {
   submission.metadata.user = "ada";
@@ -89,12 +89,18 @@ await client.replay(album.queue, album.id, { fresh: true });
 await runTwice((job) => job.steps.signal("approved"), null, { signals: { approved: true }, children: { add: (job: Job<{ a: number }>) => job.payload.a } });
 await worker.drain();
 
-const rest = (job: RunningJob<number>) => job.steps.sleep("rest", job.payload);
+const rest = (job: Job<number>) => job.steps.sleep("rest", job.payload);
 worker.on("rest", rest).on("inline", (job) => job.steps.sleep("rest", 1)).use((job, next) => job.stopping || next());
 new Worker(client, "q", { middleware: [(job, next) => job.maxAttempts ?? next()] }).task("rest", (_: number, job) => rest(job));
 await runTwice(rest, 1, { children: { rest, inline: (job) => job.steps.sleep("rest", 1) } });
 // @ts-expect-error: the payload must fit the handler.
 worker.on("text", rest, { decode: String });
+
+const doubled: Handler<number> = (job) => job.steps.run("double", () => job.payload * 2);
+const unlessStopping: AttemptMiddleware = (job, next) => job.stopping || next();
+unlessStopping(testJob(null, { stopping: true }), async () => doubled(testJob(2, { attempt: 3 })));
+// @ts-expect-error: the payload must fit the handler.
+doubled(testJob("2"));
 
 const dated = worker.task("dated", async () => new Date());
 const order = worker.workflow("order", async ({ id }: { id: number }, job) => {

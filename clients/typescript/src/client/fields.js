@@ -16,7 +16,7 @@ const TEXT_OPTIONS = ["id", "group", "uniqueKey"];
 /** The key under which `task.newJob` stores its task in the job. A symbol survives a spread, and is never sent as an option. */
 export const TASK = Symbol.for("holdfast.task");
 
-/** @typedef {{ createsQueue: boolean, rehearse: import("../index.js").RunningJobHandler<any> }} TaskNote `runTwice` calls `rehearse` to run a child job. */
+/** @typedef {{ createsQueue: boolean, rehearse: import("../index.js").Handler<any> }} TaskNote `runTwice` calls `rehearse` to run a child job. */
 
 /** @type {(job: object) => TaskNote & { queue: string } | undefined} */
 export const taskOf = (job) => Reflect.get(job, TASK);

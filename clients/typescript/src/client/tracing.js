@@ -54,7 +54,7 @@ export function traceSubmission(submission, next) {
 
 /**
  * @template T
- * @param {import("../index.js").RunningJob} job
+ * @param {import("../index.js").Job} job
  * @param {() => Promise<T>} next
  */
 export function traceAttempt(job, next) {

@@ -16,8 +16,8 @@ import { LeaseThread } from "./thread.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
 /**
- * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health" | "middleware">>
- *   & { health?: import("./health.js").Address, middleware: import("../index.js").RunningJobMiddleware[], routes: import("./execution.js").Route[] }} Options
+ * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health">>
+ *   & { health?: import("./health.js").Address, routes: import("./execution.js").Route[] }} Options
  */
 
 /** The oldest server that the worker supports. */

@@ -25,7 +25,7 @@ import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessag
  * @typedef {object} RouteOptions
  * @property {string | null} kind
  * @property {number[]} versions
- * @property {import("../index.js").RunningJobHandler<any>} handler
+ * @property {import("../index.js").Handler<any>} handler
  * @property {(payload: unknown) => unknown} [decode]
  * @property {number} [timeoutSeconds]
  * @property {number} [maxAttempts]
@@ -35,7 +35,7 @@ import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessag
  * The parts of the worker that an execution uses.
  * @typedef {object} Host
  * @property {import("./thread.js").LeaseThread} link
- * @property {import("../index.js").RunningJobMiddleware[]} middleware
+ * @property {import("../index.js").AttemptMiddleware[]} middleware
  * @property {(line: string) => void} log
  * @property {(execution: Execution, ended: Promise<Outcome | undefined>) => void} abandon Takes over a handler that outlives its attempt.
  * @property {(execution: Execution) => void} stepFailed Counts a step's attempt that will be retried.

@@ -156,7 +156,7 @@ export class Attempt {
     return this.rules.keepsTypes || Boolean(this.claim.returns);
   }
 
-  /** @param {import("../index.js").RunningJobHandler<any>} handler */
+  /** @param {import("../index.js").Handler<any>} handler */
   async run(handler) {
     const handle = async () => {
       const output = await handler(this.job);
@@ -263,7 +263,7 @@ export class Attempt {
 
   /**
    * @param {number | null} timeoutSeconds
-   * @returns {{ -readonly [Name in keyof import("../index.js").RunningJob]: import("../index.js").RunningJob[Name] }}
+   * @returns {{ -readonly [Name in keyof import("../index.js").Job]: import("../index.js").Job[Name] }}
    */
   #newJob(timeoutSeconds) {
     const { claim } = this;
@@ -273,7 +273,7 @@ export class Attempt {
 
     // Copy the payload, because a workflow may run again in this delivery and must then see the original.
     const payload = this.rules.waitsTogether && typeof claim.payload === "object" ? structuredClone(claim.payload) : claim.payload;
-    /** @type {Omit<import("../index.js").RunningJob, "signal" | "stopping" | "steps">} */
+    /** @type {Omit<import("../index.js").Job, "signal" | "stopping" | "steps">} */
     const job = {
       id: claim.id,
       queue: claim.queue,

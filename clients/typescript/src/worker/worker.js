@@ -15,7 +15,7 @@ import { parseAddress } from "./health.js";
 import { chooseQueues, parseQueues } from "./queues.js";
 
 /** @typedef {import("../index.js").HandlerOptions & { versions?: number[], decode?(payload: unknown): unknown }} RouteOptions */
-/** @typedef {(kind: string, handler: (payload: any, job: import("../index.js").RunningJob<any>) => unknown, options?: import("../index.js").TaskOptions<any>) => Task} Define */
+/** @typedef {(kind: string, handler: (payload: any, job: import("../index.js").Job<any>) => unknown, options?: import("../index.js").TaskOptions<any>) => Task} Define */
 
 export class Worker {
   #client;
@@ -67,7 +67,7 @@ export class Worker {
 
   /**
    * @param {string | null} kind
-   * @param {import("../index.js").RunningJobHandler<any>} handler
+   * @param {import("../index.js").Handler<any>} handler
    * @param {RouteOptions} options
    */
   on(kind, handler, options = {}) {
@@ -89,7 +89,7 @@ export class Worker {
     return this.#define(kind, handler, options, WORKFLOW_RULES, { strict, cleanup });
   }
 
-  /** @param {import("../index.js").RunningJobMiddleware} middleware */
+  /** @param {import("../index.js").AttemptMiddleware} middleware */
   use(middleware) {
     this.#options.middleware.push(middleware);
     return this;
@@ -112,7 +112,7 @@ export class Worker {
 
   /**
    * @param {string | null} kind
-   * @param {import("../index.js").RunningJobHandler<any>} handler
+   * @param {import("../index.js").Handler<any>} handler
    * @param {RouteOptions} options
    * @param {import("../replay/rules.js").Rules} rules
    * @param {{ strict?: boolean, cleanup?: boolean }} [ofWorkflow]
@@ -142,13 +142,13 @@ export class Worker {
   #define(kind, handler, { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, ...defaults }, rules, ofWorkflow) {
     checkHandler(handler);
     const options = { versions: [defaults.payloadVersion ?? 1], decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, output };
-    /** @type {import("../index.js").RunningJobHandler<any>} */
+    /** @type {import("../index.js").Handler<any>} */
     const handle = (job) => handler(job.payload, job);
 
     this.#addRoute(kind, handle, options, rules, ofWorkflow);
     this.#taskQueues.add(queue);
 
-    /** @type {import("../index.js").RunningJobHandler<any>} */
+    /** @type {import("../index.js").Handler<any>} */
     const rehearse = async (job) => handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
     const handling = { rules, output, ...ofWorkflow, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
     return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse: Object.assign(rehearse, { handling }) });

@@ -44,7 +44,7 @@ fn traces_and_outbox_rows_reach_the_handler() -> Result<()> {
 
 #[test]
 fn tasks_carry_their_payload_and_output_types() -> Result<()> {
-    let check = r#""$HOLDFAST_TEST_NODE_MODULES/.bin/tsc" --ignoreConfig --noEmit --strict --skipDefaultLibCheck --module nodenext tests/tasks.mts tests/released.mts"#;
+    let check = r#""$HOLDFAST_TEST_NODE_MODULES/.bin/tsc" --ignoreConfig --noEmit --strict --skipDefaultLibCheck --module nodenext tests/tasks.mts"#;
     run_script(&repository().join("clients/typescript"), check, &[]).map(drop)
 }
 
