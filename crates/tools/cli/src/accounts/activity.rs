@@ -2,7 +2,6 @@
 
 use admin_model::accounts::activity::{ActiveAccount, ActivityList, ActivityQuery, ListActivity};
 use admin_model::route::Nothing;
-use serde_json::json;
 
 use crate::connection::operator::Operator;
 use crate::connection::request::Answer;
@@ -10,19 +9,15 @@ use crate::display::output::or_dash;
 use crate::display::quantity::size;
 use crate::display::screen;
 use crate::display::table::Table;
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 
 /// Number of busiest accounts that are shown together with a list of queues.
 pub(crate) const ACCOUNTS: u32 = 5;
 
-/// Returns the accounts with the most requests. The list is empty for an older server, which does not count requests by
-/// account.
+/// Returns the accounts with the most requests.
 pub(crate) fn busiest(operator: &Operator, accounts: u32) -> Result<Answer<ActivityList>, Failure> {
     let max = Some(accounts as usize);
-    match operator.fetch::<ListActivity>(&Nothing {}, &ActivityQuery { max }) {
-        Err(failure) if failure.kind == Kind::NotFound => Answer::read(json!(ActivityList::default())),
-        answered => answered,
-    }
+    operator.fetch::<ListActivity>(&Nothing {}, &ActivityQuery { max })
 }
 
 /// Formats a rate per second.

@@ -17,7 +17,7 @@ use crate::display::output::or_dash;
 use crate::display::table::Table;
 use crate::display::terminal::escape_lines;
 use crate::display::time::{age, exact, seconds};
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 
 const AFTER_HELP: &str = "\
 A workload assumes a role with a token of an issuer in auth.issuers, such as Kubernetes, and needs no access key.
@@ -93,7 +93,7 @@ pub fn command() -> Command {
 pub fn run(matches: &ArgMatches) -> ExitCode {
     let Arguments { verb, access } =
         Arguments::from_arg_matches(matches).expect("the matches are those of this command");
-    access.run(|api| carry_out(api, verb, access.json).map_err(explain_old_server))
+    access.run(|api| carry_out(api, verb, access.json))
 }
 
 fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failure> {
@@ -143,20 +143,6 @@ fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failur
     } else {
         shown
     })
-}
-
-fn explain_old_server(failure: Failure) -> Failure {
-    if !failure.is_unknown_path() {
-        return failure;
-    }
-
-    let cause = "it is of an earlier version";
-    Failure::new(
-        Kind::Precondition,
-        "the server has no roles",
-        cause,
-        "upgrade all servers",
-    )
 }
 
 fn summary(

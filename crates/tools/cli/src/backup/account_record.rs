@@ -70,13 +70,8 @@ impl AccountRecord {
             );
         }
         if with_keys && !others.is_empty() {
-            let cause = if restored.roles.is_none() {
-                "the server is of an earlier version"
-            } else {
-                "they exist or were deleted"
-            };
             lines += &format!(
-                "  these roles were not restored, because {cause}: {}\n",
+                "  these roles were not restored, because they exist or were deleted: {}\n",
                 others.join(" ")
             );
         } else if !with_keys && restored.created {

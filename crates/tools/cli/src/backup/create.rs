@@ -195,10 +195,10 @@ impl Create {
 
 /// Returns whether the server can be told to send its data keys, which it cannot until a rolling upgrade is finished.
 fn sends_data_keys(server: &Operator) -> Result<bool, Failure> {
-    match server.fetch::<ListDataDisks>(&Nothing {}, &Nothing {}) {
-        Err(failure) if failure.kind == Kind::NotFound => Ok(false),
-        listed => Ok(listed?.reply.sends_data_keys),
-    }
+    Ok(server
+        .fetch::<ListDataDisks>(&Nothing {}, &Nothing {})?
+        .reply
+        .sends_data_keys)
 }
 
 fn warn_of_shared_disk(directory: &Path) {

@@ -8,12 +8,12 @@ use admin_model::route::Nothing;
 
 use crate::connection::operator::Operator;
 use crate::display::output::complain;
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 
 /// Checks that the server accepts the token, before any backup file is created.
 pub(super) fn check_access(server: &Operator) -> Result<(), Failure> {
-    // The token is tested with `ListOperations`, which every server version has. Only the `backup` role lacks viewer
-    // rights, so a rejection that demands `viewer` still proves that the token is valid.
+    // Only the `backup` role lacks the viewer rights that `ListOperations` needs, so a rejection that demands `viewer`
+    // still proves that the token is valid.
     let has_backup_role = |refused: &Failure| {
         let document = refused.document.as_ref();
         document.is_some_and(|document| document["error"]["role"] == "viewer")
@@ -34,10 +34,7 @@ pub(super) fn report(server: &Operator, manifest: &Manifest) {
     let report = BackupReport {
         backup: manifest.id.clone(),
     };
-    // An older server does not have this route.
-    if let Err(failure) = server.send::<ReportBackup>(&Nothing {}, &Nothing {}, &report)
-        && failure.kind != Kind::NotFound
-    {
+    if let Err(failure) = server.send::<ReportBackup>(&Nothing {}, &Nothing {}, &report) {
         complain(format_args!(
             "warning: backup {} is stored, but the server has not recorded it: {}",
             manifest.id, failure.cause

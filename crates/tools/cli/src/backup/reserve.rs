@@ -11,7 +11,7 @@ use crate::invocation::failure::{Failure, Kind};
 
 /// Returns the free space that must remain on the file system of `path`, if any node of the server has its data there.
 ///
-/// Also returns `None` if the server is of a version that does not report its disks, or the token may not list them.
+/// Also returns `None` if the token may not list the disks.
 pub(crate) fn reserve_at(server: &Operator, path: &Path) -> Result<Option<Reserve>, Failure> {
     let Some(file_system) = file_system_id(path) else {
         return Ok(None);
@@ -19,9 +19,9 @@ pub(crate) fn reserve_at(server: &Operator, path: &Path) -> Result<Option<Reserv
 
     let listed = match server.fetch::<ListDataDisks>(&Nothing {}, &Nothing {}) {
         Ok(listed) => listed.reply,
-        // A temporary outage must not turn the protection off.
-        Err(failure) if failure.kind == Kind::Unavailable => return Err(failure),
-        Err(_) => return Ok(None),
+        Err(failure) if failure.kind == Kind::Auth => return Ok(None),
+        // An outage must not turn the protection off.
+        Err(failure) => return Err(failure),
     };
 
     let shared = listed.disks.iter().filter(|disk| disk.file_system == file_system);

@@ -143,12 +143,10 @@ fn restore(
     };
 
     if let Some(begin) = &begin {
-        let rehearsal = upload.rehearse::<BeginRestore>(begin);
-        rehearsal.map_err(|failure| explain_old_server(failure, Some(begin)))?;
+        upload.rehearse::<BeginRestore>(begin)?;
     }
     if let Some(record) = &upload.record {
-        let rehearsal = upload.rehearse::<RestoreRecord<AccountRecord>>(record);
-        rehearsal.map_err(|failure| explain_old_server(failure, None))?;
+        upload.rehearse::<RestoreRecord<AccountRecord>>(record)?;
     }
 
     dry_run::stop_before(|| {
@@ -177,21 +175,6 @@ fn restore(
             missing_subscriptions: Vec::new(),
         }),
     }
-}
-
-fn explain_old_server(failure: Failure, begin: Option<&NewRestore>) -> Failure {
-    // An older server rejects unknown fields as `invalid`.
-    let refused = if failure.code() == "invalid" { begin } else { None };
-    let cause = if failure.is_unknown_path() {
-        "the server is of an earlier version, which cannot restore one account"
-    } else if refused.is_some_and(|begin| !begin.queues.is_empty()) {
-        "the server is of an earlier version, which cannot restore one queue"
-    } else if refused.is_some_and(|begin| begin.feature_level > 0) {
-        "the server is of an earlier version, which cannot read this backup"
-    } else {
-        return failure;
-    };
-    Failure::new(Kind::Precondition, REFUSED, cause, "upgrade all servers")
 }
 
 impl SavedAccount<'_> {

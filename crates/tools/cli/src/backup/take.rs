@@ -36,7 +36,7 @@ pub(super) fn take(
     let of_directory = |error| failure(error, root);
     let mut after = directory.through().map_err(of_directory)?;
     loop {
-        // Older servers reject a request that names a partition, so the first request names none.
+        // The first request names no partition. A server with several partitions rejects it.
         let answer = match request_backup(server, None, &WantedContents::new(after), coverage) {
             Err(refused) if refused.code() == PARTITIONED => {
                 return take_partitions(server, directory, root, id, coverage);

@@ -18,6 +18,10 @@ use crate::invocation::failure::{Failure, Kind, advised};
 /// up.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// The hint for a server that does not recognize the path of a request.
+pub(super) const UNKNOWN_PATH_HINT: &str =
+    "upgrade the server to the version of this command; behind a proxy, check that all paths reach it";
+
 /// The body of an error response.
 #[derive(Deserialize)]
 struct ErrorDocument<E> {
@@ -103,8 +107,25 @@ fn exchange(
 pub(crate) fn read_response(url: &Endpoint, response: &Response<Bytes>) -> Result<Value, Failure> {
     document(url, response.status(), response.body()).map_err(|failure| {
         let code = failure.code().to_owned();
-        identified(failure, &code, Some(response.headers()))
+        let failure = identified(failure, &code, Some(response.headers()));
+        if failure.is_unknown_path() {
+            unsupported(url, failure)
+        } else {
+            failure
+        }
     })
+}
+
+/// Rewrites the failure of a request whose path the server lacks. The kind is not `NotFound`, which commands take for a
+/// missing queue, job or account.
+fn unsupported(url: &Endpoint, failure: Failure) -> Failure {
+    Failure {
+        kind: Kind::Precondition,
+        what: "the server does not support this command".to_owned(),
+        cause: format!("{url} does not serve a path that the command needs"),
+        hint: UNKNOWN_PATH_HINT.to_owned(),
+        ..failure
+    }
 }
 
 fn identified(failure: Failure, code: &str, headers: Option<&HeaderMap>) -> Failure {

@@ -177,8 +177,7 @@ impl Operator {
         Answer::read(self.exchange_at(PREFIX, Request::new::<R>(path, query, body))?)
     }
 
-    /// Requests a server-side dry run, in which the route stops before its first write. An older server rejects the
-    /// path as unknown.
+    /// Requests a server-side dry run, in which the route stops before its first write.
     pub(crate) fn dry_run<R: ClientRoute>(
         &self,
         path: &R::Path,
@@ -218,7 +217,7 @@ impl Operator {
     }
 
     /// Requests a server-side dry run, in which the call stops before its first write. An unknown-path error is
-    /// ignored, because older servers and some calls have no dry run.
+    /// ignored, because some calls have no dry run.
     fn rehearse(&self, method: Method, path: &str) -> Result<(), Failure> {
         let target = path.to_owned();
         match self.exchange_at(DRY_RUN_PREFIX, Request { method, target }) {

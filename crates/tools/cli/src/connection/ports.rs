@@ -50,13 +50,6 @@ impl Port {
         }
     }
 
-    const fn other(self) -> Self {
-        match self {
-            Self::Sqs => Self::Control,
-            Self::Control => Self::Sqs,
-        }
-    }
-
     const fn name(self) -> &'static str {
         match self {
             Self::Sqs => "data port",
@@ -72,7 +65,7 @@ struct Health<'a> {
     timeout: Duration,
 }
 
-/// The fields of `/health`. Older servers lack `port` and `process_id`, and other SQS servers lack all fields.
+/// The fields of `/health`. Other SQS servers lack all fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct HealthDocument {
@@ -193,12 +186,7 @@ impl<'a> Health<'a> {
     }
 
     fn is_control_port(&self) -> bool {
-        if self.document.port.is_some() || self.address_of(Port::Control).is_none() {
-            return self.reports_port(Port::Control);
-        }
-        // An older server does not report which port responded, but only its control port serves the OpenAPI document.
-        let description = call_within(self.timeout, self.url, Method::Get, "/api/v1/openapi.json", None);
-        description.is_ok_and(|document| document["openapi"].is_string())
+        self.reports_port(Port::Control)
     }
 
     /// Returns the verified URL of this server's data or control port, as selected by `port`. Returns `None` if the
@@ -207,6 +195,15 @@ impl<'a> Health<'a> {
         let Some(reported) = self.address_of(port) else {
             return Ok(None);
         };
+        if self.process_id().is_none() {
+            return Err(Failure::new(
+                Kind::Precondition,
+                format!("cannot use the server at {}", self.url),
+                "its /health does not identify its process",
+                "upgrade the server to the version of this command",
+            ));
+        }
+
         let Err((kind, problem)) = self.check(port, &reported) else {
             return Ok(Some(reported));
         };
@@ -247,22 +244,14 @@ impl<'a> Health<'a> {
             )
         })?;
 
-        let problem = match (self.process_id(), there.process_id()) {
-            (Some(_), Some(_)) if self.shares_process_with(&there) => None,
-            // Older servers report no process id, so compare addresses: unless ports are mapped, the `/health` at `url`
-            // points back to exactly the address that the user named.
-            (None, None) => {
-                let back = there.address_of(port.other());
-                let leads_back = back.is_some_and(|back| is_same_address(&back, self.url));
-                let is_same_version = self.document.port.is_some() == there.document.port.is_some();
-                (!(leads_back && is_same_version)).then_some("what answers there may be another server")
-            }
-            (Some(_) | None, _) => Some("another server answers there"),
+        let problem = if there.process_id().is_none() || !self.shares_process_with(&there) {
+            "another server answers there"
+        } else if there.is_control_port() != (port == Port::Control) {
+            "its other port answers there"
+        } else {
+            return Ok(());
         };
-
-        let is_crossed = || there.is_control_port() != (port == Port::Control);
-        let problem = problem.or_else(|| is_crossed().then_some("its other port answers there"));
-        problem.map_or(Ok(()), |problem| Err((Kind::Precondition, problem.to_owned())))
+        Err((Kind::Precondition, problem.to_owned()))
     }
 
     fn shares_process_with(&self, other: &Health<'_>) -> bool {

@@ -6,13 +6,11 @@ use types::Reason;
 
 use crate::connection::access::Access;
 use crate::connection::call_input::{CallInput, last_name};
+use crate::connection::control::UNKNOWN_PATH_HINT;
 use crate::connection::{json_attribute, valid_values};
 use crate::display::shell::quote;
 use crate::invocation::failure::{Failure, Kind};
 
-/// The hint for a server that does not recognize the path of a REST call.
-pub(crate) const NO_JOBS_OR_TOPICS: &str =
-    "upgrade the server if its version has no jobs and topics; behind a proxy, check that all paths reach it";
 /// Prefix of the access key ids of role sessions.
 const SESSION_KEY_PREFIX: &str = "HFSA";
 
@@ -148,7 +146,7 @@ fn hint_of_reason(reason: Reason, call: &CallInput) -> String {
         }
         Reason::AlreadyExists => format!("compare its settings: holdfast topic show {topic}"),
         Reason::TaskRunning => format!("wait for the running redrive, or cancel it: holdfast redrive cancel {queue}"),
-        Reason::NoSuchPath => NO_JOBS_OR_TOPICS.to_owned(),
+        Reason::NoSuchPath => UNKNOWN_PATH_HINT.to_owned(),
     }
 }
 
@@ -171,7 +169,9 @@ fn hint_of_code(code: &str, parameter: Option<&str>, input: &Value) -> String {
             );
         }
         "QueueDeletedRecently" | "PurgeQueueInProgress" => "wait up to 60 seconds, then try again",
-        "InvalidAction" => "upgrade the server: its version has no topics, or not this action",
+        "InvalidAction" => {
+            "use a server that has this action, such as Holdfast in the version of this command"
+        }
         "InvalidAttributeName" => return valid_values::attribute_name_hint(&call),
         "InvalidMessageContents" => "remove the character, or encode the body as base64",
         "ReceiptHandleIsInvalid" => return format!("use a handle printed by `holdfast receive {queue}`"),
@@ -199,7 +199,7 @@ fn hint_of_code(code: &str, parameter: Option<&str>, input: &Value) -> String {
 fn hint_of_kind(kind: Kind, parameter: &str, input: &Value) -> &'static str {
     match kind {
         // A server without SNS accepts only signatures for SQS.
-        Kind::Auth if parameter == "Service" => "upgrade the server: its version has no topics",
+        Kind::Auth if parameter == "Service" => "use an endpoint that serves SNS; this one serves only SQS",
         Kind::Auth => {
             "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION for an access key of this server; operators create \
              keys with `holdfast key create --tenant ACCOUNT`"
@@ -264,7 +264,7 @@ mod tests {
     fn a_server_without_topics_is_not_taken_for_a_wrong_key() {
         let message = "Credential should be scoped to correct service: 'sqs'.";
         let failure = failure_of("", "SignatureDoesNotMatch", None, message, &Value::Null);
-        assert!(failure.hint.contains("upgrade the server"));
+        assert!(failure.hint.contains("serves only SQS"));
     }
 
     #[test]

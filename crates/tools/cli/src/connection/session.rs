@@ -29,7 +29,7 @@ use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe;
 use crate::connection::queue_page::QueuePage;
-use crate::connection::refusal::{NO_JOBS_OR_TOPICS, failure_of, session_hint};
+use crate::connection::refusal::{failure_of, session_hint};
 use crate::connection::request::Answer;
 use crate::display::output::name_list;
 use crate::display::suggestion::suggestion;
@@ -38,8 +38,6 @@ use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind, advised};
 use crate::invocation::queue_arg::{QueueArg, origin};
 
-/// Number of queues in one page of a list.
-const PAGE: usize = 1_000;
 /// Number of retries of the first call to a server on this machine, because a script may have only just started the
 /// server.
 const START_TRIES: u32 = 20;
@@ -345,7 +343,7 @@ impl Session {
         result.map_err(|error| {
             let mut failure = self.refused(what, &error, input);
             if service == "sts" && failure.is_unknown_action() {
-                "give only the name, or upgrade the server".clone_into(&mut failure.hint);
+                "give only the name".clone_into(&mut failure.hint);
             }
             failure
         })
@@ -365,8 +363,8 @@ impl Session {
             // A server that supports the jobs API always sends an error document, so an error without one suggests that
             // the API is missing.
             let is_unexplained = failure.document.as_ref().is_some_and(control::lacks_error);
-            if is_unexplained && failure.kind != Kind::Unavailable || failure.is_unknown_path() {
-                NO_JOBS_OR_TOPICS.clone_into(&mut failure.hint);
+            if is_unexplained && failure.kind != Kind::Unavailable {
+                control::UNKNOWN_PATH_HINT.clone_into(&mut failure.hint);
                 return failure.with_code("not_found", Some(Reason::NoSuchPath));
             }
 
@@ -596,9 +594,9 @@ fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
     let refused = |cause: &str, hint: &str| {
         Failure::new(Kind::Usage, what, cause, hint).with_code(NO_ACCOUNT_CHOSEN, None)
     };
-    let page = |max, after| {
+    let first_after = |after| {
         let query = QueuesQuery {
-            max: Some(max),
+            max: Some(1),
             after,
             ..QueuesQuery::default()
         };
@@ -606,7 +604,7 @@ fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
         outage::require_whole(&page.document, what).map(|()| page)
     };
 
-    let first = page(1, None)?;
+    let first = first_after(None)?;
     let account = first.queues.first().map(|queue| &queue.stats.account);
     let account = account.ok_or_else(|| {
         refused(
@@ -615,18 +613,13 @@ fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
         )
     })?;
 
-    // Look for a second account by starting the list after this account's last possible queue name. An older server
-    // lists from the beginning instead, so keep reading to the last page.
-    let mut after = Some(format!("{account}/{}", "z".repeat(80)));
-    while after.is_some() {
-        let page = page(PAGE, after)?;
-        if page.queues.iter().any(|queue| queue.stats.account != *account) {
-            return Err(refused(
-                "several accounts have queues, and no access key selects one",
-                hint,
-            ));
-        }
-        after = page.next;
+    // Look for a second account by starting the list after this account's last possible queue name.
+    let rest = first_after(Some(format!("{account}/{}", "z".repeat(80))))?;
+    if rest.queues.iter().any(|queue| queue.stats.account != *account) {
+        return Err(refused(
+            "several accounts have queues, and no access key selects one",
+            hint,
+        ));
     }
 
     Ok(account.clone())

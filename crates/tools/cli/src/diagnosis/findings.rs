@@ -1,9 +1,7 @@
 //! Fetches and prints the server's findings for `status`, `top` and `doctor`. The output always mentions checks that
 //! could not be run.
 
-use admin_model::findings::{
-    Finding, FindingCode, FindingLevel, FindingList, FindingsQuery, ListFindings, remedy,
-};
+use admin_model::findings::{Finding, FindingCode, FindingLevel, FindingList, FindingsQuery, ListFindings};
 use admin_model::route::Nothing;
 use serde::Deserialize;
 use serde_json::Value;
@@ -43,15 +41,7 @@ impl Diagnosis {
             let unreadable = |error: serde_json::Error| {
                 Failure::new(Kind::Failed, "unexpected response", error.to_string(), hint)
             };
-            let mut list = FindingList::deserialize(&document).map_err(unreadable)?;
-            if list.complete.is_none() {
-                // Version 0.1, which omits `complete`, sends no remedies (suggested fixes), so derive the remedies
-                // here.
-                for finding in &mut list.findings {
-                    finding.remedy = remedy(finding);
-                }
-            }
-            Ok(list)
+            FindingList::deserialize(&document).map_err(unreadable)
         });
 
         Self { document, list }
@@ -59,18 +49,6 @@ impl Diagnosis {
 
     pub(super) fn findings(&self) -> &[Finding] {
         self.list.as_ref().map_or(&[], |list| &list.findings)
-    }
-
-    /// Returns whether the findings were fetched from a server that is newer than version 0.1.
-    pub(super) fn is_current(&self) -> bool {
-        self.list.as_ref().is_ok_and(|list| list.complete.is_some())
-    }
-
-    /// Returns whether the server is too old to report findings.
-    pub(super) fn is_unsupported(&self) -> bool {
-        self.list
-            .as_ref()
-            .is_err_and(|failure| failure.kind == Kind::NotFound)
     }
 
     fn is_complete(&self) -> bool {
@@ -83,7 +61,7 @@ impl Diagnosis {
 
     /// Marks the result of the command as incomplete if the server has findings that may be missing here.
     pub(super) fn mark_gap(&self) {
-        if !self.is_complete() && !self.is_unsupported() {
+        if !self.is_complete() {
             mark_incomplete();
         }
     }
@@ -95,7 +73,6 @@ impl Diagnosis {
         Some(match &self.list {
             Ok(list) if self.is_complete() || list.findings.iter().any(says_so) => return None,
             Ok(_) => "findings may be missing: a node or partition did not answer".to_owned(),
-            Err(_) if self.is_unsupported() => "this server version does not report findings".to_owned(),
             Err(failure) => format!(
                 "cannot read the server's findings: {}: {}",
                 failure.what, failure.cause
@@ -229,7 +206,6 @@ mod tests {
             (with("findings", json!([later, later])), "and 1 more"),
             (Ok(Value::Null), "cannot read"),
             (failed(Kind::Unavailable), "cannot read"),
-            (failed(Kind::NotFound), "does not report"),
         ] {
             let lines = Diagnosis::new(response).lines(1);
             assert!(lines.contains(expected), "{lines}");

@@ -17,7 +17,7 @@ use crate::connection::request::Answer;
 use crate::diagnosis::findings::Diagnosis;
 use crate::display::output::{or_dash, print_part};
 use crate::display::table::Table;
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 use crate::operations::partition;
 use crate::queues::outlook::{oldest_due, outlook};
 
@@ -58,9 +58,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     })?;
 
     let found = Diagnosis::fetch(operator, None);
-    if let Err(failure) = &found.list
-        && !found.is_unsupported()
-    {
+    if let Err(failure) = &found.list {
         return Err(failure.clone());
     }
 
@@ -118,24 +116,19 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     ))
 }
 
-/// Lists the first `max` queues in the order `sort`. Falls back to `oldest` if the server rejects `oldest_due`, as
-/// versions before 0.3 do.
+/// Lists the first `max` queues in the order `sort`.
 pub(super) fn sorted_queues(
     sort: Sort,
     max: u32,
     fetch: impl Fn(&QueuesQuery) -> Result<Answer<QueueList>, Failure>,
 ) -> Result<QueuePage, Failure> {
-    let query = |sort| QueuesQuery {
+    let query = QueuesQuery {
         sort,
         max: Some(max as usize),
         ..QueuesQuery::default()
     };
 
-    let list = match fetch(&query(sort)) {
-        Err(failure) if failure.kind == Kind::Usage && sort == Sort::OldestDue => fetch(&query(Sort::Oldest)),
-        listed => listed,
-    };
-    QueuePage::new(list?)
+    QueuePage::new(fetch(&query)?)
 }
 
 /// Returns the name of the partition column if no queue has a partition (as on a single-partition server), so that the

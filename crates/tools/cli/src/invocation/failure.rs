@@ -143,12 +143,12 @@ impl Failure {
         matches!(self.code(), "AccessDenied" | "AuthorizationError")
     }
 
-    /// Returns whether the server lacks the route, usually because the server is older.
+    /// Returns whether the server lacks the route.
     pub(crate) fn is_unknown_path(&self) -> bool {
         self.reason() == Some(Reason::NoSuchPath)
     }
 
-    /// Returns whether the server lacks the SQS or SNS action, because the server is older or is not Holdfast.
+    /// Returns whether the server lacks the SQS or SNS action, as one that is not Holdfast may.
     pub(crate) fn is_unknown_action(&self) -> bool {
         matches!(
             self.code(),

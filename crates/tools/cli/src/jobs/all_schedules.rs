@@ -20,7 +20,7 @@ use crate::queues::schedules::{SchedulePage, fetch_for_queue};
 const PAGE: usize = 100;
 
 /// Returns the schedules of all accounts that the operator token can see, or of the selected account. Falls back to
-/// listing one account queue by queue if there is no token or the server is too old.
+/// listing one account queue by queue if there is no token.
 pub(super) fn fetch(
     session: &mut Session,
     options: &OperatorOptions,
@@ -31,9 +31,8 @@ pub(super) fn fetch(
         Err(failure) => failure,
     };
 
-    // With an operator token, falling back to one account would hide the failure. So fall back only if the server is
-    // too old to have the route.
-    if session.access.admin_token.is_some() && !failure.is_unknown_path() {
+    // With an operator token, falling back to one account would hide the failure.
+    if session.access.admin_token.is_some() {
         return Err(failure);
     }
 

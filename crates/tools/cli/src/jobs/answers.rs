@@ -1,6 +1,6 @@
 //! Response types of the jobs API, with only the fields that the commands read.
 //!
-//! A field has its default value if an older server omits it or the caller may not read it. Payloads and outputs are
+//! A field has its default value if the server omits it or the caller may not read it. Payloads and outputs are
 //! user-defined JSON, so they stay in the raw document.
 
 use std::fmt;
@@ -8,8 +8,8 @@ use std::fmt;
 use admin_model::jobs::JobCounts;
 use admin_model::schedules::{LastRun, OverdueRun};
 use holdfast_worker::{CronWarning, JobProgress, Parent, WaitingFor};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
 use serde_json::{Number, Value};
 
 use crate::connection::operator::part;
@@ -74,8 +74,8 @@ pub(super) struct Job {
 pub(super) struct JobStatus {
     pub(super) running: Option<RunningAttempt>,
     pub(super) wait: Option<CurrentWait>,
-    pub(super) waiting_for: Option<WaitingFor>,
-    pub(super) waits: Option<Vec<WaitingFor>>,
+    #[serde(default)]
+    pub(super) waits: Vec<WaitingFor>,
     /// Total number of conditions that the job is waiting for. Set if `waits` lists only some of them.
     pub(super) waits_total: Option<usize>,
     pub(super) failed_step: Option<String>,
@@ -202,10 +202,8 @@ pub(super) struct Quarantine {
 /// The quarantined jobs of one queue that have the same error code, kind and payload version.
 #[derive(Debug, Deserialize)]
 pub(super) struct Group {
-    /// Code of the last error. `None` if the server is too old to send the field, and `Some(None)` if the field is
-    /// null.
-    #[serde(default, deserialize_with = "present")]
-    pub(super) error_code: Option<Option<String>>,
+    /// Code of the last error.
+    pub(super) error_code: Option<String>,
     pub(super) code: Option<String>,
     pub(super) kind: Option<String>,
     pub(super) payload_version: u32,
@@ -276,13 +274,6 @@ impl Part {
     }
 }
 
-impl Group {
-    /// Returns the code of the last error, or the quarantine reason if an older server sends only that.
-    pub(super) fn error_code(&self) -> Option<String> {
-        self.error_code.clone().flatten().or_else(|| self.code.clone())
-    }
-}
-
 impl JobName {
     pub(super) fn new(queue: &str, id: &str) -> Self {
         Self {
@@ -301,10 +292,6 @@ impl fmt::Display for JobName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}/{}", blank(&self.queue), blank(&self.id))
     }
-}
-
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
 }
 
 /// Decodes the rows of a list. Each row keeps its raw JSON, so that several pages can be joined for output.

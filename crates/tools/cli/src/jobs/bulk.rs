@@ -15,7 +15,7 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::answers::documents;
-use super::filter::{Filter, account, if_too_old, operator_options};
+use super::filter::{Filter, account, operator_options};
 use super::printed::Output;
 use crate::connection::operator::Operator;
 use crate::connection::request::Answer;
@@ -131,9 +131,7 @@ impl Targets {
 
         let mut operations = Vec::new();
         for Plan { account, request, .. } in plans {
-            let started = operator
-                .send::<ActOnJobs>(&AccountPath::new(account), &Nothing {}, &request)
-                .map_err(explained)?;
+            let started = operator.send::<ActOnJobs>(&AccountPath::new(account), &Nothing {}, &request)?;
             operations.push(self.follow(&operator, started, common.json)?);
         }
 
@@ -190,10 +188,7 @@ impl Targets {
     ) -> Result<Vec<Plan>, Failure> {
         let criteria = self.filter.criteria(queue);
         let query = matches_query(action, account, criteria.clone());
-        let found = operator
-            .fetch::<CountJobs>(&Nothing {}, &query)
-            .map_err(explained)?
-            .reply;
+        let found = operator.fetch::<CountJobs>(&Nothing {}, &query)?.reply;
 
         if found.count == 0 {
             let (verb, states) = words(action);
@@ -252,9 +247,11 @@ impl Targets {
 
         if dry_run::is_dry_run() {
             for plan in plans {
-                operator
-                    .dry_run::<ActOnJobs>(&AccountPath::new(&plan.account), &Nothing {}, &plan.request)
-                    .map_err(explained)?;
+                operator.dry_run::<ActOnJobs>(
+                    &AccountPath::new(&plan.account),
+                    &Nothing {},
+                    &plan.request,
+                )?;
             }
         }
 
@@ -329,7 +326,7 @@ fn matches_query(action: BulkJobAction, tenant: Option<String>, criteria: JobCri
 }
 
 /// Fetches the queues of the child jobs that are cancelled together with `jobs`, which must all be in one queue.
-/// Returns `None` if the action cancels nothing or the request fails, as it does on an older server.
+/// Returns `None` if the action cancels nothing or the request fails.
 fn child_queues(
     operator: &Operator,
     action: BulkJobAction,
@@ -453,12 +450,4 @@ const fn words(action: BulkJobAction) -> (&'static str, &'static str) {
         BulkJobAction::Cancel => ("cancel", "queued, waiting or running"),
         BulkJobAction::Discard => ("discard", "quarantined"),
     }
-}
-
-fn explained(mut failure: Failure) -> Failure {
-    if failure.is_unknown_path() {
-        "this server has no bulk actions: upgrade it, or name one job at a time"
-            .clone_into(&mut failure.hint);
-    }
-    if_too_old(failure)
 }

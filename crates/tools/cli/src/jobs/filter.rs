@@ -61,17 +61,6 @@ impl Filter {
     }
 }
 
-/// Replaces the hint of `failure` with advice to upgrade, if the server rejected a newer parameter as unknown.
-pub(super) fn if_too_old(mut failure: Failure) -> Failure {
-    for (parameter, option) in [("wait", "--waiting-for"), ("reveal", "--show-inputs")] {
-        if failure.cause.contains(&format!("unknown field `{parameter}`")) {
-            failure.hint =
-                format!("this server does not support {option}: upgrade it, or leave the option out");
-        }
-    }
-    failure
-}
-
 pub(super) fn operator_options(common: &SessionOptions) -> OperatorOptions {
     OperatorOptions {
         target: common.target.clone(),

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::answers::{Group, Job, JobStatus, Quarantine, documents, read_rows};
 use super::fields::merge;
-use super::filter::{Filter, account, if_too_old, operator_options, query, uses_key};
+use super::filter::{Filter, account, operator_options, query, uses_key};
 use super::printed::{self, GroupRow, JobRow, Output};
 use crate::connection::operator::{Operator, part};
 use crate::connection::request::{Answer, decode_rows};
@@ -70,8 +70,8 @@ impl List {
             return self.list_as_operator(session, common, Some(JobSort::LongestRunning));
         }
 
-        // Only the admin API sorts by running time, and older servers reject that order. The lists below then take
-        // over, and they also report a missing queue. JSON output keeps its order, because scripts read it.
+        // Only the admin API sorts by running time. If it fails or finds nothing, the lists below take over, and they
+        // also report a missing queue. JSON output keeps its order, because scripts read it.
         let is_running = self.filter.state.as_deref() == Some("running");
         if is_running
             && self.after.is_none()
@@ -206,9 +206,7 @@ impl List {
         let mut searched = 0;
         let mut last = loop {
             search.max = Some(PAGE.min(self.limit.get() - jobs.len()));
-            let page = operator
-                .fetch::<ListJobs<JobStatus>>(&Nothing {}, &search)
-                .map_err(if_too_old)?;
+            let page = operator.fetch::<ListJobs<JobStatus>>(&Nothing {}, &search)?;
             for (job, encoded) in decode_rows(&page.jobs)?.into_iter().zip(&page.jobs) {
                 if job.row.id.starts_with(self.prefix.as_deref().unwrap_or_default()) {
                     jobs.push(json!(encoded));
@@ -270,8 +268,7 @@ fn job_row(ListedJob { row, revealed }: ListedJob<JobStatus>) -> JobRow {
         attempt: row.attempt,
         max_attempts: row.max_attempts,
         created: Some(row.created),
-        // Fall back to `reason`, because an older server does not send `error_code`.
-        error_code: row.error_code.or(row.reason),
+        error_code: row.error_code,
         status: row.status,
         ..Job::default()
     };
@@ -297,7 +294,7 @@ pub(super) fn quarantine(session: &mut Session, common: &SessionOptions) -> Resu
     let row = |group: QuarantineGroup| GroupRow {
         account: group.account,
         queue: group.queue,
-        error_code: group.error_code.or(group.reason),
+        error_code: group.error_code,
         kind: group.kind,
         payload_version: group.payload_version,
         count: group.count,
@@ -334,7 +331,7 @@ fn quarantine_with_key(session: &mut Session) -> Result<Output, Failure> {
             let row = GroupRow {
                 account: account_of(&url).to_owned(),
                 queue: name_of(&url).to_owned(),
-                error_code: group.error_code(),
+                error_code: group.error_code,
                 kind: group.kind,
                 payload_version: group.payload_version,
                 count: group.count,

@@ -276,13 +276,7 @@ fn replay_each(session: &mut Session, children: &[JobName], as_json: bool) -> Re
     let mut replayed = 0;
     let mut skipped = 0;
     for child in children {
-        let mut outcome = replay(session, child, json!({ "if_wanted": true }));
-        // An older server rejects `if_wanted`. Such a server never skips children, so retry without the field.
-        if outcome.as_ref().is_err_and(|failure| failure.code() == "invalid") {
-            outcome = replay(session, child, json!({}));
-        }
-
-        match outcome {
+        match replay(session, child, json!({ "if_wanted": true })) {
             Ok(is_replayed) => replayed += u64::from(is_replayed),
             Err(failure) if failure.code() == "too_late" => skipped += 1,
             Err(failure) => return Err(after(replayed, failure)),

@@ -638,7 +638,7 @@ pub(super) fn quarantine(
 ) -> String {
     let row = |group: &Answer<Group>| {
         [
-            cell(group.error_code()),
+            cell(group.error_code.as_ref()),
             cell(group.kind.as_ref()),
             group.payload_version.to_string(),
             group.count.to_string(),

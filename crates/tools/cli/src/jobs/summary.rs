@@ -32,8 +32,7 @@ pub(super) fn state(job: &Job) -> String {
     }
 }
 
-/// Describes why the job is waiting. Falls back to the job's list of workflow waits if the job has several waits, or if
-/// an older server reports only that list.
+/// Describes why the job is waiting. Falls back to the job's list of workflow waits if the job has several waits.
 pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
     let Some(wait) = job.status.wait.as_ref().filter(|wait| wait.others.is_none()) else {
         return waits::cell(&job.status);
@@ -75,11 +74,9 @@ pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
     })
 }
 
-/// Returns the code of a job's last error, or `-` if there is none. Falls back to the code in `job.error`, because an
-/// older server omits `error_code`.
+/// Returns the code of a job's last error, or `-` if there is none.
 pub(super) fn error_code(job: &Job) -> &str {
-    let code = job.error_code.as_deref();
-    code.or(job.error.as_ref().map(code_of)).unwrap_or("-")
+    job.error_code.as_deref().unwrap_or("-")
 }
 
 /// Formats the job's last error code, with the step in which the error occurred.
@@ -158,12 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answers_of_an_older_server_are_summed_up_as_far_as_they_go() {
-        let job = read(
-            json!({ "waiting_for": { "for": "signal", "name": "go" }, "error": { "code": "max_attempts" } }),
-        );
-        assert_eq!(wait(&job, Timestamp::UNIX_EPOCH).as_deref(), Some("signal go"));
-        assert_eq!(failure(&job), "max_attempts");
+    fn a_job_without_a_wait_has_no_description() {
         assert_eq!(
             wait(&read(json!({ "state": "waiting" })), Timestamp::UNIX_EPOCH),
             None

@@ -491,11 +491,9 @@ impl Replay {
 }
 
 /// Returns the latest quarantine time in `found`, for use as the replay's `until` limit. Returns `None` if the listed
-/// groups do not include all of the `found.count` jobs. Groups without `error_code` are ignored, because they come from
-/// an older server that may reject `until`.
+/// groups do not include all of the `found.count` jobs.
 fn last_quarantined(found: Quarantine) -> Result<Option<String>, Failure> {
-    let mut groups = read_rows::<Group>(found.groups)?;
-    groups.retain(|group| group.error_code.is_some());
+    let groups = read_rows::<Group>(found.groups)?;
     let covered: u64 = groups.iter().map(|group| group.count).sum();
     let last = groups.into_iter().map(|group| group.reply.last).max();
     Ok(if found.count == covered { last } else { None })

@@ -56,13 +56,7 @@ pub(super) fn until_succeeded(
         return Ok(job);
     }
 
-    let mut answer = session.rest_as::<Job>(Method::Get, &format!("{path}?output=true&plain=true"));
-    // An older server rejects `plain`.
-    if answer.as_ref().is_err_and(|failure| failure.code() == "invalid") {
-        answer = session.rest_as(Method::Get, &format!("{path}?output=true"));
-    }
-
-    match answer {
+    match session.rest_as(Method::Get, &format!("{path}?output=true&plain=true")) {
         // A key that may only submit jobs cannot read the output, so return the succeeded job without its output.
         Err(failure) if failure.kind == Kind::Auth => Ok(job),
         answer => answer,

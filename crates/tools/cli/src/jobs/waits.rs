@@ -11,7 +11,7 @@ const LISTED_MAX: usize = 3;
 
 /// Returns a line for each condition that the job is waiting for, such as a signal or a timer.
 pub(super) fn lines(status: &JobStatus) -> impl Iterator<Item = String> {
-    waits_of(status).iter().map(|wait| {
+    status.waits.iter().map(|wait| {
         let until = until(wait).map_or_else(String::new, |until| format!(", until {until}"));
         blank(&format!(
             "{}, since {}{until}",
@@ -23,7 +23,7 @@ pub(super) fn lines(status: &JobStatus) -> impl Iterator<Item = String> {
 
 /// Formats the conditions that a job is waiting for as one table cell, or returns `None` if there are none.
 pub(super) fn cell(status: &JobStatus) -> Option<String> {
-    let waits = waits_of(status);
+    let waits = &status.waits;
     let named = waits.iter().take(LISTED_MAX).map(|wait| match until(wait) {
         // Truncate the timestamp to whole seconds.
         Some(until) => format!("{} until {until:.19}Z", subject(wait)),
@@ -35,11 +35,6 @@ pub(super) fn cell(status: &JobStatus) -> Option<String> {
         1..=LISTED_MAX => Some(named),
         count => Some(format!("{named} and {} more", count - LISTED_MAX)),
     }
-}
-
-/// Returns the conditions that the job is waiting for. An older server sends at most one, in `waiting_for`.
-fn waits_of(status: &JobStatus) -> &[WaitingFor] {
-    status.waits.as_deref().unwrap_or(status.waiting_for.as_slice())
 }
 
 fn subject(wait: &WaitingFor) -> String {

@@ -112,14 +112,7 @@ fn search(arguments: &Find, outages: &mut Value) -> Result<(Vec<Answer<SearchRes
     let mut results = Vec::new();
     let mut has_more = false;
     loop {
-        let Answer { reply, document } = match operator.fetch::<find::Find>(&Nothing {}, &query) {
-            Err(failure) if failure.is_unknown_path() => {
-                let cause = "the server is too old for it";
-                let hint = "upgrade the server";
-                return Err(Failure::new(Kind::Usage, "cannot search", cause, hint));
-            }
-            answer => answer?,
-        };
+        let Answer { reply, document } = operator.fetch::<find::Find>(&Nothing {}, &query)?;
 
         let documents = document["results"].as_array().into_iter().flatten().cloned();
         let rows = reply.results.into_iter().zip(documents);

@@ -9,13 +9,9 @@ use crate::display::table::Table;
 /// Maximum number of partitions listed for one shard.
 const PARTITIONS_SHOWN: usize = 8;
 
-/// Formats the advice for the shards, followed by a blank line and the table of shards. Returns an empty string for an
-/// older server, which reports no shards.
+/// Formats the advice for the shards, followed by a blank line and the table of shards.
 pub(crate) fn lines(status: &RedisStatus) -> String {
     let rows: Vec<_> = status.shards.iter().map(row).collect();
-    if rows.is_empty() {
-        return String::new();
-    }
 
     let advice = status.advice.iter();
     let advice: String = advice.map(|advice| format!("advice   {advice}\n")).collect();

@@ -192,7 +192,7 @@ fn list_one_by_one(session: &mut Session, prefix: &str) -> Result<Vec<Item>, Fai
     Ok(items)
 }
 
-/// Returns the health fields of a queue as raw JSON, for `--json`. An older server sends fewer fields.
+/// Returns the health fields of a queue as raw JSON, for `--json`.
 pub(super) fn health(queue: &Value) -> impl Iterator<Item = (String, Value)> {
     let fields = [
         "state",

@@ -385,8 +385,8 @@ fn check_protection(session: &mut Session, url: &str) -> Result<(), Failure> {
     Err(Failure::new(
         Kind::Precondition,
         format!("queue {} can still be deleted", name_of(url)),
-        "the server stored the policy, but ignores it: the server is older, or another statement is malformed",
-        "upgrade the server, or correct the policy that `holdfast queue show QUEUE` prints",
+        "the server stored the policy, but ignores it: another statement is malformed",
+        "correct the policy that `holdfast queue show QUEUE` prints",
     ))
 }
 

@@ -98,7 +98,7 @@ impl Session {
 fn note_if_unsupported(answer: Result<Value, Failure>) -> Result<Value, Failure> {
     match answer {
         Err(failure) if failure.is_unknown_action() => {
-            complain("note: this server is too old to check a dry run, so it may still refuse the change");
+            complain("note: this server cannot check a dry run, so it may still refuse the change");
             Ok(Value::Null)
         }
         answered => answered,

@@ -82,15 +82,10 @@ pub(super) fn retention_or_off(text: &str) -> Result<Retention, String> {
     Ok(Retention::Seconds(retention))
 }
 
-/// Calls a path below `/api/topics/TOPIC/`, and explains the error of a server that has no archives.
+/// Calls a path below `/api/topics/TOPIC/`.
 pub(super) fn call(session: &mut Session, method: Method, topic: &str, rest: &str) -> Result<Value, Failure> {
     let path = format!("/api/topics/{}/{rest}", part(topic));
-    session.rest(method, &path).map_err(|mut failure| {
-        if failure.is_unknown_path() {
-            "upgrade the server: its version cannot archive topics".clone_into(&mut failure.hint);
-        }
-        failure
-    })
+    session.rest(method, &path)
 }
 
 /// Returns the archive of a topic, or `None` if the topic or its archive is missing. Fails if the server cannot archive.
@@ -101,7 +96,7 @@ pub(super) fn fetch(session: &mut Session, topic: &str) -> Result<Option<Answer<
     }
 }
 
-/// Works like [`fetch`], for commands that must also work with a server that cannot archive.
+/// Works like [`fetch`], for commands that must also work with an SNS server that is not Holdfast.
 pub(super) fn fetch_if_supported(session: &mut Session, topic: &str) -> Option<Answer<Archive>> {
     fetch(session, topic).ok().flatten()
 }

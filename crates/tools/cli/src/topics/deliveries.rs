@@ -39,7 +39,7 @@ pub(super) fn stats(session: &mut Session, topic: &str) -> Result<(Value, String
         return Err(Failure::new(
             Kind::Precondition,
             format!("cannot show the totals of topic {topic}"),
-            "a node runs an older version, or the leader did not respond",
+            "the leader did not respond",
             "check the nodes: holdfast status",
         ));
     };

@@ -58,8 +58,6 @@ Examples:
         create: bool,
     },
     /// Edits a subscription. If one setting is rejected, none is changed.
-    ///
-    /// An older server applies them one by one, and keeps those before the rejected one.
     #[command(after_help = "Examples:\n  holdfast sub set orders billing --dlq billing-dlq")]
     Set {
         #[command(flatten)]
@@ -280,14 +278,14 @@ fn check_dlq(what: &str, endpoint: &str, attributes: &[(String, String)]) -> Res
 }
 
 /// Returns the inputs for SetSubscriptionAttributes: a single input with all attributes, or one input per attribute for
-/// an older server.
+/// an SNS server that is not Holdfast.
 fn set_calls(
     session: &mut Session,
     arn: &str,
     attributes: &[(String, String)],
 ) -> Result<Vec<Value>, Failure> {
-    // A server that reports `DeliveryDenied` is new enough to accept several attributes at once. If the key may not
-    // read the attributes, assume a new server, because an error is better than a partial change.
+    // Only Holdfast reports `DeliveryDenied`, and accepts several attributes at once. If the key may not read the
+    // attributes, assume Holdfast, because an error is better than a partial change.
     let takes_several = attributes.len() > 1
         && match subscription_attributes(session, arn) {
             Err(failure) if failure.kind == Kind::Auth => true,
@@ -490,8 +488,8 @@ fn is_subscribed(queue: QueueArg<'_>, listed: &SubscriptionEntry) -> bool {
     })
 }
 
-/// Returns the ARN of a listed subscription. An older server reveals the ARN of a pending subscription only in response
-/// to a repeated Subscribe request.
+/// Returns the ARN of a listed subscription. Other SNS servers reveal the ARN of a pending subscription only in
+/// response to a repeated Subscribe request.
 fn arn_of(session: &mut Session, listed: &SubscriptionEntry) -> Result<String, Failure> {
     if listed.confirmed_arn().is_some() || is_dry_run() {
         return Ok(listed.subscription_arn.clone());

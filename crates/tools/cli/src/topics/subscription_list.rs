@@ -58,7 +58,7 @@ pub(super) struct SubscriptionAttributes {
     redrive_policy: Option<String>,
     filter_policy: Option<String>,
     filter_policy_scope: Option<String>,
-    /// `true` if the queue's policy denies delivery. An older server omits this attribute.
+    /// `true` if the queue's policy denies delivery. Only Holdfast reports this attribute.
     pub(super) delivery_denied: Option<String>,
 }
 

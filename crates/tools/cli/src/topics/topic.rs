@@ -117,7 +117,7 @@ struct SubscriptionCounts {
 struct PublishOutput {
     message_id: Option<String>,
     sequence_number: Option<String>,
-    /// Delivery counts, which an older server does not report.
+    /// Delivery counts, which only Holdfast reports.
     deliveries: Option<Deliveries>,
 }
 

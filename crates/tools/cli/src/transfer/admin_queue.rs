@@ -15,7 +15,7 @@ use types::MessageId;
 use crate::connection::operator::{Operator, OperatorOptions};
 use crate::connection::request::{Answer, ClientRoute};
 use crate::connection::session::Account;
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 use crate::invocation::queue_arg::queue_name;
 use crate::queues::queue::pair;
 
@@ -100,26 +100,22 @@ impl AdminQueue {
         }
     }
 
-    /// Calls [`Operator::fetch`], with a clearer error if the server is too old for the route.
+    /// Calls [`Operator::fetch`].
     pub(crate) fn fetch<R: ClientRoute<Body = Nothing>>(
         &self,
         path: &R::Path,
         query: &R::Query,
     ) -> Result<Answer<R::Reply>, Failure> {
-        self.operator
-            .fetch::<R>(path, query)
-            .map_err(explain_unknown_path)
+        self.operator.fetch::<R>(path, query)
     }
 
-    /// Calls [`Operator::send`], with a clearer error if the server is too old for the route.
+    /// Calls [`Operator::send`] for a route without a query.
     pub(crate) fn send<R: ClientRoute<Query = Nothing>>(
         &self,
         path: &R::Path,
         body: &R::Body,
     ) -> Result<Answer<R::Reply>, Failure> {
-        self.operator
-            .send::<R>(path, &Nothing {}, body)
-            .map_err(explain_unknown_path)
+        self.operator.send::<R>(path, &Nothing {}, body)
     }
 
     /// Returns the sequence number of a message. Looks the message up on the server if it is identified by ID.
@@ -127,8 +123,8 @@ impl AdminQueue {
         match message {
             MessageArg::Sequence(sequence) => Ok(sequence),
             MessageArg::Id(id) => {
-                let found = self.fetch::<ShowMessage>(&self.message_path(id), &MessageQuery::default());
-                Ok(found.map_err(explain_refused_name)?.sequence)
+                let found = self.fetch::<ShowMessage>(&self.message_path(id), &MessageQuery::default())?;
+                Ok(found.sequence)
             }
         }
     }
@@ -174,8 +170,7 @@ impl AdminQueue {
     }
 
     fn count_page(&self, filter: &MessageFilter) -> Result<MessageCount, Failure> {
-        let page = self.fetch::<CountMessages>(&self.path, filter);
-        Ok(page.map_err(explain_refused_name)?.reply)
+        Ok(self.fetch::<CountMessages>(&self.path, filter)?.reply)
     }
 
     /// Fails unless the token may read the bodies of the queue's messages. Reads none.
@@ -188,34 +183,6 @@ impl AdminQueue {
     }
 
     pub(crate) fn export_page(&self, filter: &MessageFilter) -> Result<ExportPage, Failure> {
-        let page = self.fetch::<ExportMessages>(&self.path, filter);
-        Ok(page.map_err(explain_refused_name)?.reply)
+        Ok(self.fetch::<ExportMessages>(&self.path, filter)?.reply)
     }
-}
-
-/// Converts a usage error to a "server too old" failure. An older server rejects any path segment after `messages/`
-/// that is not a sequence number, and clap has already ruled out other usage errors.
-fn explain_refused_name(failure: Failure) -> Failure {
-    if failure.kind == Kind::Usage {
-        too_old()
-    } else {
-        failure
-    }
-}
-
-fn explain_unknown_path(failure: Failure) -> Failure {
-    if failure.is_unknown_path() {
-        too_old()
-    } else {
-        failure
-    }
-}
-
-fn too_old() -> Failure {
-    Failure::new(
-        Kind::Precondition,
-        "the server does not support this",
-        "it runs an earlier version",
-        "upgrade the server",
-    )
 }

@@ -9,7 +9,7 @@ use super::fields::{self, Notes};
 use super::outcome::Outcome;
 use super::outgoing::{OutgoingMessage, batch_length};
 use super::records::Position;
-use super::sender::{BATCH, Queue, Sender, is_without_dry_runs};
+use super::sender::{BATCH, Queue, Sender};
 use super::source::{FORM, Source};
 use crate::connection::session::confirm;
 use crate::display::output::{complain, counted};
@@ -174,7 +174,7 @@ impl<'a> Reader<'a> {
         });
 
         match read {
-            Err(failure) if is_without_dry_runs(&failure) => {
+            Err(failure) if failure.is_unknown_action() => {
                 complain("note: this server cannot check a dry run, so it may still refuse messages");
                 Ok(())
             }

@@ -213,7 +213,7 @@ impl Sender {
         let page: JobPage = match self.session.rest(Method::Get, &format!("/jobs/{name}?max=1")) {
             Ok(page) => read_object(page),
             Err(failure) if failure.kind == Kind::Unavailable => return Err(failure),
-            // Other SQS servers, and earlier versions, have no jobs.
+            // Other SQS servers have no jobs.
             Err(_) => JobPage::default(),
         };
 
@@ -295,7 +295,7 @@ impl Sender {
             // A long poll makes SQS query all its servers, so that no available message is missed.
             "WaitTimeSeconds": 1,
             "MessageSystemAttributeNames": ["All"], "MessageAttributeNames": ["All"],
-            // Older servers know only this parameter name, and would otherwise omit the message group.
+            // Some other SQS servers know only this parameter name, and would otherwise omit the message group.
             "AttributeNames": ["All"],
         });
 
@@ -343,7 +343,7 @@ impl Sender {
             Action::DryRun,
             &call,
         ) {
-            Err(failure) if failure.kind == Kind::Usage && !is_without_dry_runs(&failure) => {
+            Err(failure) if failure.kind == Kind::Usage && !failure.is_unknown_action() => {
                 Ok(Some(failure.cause))
             }
             answer => answer.map(|_| None),
@@ -401,11 +401,6 @@ pub(super) fn interrupted() -> Failure {
         "a signal, such as Ctrl-C",
         hint,
     )
-}
-
-/// Returns whether a dry run failed because the server is too old or is not Holdfast.
-pub(super) fn is_without_dry_runs(failure: &Failure) -> bool {
-    failure.is_unknown_action()
 }
 
 /// Returns the index and the error of each failed entry of a batch.

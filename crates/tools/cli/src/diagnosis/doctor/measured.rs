@@ -1,25 +1,21 @@
 //! Checks that are based on the server's metrics.
 
-use admin_model::findings::{FindingCode as Code, FindingSubject, Numbers};
+use admin_model::findings::{Finding, FindingCode as Code, FindingLevel, Numbers, remedy};
 
 use super::check::{Check, Level, Scope};
-use super::older::derived_check;
 use crate::connection::probe::Page;
 use crate::diagnosis::findings::Diagnosis;
 
 const DAY_SECONDS: u64 = 86_400;
 
 /// Returns checks for the problems that the metrics reveal. Some checks run only if the server's findings (`diagnosis`)
-/// are unavailable or come from version 0.1.
+/// are unavailable.
 pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
     let read = |name| metrics.metric(name).map(|value| value as u64);
-    let check = |code, numbers| {
-        derived_check(code, FindingSubject::default(), numbers).covering(&[code], &Scope::Probed)
-    };
     let if_any = |code, name| {
         let count = read(name);
         (count > Some(0)).then(|| {
-            check(
+            derived_check(
                 code,
                 Numbers {
                     count,
@@ -38,12 +34,12 @@ pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
         if_any(Code::KeysRejected, "holdfast_access_keys_rejected").map(|check| check.at(Level::Failure)),
     );
 
-    if !diagnosis.is_current() {
+    if diagnosis.list.is_err() {
         checks.extend(if_any(Code::NoVote, "holdfast_cluster_nodes_without_vote"));
         checks.extend(if_any(Code::KeysUnencrypted, "holdfast_access_keys_unsealed"));
         let remembered_seconds = read("holdfast_jobs_remembered_seconds");
         if remembered_seconds.is_some_and(|seconds| seconds < DAY_SECONDS) {
-            checks.push(check(
+            checks.push(derived_check(
                 Code::JobsForgotten,
                 Numbers {
                     remembered_seconds,
@@ -54,6 +50,27 @@ pub(super) fn checks(metrics: &Page, diagnosis: &Diagnosis) -> Vec<Check> {
     }
 
     checks
+}
+
+/// Builds the check for a finding that is derived from the metrics.
+fn derived_check(code: Code, numbers: Numbers) -> Check {
+    // Only the server knows whether unencrypted keys are intentional, so they are a notice.
+    let level = if code == Code::KeysUnencrypted {
+        FindingLevel::Held
+    } else {
+        FindingLevel::Warning
+    };
+
+    let mut finding = Finding {
+        code: code.name().to_owned(),
+        level,
+        runbook: code.alert_and_runbook().1.to_owned(),
+        numbers,
+        ..Finding::default()
+    };
+    finding.remedy = remedy(&finding);
+
+    Check::from_finding(&finding).covering(&[code], &Scope::Probed)
 }
 
 /// Returns a note if message bodies are stored unencrypted. This is not a warning, because the disks may be encrypted.

@@ -8,7 +8,6 @@ mod cluster_settings;
 mod command;
 mod machine;
 mod measured;
-mod older;
 mod probes;
 mod reported;
 mod retention;

@@ -33,19 +33,18 @@ pub(super) struct ProbedServer {
     pub(super) metrics: Option<Page>,
 }
 
-/// The other nodes, as reported by `/api/cluster/status`. A single server or an older version omits some fields.
+/// The other nodes, as reported by `/api/cluster/status`. A single server sends none of the fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Peers {
     peers: Vec<Peer>,
-    has_lost_majority: Option<bool>,
+    has_lost_majority: bool,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Peer {
     address: Option<String>,
-    role: Option<String>,
     reachable: Option<bool>,
     link_fault: Option<LinkFault>,
 }
@@ -232,13 +231,7 @@ fn ready(page: &Page, cluster: &Peers, called: &Result<(), Failure>) -> Check {
 /// Returns advice for a node that is not ready. Cluster recovery can lose messages, so it is suggested only if the
 /// majority is lost.
 fn cluster_advice(ready: &Readiness, cluster: &Peers) -> String {
-    let is_voter = |peer: &&Peer| peer.role.as_deref() != Some("learner");
-    let voters: Vec<_> = cluster.peers.iter().filter(is_voter).collect();
-    // An older server does not report `has_lost_majority`, so fall back to the reachability of the voters.
-    let is_alone = !voters.is_empty() && voters.iter().all(|peer| peer.reachable == Some(false));
-    let is_lost = cluster.has_lost_majority.unwrap_or(is_alone);
-
-    if is_lost && ready.has_status("no leader") {
+    if cluster.has_lost_majority && ready.has_status("no leader") {
         return "start the missing nodes; if a majority is lost for good, keep this node's directory and see \
                 `holdfast cluster recover --help` and `holdfast docs disaster-recovery`"
             .to_owned();
@@ -421,15 +414,12 @@ mod tests {
 
     #[test]
     fn a_recovery_is_suggested_only_when_the_majority_is_lost() {
-        let peers = |reachable: [bool; 2]| reachable.map(|reachable| json!({ "reachable": reachable }));
-        let says = |is_lost: bool| json!({ "has_lost_majority": is_lost, "peers": peers([false; 2]) });
+        let says = |is_lost: bool| json!({ "has_lost_majority": is_lost });
         for (status, cluster, suggests) in [
             ("no leader", says(true), true),
             ("no leader", says(false), false),
             ("catching up", says(true), false),
             ("halted", says(true), false),
-            ("no leader", json!({ "peers": peers([false; 2]) }), true),
-            ("no leader", json!({ "peers": peers([true, false]) }), false),
             ("no leader", Value::Null, false),
         ] {
             let advice = cluster_advice(&read(&json!({ "status": status })), &read(&cluster));

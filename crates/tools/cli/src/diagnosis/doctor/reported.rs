@@ -6,7 +6,7 @@ use admin_model::route::Nothing;
 
 use super::check::{Check, Level};
 use super::probes::ProbedServer;
-use super::{cluster_settings, measured, older, retention};
+use super::{cluster_settings, measured, retention};
 use crate::connection::access::Access;
 use crate::connection::operator::Operator;
 use crate::connection::session::SessionOptions;
@@ -14,8 +14,7 @@ use crate::diagnosis::findings::Diagnosis;
 use crate::invocation::failure::Kind;
 use crate::operations::cluster::majority::Verdict;
 
-/// Adds the server's findings to `checks`. Without a token, or with an older server, derives checks from the metrics
-/// and lists instead.
+/// Adds the server's findings to `checks`. Without a token, derives checks from the metrics instead.
 pub(super) fn add(access: &Access, common: &SessionOptions, reached: &ProbedServer, checks: &mut Vec<Check>) {
     let operator = Operator::find(&common.target, None);
     let diagnosis = match &operator {
@@ -37,13 +36,6 @@ pub(super) fn add(access: &Access, common: &SessionOptions, reached: &ProbedServ
     diagnosis.mark_gap();
 
     let Ok(operator) = operator else { return };
-    let is_older = diagnosis.is_unsupported() || (diagnosis.list.is_ok() && !diagnosis.is_current());
-
-    // Skip the account, topic and queue lists if the server is not serving, because the requests would wait for a
-    // leader.
-    if is_older && reached.serves {
-        checks.extend(older::checks(&operator, diagnosis.list.is_ok()));
-    }
 
     if diagnosis.list.is_ok() {
         checks.extend(redis_settings(&operator));
@@ -60,16 +52,13 @@ pub(super) fn add(access: &Access, common: &SessionOptions, reached: &ProbedServ
 }
 
 /// Returns a warning that explains why findings may be missing. The warning is downgraded to a note if the client has
-/// no operator token or the server is too old to report findings.
+/// no operator token.
 fn gap(diagnosis: &Diagnosis, access: &Access) -> Option<Check> {
     let gap = diagnosis.gap()?;
     Some(match &diagnosis.list {
         Err(failure) if failure.kind == Kind::Auth && access.admin_token.is_none() => {
             let found = "queues, topics and accounts were not checked: that needs an operator token";
             Check::warning("findings", found, "set HOLDFAST_ADMIN_TOKEN").at(Level::Note)
-        }
-        Err(_) if diagnosis.is_unsupported() => {
-            Check::warning("findings", gap, "upgrade the server").at(Level::Note)
         }
         Err(failure) => Check::warning("findings", gap, &failure.hint),
         Ok(_) => Check::warning("findings", gap, "holdfast docs runbooks incomplete-diagnosis"),

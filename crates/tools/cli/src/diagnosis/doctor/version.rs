@@ -7,8 +7,8 @@ use super::check::Check;
 use crate::connection::operator::Operator;
 use crate::connection::session::SessionOptions;
 
-/// Returns the highest feature level that the server supports. Returns `None` without an operator token, for an older
-/// server, or for a deployment with several nodes.
+/// Returns the highest feature level that the server supports. Returns `None` without an operator token, or for a
+/// deployment with several nodes.
 ///
 /// A server reports only its active feature level. That equals the highest supported level only on a single server,
 /// because a deployment with several nodes stays at the level of its oldest version.

@@ -68,7 +68,6 @@ fn explained(mut failure: Failure, name: &JobName, id: &str, tenant: &str) -> Fa
         "inbox_full" => format!("see what the job waits for: holdfast jobs show {name}{tenant}"),
         "job_conflict" => "an ID stands for one message; repeat its value, or use another ID".to_owned(),
         "job_ended" => format!("see how the job ended: holdfast jobs timeline {name}{tenant}"),
-        _ if failure.is_unknown_path() => "jobs on this server have no inbox: upgrade it".to_owned(),
         _ if failure.kind == Kind::Unavailable => format!(
             "{}; then send it with {}, so that it is not added twice",
             failure.hint,

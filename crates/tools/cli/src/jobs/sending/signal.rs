@@ -57,7 +57,6 @@ fn explained(mut failure: Failure, name: &JobName, tenant: &str) -> Failure {
         "too_late" => format!("see when the wait timed out: holdfast jobs timeline {name}{tenant}"),
         "job_conflict" => "a signal keeps its first value; repeat that value, or use another name".to_owned(),
         "job_ended" => format!("see how the job ended: holdfast jobs timeline {name}{tenant}"),
-        _ if failure.is_unknown_path() => "this server has no workflows: upgrade it".to_owned(),
         _ => return failure,
     };
     failure

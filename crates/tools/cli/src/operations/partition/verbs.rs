@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{copies, lists, moves};
 use crate::connection::operator::{Operator, OperatorOptions, with_schema};
-use crate::invocation::failure::{Failure, Kind, finish};
+use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
 An account lives in one partition, with all its queues, topics and jobs. Only instances over Redis can have more than one partition.
@@ -93,7 +93,7 @@ pub fn command() -> Command {
 /// Runs the command and returns the exit code.
 pub fn run(matches: &ArgMatches) -> ExitCode {
     let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
-    finish(perform(&arguments).map_err(explained), arguments.access.json)
+    finish(perform(&arguments), arguments.access.json)
 }
 
 fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
@@ -152,15 +152,6 @@ fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
 fn at_least_one(text: &str) -> Result<u32, &'static str> {
     let count = text.parse::<u32>().ok().filter(|count| *count > 0);
     count.ok_or("expected a number of partitions, at least 1")
-}
-
-fn explained(failure: Failure) -> Failure {
-    if !failure.is_unknown_path() {
-        return failure;
-    }
-    let cause = "it is too old for them";
-    let hint = "upgrade the server";
-    Failure::new(Kind::Precondition, "the server has no partitions", cause, hint)
 }
 
 #[cfg(test)]

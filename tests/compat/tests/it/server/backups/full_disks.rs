@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
-use harness::{Launch, Reply, Scratch, Server, Shell, SmallDisk, Stub, TOKEN, eventually, list, wait_for};
+use harness::{Launch, Scratch, Server, Shell, SmallDisk, TOKEN, eventually, list, wait_for};
 use serde_json::{Value, json};
 
 use crate::fixtures::backups::{Operator, restored};
@@ -288,26 +288,6 @@ fn another_file_system_of_the_same_size_is_usable_to_its_end() -> Result<()> {
         0,
         &format!("backup create --unencrypted --to {}", other.path().display()),
     )?;
-    ensure!(!said.contains("warning"), "{said}");
-    Ok(())
-}
-
-#[test]
-fn a_server_that_does_not_report_its_disks_is_backed_up() -> Result<()> {
-    let server = start(Launch::dev())?;
-    send(&server, 1)?;
-
-    let control = server.control_address();
-    let older = Stub::start(move |request| match request.path() {
-        "/api/v1/backup/disks" => Ok(Reply::new(404, "{}")),
-        _ => request.forward(control),
-    })?;
-
-    let create = format!(
-        "backup create --unencrypted --control-endpoint {} --to backups",
-        older.url()
-    );
-    let (_, said) = Operator::of(&server)?.exits(0, &create)?;
     ensure!(!said.contains("warning"), "{said}");
     Ok(())
 }

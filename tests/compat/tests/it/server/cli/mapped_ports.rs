@@ -72,20 +72,16 @@ fn addresses(ports: &[MappedPort; 2]) -> [SocketAddr; 2] {
     ports.each_ref().map(|port| port.relay.address())
 }
 
-/// Returns both ports of a server, which reports the addresses `reported` as its own, or else these. An older server has no id.
-fn ports(server: &Server, reported: Option<[SocketAddr; 2]>, is_older: bool) -> Result<[MappedPort; 2]> {
+/// Returns both ports of a server, which reports the addresses `reported` as its own, or else these.
+fn ports(server: &Server, reported: Option<[SocketAddr; 2]>) -> Result<[MappedPort; 2]> {
     let ports = [MappedPort::new()?, MappedPort::new()?];
     let bound = [server.sqs_address(), server.control_address()];
     let [sqs, control] = bound.map(|address| address.to_string());
     let [as_sqs, as_control] = reported
         .unwrap_or(addresses(&ports))
         .map(|address| address.to_string());
-    let id = if is_older { "other_name" } else { "process_id" };
     for (port, address) in ports.iter().zip(bound) {
-        port.open(
-            &[address],
-            &[[&sqs, &as_sqs], [&control, &as_control], ["process_id", id]],
-        );
+        port.open(&[address], &[[&sqs, &as_sqs], [&control, &as_control]]);
     }
     Ok(ports)
 }
@@ -110,53 +106,45 @@ fn no_call_and_no_token_reaches_another_server_at_the_reported_ports() -> Result
         "backup create --unencrypted --to {}/backups",
         home.path().display()
     );
-    for (is_mine_older, is_other_older) in [(false, false), (true, true), (true, false), (false, true)] {
-        let others = ports(&other, None, is_other_older)?;
-        let [sqs, control] = ports(&mine, Some(addresses(&others)), is_mine_older)?;
-        let all = [
-            (&control, "queue purge q --yes"),
-            (&sqs, "peek q --reveal"),
-            (&control, "send q x"),
-            (&control, "env"),
-            (&control, "topic list"),
-            (&control, "jobs work q -- true"),
-            (&control, "doctor"),
-            (&sqs, "status"),
-            (&sqs, "queue purge q --yes --tenant 000000000000"),
-            (&sqs, "check disk"),
-            (&sqs, &backup),
-        ];
-        let count = if is_mine_older || is_other_older {
-            2
-        } else {
-            all.len()
-        };
-        for (port, line) in &all[..count] {
-            let (said, code) = shell(&port.url).run(line)?;
-            ensure!(
-                code != 0 && said.contains("mapped") && said.contains("--control-endpoint"),
-                "{line}: {said}"
-            );
-        }
-        // What needs only the named port works.
-        for line in ["queue list", "queue show q"] {
-            shell(&sqs.url).done(line)?;
-        }
-        let both = format!("peek q --reveal --control-endpoint {}", control.url);
-        ensure!(shell(&sqs.url).done(&both)?.contains("mine"));
-        ensure!(others.iter().all(MappedPort::got_only_health_checks));
+    let others = ports(&other, None)?;
+    let [sqs, control] = ports(&mine, Some(addresses(&others)))?;
+    let all = [
+        (&control, "queue purge q --yes"),
+        (&sqs, "peek q --reveal"),
+        (&control, "send q x"),
+        (&control, "env"),
+        (&control, "topic list"),
+        (&control, "jobs work q -- true"),
+        (&control, "doctor"),
+        (&sqs, "status"),
+        (&sqs, "queue purge q --yes --tenant 000000000000"),
+        (&sqs, "check disk"),
+        (&sqs, &backup),
+    ];
+    for (port, line) in all {
+        let (said, code) = shell(&port.url).run(line)?;
+        ensure!(
+            code != 0 && said.contains("mapped") && said.contains("--control-endpoint"),
+            "{line}: {said}"
+        );
     }
+    // What needs only the named port works.
+    for line in ["queue list", "queue show q"] {
+        shell(&sqs.url).done(line)?;
+    }
+    let both = format!("peek q --reveal --control-endpoint {}", control.url);
+    ensure!(shell(&sqs.url).done(&both)?.contains("mine"));
+    ensure!(others.iter().all(MappedPort::got_only_health_checks));
     ensure!(Shell::of(&other).done("peek q --reveal")?.contains("other"));
     Ok(())
 }
 
 #[test]
-fn either_port_of_a_server_without_an_id_leads_to_the_other() -> Result<()> {
-    let server = server_with("mine")?;
-    for port in &ports(&server, None, true)? {
-        ensure!(shell(&port.url).done("peek q --reveal")?.contains("mine"));
-    }
-    Ok(())
+fn a_server_without_an_id_is_rejected() -> Result<()> {
+    let server = Server::dev()?;
+    let sqs = MappedPort::new()?;
+    sqs.open(&[server.sqs_address()], &[["process_id", "other_name"]]);
+    shell(&sqs.url).fails("status", 5, "upgrade the server")
 }
 
 #[test]
@@ -166,7 +154,7 @@ fn the_control_port_is_named_by_flag_variable_or_context() -> Result<()> {
     let home = Scratch::new("home")?;
     // Nothing listens at the reported ports.
     let closed = [Port::reserve()?, Port::reserve()?];
-    let [sqs, control] = ports(&mine, Some(closed.each_ref().map(Port::address)), false)?;
+    let [sqs, control] = ports(&mine, Some(closed.each_ref().map(Port::address)))?;
     let mut shell = shell(&sqs.url).variable("XDG_CONFIG_HOME", &home.path().to_string_lossy());
     shell.fails("status", 7, "mapped")?;
     shell.fails(
