@@ -1,5 +1,5 @@
 //! The only place that interprets error messages. This is needed when a response has no structured reason: responses of
-//! AWS and of older servers, and batch entries.
+//! AWS, and batch entries and dry runs, which have no headers of their own.
 //!
 //! Messages quote user-supplied names and values, so searching a message for a word is unreliable. Each rule instead
 //! matches the error code, and the fixed start or end of the message.
@@ -17,21 +17,10 @@ pub fn reason_of(headers: Option<&HeaderMap>, code: &str, message: &str) -> Opti
     let message = without_part(message);
     let starts = |start: &str| message.starts_with(start);
     match bare_code(code) {
-        "AccessDenied" | "AuthorizationError" | "access_denied" => {
-            let is_policy = message.ends_with(" with an explicit deny in a resource-based policy")
-                || starts("The topic's policy denies ");
-            let suspended = starts("The account is suspended").then_some(Reason::Suspended);
-            suspended.or(is_policy.then_some(Reason::PolicyDenied))
-        }
-        "ServiceUnavailable" | "unavailable" => {
-            let is_level = starts("The feature level of the cluster ")
-                || message.ends_with("The level rises when every node of the cluster is upgraded.");
-            let starting = starts("The server is starting").then_some(Reason::Starting);
-            starting.or(is_level.then_some(Reason::FeatureLevel))
-        }
-        "RequestThrottled" | "Throttled" | "quota_exceeded" => {
-            starts("The account has its share of ").then_some(Reason::Share)
-        }
+        "AccessDenied" | "AuthorizationError" => message
+            .ends_with(" with an explicit deny in a resource-based policy")
+            .then_some(Reason::PolicyDenied),
+        "unavailable" => starts("The feature level of the cluster ").then_some(Reason::FeatureLevel),
         "InvalidParameter" => {
             let (subject, _) = sns_detail(message)?.split_once(" already exists")?;
             ["Topic", "Tags Reason: Topic", "Subscription", "Statement"]
@@ -138,25 +127,18 @@ fn sns_detail(message: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    /// Answers of the releases that send no reason, as `REASON CODE SENTENCE`. Long sentences are cut.
-    const RELEASED: &str = "\
-suspended AccessDeniedException The account is suspended.
-suspended AuthorizationError The account is suspended.
-suspended access_denied The account is suspended.
+    /// Errors without a reason header, as `REASON CODE SENTENCE`. Long sentences are cut.
+    const ERRORS: &str = "\
 policy_denied AccessDenied User: u is not authorized to perform: sqs:purgequeue on resource: suspended with an explicit deny in a resource-based policy
-starting ServiceUnavailableException The server is starting. Try again.
-starting ServiceUnavailable The server is starting and reads its log. Try again.
-feature_level unavailable jobs[2]: The feature level of the cluster is too low: jobs need level
-feature_level ServiceUnavailable DeliveryPolicy needs feature level 15. The level rises when every node of the cluster is upgraded.
-share RequestThrottled The account has its share of the receives that wait that the server has room for.
+feature_level unavailable jobs[2]: The feature level of the cluster is too low
 already_exists InvalidParameter Invalid parameter: Tags Reason: Topic already exists with different tags
 already_exists InvalidParameter Invalid parameter: Attributes Reason: Subscription already exists with different attributes
 task_running InvalidParameterValueException There is already a task running. Only one active task is allowed
 no_such_path not_found there is no such path";
 
     #[test]
-    fn an_older_answer_needs_both_its_code_and_its_sentence() {
-        for line in RELEASED.lines() {
+    fn an_error_without_a_header_needs_both_its_code_and_its_sentence() {
+        for line in ERRORS.lines() {
             let (name, rest) = line.split_once(' ').unwrap();
             let (code, message) = rest.split_once(' ').unwrap();
             assert_eq!(
@@ -176,7 +158,7 @@ no_such_path not_found there is no such path";
             let mut headers = HeaderMap::new();
             headers.insert(Reason::HEADER, name.parse().unwrap());
             assert_eq!(
-                reason_of(Some(&headers), "AccessDenied", "The account is suspended."),
+                reason_of(Some(&headers), "not_found", "there is no such path"),
                 expected
             );
         }

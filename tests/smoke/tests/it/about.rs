@@ -206,7 +206,7 @@ fn doctor_warns_of_another_feature_level_under_the_same_version() -> Result<()> 
     let scratch = Scratch::new("level")?;
     for (level, expected, words) in [
         (ours, "ok", "client and server are version"),
-        (14, "warning", "at feature level 14, the client"),
+        (26, "warning", "at feature level 26, the client"),
     ] {
         let faults = scratch.path().join("faults.toml");
         fs::write(&faults, format!("feature_level = {level}\n"))?;

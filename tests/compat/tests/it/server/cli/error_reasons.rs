@@ -1,9 +1,7 @@
-//! The command line decides by an error's code and reason: not by names in it, and the same against a server that sends no reason.
-
-use std::fs;
+//! The command line decides by an error's code and reason: neither by names in it nor by its sentence.
 
 use anyhow::{Result, ensure};
-use harness::{Direction, Launch, Relay, Server, Shell};
+use harness::{Direction, Relay, Server, Shell};
 use serde_json::json;
 
 use super::followed_hints::{done, follow, hint_of};
@@ -11,14 +9,13 @@ use super::followed_hints::{done, follow, hint_of};
 /// Pairs of texts of equal length, so that `Content-Length` stays right.
 type Replacements = &'static [(&'static str, &'static str)];
 
-/// Releases before 0.2 have the same sentences, and no header.
-const OLDER: Replacements = &[("x-holdfast-reason", "x-something-other")];
+/// A server that sends no reason, as AWS does.
+const WITHOUT_HEADER: Replacements = &[("x-holdfast-reason", "x-something-other")];
 /// A server whose sentences the command line has never seen.
 const REWORDED: Replacements = &[
     ("is suspended", "was disabled"),
     ("already exists", "is there, only"),
     ("explicit deny", "outright veto"),
-    ("feature level", "version floor"),
 ];
 
 /// Starts a proxy for the data port that changes the answers.
@@ -35,11 +32,10 @@ fn proxy(server: &Server, replacements: Replacements) -> Result<Relay> {
     })
 }
 
-/// Checks the exit code and the hint of a command, directly and through both proxies.
+/// Checks the exit code and the hint of a command, directly and through a proxy that rewords the error.
 fn check(server: &Server, shell: &Shell, line: &str, code: i32, expected: &str) -> Result<()> {
-    let older = proxy(server, OLDER)?;
     let reworded = proxy(server, REWORDED)?;
-    for url in [server.sqs_url(), older.url(), reworded.url()] {
+    for url in [server.sqs_url(), reworded.url()] {
         let hint = hint_of(shell, &format!("--endpoint {url} {line}"), code)?;
         ensure!(hint.contains(expected), "{line}: {hint}");
     }
@@ -54,12 +50,19 @@ fn the_header_alone_or_the_sentence_alone_gives_the_reason() -> Result<()> {
         &shell,
         "queue create suspended; queue set suspended --protect; topic create t; sub create t suspended",
     )?;
+    let without_header = proxy(&server, WITHOUT_HEADER)?;
     for (line, code, expected) in [
         ("queue purge suspended --yes", 6, "--unprotect"),
         ("topic create t --attribute DisplayName=other", 5, "topic show t"),
         ("sub create t suspended --raw", 5, "sub set"),
     ] {
         check(&server, &shell, line, code, expected)?;
+        let by_sentence = hint_of(
+            &shell,
+            &format!("--endpoint {} {line}", without_header.url()),
+            code,
+        )?;
+        ensure!(by_sentence.contains(expected), "{line}: {by_sentence}");
         let by_operator = hint_of(&shell, &format!("{line} --tenant 000000000000"), code)?;
         let without_account = by_operator.replace(" --tenant 000000000000", "");
         ensure!(without_account.contains(expected), "{line}: {by_operator}");
@@ -91,20 +94,6 @@ fn a_suspended_account_is_told_from_a_missing_permission() -> Result<()> {
     let hint = hint_of(&user, "send suspended hi", 6)?;
     follow(&operator, &hint.replace("ACCOUNT", "shop"))?;
     done(&user, "send suspended hi").map(drop)
-}
-
-#[test]
-fn a_low_feature_level_is_told_from_an_outage() -> Result<()> {
-    let faults = tempfile::NamedTempFile::new()?;
-    fs::write(&faults, "feature_level = 6")?;
-    let server = Server::start(Launch::dev().variable("HOLDFAST_FAULTS", &faults.path().to_string_lossy()))?;
-    check(
-        &server,
-        &Shell::of(&server),
-        "topic create t",
-        7,
-        "upgrade the remaining nodes",
-    )
 }
 
 #[test]
