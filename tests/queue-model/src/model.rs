@@ -26,7 +26,7 @@ use std::mem::discriminant;
 
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{
-    Applied, AttributeChange, Command, Context, Counters, Handle, LossCause, PayloadId, RedrivePolicy,
+    Applied, AttributeChange, Command, Context, Counters, Handle, LossCause, PayloadId, RedrivePolicy, legacy,
 };
 use types::{MessageId, QueueId, QueueKey};
 
@@ -261,10 +261,10 @@ impl Model {
             .extend(std::iter::repeat_n((cause, self.level), messages));
     }
 
-    /// Returns how long something lasts that ends by itself: from level 3 on never less than that, as the clock shows whole
+    /// Returns how long something lasts that ends by itself: from level 11 on never less than that, as the clock shows whole
     /// milliseconds.
     fn lasts(&self, seconds: u32) -> u64 {
-        u64::from(seconds) * 1_000 + u64::from(self.level >= 3 && seconds > 0)
+        u64::from(seconds) * 1_000 + u64::from(self.level >= legacy::LEVEL_11 && seconds > 0)
     }
 
     fn count_boundaries(&mut self) {
@@ -320,7 +320,7 @@ impl Model {
     /// Takes note of a restart.
     pub fn restarted(&mut self) {
         self.seen.restarts += 1;
-        self.losses.retain(|(_, level)| *level >= 19);
+        self.losses.retain(|(_, level)| *level >= legacy::LEVEL_21);
         self.seen.tasks_restarted += self.task_times().count() as u64;
     }
 

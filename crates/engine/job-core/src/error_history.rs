@@ -6,10 +6,6 @@ use types::{FreeText, WallTime};
 use crate::limits::{EARLIER_ERRORS_BYTES_MAX, EARLIER_ERRORS_MAX};
 use crate::{Event, EventKind, Failure, Timeline};
 
-/// The feature level from which a job keeps its earlier errors, and a bulk replay can select jobs by their last error
-/// code as well as by quarantine reason.
-pub const ERROR_HISTORY_LEVEL: u32 = 19;
-
 /// The quarantine reason of a job that has no attempts left.
 pub const OUT_OF_ATTEMPTS: &str = "max_attempts";
 

@@ -1,4 +1,4 @@
-//! The optional fields that jobs have from feature level 14 on, and their stored form.
+//! The optional fields that jobs have from feature level 15 on, and their stored form.
 //!
 //! The fields are stored as a list of tagged values, so an unset field takes no space, and a new field only needs a new
 //! tag.
@@ -34,7 +34,7 @@ pub struct Extras {
     /// Digest of the JSON payload in canonical form, if that form differs from the bytes sent. Set only in a
     /// submission.
     pub value_digest: Option<[u8; 8]>,
-    /// The point at which the job releases its unique key. This field and the fields below require feature level 18.
+    /// The point at which the job releases its unique key. This field and the fields below require feature level 21.
     pub unique_until: UniqueUntil,
     /// Error type, stack trace and step of the last failure. Cleared when the job ends.
     pub error_detail: Option<Box<ErrorDetail>>,
@@ -42,10 +42,10 @@ pub struct Extras {
     pub unsupported_since: Option<Timestamp>,
     /// Number of submissions that the job's unique key has blocked since the job was last quarantined.
     pub blocked_submissions: u32,
-    /// The failures before the last failure, oldest first. Cleared when the job ends. Requires feature level 19.
+    /// The failures before the last failure, oldest first. Cleared when the job ends.
     pub earlier_errors: Vec<EarlierError>,
     /// The job's workflow state, as a parent or as a part (step, child, signal or timer). This field and the next
-    /// require feature level 20.
+    /// require feature level 21.
     pub workflow: Option<Box<Workflow>>,
     /// Whether a replay drops the job's workflow parts even though the payload is unchanged. Set only in a replay's
     /// submission.
@@ -118,7 +118,7 @@ pub struct Output {
     pub slot: Slot,
     /// Stored length of the output.
     pub bytes: u32,
-    /// Number of bytes that encryption added, included in `bytes`. Stored as a separate field, from feature level 17
+    /// Number of bytes that encryption added, included in `bytes`. Stored as a separate field, from feature level 21
     /// on.
     #[serde(skip)]
     pub overhead_bytes: u8,
@@ -168,7 +168,7 @@ enum ExtraField {
     CancelledGroups(Vec<CancelledGroup>),
 }
 
-/// Returns the stored form of the workflow fields that require feature level 25.
+/// Returns the stored form of the workflow fields that require feature level 26.
 fn workflows_3_fields(workflow: &Workflow) -> [Option<ExtraField>; 6] {
     let Workflow {
         steps,
@@ -187,7 +187,7 @@ fn workflows_3_fields(workflow: &Workflow) -> [Option<ExtraField>; 6] {
 }
 
 impl Extras {
-    /// Returns whether no field is set. Such a job or submission keeps the encoding used before feature level 14.
+    /// Returns whether no field is set. Such a job or submission keeps the encoding used before feature level 15.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -211,7 +211,7 @@ impl Extras {
             || self.workflow.as_deref().is_some_and(is_ordered)
     }
 
-    /// Returns whether any field or name requires feature level 25.
+    /// Returns whether any field or name requires feature level 26.
     pub fn needs_workflows_3(&self) -> bool {
         let step = self.error_detail.as_ref().and_then(|detail| detail.step());
         let has_read_wide_signal = matches!(

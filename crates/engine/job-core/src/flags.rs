@@ -1,6 +1,6 @@
 //! The booleans of a job that share one stored byte.
 //!
-//! Below feature level 18 only the lowest bit is used, so older nodes can read the byte as a `bool`.
+//! Below feature level 21 only the lowest bit is used, and the byte was stored as a `bool`.
 
 use serde::{Deserialize, Serialize};
 

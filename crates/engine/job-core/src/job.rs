@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use types::{FreeText, Timestamp, WallTime};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::error_history::{ERROR_HISTORY_LEVEL, EarlierError, OUT_OF_ATTEMPTS, error_code};
+use crate::error_history::{EarlierError, OUT_OF_ATTEMPTS, error_code};
 use crate::flags::Flags;
 use crate::lease::Lease;
 use crate::limits::{
@@ -28,16 +28,12 @@ use crate::tail::Tail;
 use crate::timeline::{Event, EventKind, Timeline};
 use crate::{
     Backoff, CANCELLED, Checkpoint, ErrorDetail, Extras, Failure, FailureClass, NewJob, Spec, UniqueKey,
-    UniqueUntil, WORKFLOWS_3_LEVEL, Word,
+    UniqueUntil, Word, legacy,
 };
 pub use parts::{PartState, Record};
 pub use setback::LEASE_EXPIRED;
 pub(crate) use setback::Setback;
 pub use wait_reason::{CurrentWait, WaitReason};
-
-/// The feature level from which snoozes and deploys no longer use up a job's attempts, a unique key can be released
-/// early, and a worker reports its handler's `max_attempts` and the stack trace of a failure.
-pub const WORKERS_LEVEL: u32 = 18;
 
 /// The error code of an attempt that has exceeded its timeout.
 const TIMEOUT: &str = "timeout";
@@ -155,7 +151,7 @@ pub enum EventRefusal {
     /// The job is a child whose parent has ended or has moved on without the child's outcome.
     #[error("the parent no longer wants the job")]
     NotWanted,
-    /// The job's unfinished steps have no capacity for another checkpoint. Requires feature level 25.
+    /// The job's unfinished steps have no capacity for another checkpoint.
     #[error("the unfinished steps have too many checkpoints")]
     StepsFull,
 }
@@ -267,7 +263,8 @@ impl Job {
             failures: 0,
             unsupported: 0,
             flags: Flags {
-                takes_handler_limit: new.max_attempts.is_none() && now.level >= WORKERS_LEVEL,
+                // Below level 21, a handler has no limit on attempts.
+                takes_handler_limit: new.max_attempts.is_none() && now.level >= legacy::LEVEL_21,
                 ..Flags::default()
             },
             lost: LeaseLoss::No,
@@ -299,7 +296,7 @@ impl Job {
         extras.timeout_seconds.or(extras.handler_timeout_seconds)
     }
 
-    /// Returns whether the submission set `max_attempts`. That fact is not stored below [`WORKERS_LEVEL`], so this
+    /// Returns whether the submission set `max_attempts`. That fact is not stored below feature level 21, so this
     /// returns true for older jobs.
     pub const fn has_own_max_attempts(&self) -> bool {
         !self.flags.takes_handler_limit
@@ -335,7 +332,8 @@ impl Job {
     /// Counts a submission that was not accepted because this job holds the same unique key.
     pub fn count_key_conflict(&mut self, now: Moment) {
         self.repeat(now);
-        if self.state == State::Quarantined && now.level >= WORKERS_LEVEL {
+        // Below level 21, a job has no field for this count.
+        if self.state == State::Quarantined && now.level >= legacy::LEVEL_21 {
             let blocked = &mut self.tail.extras.blocked_submissions;
             *blocked = blocked.saturating_add(1);
         }
@@ -601,8 +599,9 @@ impl Job {
     /// Adds the last error to the earlier errors, before a new error replaces it.
     fn keep_last_error(&mut self, now: Moment) {
         // The error of a crash has no `Failed` event, from which an earlier error takes its code and time.
-        let is_crash = |error: &Failure| now.level >= WORKFLOWS_3_LEVEL && &*error.code == LEASE_EXPIRED;
-        if now.level >= ERROR_HISTORY_LEVEL && !self.error.as_ref().is_some_and(is_crash) {
+        // Below level 26 that error is kept all the same, and below level 21 no error is.
+        let is_crash = |error: &Failure| now.level >= legacy::LEVEL_26 && &*error.code == LEASE_EXPIRED;
+        if now.level >= legacy::LEVEL_21 && !self.error.as_ref().is_some_and(is_crash) {
             let kept = &mut self.tail.extras.earlier_errors;
             EarlierError::keep(kept, self.error.as_ref(), &self.events);
         }
@@ -620,7 +619,8 @@ impl Job {
         self.forget_unsupported();
         self.withdraw_steps();
 
-        Ok(if now.level >= WORKERS_LEVEL {
+        // Below level 21, a snooze counts against the limit on deliveries, as a retry does.
+        Ok(if now.level >= legacy::LEVEL_21 {
             self.wait(seconds, EventKind::Snoozed, now)
         } else {
             self.retry(seconds, EventKind::Snoozed, now)
@@ -853,7 +853,8 @@ impl Job {
     }
 
     const fn may_try_again(&self, now: Moment) -> bool {
-        let deliveries = if now.level >= WORKERS_LEVEL {
+        // Below level 21, snoozed and unsupported deliveries count too.
+        let deliveries = if now.level >= legacy::LEVEL_21 {
             self.attempt
         } else {
             self.deliveries
@@ -862,13 +863,13 @@ impl Job {
     }
 
     /// Delays a job for which the worker has no handler, so that another worker can try. Quarantines the job instead
-    /// after too many such rejections, which from feature level 18 on must also span a grace period.
+    /// after too many such rejections, which from feature level 21 on must also span a grace period.
     fn wait_for_other_worker(&mut self, now: Moment) -> Verdict {
         self.attempt -= 1;
         self.unsupported = self.unsupported.saturating_add(1);
         let has_asked_enough = self.unsupported >= UNSUPPORTED_MAX;
 
-        if now.level < WORKERS_LEVEL {
+        if now.level < legacy::LEVEL_21 {
             return if has_asked_enough {
                 self.quarantine(Some("unsupported"), now)
             } else {

@@ -207,7 +207,6 @@ impl Ledger {
         let running = replays.filter(|(_, replay)| replay.status == ReplayStatus::Running);
 
         JobsSnapshot {
-            level: crate::ERROR_HISTORY_LEVEL,
             rows: self.tables.rows.clone(),
             counts: self
                 .tallies

@@ -45,14 +45,12 @@ pub use action::{Action, Pick};
 pub use backoff::Backoff;
 pub use checkpoint::Checkpoint;
 pub use coverage::{Advance, Coverage, Span};
-pub use error_history::{ERROR_HISTORY_LEVEL, EarlierError, OUT_OF_ATTEMPTS};
+pub use error_history::{EarlierError, OUT_OF_ATTEMPTS};
 pub use extras::{Extras, Output, Progress, UniqueKey, UniqueUntil};
 pub use failure::{ErrorDetail, Failure, FailureClass};
 pub use families::PartSearch;
 pub use job::{CurrentWait, WaitReason};
-pub use job::{
-    EventRefusal, Job, LEASE_EXPIRED, Moment, PartState, Record, ResultRef, State, Verdict, WORKERS_LEVEL,
-};
+pub use job::{EventRefusal, Job, LEASE_EXPIRED, Moment, PartState, Record, ResultRef, State, Verdict};
 pub use lease::Lease;
 pub use ledger::{
     AttemptEnd, Causes, DamagedLedger, EndedJob, ErrorCode, FailingKind, FamilyRenumbering, FamilyWork,
@@ -72,6 +70,5 @@ pub use timeline::{Event, EventKind, Timeline};
 pub use timing::{MissedTicks, Overlap, Rule, Timing};
 pub use workflow::{
     CANCELLED, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType, PathChange, PendingWait,
-    RunState, SendId, Seniority, StepReport, StepRetry, StepState, WORKFLOWS_2_LEVEL, WORKFLOWS_3_LEVEL,
-    WORKFLOWS_LEVEL, Wait, WaitFor, Workflow,
+    RunState, SendId, Seniority, StepReport, StepRetry, StepState, Wait, WaitFor, Workflow,
 };

@@ -14,11 +14,11 @@ pub const CRASHES_ALONE: u8 = 2;
 pub const UNSUPPORTED_MAX: u8 = 10;
 /// Minimum time for which workers must keep reporting a job as unsupported before the job is quarantined.
 pub const UNSUPPORTED_GRACE_SECONDS: u32 = 24 * 3_600;
-/// Delay after a worker reports a job as unsupported, below feature level 18. From that level on, the delay grows like
+/// Delay after a worker reports a job as unsupported, below feature level 21. From that level on, the delay grows like
 /// the default backoff.
 pub const UNSUPPORTED_SECONDS: u32 = 30;
 /// Maximum number of attempts, including crashes, since a job was last replayed or made workflow progress. Below
-/// feature level 18, snoozed and unsupported deliveries count too.
+/// feature level 21, snoozed and unsupported deliveries count too.
 pub const DELIVERIES_MAX: u32 = 1_000;
 /// Default delay after the first failed attempt. Each further delay is twice as long.
 pub const BACKOFF_SECONDS: u32 = 5;
@@ -74,8 +74,6 @@ pub const ERROR_TYPE_BYTES_MAX: usize = 128;
 pub const STACK_BYTES_MAX: usize = 4_096;
 /// Longest output of a job, result of a step or value of a signal.
 pub const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// The limit that applies instead of [`OUTPUT_BYTES_MAX`] below feature level 23.
-pub const SHORT_OUTPUT_BYTES_MAX: usize = 16 << 10;
 /// Maximum total length of a job's step results and signal values. Each delivery reads all of these values.
 pub const VALUE_BYTES_MAX: u64 = 64 << 20;
 /// Memory used per output, for the output's slot and the location of its content.

@@ -39,7 +39,7 @@ impl<const BYTES_MAX: usize, const IS_WIDE: bool> Name<BYTES_MAX, IS_WIDE> {
         text.parse().expect("built-in names are valid")
     }
 
-    /// Returns whether the name contains `@`, `+`, `:` or `=`, which require feature level 25.
+    /// Returns whether the name contains `@`, `+`, `:` or `=`, which require feature level 26.
     pub fn is_wide(&self) -> bool {
         self.0.bytes().any(|byte| WIDE_CHARACTERS.contains(&byte))
     }

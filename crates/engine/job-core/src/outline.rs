@@ -192,7 +192,7 @@ impl Outline {
             let (head, rest) = Head::read(bytes);
             if head.state == State::Quarantined && homes.contains(&head.home) {
                 let groups = found.entry(head.home).or_default();
-                groups.add(head.id, &Detail::read(rest), picture.level);
+                groups.add(head.id, &Detail::read(rest));
             }
         }
 

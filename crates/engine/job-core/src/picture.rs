@@ -12,7 +12,7 @@ use cow::CowVec;
 use serde::Deserialize;
 use types::{Timestamp, WallTime};
 
-use crate::error_history::{ERROR_HISTORY_LEVEL, error_code};
+use crate::error_history::error_code;
 use crate::limits::GROUPS_MAX;
 use crate::row::Head;
 use crate::{Event, FailureClass, Filter, Home, Job, Replay, Row, State, Timeline, Word};
@@ -31,8 +31,6 @@ pub struct JobsSnapshot {
     pub remembers_since: Option<Timestamp>,
     /// The kinds of each queue that fail often enough to open a worker's circuit breaker.
     pub(crate) failing_kinds: BTreeSet<(Home, Option<Word>)>,
-    /// The feature level of the partition.
-    pub(crate) level: u32,
 }
 
 /// Criteria for listing the jobs of one queue.
@@ -131,15 +129,10 @@ pub(crate) struct Groups<'a> {
 }
 
 impl<'a> Groups<'a> {
-    pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>, level: u32) {
-        let code = if level >= ERROR_HISTORY_LEVEL {
-            detail.error_code()
-        } else {
-            detail.code()
-        };
-
+    pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>) {
         self.count += 1;
-        let key @ (error_code, kind, payload_version) = (code, detail.kind, detail.payload_version);
+        let key @ (error_code, kind, payload_version) =
+            (detail.error_code(), detail.kind, detail.payload_version);
         if self.groups.len() == GROUPS_MAX && !self.groups.contains_key(&key) {
             return;
         }
@@ -188,13 +181,6 @@ impl std::fmt::Debug for JobsSnapshot {
 }
 
 impl JobsSnapshot {
-    /// Sets the feature level, which determines how quarantined jobs are grouped. Below level 19, groups use the stored
-    /// quarantine reason instead of the last error code, because a bulk replay can select only by that reason.
-    #[must_use]
-    pub fn at_level(self, level: u32) -> Self {
-        Self { level, ..self }
-    }
-
     /// Returns whether a worker's circuit breaker appears to hold back a job of the queue `home`.
     pub fn is_held_back(&self, home: Home, job: &Job) -> bool {
         job.has_short_snooze() && self.failing_kinds.contains(&(home, job.spec.kind.clone()))
@@ -236,7 +222,7 @@ impl JobsSnapshot {
     pub fn quarantine(&self, home: Home, filter: &Filter) -> Quarantine<'_> {
         let mut groups = Groups::default();
         for (id, detail) in self.quarantined(home, filter) {
-            groups.add(id, &detail, self.level);
+            groups.add(id, &detail);
         }
         groups.finish()
     }
@@ -245,15 +231,6 @@ impl JobsSnapshot {
     pub fn quarantined_until(&self, home: Home, filter: &Filter, until: WallTime) -> u64 {
         let all = self.quarantined(home, filter);
         all.filter(|(_, detail)| detail.changed() <= until).count() as u64
-    }
-
-    /// Returns whether `filter` matches some quarantined job by its last error code but not by its quarantine reason.
-    /// Below feature level 19, a bulk replay would miss such a job.
-    pub fn selects_by_error_code(&self, home: Home, filter: &Filter) -> bool {
-        filter.code.is_some()
-            && self
-                .quarantined(home, filter)
-                .any(|(_, detail)| detail.code() != filter.code.as_deref())
     }
 
     /// Calls `found` for each job in `rows` that belongs to one of `homes` and whose id contains `text`, ignoring case.

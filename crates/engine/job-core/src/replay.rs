@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 
-use crate::{ERROR_HISTORY_LEVEL, Job, Moment, State, Word};
+use crate::{Job, Moment, State, Word, legacy};
 
 /// Burst allowance of the rate limit: a replay that has fallen behind may make up at most this much lost time.
 const CATCH_UP_MICROS: u64 = 100_000;
@@ -152,7 +152,8 @@ impl Replay {
                 .filter
                 .matches(code, job.spec.kind.as_deref(), job.spec.payload_version)
         };
-        matches(code) || (level >= ERROR_HISTORY_LEVEL && matches(job.error_code()))
+        // Below level 21, a filter selects only by the quarantine reason, and not by the last error code.
+        matches(code) || (level >= legacy::LEVEL_21 && matches(job.error_code()))
     }
 
     /// Counts a job that was returned to its queue.

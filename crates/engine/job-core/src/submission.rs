@@ -37,7 +37,7 @@ impl NewJob {
     }
 
     /// Returns whether the submission has the same kind, version and payload as a stored job. Both digests are
-    /// compared, because jobs from below feature level 14 store the digest of the raw payload bytes.
+    /// compared, because jobs from below feature level 15 store the digest of the raw payload bytes.
     pub fn is_same_as(&self, stored: &Spec) -> bool {
         stored.digest == self.digest() || stored.digest == self.spec.digest
     }

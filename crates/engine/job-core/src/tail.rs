@@ -13,7 +13,7 @@ pub(crate) struct Tail {
 }
 
 /// The stored form of [`Tail`]. The first two variants are encoded like an `Option<Lease>`, which is all that a job
-/// stores here below feature level 14.
+/// stores here below feature level 15.
 #[derive(Serialize, Deserialize)]
 enum TailFormat<E> {
     Open,

@@ -21,17 +21,6 @@ pub use steps::{PathChange, StepReport, StepRetry, StepState};
 pub(crate) use waits::WaitSet;
 pub use waits::{PendingWait, Wait, WaitFor};
 
-/// The feature level from which a job can have workflow parts (steps, children, signals and timers) and wait for them.
-pub const WORKFLOWS_LEVEL: u32 = 20;
-
-/// The feature level from which workflow parts have sequence numbers, steps can fail, and a job can have several waits
-/// at once or wait for capacity.
-pub const WORKFLOWS_2_LEVEL: u32 = 23;
-
-/// The feature level from which a step has its own retries and checkpoint, a job has an inbox and can clean up after a
-/// cancel, and a cancel reaches the children of earlier rounds.
-pub const WORKFLOWS_3_LEVEL: u32 = 25;
-
 /// The id that links a parent job to its parts. Unlike row numbers, family numbers are never reused in a ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Family(pub(crate) u64);
@@ -47,8 +36,7 @@ pub enum PartType {
     Signal,
     /// The end of a sleep, or the timeout of any wait except `WaitFor::Signal`, whose timeout is stored as the signal.
     Timer,
-    /// A message of the inbox, under the name of the wait that received the message. This type and the types below
-    /// require [`WORKFLOWS_3_LEVEL`].
+    /// A message of the inbox, under the name of the wait that received the message.
     Message,
     /// A message of the inbox that no wait has received yet. Clients never see this type.
     Unread,
@@ -146,12 +134,10 @@ pub struct Workflow {
     /// `Extras` stores them under separate tags.
     #[serde(skip)]
     pub run: RunState,
-    /// The record's position among the records of its parent. Set only for records stored at [`WORKFLOWS_2_LEVEL`] or
-    /// later.
+    /// The record's position among the records of its parent. Set only for records stored at feature level 23 or later.
     #[serde(skip)]
     pub(crate) order: Option<Order>,
-    /// The unfinished steps that have failed, have a checkpoint or are running. This field and the fields below require
-    /// [`WORKFLOWS_3_LEVEL`].
+    /// The unfinished steps that have failed, have a checkpoint or are running.
     #[serde(skip)]
     pub(crate) steps: Vec<StepState>,
     /// State clock time before which the current attempt does not time out, because a step has a longer timeout.
@@ -171,7 +157,7 @@ pub struct Workflow {
     pub(crate) cancelled_groups: Vec<CancelledGroup>,
 }
 
-/// The state that a job keeps from one run of its handler to the next, from [`WORKFLOWS_2_LEVEL`] on.
+/// The state that a job keeps from one run of its handler to the next.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunState {
     /// The sequence number of the job's newest step, signal or timer.
@@ -216,7 +202,7 @@ impl Workflow {
         self.part.as_ref().map(|(_, key)| key)
     }
 
-    /// Returns whether any field requires [`WORKFLOWS_3_LEVEL`].
+    /// Returns whether any field requires feature level 26.
     pub(crate) fn needs_workflows_3(&self) -> bool {
         let set = self.run.set.iter().flat_map(|set| &set.waits);
         let mut waits = set.chain(&self.wait);

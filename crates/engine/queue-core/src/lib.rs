@@ -51,8 +51,8 @@ pub use accounts::grant::{Grant, NewCredential};
 pub use accounts::key_details::{KeyDetails, KeyUse};
 pub use accounts::losses::{LossSite, Losses, RecentLoss};
 pub use accounts::operator::{
-    ALL_ACCOUNTS_TARGET, BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations,
-    OperatorChange, RESTORE_PAUSE_ACTION, RESTORE_RESUME_ACTION, Tenants,
+    ALL_ACCOUNTS_TARGET, BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operations, OperatorChange,
+    RESTORE_PAUSE_ACTION, RESTORE_RESUME_ACTION, Tenants,
 };
 pub use accounts::origin::{Actor, Credential, ORIGIN_ACTORS_MAX, Origin};
 pub use accounts::rights::{Operator, OperatorRole, Operators};
@@ -60,12 +60,7 @@ pub use accounts::role::{ClaimRule, ROLES_MAX, Role, Roles};
 pub use accounts::sign_outs::{SIGN_OUTS_MAX, SessionId, SignOuts};
 pub use accounts::tenant::{AccessKey, Quotas, Tenant};
 pub use accounts::usage::Usage;
-pub use base::level::{
-    ALPHANUMERIC_HANDLES_LEVEL, ARCHIVE_LEVEL, CONSOLE_LEVEL, DELIVERY_LEVEL, DIAGNOSIS_LEVEL,
-    IDENTITY_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL, PARTITIONS_LEVEL,
-    RECOVERY_LEVEL, RESTORES_LEVEL, SAFE_DEFAULTS_LEVEL, TOPICS_LEVEL, WEBHOOKS_LEVEL, WORKERS_LEVEL,
-    WORKFLOWS_2_LEVEL, WORKFLOWS_3_LEVEL, WORKFLOWS_LEVEL, act_as_version_of, level_max,
-};
+pub use base::level::{LEVEL, SAFE_DEFAULTS_LEVEL, act_as_version_of, level_max};
 pub use base::vectors::RestoreError;
 pub use error::{QueueError, Quota};
 pub use jobs::call::{JobAnswer, JobCall, JobStep, JobSummary};

@@ -103,16 +103,6 @@ impl Timetable {
         })
     }
 
-    /// Forces `Cadence::Fixed` for daylight saving transitions if `are_fixed` is true. Nodes below feature level 18
-    /// behave that way, and ticks must not depend on which node is the leader.
-    #[must_use]
-    pub fn with_fixed_times(mut self, are_fixed: bool) -> Self {
-        if are_fixed {
-            self.cadence = Cadence::Fixed;
-        }
-        self
-    }
-
     /// Validates a timing, including its time zone even if the rule is an interval.
     pub fn check(timing: &Timing) -> Result<(), TimingError> {
         Self::new(timing)?;

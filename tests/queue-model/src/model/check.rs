@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use queue_core::attributes::{DeduplicationScope, FifoThroughputLimit};
 use queue_core::{
     AttributeChange, Command, Context, Deduplication, EnqueueEntry, EnqueuedMessage, Handle, LossCause,
-    Outcome, PayloadId, QueueError,
+    Outcome, PayloadId, QueueError, legacy,
 };
 use types::{QueueId, QueueKey};
 
@@ -158,7 +158,7 @@ impl Model {
             Command::RaiseLevel { level } => {
                 self.seen.levels_raised += u64::from(*level > self.level);
                 self.level = self.level.max(*level);
-                if self.level >= 5 {
+                if self.level >= legacy::LEVEL_11 {
                     self.queues.iter_mut().for_each(|queue| queue.delay_anew(1));
                 }
                 must_be("raise the level", answer, &Ok(Outcome::Done))?;
@@ -200,13 +200,13 @@ impl Model {
             }
         }
         changes.iter().for_each(|change| queue.change(change));
-        if level >= 4 {
+        if level >= legacy::LEVEL_11 {
             queue.follow_scope();
         }
         let delay = queue.delay_seconds();
         if queue.is_fifo() && delay != before {
-            // As long as it takes to end by itself, from level 5 on.
-            queue.delay_anew(u64::from(level >= 5));
+            // As long as it takes to end by itself, from level 11 on.
+            queue.delay_anew(u64::from(level >= legacy::LEVEL_11));
             // In the order of sending.
             for at in 0..queue.messages.len() {
                 let message = &mut queue.messages[at];
@@ -332,7 +332,7 @@ impl Model {
         let max_bytes = queue.maximum_bytes();
         let too_long = entries.iter().any(|entry| entry.size_bytes > max_bytes);
         // What comes after a message that is refused must not overtake it.
-        let too_long = too_long && queue.is_fifo() && self.level >= 4;
+        let too_long = too_long && queue.is_fifo() && self.level >= legacy::LEVEL_11;
         let too_long = too_long.then_some(QueueError::MessageTooLong { max_bytes });
         let refused = too_long.or_else(|| entries.iter().find_map(|entry| queue.refuses(entry)));
         if let Some(error) = refused {
@@ -507,7 +507,7 @@ impl Model {
         let in_flight = message.hidden && message.leased;
         if is_fifo && !(is_current && in_flight) {
             self.seen.visibility_refused += 1;
-            return Err(if is_current || level < 4 {
+            return Err(if is_current || level < legacy::LEVEL_11 {
                 QueueError::VisibilityNotChangeable
             } else {
                 QueueError::ReceiptExpired
@@ -530,7 +530,7 @@ impl Model {
     /// Says why a handle of another queue is refused.
     fn foreign(&mut self, handle: &Handle) -> QueueError {
         self.seen.foreign_receipts += 1;
-        if self.level >= 4 && self.queue_mut(handle.queue).is_none() {
+        if self.level >= legacy::LEVEL_11 && self.queue_mut(handle.queue).is_none() {
             QueueError::NoSuchQueue
         } else {
             QueueError::ForeignReceipt
@@ -567,7 +567,7 @@ impl Model {
         if message.receive_count == 0 {
             message.first_received = None;
         }
-        if self.level >= 5 {
+        if self.level >= legacy::LEVEL_11 {
             self.forget_attempts(id, handle);
         }
         Some(at)

@@ -1,8 +1,8 @@
 //! Moving and deleting the messages that an operator chose: listed ones at once, a selection by a task.
 
 use queue_core::{
-    CONSOLE_LEVEL, ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Origins,
-    Outcome, QueueError, Selection, TaskFailure, TaskStatus,
+    ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Origins, Outcome,
+    QueueError, Selection, TaskFailure, TaskStatus, legacy,
 };
 use types::{QueueId, QueueKey, Sequence, Slot};
 
@@ -30,7 +30,7 @@ impl Model {
         id: QueueId,
         disposal: &Disposal,
     ) -> Result<Outcome, QueueError> {
-        if self.level < CONSOLE_LEVEL {
+        if self.level < legacy::LEVEL_15 {
             return Err(QueueError::LevelTooLow);
         }
         let is_it = |queue: &super::Queue| queue.id == id && id == disposal.incarnation;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use queue_core::{Context, Delivery, Outcome, QueueError};
+use queue_core::{Context, Delivery, Outcome, QueueError, legacy};
 use types::{MessageId, QueueId};
 
 use super::attempts::Attempt;
@@ -154,7 +154,9 @@ impl Model {
             .queues
             .iter()
             .position(|other| other.key == policy.dead_letter_queue);
-        let fits = |other: &usize| self.level >= 19 || self.queues[*other].is_fifo() == queue.is_fifo();
+        let fits = |other: &usize| {
+            self.level >= legacy::LEVEL_21 || self.queues[*other].is_fifo() == queue.is_fifo()
+        };
         let Some(target) = target.filter(fits) else {
             self.seen.moves_refused += 1;
             return false;

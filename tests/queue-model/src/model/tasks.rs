@@ -1,6 +1,6 @@
 //! Message move tasks: what they take, where they move it, and when they end.
 
-use queue_core::{Context, Outcome, QueueError, TaskFailure, TaskId, TaskStatus, WEBHOOKS_LEVEL};
+use queue_core::{Context, Outcome, QueueError, TaskFailure, TaskId, TaskStatus, legacy};
 use types::{QueueId, QueueKey};
 
 use super::disposals::TaskSelection;
@@ -187,7 +187,7 @@ impl Model {
         place: usize,
         failure: TaskFailure,
     ) -> bool {
-        if self.level < WEBHOOKS_LEVEL || self.tasks[at].destination.is_some() {
+        if self.level < legacy::LEVEL_26 || self.tasks[at].destination.is_some() {
             self.end_task(at, TaskStatus::Failed(failure));
             return false;
         }
@@ -233,7 +233,8 @@ impl Model {
             .or(message.source.as_ref())
             .ok_or(TaskFailure::NoOrigin)?;
         let fits = |other: &super::Queue| {
-            other.key == *key && (self.level >= 19 || other.is_fifo() == self.queues[source].is_fifo())
+            other.key == *key
+                && (self.level >= legacy::LEVEL_21 || other.is_fifo() == self.queues[source].is_fifo())
         };
         let target = self
             .queues

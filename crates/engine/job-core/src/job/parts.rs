@@ -112,7 +112,7 @@ impl Job {
     }
 
     /// Applies `change` to the workflow fields. If all fields end up at their defaults, they are omitted, so that the
-    /// job keeps the encoding used before feature level 20.
+    /// job keeps the encoding used before feature level 21.
     pub(crate) fn change_workflow<T>(&mut self, change: impl FnOnce(&mut Workflow) -> T) -> T {
         let workflow = &mut self.tail.extras.workflow;
         let result = change(workflow.get_or_insert_default());

@@ -9,7 +9,7 @@ use super::{EventRefusal, Job, Moment, State, Verdict};
 use crate::limits::CLAIMED_WAITS_MAX;
 use crate::timeline::EventKind;
 use crate::workflow::WaitSet;
-use crate::{PartName, PendingWait, WORKFLOWS_2_LEVEL, WORKFLOWS_3_LEVEL, Wait, WaitFor, Word};
+use crate::{PartName, PendingWait, Wait, WaitFor, Word, legacy};
 
 /// Minimum amount by which the state clock must outrun the wall clock before wait deadlines are moved earlier. A
 /// smaller difference is treated as rounding, or as clock skew between two nodes.
@@ -208,7 +208,8 @@ impl Job {
         // A job that only waited for capacity or for a retry has made no progress, so its failure count is kept.
         if cause.leaves_record() {
             self.advance();
-            if now.level >= WORKFLOWS_2_LEVEL {
+            // Below level 23, a job does not store which wait has ended.
+            if now.level >= legacy::LEVEL_23 {
                 self.change_workflow(|workflow| workflow.run.woken_by = Some(cause.name.clone()));
             }
         }
@@ -240,7 +241,8 @@ impl Job {
         self.tail.extras.error_detail = None;
         self.tail.extras.earlier_errors.clear();
 
-        if level < WORKFLOWS_3_LEVEL {
+        // Below level 26, a claim lists no pending waits.
+        if level < legacy::LEVEL_26 {
             self.drop_set();
         } else if let Some(set) = self.set_mut() {
             set.waits.truncate(CLAIMED_WAITS_MAX);

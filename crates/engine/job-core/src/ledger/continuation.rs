@@ -8,8 +8,8 @@ use crate::families::PartSearch;
 use crate::limits::CHILDREN_MAX;
 use crate::name::PartName;
 use crate::row::Mark;
-use crate::workflow::{Order, PartKey, PartType, WORKFLOWS_3_LEVEL};
-use crate::{Job, PartState, RowId, State};
+use crate::workflow::{Order, PartKey, PartType};
+use crate::{Job, PartState, RowId, State, legacy};
 
 impl Ledger {
     /// Completes [`Job::continue_as`]. `before` is the job before the continuation, and `read` names the signals that
@@ -34,15 +34,15 @@ impl Ledger {
 
     /// Takes the open children out of the previous round, where they would be cancelled as orphans.
     ///
-    /// From [`WORKFLOWS_3_LEVEL`] on, up to [`CHILDREN_MAX`] children stay linked to the job, so that a cancel reaches
-    /// them. The others become ordinary jobs.
+    /// From feature level 26 on, up to [`CHILDREN_MAX`] children stay linked to the job, so that a cancel reaches them.
+    /// The others become ordinary jobs.
     fn carry_open_children(&mut self, id: RowId, before: &Job, level: u32) {
         let mut children = self.parts_of_type(before, PartType::Child);
         children.extend(self.parts_of_type(before, PartType::EarlierChild));
         children.retain(|child| self.state(*child).is_open());
 
         for (number, child) in (0..).zip(children) {
-            let is_linked = level >= WORKFLOWS_3_LEVEL && number < CHILDREN_MAX;
+            let is_linked = level >= legacy::LEVEL_26 && number < CHILDREN_MAX;
             let part = is_linked.then(|| {
                 let kind = PartType::EarlierChild;
                 let name = number.to_string().parse().expect("digits are a name");

@@ -24,7 +24,7 @@ pub enum WaitFor {
     /// adds no workflow record: after the timeout, the job tries again.
     Room(u32),
     /// The end of the backoff of the step with the wait's name. The wait has no timeout, and adds no workflow record.
-    /// This variant and the next require feature level 25.
+    /// This variant and the next require feature level 26.
     Retry,
     /// The next message of this channel of the job's inbox.
     Message(PartName),
@@ -118,7 +118,7 @@ impl Wait {
         !self.is_for_room() && !self.is_for_retry()
     }
 
-    /// Returns whether the wait's target or one of its names requires feature level 25.
+    /// Returns whether the wait's target or one of its names requires feature level 26.
     pub fn needs_workflows_3(&self) -> bool {
         self.is_for_retry()
             || self.channel().is_some()

@@ -2,8 +2,8 @@
 
 use job_core::limits::ERROR_BYTES_MAX;
 use job_core::{
-    ERROR_HISTORY_LEVEL, ErrorDetail, Extras, Failure, FailureClass, Job, JobId, Moment, NewJob, Spec, State,
-    SubmissionSource, Word,
+    ErrorDetail, Extras, Failure, FailureClass, Job, JobId, Moment, NewJob, Spec, State, SubmissionSource,
+    Word, legacy,
 };
 use types::{FreeText, FreeTexts, Timestamp, WallTime};
 
@@ -22,7 +22,7 @@ fn exhausted(is_encrypted: bool) -> Job {
     let now = Moment {
         at: Timestamp::from_millis(1),
         wall: WallTime::from_millis(1),
-        level: ERROR_HISTORY_LEVEL,
+        level: legacy::LEVEL_21,
     };
     let spec = Spec {
         id: JobId::known("a"),

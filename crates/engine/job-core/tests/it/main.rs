@@ -10,7 +10,7 @@ mod timeline;
 mod wait_reasons;
 
 use history::{History, Step};
-use job_core::{EventKind, Job, Moment, NewJob, Spec, State, Verdict};
+use job_core::{EventKind, Job, Moment, NewJob, Spec, State, Verdict, legacy};
 use proptest::prelude::*;
 use types::{Timestamp, WallTime};
 
@@ -21,7 +21,7 @@ pub(crate) fn moment(step: usize) -> Moment {
     Moment {
         at: Timestamp::from_millis(step as u64 * 1_000),
         wall: WallTime::from_millis(1_700_000_000_000 + step as u64 * 1_000),
-        level: job_core::WORKERS_LEVEL,
+        level: legacy::LEVEL_21,
     }
 }
 

@@ -1,8 +1,7 @@
 //! The deployment's encryption keys: data keys encrypt contents, and the seal key encrypts ("seals") data keys and
 //! secrets. The state holds only sealed bytes, which `apply` never unseals.
 //!
-//! All these types are stored, since [`KEYS_LEVEL`](crate::KEYS_LEVEL), so new variants must be added at the end. The
-//! rules are in `commands/accounts/seal.rs`.
+//! All these types are stored, so new variants must be added at the end. The rules are in `commands/accounts/seal.rs`.
 
 use std::collections::BTreeMap;
 
@@ -141,16 +140,14 @@ pub enum SealChange {
         /// Whether new contents are encrypted.
         is_on: bool,
     },
-    /// Records the seal key that most nodes use, unless the recorded key differs from `replaces`. Requires feature
-    /// level 23.
+    /// Records the seal key that most nodes use, unless the recorded key differs from `replaces`.
     RecordSealKey {
         /// The id of the seal key to record.
         id: [u8; 8],
         /// The seal key id that the proposer expects the state to hold, as in a compare-and-swap.
         replaces: Option<[u8; 8]>,
     },
-    /// Pauses retention in these queues of a partition, and resumes retention in all other queues. Requires feature
-    /// level 23.
+    /// Pauses retention in these queues of a partition, and resumes retention in all other queues.
     PauseRetention(LockedQueues),
 }
 

@@ -1,9 +1,9 @@
 //! Statistics on messages and jobs that disappeared unprocessed ("losses"): totals by cause, and the last day's losses
 //! by queue and topic.
 //!
-//! The record is part of the state since [`DIAGNOSIS_LEVEL`](crate::DIAGNOSIS_LEVEL), so all nodes have the same record
-//! and a replay counts nothing twice. Below that level the record is kept in memory only. No delivery rule reads the
-//! record. `rules/messages/losing.rs` adds the losses.
+//! The record is part of the state since feature level 21, so all nodes have the same record and a replay counts
+//! nothing twice. Below that level the record is kept in memory only. No delivery rule reads the record.
+//! `rules/messages/losing.rs` adds the losses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! The changes that operators make: accounts, keys, limits, paused queues, and the audit log.
-//!
-//! Each change has a feature level, and must not be proposed before every node supports that level.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,13 +14,8 @@ use super::role::{ClaimRule, Role, Roles};
 use super::sign_outs::{SessionId, SignOuts};
 use super::tenant::{Quotas, Tenant};
 use crate::placement::table::Placement;
-use crate::{
-    Bulk, BulkChange, CONSOLE_LEVEL, DIAGNOSIS_LEVEL, DeploymentKeys, IDENTITY_LEVEL, KEYS_LEVEL, LossCause,
-    Losses, QueueError, RECOVERY_LEVEL, SealChange,
-};
+use crate::{Bulk, BulkChange, DeploymentKeys, LossCause, Losses, QueueError, SealChange};
 
-/// The first feature level at which operators can change the state.
-pub const OPERATOR_LEVEL: u32 = 2;
 /// Maximum number of access keys per account.
 pub const KEYS_MAX: usize = 100;
 /// Maximum number of operators.
@@ -126,21 +119,21 @@ pub enum OperatorChange {
         /// The operator's name.
         name: Box<str>,
     },
-    /// Creates a managed account from its record in a backup. Requires feature level 16.
+    /// Creates a managed account from its record in a backup.
     RestoreTenant {
         /// The account.
         tenant: TenantId,
         /// The account's name, quotas and keys.
         record: Box<Tenant>,
     },
-    /// Changes the seal key, the data keys or the encryption settings. Requires feature level 17.
+    /// Changes the seal key, the data keys or the encryption settings.
     Seal(SealChange),
-    /// Records that a backup has succeeded. Requires feature level 17.
+    /// Records that a backup has succeeded.
     ReportBackup {
         /// The id of the backup.
         id: Box<str>,
     },
-    /// Labels an access key. Requires feature level 19.
+    /// Labels an access key.
     LabelKey {
         /// The account.
         tenant: TenantId,
@@ -149,16 +142,15 @@ pub enum OperatorChange {
         /// The new label; `None` removes the label.
         label: Option<Box<str>>,
     },
-    /// Records when a node last accepted these keys. Requires feature level 19.
+    /// Records when a node last accepted these keys.
     ReportKeyUses(Vec<KeyUse>),
-    /// Records that the log has lost entries. Requires feature level 19.
+    /// Records that the log has lost entries.
     RecordLoss(LossCause),
-    /// Clears the recent losses of one account, or of all accounts if `None`. Requires feature level 19.
+    /// Clears the recent losses of one account, or of all accounts if `None`.
     ForgetLosses(Option<TenantId>),
-    /// Changes the record of a bulk action. Requires feature level 19.
+    /// Changes the record of a bulk action.
     Bulk(MessageId, BulkChange),
     /// Creates or replaces a role. Fails with the errors used for keys: `KeyExists`, `NoSuchKey` or `TooManyKeys`.
-    /// Requires feature level 21.
     PutRole {
         /// The account.
         tenant: TenantId,
@@ -169,14 +161,14 @@ pub enum OperatorChange {
         /// The id of the role to replace, as in a compare-and-swap; `None` requires that no role has this name yet.
         replaces: Option<u64>,
     },
-    /// Removes a role. Fails with `NoSuchKey` if the role does not exist. Requires feature level 21.
+    /// Removes a role. Fails with `NoSuchKey` if the role does not exist.
     RemoveRole {
         /// The account.
         tenant: TenantId,
         /// The name of the role.
         name: Box<str>,
     },
-    /// Adds an operator whose users sign in with a claim from an identity provider. Requires feature level 21.
+    /// Adds an operator whose users sign in with a claim from an identity provider.
     AddClaimOperator {
         /// The operator's name, which must be unique.
         name: Box<str>,
@@ -186,7 +178,7 @@ pub enum OperatorChange {
         rule: ClaimRule,
     },
     /// Stores an operator, an access key or a role, and records which admin API caller created or changed the
-    /// credential. Requires feature level 23.
+    /// credential.
     Grant(Box<Grant>),
     /// Closes a console session. Requires feature level 27.
     SignOut {
@@ -328,39 +320,5 @@ impl Operations {
     fn details_mut(&mut self, tenant: TenantId, id: &str) -> Option<&mut KeyDetails> {
         self.tenants.get(&tenant)?.keys.get(id)?;
         Some(Arc::make_mut(&mut self.key_details).entry(id.into()).or_default())
-    }
-}
-
-impl OperatorChange {
-    /// Returns the feature level that the change requires.
-    pub(crate) const fn level(&self) -> u32 {
-        match self {
-            Self::CreateTenant { .. }
-            | Self::DeleteTenant { .. }
-            | Self::SuspendTenant { .. }
-            | Self::SetQuotas { .. }
-            | Self::AddKey { .. }
-            | Self::ExpireKey { .. }
-            | Self::RemoveKey { .. }
-            | Self::PauseQueue { .. }
-            | Self::Note(_) => OPERATOR_LEVEL,
-            Self::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_)) => {
-                crate::RESTORES_LEVEL
-            }
-            Self::Seal(_)
-            | Self::ReportBackup { .. }
-            | Self::AddOperator {
-                role: OperatorRole::Backup,
-                ..
-            } => KEYS_LEVEL,
-            Self::AddOperator { .. } | Self::RemoveOperator { .. } => CONSOLE_LEVEL,
-            Self::RestoreTenant { .. } => RECOVERY_LEVEL,
-            Self::Bulk(..) => DIAGNOSIS_LEVEL,
-            Self::RecordLoss(_) | Self::ForgetLosses(_) => DIAGNOSIS_LEVEL,
-            Self::LabelKey { .. } | Self::ReportKeyUses(_) => DIAGNOSIS_LEVEL,
-            Self::PutRole { .. } | Self::RemoveRole { .. } | Self::AddClaimOperator { .. } => IDENTITY_LEVEL,
-            Self::Grant(_) => crate::RESTORES_LEVEL,
-            Self::SignOut { .. } => crate::SAFE_DEFAULTS_LEVEL,
-        }
     }
 }

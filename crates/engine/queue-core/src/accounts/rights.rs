@@ -32,7 +32,7 @@ pub enum OperatorRole {
     Operator,
     /// Has an operator's access, and may manage the server.
     Admin,
-    /// May only take backups and report their success. Requires feature level 17.
+    /// May only take backups and report their success.
     Backup,
 }
 

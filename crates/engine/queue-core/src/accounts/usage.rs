@@ -6,7 +6,6 @@ use job_core::{Home, Ledger, State};
 use types::{QueueId, TenantId, Timestamp};
 
 use super::tenant::Quotas;
-use crate::base::level::ATTEMPTS_LEVEL;
 use crate::error::Quota;
 use crate::messages::header::{Delivery, Header};
 use crate::queues::attributes::QueueAttributes;
@@ -16,7 +15,7 @@ use crate::queues::footprint::{
 };
 use crate::queues::limiter::LIMITER_BYTES;
 use crate::queues::queue::{Counters, Queue, Settings};
-use crate::{QueueError, Tenants, UNREAD_TAG};
+use crate::{QueueError, Tenants, UNREAD_TAG, legacy};
 
 /// The current usage of an account.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -66,7 +65,7 @@ pub(crate) struct Accounts {
     /// Expiry index of the queues that hold deduplication ids or receive attempt ids, ordered by the earliest time at
     /// which a tick can free such an id.
     ids_over: BTreeSet<(Timestamp, QueueId)>,
-    /// Whether ticks remove expired receive attempt ids, which is the case from `ATTEMPTS_LEVEL`.
+    /// Whether ticks remove expired receive attempt ids, which is the case from feature level 11.
     forgets_attempts: bool,
     /// The queues whose messages may be spare copies: archives, and the queues that have the tag [`UNREAD_TAG`].
     unread: BTreeSet<(TenantId, QueueId)>,
@@ -82,7 +81,7 @@ impl Accounts {
         queues: impl Iterator<Item = &'a mut Queue>,
     ) -> Self {
         let mut accounts = Self {
-            forgets_attempts: level >= ATTEMPTS_LEVEL,
+            forgets_attempts: level >= legacy::LEVEL_11,
             ..Self::default()
         };
 
@@ -266,10 +265,10 @@ impl Accounts {
         }
     }
 
-    /// Handles a feature level increase. From [`ATTEMPTS_LEVEL`], receive attempts are also tracked in the expiry index
+    /// Handles a feature level increase. From feature level 11, receive attempts are also tracked in the expiry index
     /// `ids_over`.
     pub(crate) fn raise_level<'a>(&mut self, level: u32, queues: impl Iterator<Item = &'a mut Queue>) {
-        if !self.forgets_attempts && level >= ATTEMPTS_LEVEL {
+        if !self.forgets_attempts && level >= legacy::LEVEL_11 {
             self.forgets_attempts = true;
             queues.for_each(|queue| self.recount_ids(queue));
         }

@@ -2,10 +2,9 @@
 //! each command.
 
 use super::dispatch;
-use crate::base::level::TASK_TURNS_LEVEL;
 use crate::partition::budget::Budget;
 use crate::partition::state::{Context, Partition};
-use crate::{Applied, Command, Outcome, Queue, QueueError};
+use crate::{Applied, Command, Outcome, Queue, QueueError, legacy};
 
 impl Partition {
     /// Applies one committed command, and returns its outcome and effects.
@@ -77,7 +76,8 @@ impl Partition {
         let budget = self.work_left.begin(context.index, self.level, is_tick);
 
         let settled = self.settle(budget.transitions);
-        let has_backlog = self.level >= TASK_TURNS_LEVEL && settled == budget.transitions;
+        // From level 11 on, move tasks make progress even while timers use up the budget.
+        let has_backlog = self.level >= legacy::LEVEL_11 && settled == budget.transitions;
         let steps = if has_backlog {
             Budget::ENTRY.moves
         } else {

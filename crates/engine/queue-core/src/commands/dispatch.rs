@@ -10,8 +10,7 @@ use super::queues::{
     create_queue, delete_queue, dispose, move_task, purge_queue, set_queue_attributes, tags,
 };
 use super::topics::{publish, topic};
-use crate::base::level::CHANGED_RULES_LEVEL;
-use crate::{Command, Context, Handle, Outcome, Partition, QueueError};
+use crate::{Command, Context, Handle, Outcome, Partition, QueueError, legacy};
 
 /// Runs the handler of one command. The caller has already done the background work, such as firing due timers.
 pub(super) fn apply(
@@ -87,10 +86,10 @@ pub(super) fn apply(
 }
 
 impl Partition {
-    /// Returns the error for a receipt handle that belongs to a different queue than the request names. From
-    /// `CHANGED_RULES_LEVEL` on, the error is `NoSuchQueue` if the handle's queue was deleted.
+    /// Returns the error for a receipt handle that belongs to a different queue than the request names. From feature
+    /// level 11 on, the error is `NoSuchQueue` if the handle's queue was deleted.
     pub(crate) fn foreign_handle_error(&self, handle: &Handle) -> QueueError {
-        if self.level >= CHANGED_RULES_LEVEL && self.queue(handle.queue).is_none() {
+        if self.level >= legacy::LEVEL_11 && self.queue(handle.queue).is_none() {
             QueueError::NoSuchQueue
         } else {
             QueueError::ForeignReceipt

@@ -61,31 +61,28 @@ pub enum JobStep {
         /// The reason for discarding the job.
         code: Word,
     },
-    /// Ends the job's delay or wait now. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// Ends the job's delay or wait now.
     Run,
-    /// A step of a bulk action. Fails with `JobConflict` if the job has changed since being selected. Requires
-    /// [`DIAGNOSIS_LEVEL`](crate::DIAGNOSIS_LEVEL).
+    /// A step of a bulk action. Fails with `JobConflict` if the job has changed since being selected.
     IfUnchanged {
         /// The job's [`Job::stamp`] (a hash that changes with every event) when the job was selected.
         stamp: u64,
         /// The action to apply to the job.
         action: Action,
     },
-    /// Like `Replay`, but first drops the job's workflow parts (steps, children and signals). Requires
-    /// [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL).
+    /// Like `Replay`, but first drops the job's workflow parts (steps, children and signals).
     ReplayAfresh,
-    /// Like `Replay`, but rejected for a child job that its parent no longer needs. Requires
-    /// [`RESTORES_LEVEL`](crate::RESTORES_LEVEL).
+    /// Like `Replay`, but rejected for a child job that its parent no longer needs.
     ReplayIfWanted {
         /// The job's [`Job::stamp`] (a hash that changes with every event) when a bulk action selected the job; `None`
         /// outside a bulk action.
         stamp: Option<u64>,
     },
     /// Wakes a workflow job that is suspended until its account has free capacity. Only the partition's owner proposes
-    /// this step. Requires feature level 23.
+    /// this step.
     Wake,
     /// Removes some workflow parts (steps, children and signals) of a succeeded job to free capacity. Only the
-    /// partition's owner proposes this step. Requires feature level 23.
+    /// partition's owner proposes this step.
     ForgetParts,
 }
 

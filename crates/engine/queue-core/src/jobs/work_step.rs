@@ -14,14 +14,13 @@ pub enum WorkStep {
         seconds: Option<u32>,
         /// The state from which a later attempt can resume.
         checkpoint: Option<Checkpoint>,
-        /// The progress to show to users. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+        /// The progress to show to users.
         progress: Option<Progress>,
-        /// The handler's timeout, measured from the delivery. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+        /// The handler's timeout, measured from the delivery.
         timeout_seconds: Option<u32>,
-        /// The handler's limit on attempts, which also applies when an attempt times out. Requires
-        /// [`WORKERS_LEVEL`](crate::WORKERS_LEVEL).
+        /// The handler's limit on attempts, which also applies when an attempt times out.
         max_attempts: Option<u16>,
-        /// The report about a workflow's steps. Requires [`WORKFLOWS_3_LEVEL`](crate::WORKFLOWS_3_LEVEL).
+        /// The report about a workflow's steps.
         steps: Option<Box<StepReport>>,
     },
     /// Records the location where the result is or will be stored.
@@ -34,11 +33,11 @@ pub enum WorkStep {
         failure: Failure,
         /// The delay before the next attempt, if the worker specifies one.
         retry_after_seconds: Option<u32>,
-        /// The handler's backoff. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+        /// The handler's backoff.
         backoff: Option<Backoff>,
-        /// The type and stack trace of the error. Requires [`WORKERS_LEVEL`](crate::WORKERS_LEVEL).
+        /// The type and stack trace of the error.
         detail: Option<Box<ErrorDetail>>,
-        /// The handler's limit on attempts. Requires [`WORKERS_LEVEL`](crate::WORKERS_LEVEL).
+        /// The handler's limit on attempts.
         max_attempts: Option<u16>,
     },
     /// The worker postpones the job.

@@ -5,13 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use job_core::{
-    Failure, JobId, PartKey, PartName, PartState, PartType, PathChange, SendId, State, StepRetry, Wait,
-    WaitFor, Word,
+    Failure, JobId, PartKey, PartName, PartState, PartType, PathChange, SendId, State, StepRetry, Wait, Word,
 };
 use serde::{Deserialize, Serialize};
 use types::{QueueName, Slot, WallTime};
 
-use crate::{FollowUp, FollowUpError, Handle, WORKFLOWS_2_LEVEL, WORKFLOWS_3_LEVEL, WORKFLOWS_LEVEL};
+use crate::{FollowUp, FollowUpError, Handle};
 
 /// Largest `WaitAny` call, in waits, that is still accepted when memory or disk is short. Small calls are exempt
 /// because a job that cannot wait would keep occupying its worker.
@@ -29,7 +28,7 @@ pub struct WorkflowCall {
     pub seen: u32,
     /// Whether adding the call's steps or children restarts the timeout of the job's current attempt.
     pub restarts_timeout: bool,
-    /// The worker's report about its run. Requires [`WORKFLOWS_3_LEVEL`], unless it is the default.
+    /// The worker's report about its run.
     pub report: RunReport,
 }
 
@@ -74,7 +73,7 @@ pub enum WorkflowStep {
         /// Whether the worker keeps the lease even if no wait has ended.
         stays: bool,
     },
-    /// Sends a message to the job's inbox. Requires [`WORKFLOWS_3_LEVEL`].
+    /// Sends a message to the job's inbox.
     Send {
         /// The channel.
         channel: PartName,
@@ -148,46 +147,6 @@ impl WorkflowCall {
         }
     }
 
-    /// Returns the feature level that the call requires, ignoring the fields of its children.
-    pub fn level(&self) -> u32 {
-        if self.needs_workflows_3() {
-            return WORKFLOWS_3_LEVEL;
-        }
-
-        let is_marked = |part: &NewPart| {
-            matches!(
-                part,
-                NewPart::Step { failed: Some(_), .. } | NewPart::Step { is_gather: true, .. }
-            )
-        };
-
-        let is_newer = match &self.step {
-            WorkflowStep::Add(_, parts) => parts.iter().any(is_marked),
-            WorkflowStep::Wait(_, wait) => {
-                !matches!(wait.target, WaitFor::Time | WaitFor::Signal | WaitFor::Children)
-            }
-            WorkflowStep::WaitAny { .. } | WorkflowStep::Send { .. } => true,
-            WorkflowStep::Signal { .. } => false,
-        };
-
-        if is_newer || self.seen > 0 || self.restarts_timeout {
-            WORKFLOWS_2_LEVEL
-        } else {
-            WORKFLOWS_LEVEL
-        }
-    }
-
-    fn needs_workflows_3(&self) -> bool {
-        let has_new_step = match &self.step {
-            WorkflowStep::Add(_, parts) => parts.iter().any(|part| part.key().name.is_wide()),
-            WorkflowStep::Wait(_, wait) => wait.needs_workflows_3(),
-            WorkflowStep::WaitAny { waits, .. } => waits.iter().any(Wait::needs_workflows_3),
-            WorkflowStep::Signal { name, .. } => name.is_wide(),
-            WorkflowStep::Send { .. } => true,
-        };
-        has_new_step || self.report != RunReport::default()
-    }
-
     /// Returns the size of the call's client-supplied data in bytes. For a `WaitAny` with more than [`SMALL_SET_WAITS`]
     /// waits, this is the total length of the wait and signal names. Otherwise it is the total length of the contents.
     pub(crate) fn free_bytes(&self) -> usize {
@@ -248,10 +207,9 @@ pub struct WorkflowAnswer {
     pub parts: Result<Vec<Part>, WorkflowError>,
     /// Indexes of the waits that have ended, into the `waits` list of a `WaitAny` call.
     pub over: Vec<u32>,
-    /// Whether the job's cancellation was requested, so that the worker must stop. Never set below
-    /// [`WORKFLOWS_2_LEVEL`].
+    /// Whether the job's cancellation was requested, so that the worker must stop. Never set below feature level 23.
     pub is_cancel_requested: bool,
-    /// Whether the job was cancelled, and its handler has to clean up. Never set below [`WORKFLOWS_3_LEVEL`].
+    /// Whether the job was cancelled, and its handler has to clean up. Never set below feature level 26.
     pub is_cancelling: bool,
 }
 
@@ -273,7 +231,7 @@ impl WorkflowAnswer {
 struct SentAnswer(State, SentParts);
 
 /// The wire form of a [`SentAnswer`]'s workflow parts or error. The first two variants are encoded like a `Result`,
-/// which is the format below [`WORKFLOWS_2_LEVEL`].
+/// which is the format below feature level 23.
 #[derive(Serialize, Deserialize)]
 enum SentParts {
     Plain(Vec<Part>),
@@ -349,8 +307,8 @@ pub struct Part {
     pub error: Option<Failure>,
     /// Whether the current call added the part.
     pub is_new: bool,
-    /// The part's sequence number among the job's steps, signals and timers, if the part was stored at
-    /// [`WORKFLOWS_2_LEVEL`] or later.
+    /// The part's sequence number among the job's steps, signals and timers, if the part was stored at feature level 23
+    /// or later.
     #[serde(skip)]
     pub sequence: Option<u32>,
     /// The original code of a child's last error, even if the code `max_attempts` has since replaced it. Not sent
@@ -397,7 +355,7 @@ pub enum WorkflowError {
     /// feature level 23.
     TooManyBytes,
     /// A message with this id was sent before, with another value or to another channel. This variant and the next are
-    /// returned since feature level 25.
+    /// returned since feature level 26.
     OtherMessage,
     /// The inbox has [`UNREAD_MESSAGES_MAX`](job_core::limits::UNREAD_MESSAGES_MAX) unread messages, or the job's values
     /// would exceed [`VALUE_BYTES_MAX`](job_core::limits::VALUE_BYTES_MAX).

@@ -22,7 +22,7 @@ pub struct EnqueueEntry {
     pub group: Option<Box<str>>,
     /// The key by which a FIFO queue detects a repeated send; `None` on a standard queue.
     pub deduplication: Option<Deduplication>,
-    /// The job that the message carries. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// The job that the message carries.
     pub job: Option<Box<NewJob>>,
 }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use types::{QueueId, Sequence, Slot, TenantId, Timestamp};
 
-/// The key that groups timers by account. Below `TURNS_LEVEL`, all timers share the key `None`.
+/// The key that groups timers by account. Below feature level 11, all timers share the key `None`.
 pub(crate) type Lane = Option<TenantId>;
 
 /// A timer entry that identifies the message whose delay or lease ends.

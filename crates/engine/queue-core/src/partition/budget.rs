@@ -2,7 +2,7 @@
 
 use types::LogIndex;
 
-use crate::base::level::{BOUNDED_LEVEL, SHORT_ENTRIES_LEVEL};
+use crate::legacy;
 
 /// Limits on background work, so that no command takes long.
 #[derive(Debug, Clone, Copy, Default)]
@@ -19,7 +19,7 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    /// The budget that all commands of a log entry share. Below [`BOUNDED_LEVEL`], each command has this budget.
+    /// The budget that all commands of a log entry share. Below feature level 11, each command has this budget.
     pub(crate) const ENTRY: Self = Self {
         transitions: 1_000,
         moves: 128,
@@ -42,11 +42,11 @@ impl Budget {
         on_request: 0,
     };
 
-    /// Returns this budget adjusted for a feature level. From `SHORT_ENTRIES_LEVEL`, fewer timers are processed, to
-    /// bound latency: a job's timer costs 8 µs, and a request may wait behind several entries.
+    /// Returns this budget adjusted for a feature level. From feature level 11, fewer timers are processed, to bound
+    /// latency: a job's timer costs 8 µs, and a request may wait behind several entries.
     fn at(self, level: u32) -> Self {
         const TIMERS_MAX: u32 = 2_048;
-        if level < SHORT_ENTRIES_LEVEL {
+        if level < legacy::LEVEL_11 {
             return self;
         }
         Self {
@@ -88,7 +88,7 @@ impl WorkLeft {
             self.left = Budget::ENTRY.at(level);
         }
 
-        let is_shared = level >= BOUNDED_LEVEL;
+        let is_shared = level >= legacy::LEVEL_11;
         let mut budget = match (is_tick, is_shared) {
             (true, _) => Budget::TICK.at(level),
             (false, true) => self.left.or(Budget::COMMAND),

@@ -8,7 +8,7 @@ use types::{LogIndex, QueueId, QueueKey, QueueName, Slot, TenantId, Timestamp, W
 
 use super::budget::WorkLeft;
 use crate::accounts::usage::Accounts;
-use crate::base::level::{RESTORES_LEVEL, ends_after};
+use crate::base::level::ends_after;
 use crate::jobs::schedule_table::ScheduleTable;
 use crate::messages::garbage::Garbage;
 use crate::messages::group::Groups;
@@ -20,10 +20,10 @@ use crate::queues::catalog::Catalog;
 use crate::queues::move_tasks::MoveTasks;
 use crate::queues::queue::Queue;
 use crate::topics::table::TopicTable;
-use crate::{Effect, Handle, Losses, Operations, Outcome, Payload, RunningHash};
+use crate::{Effect, Handle, Losses, Operations, Outcome, Payload, RunningHash, legacy};
 
-/// Maximum length of `seal_keys`, because a receipt handle identifies its key in one byte. At the limit, from
-/// `RESTORES_LEVEL`, a new key replaces the last key.
+/// Maximum length of `seal_keys`, because a receipt handle identifies its key in one byte. At the limit, from feature
+/// level 23, a new key replaces the last key.
 const SEAL_KEYS_MAX: usize = 256;
 
 /// The time and the journal position at which a command is applied.
@@ -64,7 +64,7 @@ pub struct Partition {
     pub(crate) serials: Serials,
     pub(crate) seal_keys: Vec<[u8; 32]>,
     pub(crate) operations: Operations,
-    /// Counts of messages and jobs lost below `DIAGNOSIS_LEVEL`, which are kept in memory only. Not part of the state.
+    /// Counts of messages and jobs lost below feature level 21, which are kept in memory only. Not part of the state.
     pub(crate) unstored_losses: Arc<Losses>,
     /// Multi-partition state: this partition's id prefix, the status of moved accounts, and data uploaded for an
     /// unfinished move or restore.
@@ -145,7 +145,7 @@ impl Partition {
     /// Appends a key to `seal_keys`. The first key seals receipt handles. Each later key marks a new history (the
     /// timeline after a restore or data loss), so that backups can distinguish timelines.
     pub(crate) fn add_seal_key(&mut self, key: [u8; 32]) -> Outcome {
-        if self.level >= RESTORES_LEVEL {
+        if self.level >= legacy::LEVEL_23 {
             self.seal_keys.truncate(SEAL_KEYS_MAX - 1);
         }
         self.seal_keys.push(key);
@@ -156,7 +156,8 @@ impl Partition {
     /// seal key. The second half of the key is unchanged, because operator sessions are bound to that half and must
     /// survive the restore.
     pub(crate) fn begin_history(&mut self, context: Context) {
-        if self.level < RESTORES_LEVEL {
+        // Below level 23, a restore begins no history.
+        if self.level < legacy::LEVEL_23 {
             return;
         }
         let Some(mut key) = self.seal_keys.last().copied() else {

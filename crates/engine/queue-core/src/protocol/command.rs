@@ -1,14 +1,14 @@
 //! The commands that a partition accepts. Commands are stored: see [`crate::Entry`] for their encoding.
 
 use job_core::{ReplayPlan, Word};
-use types::{QueueId, QueueKey, Timestamp, TopicKey, limits};
+use types::{BASELINE, QueueId, QueueKey, Timestamp, TopicKey, limits};
 
 use crate::jobs::schedule::ScheduleChange;
 use crate::queues::task::TaskId;
 use crate::{
     ArchiveStep, AttributeChange, ChosenMessages, Disposal, EnqueueEntry, Handle, HostChange, JobCall,
-    JobLimits, LeaseChange, OperatorChange, PlacementChange, Publish, Success, TopicChange, TopicStep,
-    WorkflowCall,
+    JobLimits, LeaseChange, OperatorChange, PlacementChange, Publish, SAFE_DEFAULTS_LEVEL, Success,
+    TopicChange, TopicStep, WorkflowCall,
 };
 
 /// Maximum bytes that a message needs in a log entry beyond its SQS size: ids, digests, lengths, the trace header and
@@ -66,8 +66,7 @@ pub enum Command {
     Receive {
         /// The queue.
         queue: QueueId,
-        /// Maximum number of messages, from 1 to 10. Since [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL), a claim may request
-        /// up to 100.
+        /// Maximum number of messages, from 1 to 10. A claim may request up to 100.
         max: u32,
         /// Seconds for which the messages stay invisible; `None` for the queue's default.
         visibility_timeout_seconds: Option<u32>,
@@ -78,8 +77,7 @@ pub enum Command {
         /// its response.
         attempt: Option<[u8; 16]>,
         /// The id that the forwarding node assigned to the receive, so that any node can return the messages to the
-        /// queue if the response is lost. 0 if the receive was not forwarded, and always 0 below
-        /// [`NAMED_LEVEL`](crate::NAMED_LEVEL).
+        /// queue if the response is lost. 0 if the receive was not forwarded.
         name: u64,
         /// The self-reported name of the worker that claims the messages; `None` for a plain receive. A worker that
         /// lets its lease expire is considered to have crashed.
@@ -177,65 +175,62 @@ pub enum Command {
     Operate(Box<OperatorChange>),
     /// Makes every node hash its whole state at this point, so that the nodes can compare the hashes.
     Compare,
-    /// A call about one job. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// A call about one job.
     Job {
         /// The queue that the job was submitted to.
         queue: QueueId,
         /// The call.
         call: Box<JobCall>,
     },
-    /// Starts or cancels the bulk replay of a queue's quarantined jobs. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// Starts or cancels the bulk replay of a queue's quarantined jobs.
     ReplayJobs {
         /// The queue that the jobs were submitted to.
         queue: QueueId,
         /// The jobs to replay; `None` cancels the running replay.
         plan: Option<Box<ReplayPlan>>,
     },
-    /// Removes the records of ended jobs, in the order in which the jobs ended, when memory is short. Requires
-    /// [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// Removes the records of ended jobs, in the order in which the jobs ended, when memory is short.
     ForgetJobs {
         /// The cutoff: jobs that ended at or after this time are kept.
         before: Timestamp,
     },
-    /// Changes a topic. Requires [`TOPICS_LEVEL`](crate::TOPICS_LEVEL).
+    /// Changes a topic.
     Topic(Box<TopicChange>),
-    /// Adds messages to the queues of a topic's subscriptions. Requires [`TOPICS_LEVEL`](crate::TOPICS_LEVEL).
+    /// Adds messages to the queues of a topic's subscriptions.
     Publish(Box<Publish>),
-    /// Moves or deletes messages that an operator selected. Requires [`CONSOLE_LEVEL`](crate::CONSOLE_LEVEL).
+    /// Moves or deletes messages that an operator selected.
     Dispose {
         /// The queue that holds the messages.
         queue: QueueId,
         /// The selected messages, and the action to apply.
         disposal: Box<Disposal>,
     },
-    /// Completes a job successfully, with an output or follow-ups. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// Completes a job successfully, with an output or follow-ups.
     Succeed {
         /// The queue that the job was submitted to.
         queue: QueueId,
         /// The job, with its output and follow-ups.
         success: Box<Success>,
     },
-    /// Replaces the concurrency and rate limits of a queue. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// Replaces the concurrency and rate limits of a queue.
     LimitJobs {
         /// The queue.
         queue: QueueId,
         /// The complete set of limits.
         limits: JobLimits,
     },
-    /// Creates, changes or deletes a schedule. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// Creates, changes or deletes a schedule.
     Schedule {
         /// The queue that receives the schedule's jobs.
         queue: QueueId,
         /// The name of the schedule, and the operation to perform.
         change: Box<ScheduleChange>,
     },
-    /// Changes the placement table of the first partition. Requires [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL).
+    /// Changes the placement table of the first partition.
     Place(Box<PlacementChange>),
-    /// Initialises a partition, or performs a step of an account's arrival or departure. Requires
-    /// [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL).
+    /// Initialises a partition, or performs a step of an account's arrival or departure.
     Host(Box<HostChange>),
-    /// Adds workflow parts (steps or children) to a job, suspends the job, or sends it a signal. Requires
-    /// [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL).
+    /// Adds workflow parts (steps or children) to a job, suspends the job, or sends it a signal.
     Workflow {
         /// The queue that the job was submitted to.
         queue: QueueId,
@@ -243,7 +238,7 @@ pub enum Command {
         call: Box<WorkflowCall>,
     },
     /// Renews leases or undoes their receives; each has its own outcome. A lease whose visibility timeout was changed
-    /// is left alone. Requires [`WEBHOOKS_LEVEL`](crate::WEBHOOKS_LEVEL).
+    /// is left alone.
     ChangeLeases {
         /// The queue that the client named.
         queue: QueueId,
@@ -253,11 +248,47 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns whether the command attaches a partition, renews an id space or restores an account, all of which
-    /// require [`RECOVERY_LEVEL`](crate::RECOVERY_LEVEL).
-    pub(crate) fn is_recovery(&self) -> bool {
-        matches!(self, Self::Place(change) if change.is_recovery())
-            || matches!(self, Self::Host(change) if change.is_recovery())
+    /// Returns the feature level that a partition must have before the command is proposed, so that every node
+    /// understands the command.
+    pub fn level(&self) -> u32 {
+        match self {
+            // A new leader proposes these commands up to the one that raises the level.
+            Self::AddSealKey { .. } | Self::SetLimits { .. } | Self::RaiseLevel { .. } => 0,
+            Self::Operate(change) if matches!(**change, OperatorChange::SignOut { .. }) => {
+                SAFE_DEFAULTS_LEVEL
+            }
+            Self::CreateQueue { .. }
+            | Self::DeleteQueue { .. }
+            | Self::SetQueueAttributes { .. }
+            | Self::PurgeQueue { .. }
+            | Self::Enqueue { .. }
+            | Self::Receive { .. }
+            | Self::Delete { .. }
+            | Self::ChangeVisibility { .. }
+            | Self::GiveBack { .. }
+            | Self::Withhold { .. }
+            | Self::Discard { .. }
+            | Self::TagQueue { .. }
+            | Self::UntagQueue { .. }
+            | Self::StartMoveTask { .. }
+            | Self::CancelMoveTask { .. }
+            | Self::Tick
+            | Self::Operate(_)
+            | Self::Compare
+            | Self::Job { .. }
+            | Self::ReplayJobs { .. }
+            | Self::ForgetJobs { .. }
+            | Self::Topic(_)
+            | Self::Publish(_)
+            | Self::Dispose { .. }
+            | Self::Succeed { .. }
+            | Self::LimitJobs { .. }
+            | Self::Schedule { .. }
+            | Self::Place(_)
+            | Self::Host(_)
+            | Self::Workflow { .. }
+            | Self::ChangeLeases { .. } => BASELINE,
+        }
     }
 
     /// Returns the topic that the command is about.

@@ -48,8 +48,7 @@ pub enum HostChange {
         /// the account's topics continue above this index.
         after: LogIndex,
     },
-    /// Begins to restore some queues of an account that may have other queues. Requires
-    /// [`RESTORES_LEVEL`](crate::RESTORES_LEVEL).
+    /// Begins to restore some queues of an account that may have other queues.
     BeginQueueRestore {
         /// The account.
         account: TenantId,
@@ -104,7 +103,7 @@ pub enum TransferStep {
         since: u64,
     },
     /// Completes a restore of some queues, each of which must be empty or missing. The outcome is
-    /// [`Outcome::Restored`](crate::Outcome::Restored). Requires [`RESTORES_LEVEL`](crate::RESTORES_LEVEL).
+    /// [`Outcome::Restored`](crate::Outcome::Restored).
     Merge {
         /// The total length of all `State` pieces.
         bytes: u64,
@@ -142,7 +141,7 @@ impl HostChange {
         matches!(self, Self::BeginRestore { .. } | Self::Restore { .. })
     }
 
-    /// Returns whether the change is part of a queue restore, which requires [`RESTORES_LEVEL`](crate::RESTORES_LEVEL).
+    /// Returns whether the change is part of a queue restore.
     pub(crate) const fn restores_queues(&self) -> bool {
         matches!(self, Self::BeginQueueRestore { .. })
             || matches!(self.step(), Some(TransferStep::Merge { .. }))

@@ -3,7 +3,6 @@
 pub mod command;
 mod free_texts;
 pub(crate) mod host_change;
-mod job_level;
 pub(crate) mod lease_change;
 mod new_contents;
 pub(crate) mod outcome;

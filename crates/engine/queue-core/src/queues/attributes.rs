@@ -148,7 +148,7 @@ pub struct FifoAttributes {
     pub content_based_deduplication: bool,
     /// The deduplication scope that is reported to clients, which may differ from `effective_scope`.
     pub deduplication_scope: DeduplicationScope,
-    /// The deduplication scope in effect. Below feature level 4, the scope set at creation stays in effect despite
+    /// The deduplication scope in effect. Below feature level 11, the scope set at creation stays in effect despite
     /// later changes.
     pub effective_scope: DeduplicationScope,
     /// The unit to which the throughput quota applies.

@@ -17,7 +17,8 @@ use super::tags::Tags;
 use super::task::MoveProgress;
 use super::totals::Totals;
 use crate::base::chunked::{ChunkedDeque, RELOCATED_BYTES_MAX};
-use crate::base::level::{BOUNDED_LEVEL, ends_after};
+use crate::base::level::ends_after;
+use crate::legacy;
 use crate::messages::adopted_messages::AdoptedMessages;
 use crate::messages::aging::{Age, UnsteadyMessages};
 use crate::messages::enqueue_entry::EnqueueEntry;
@@ -130,7 +131,8 @@ impl Record {
     /// messages, measured from each message's send time.
     pub(crate) fn hidden_until(&self, level: u32, header: &Header, history: &History) -> Timestamp {
         let attributes = &self.settings.attributes;
-        if level >= BOUNDED_LEVEL && attributes.fifo.is_some() && header.delivery == Delivery::Delayed {
+        // Below level 11, a change of the delay rewrites `visible_at` in every message instead.
+        if level >= legacy::LEVEL_11 && attributes.fifo.is_some() && header.delivery == Delivery::Delayed {
             return ends_after(level, header.age_from, attributes.delay_seconds);
         }
         history.visible_at

@@ -1,5 +1,5 @@
-//! The periods in which retention is paused, because the leader lacks a seal key that deliveries need. Requires
-//! [`RESTORES_LEVEL`](crate::RESTORES_LEVEL). The rules are in `rules/messages/retention_pause.rs`.
+//! The periods in which retention is paused, because the leader lacks a seal key that deliveries need. The rules are in
+//! `rules/messages/retention_pause.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -29,7 +29,7 @@ pub enum TaskStatus {
 /// The reason that a move task failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskFailure {
-    /// The destination does not exist or, below `MIXED_TYPES_LEVEL`, has a different queue type than the source.
+    /// The destination does not exist or, below feature level 21, has a different queue type than the source.
     NoDestination,
     /// No destination was named, and a message was not dead-lettered from anywhere.
     NoOrigin,
@@ -85,7 +85,7 @@ enum StoredStatus {
     Completed,
     Cancelled,
     Failed(TaskFailure),
-    /// Written from [`WEBHOOKS_LEVEL`](crate::WEBHOOKS_LEVEL) on.
+    /// Running, after passing over a message that cannot return. The task ends with this failure.
     RunningWithFailure(TaskFailure),
 }
 

@@ -2,9 +2,8 @@
 
 use types::LogIndex;
 
-use crate::base::level::{JOBS_2_LEVEL, TURNS_LEVEL};
 use crate::protocol::running_hash::RunningHash;
-use crate::{Outcome, Partition};
+use crate::{Outcome, Partition, legacy};
 
 impl Partition {
     /// Adds the hash of an entry to the running hash, before the entry's commands are applied. Nodes therefore compare
@@ -27,10 +26,12 @@ impl Partition {
     /// different versions can be compared from this entry on.
     pub(crate) fn raise_level(&mut self, level: u32, index: LogIndex) -> Outcome {
         if level > self.level {
-            if self.level < TURNS_LEVEL && level >= TURNS_LEVEL {
+            // From level 11 on, each account has its own timers.
+            if self.level < legacy::LEVEL_11 && level >= legacy::LEVEL_11 {
                 self.separate_timers();
             }
-            let pauses_ages = self.level < JOBS_2_LEVEL && level >= JOBS_2_LEVEL;
+            // From level 15 on, a job ages only while it is due and unclaimed.
+            let pauses_ages = self.level < legacy::LEVEL_15 && level >= legacy::LEVEL_15;
             self.level = level;
             if pauses_ages {
                 self.pause_ages();

@@ -226,9 +226,7 @@ impl<'a> SnapshotSubset<'a> {
         let holds = job_holds::stored(self.records.values().copied());
         let pauses = self.pauses();
         let archives = topics.archives();
-        // Omit empty trailing blocks for compatibility: nodes below feature level 18 cannot read `holds` (the times at
-        // which jobs were last blocked), nodes below level 23 cannot read retention pauses, and nodes below level 26
-        // cannot read archives. At those levels the blocks are always empty.
+        // The format omits empty trailing blocks. `holds` are the times at which jobs were last blocked.
         if !holds.is_empty() || !pauses.is_empty() || !archives.is_empty() {
             put_postcard(out, &holds);
         }

@@ -4,6 +4,7 @@ pub(crate) mod account_image;
 pub mod entry;
 mod hosting;
 mod job_holds;
+mod legacy;
 mod renumbering;
 mod sections;
 pub(crate) mod snapshot;

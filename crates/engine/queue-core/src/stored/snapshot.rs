@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
 
 use super::entry::{handle, put_handle};
+use super::legacy::MissingParts;
 use super::{job_holds, sections, stored_header};
 use crate::accounts::usage::Accounts;
 use crate::base::codec::{
@@ -39,16 +40,10 @@ use crate::queues::move_tasks::MoveTasks;
 use crate::queues::queue::{Queue, Record, Role, Settings};
 use crate::queues::task::{MoveProgress, MoveTask};
 use crate::topics::table::TopicsSnapshot;
-use crate::{JOBS_LEVEL, OPERATOR_LEVEL, Operations, Partition, PayloadId, RunningHash};
+use crate::{Operations, Partition, PayloadId, RunningHash};
 
-/// Magic bytes of the snapshot format from [`JOBS_LEVEL`] on. A state at a lower level uses an older format, so that
-/// earlier versions can read it.
+/// Magic bytes of the state format that this version writes.
 const MAGIC: &[u8; 8] = b"HFSTATE\x05";
-/// Magic bytes of the snapshot format from [`OPERATOR_LEVEL`] until `JOBS_LEVEL`.
-const MAGIC_4: &[u8; 8] = b"HFSTATE\x04";
-const MAGIC_3: &[u8; 8] = b"HFSTATE\x03";
-const MAGIC_2: &[u8; 8] = b"HFSTATE\x02";
-const MAGIC_1: &[u8; 8] = b"HFSTATE\x01";
 
 /// The state of a partition at one instant. The snapshot shares copy-on-write chunks with the partition.
 #[derive(Debug)]
@@ -172,33 +167,32 @@ impl Partition {
     pub fn restore(input: &mut dyn Read) -> Result<Self, RestoreError> {
         let mut magic = [0; 8];
         input.read_exact(&mut magic)?;
-        let header = match &magic {
-            MAGIC | MAGIC_4 | MAGIC_3 | MAGIC_2 => stored_header::read,
-            MAGIC_1 => stored_header::read_1,
-            _ => return Err(DecodeError::Invalid("snapshot header").into()),
+        let missing = if &magic == MAGIC {
+            MissingParts::default()
+        } else {
+            MissingParts::from_magic(magic)?
         };
 
         let root: Root = postcard(&read_block(input)?)?;
-        let (level, running_hash) = match &magic {
-            MAGIC | MAGIC_4 | MAGIC_3 => agreement(&read_block(input)?)?,
-            _ => Default::default(),
-        };
-        let (mut operations, paused) = match &magic {
-            MAGIC | MAGIC_4 => read_operator_block(&read_block(input)?)?,
-            _ => Default::default(),
+        let (level, running_hash) = agreement(&read_block(input)?)?;
+        let (mut operations, paused) = if missing.operator_block {
+            Default::default()
+        } else {
+            read_operator_block(&read_block(input)?)?
         };
 
         let mut histories = Histories::default();
-        let headers = read_vec(input, |decoder| header(decoder, &mut histories))?;
+        let headers = read_vec(input, |decoder| stored_header::read(decoder, &mut histories))?;
         let free = read_vec(input, |decoder| decoder.u32())?;
         let groups = read_vec(input, group)?;
         let free_groups = read_vec(input, |decoder| decoder.u32())?;
 
         let in_flight_max = root.in_flight_max.unwrap_or(limits::IN_FLIGHT_MAX);
         let mut queues = read_queues(input, in_flight_max, &paused)?;
-        let (jobs, topics, selections, limiters, schedules, hosting) = match &magic {
-            MAGIC => read_sections(input, &mut operations, &mut queues)?,
-            _ => Default::default(),
+        let (jobs, topics, selections, limiters, schedules, hosting) = if missing.sections {
+            Default::default()
+        } else {
+            read_sections(input, &mut operations, &mut queues)?
         };
         let accounts = Accounts::restore(&operations.tenants, level, queues.values_mut());
 
@@ -450,12 +444,7 @@ impl PartitionSnapshot {
 
     /// Writes the snapshot.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let has_operators = self.level >= OPERATOR_LEVEL;
-        out.write_all(match self.level {
-            JOBS_LEVEL.. => MAGIC,
-            OPERATOR_LEVEL.. => MAGIC_4,
-            _ => MAGIC_3,
-        })?;
+        out.write_all(MAGIC)?;
         write_block(out, &to_postcard(&self.root))?;
 
         let mut agreement = Vec::new();
@@ -464,10 +453,8 @@ impl PartitionSnapshot {
         put_u64(&mut agreement, self.running_hash.hash);
         write_block(out, &agreement)?;
 
-        if has_operators {
-            let Operations { tenants, notes, .. } = &self.operations;
-            write_block(out, &to_postcard(&(&**tenants, &**notes, &self.paused)))?;
-        }
+        let Operations { tenants, notes, .. } = &self.operations;
+        write_block(out, &to_postcard(&(&**tenants, &**notes, &self.paused)))?;
 
         write_vec(out, &self.headers, |out, header| {
             stored_header::put(out, header, history::read(&self.histories, header.history));
@@ -477,21 +464,18 @@ impl PartitionSnapshot {
         write_vec(out, &self.free_groups, |out, index| put_u32(out, *index))?;
         write_queues(out, self.queues.len(), self.queues.iter())?;
 
-        match self.level {
-            JOBS_LEVEL.. => sections::write(
-                out,
-                &self.jobs,
-                &self.topics,
-                (&self.operations, self.hosting.as_ref()),
-                &self.selections(),
-                (
-                    &self.limiters(),
-                    &job_holds::stored(self.queues.iter().map(|(record, ..)| record)),
-                ),
-                &self.schedules,
+        sections::write(
+            out,
+            &self.jobs,
+            &self.topics,
+            (&self.operations, self.hosting.as_ref()),
+            &self.selections(),
+            (
+                &self.limiters(),
+                &job_holds::stored(self.queues.iter().map(|(record, ..)| record)),
             ),
-            _ => Ok(()),
-        }
+            &self.schedules,
+        )
     }
 
     /// Returns the number of slots, which bounds the number of contents that the owner must store with the snapshot.

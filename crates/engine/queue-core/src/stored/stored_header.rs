@@ -114,47 +114,6 @@ fn history(decoder: &mut Decoder<'_>) -> Result<History, DecodeError> {
     })
 }
 
-/// Reads a message from a version 1 snapshot. That format has no message id field, because a move task then wrote the
-/// new id into the message's content.
-pub(crate) fn read_1(decoder: &mut Decoder<'_>, histories: &mut Histories) -> Result<Header, DecodeError> {
-    let queue = QueueId(decoder.u64()?);
-    if queue == QueueId(0) {
-        return Ok(Header::FREE);
-    }
-
-    let sequence = Sequence(decoder.u64()?);
-    let index = LogIndex(decoder.u64()?);
-    let ordinal = decoder.u32()?;
-    let content_bytes = decoder.u32()?;
-    let sent = WallTime::from_millis(decoder.u64()?);
-    let age_from = Timestamp::from_millis(decoder.u64()?);
-
-    let history = History {
-        visible_at: Timestamp::from_millis(decoder.u64()?),
-        leased_at: Timestamp::from_millis(decoder.u64()?),
-        first_received: WallTime::from_millis(decoder.u64()?),
-        token: LeaseToken(decoder.u64()?),
-        origin: QueueId(decoder.u64()?),
-        receive_count: decoder.u32()?,
-        receives_here: decoder.u32()?,
-        message_id: None,
-        timer_at: Timestamp::NEVER,
-    };
-
-    let header = Header {
-        sequence,
-        queue,
-        index,
-        ordinal,
-        content_bytes,
-        sent,
-        age_from,
-        group: decoder.u32()?,
-        ..delivery(decoder)?
-    };
-    Ok(add(histories, header, history))
-}
-
 /// Reads the delivery state and the source subscription, and returns an otherwise empty header with those fields set.
 fn delivery(decoder: &mut Decoder<'_>) -> Result<Header, DecodeError> {
     let code = decoder.u8()?;

@@ -39,8 +39,7 @@ pub enum Fate {
         /// Whether the message was added to the subscription's dead-letter queue.
         is_dead_letter: bool,
     },
-    /// The message left a webhook's queue undelivered, or was evicted from a default queue. Reported from
-    /// [`WEBHOOKS_LEVEL`](crate::WEBHOOKS_LEVEL) on, because earlier versions cannot decode this variant.
+    /// The message left a webhook's queue undelivered, or was evicted from a default queue.
     Lost(LossCause),
 }
 

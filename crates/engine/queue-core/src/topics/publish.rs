@@ -18,8 +18,8 @@ pub struct Publish {
     pub revision: Option<u64>,
     /// The messages in order.
     pub messages: Vec<PublishEntry>,
-    /// The queues whose policies deny the topic. Empty below [`DELIVERY_LEVEL`](crate::DELIVERY_LEVEL). If not empty,
-    /// this field is encoded before all other fields in a log entry.
+    /// The queues whose policies deny the topic. If not empty, this field is encoded before all other fields in a log
+    /// entry.
     #[serde(skip)]
     pub denied: DeniedQueues,
 }
@@ -68,8 +68,8 @@ pub struct SharedContent {
     /// The stored form, which is encoded after all other fields in a log entry.
     #[serde(skip)]
     pub bytes: Arc<[u8]>,
-    /// Size of the body and attributes in bytes, by the SQS rules. Since [`DELIVERY_LEVEL`](crate::DELIVERY_LEVEL),
-    /// queues do not reject a published message for its size.
+    /// Size of the body and attributes in bytes, by the SQS rules. Only below feature level 15 does a queue reject a
+    /// published message for its size.
     pub size_bytes: u32,
     /// The numbers of the subscriptions that receive this content. The topic's archive is addressed with
     /// [`Audience::as_number`](crate::Audience::as_number).

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use types::{FreeText, MessageId, QueueId, QueueName, Sequence, Slot, TopicKey, WallTime};
 
 use super::archive_step::{ArchiveSettings, ArchiveStep, ReplayRequest};
-use crate::base::level::{ARCHIVE_LEVEL, TOPICS_LEVEL, WEBHOOKS_LEVEL};
 use crate::messages::source_subscription::derived_id;
 
 /// Attributes or tags by name.
@@ -154,12 +153,12 @@ pub enum TopicStep {
     /// command adds nothing.
     AddSigningKey { known: u32, key: Box<[u8]> },
     /// Evicts the oldest spare copies from the default queue, because memory or disk space is short. Only the owner
-    /// proposes this step, from [`WEBHOOKS_LEVEL`] on.
+    /// proposes this step.
     Evict,
-    /// Changes the topic's archive or one of its replays. Requires [`ARCHIVE_LEVEL`].
+    /// Changes the topic's archive or one of its replays.
     Archive(ArchiveStep),
     /// Adds a subscription and starts a replay to it, so that no live message comes first. Does nothing if the endpoint
-    /// already has a subscription. Requires [`ARCHIVE_LEVEL`].
+    /// already has a subscription.
     SubscribeAndReplay {
         subscription: Subscription,
         request: Box<ReplayRequest>,
@@ -282,23 +281,6 @@ impl Subscription {
 }
 
 impl TopicStep {
-    /// Returns the lowest feature level at which every node understands the step.
-    pub(crate) const fn level(&self) -> u32 {
-        match self {
-            Self::Archive(_) | Self::SubscribeAndReplay { .. } => ARCHIVE_LEVEL,
-            Self::Evict => WEBHOOKS_LEVEL,
-            Self::Create { .. }
-            | Self::Delete
-            | Self::SetAttribute { .. }
-            | Self::Tag { .. }
-            | Self::Subscribe { .. }
-            | Self::Update { .. }
-            | Self::Unsubscribe { .. }
-            | Self::Backfill { .. }
-            | Self::AddSigningKey { .. } => TOPICS_LEVEL,
-        }
-    }
-
     /// Returns whether the step starts or advances a replay.
     pub(crate) const fn is_replay(&self) -> bool {
         matches!(

@@ -61,8 +61,8 @@ impl PartitionSnapshot {
 
         for (_, _, header) in self.live_headers(Slot(0), &is_webhook) {
             let history = history::read(&self.histories, header.history);
-            // Below `WEBHOOKS_LEVEL`, a failed request replaces the lease with the retry delay. So only an unchanged lease
-            // means that a request is in progress.
+            // Below feature level 26, a failed request replaces the lease with the retry delay. So only an unchanged
+            // lease means that a request is in progress.
             let is_under_way = header.delivery == Delivery::InFlight
                 && history.visible_at == ends_after(self.level, history.leased_at, WEBHOOK_LEASE_SECONDS);
 

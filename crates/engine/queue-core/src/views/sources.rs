@@ -8,7 +8,7 @@ use types::{QueueId, QueueKey, Sequence, Slot, WallTime};
 use crate::messages::header::Header;
 use crate::messages::history;
 use crate::queues::queue::Record;
-use crate::{MoveTask, PartitionSnapshot, SourceSubscription, TaskStatus, WEBHOOKS_LEVEL};
+use crate::{MoveTask, PartitionSnapshot, SourceSubscription, TaskStatus};
 
 /// The messages of a queue, grouped by the queue that they were dead-lettered from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct Sources {
     /// are counted together.
     pub counts: BTreeMap<Option<QueueKey>, SourceCount>,
     /// The messages without a source queue that belong to a subscription, by the subscription's queue. These messages
-    /// are also in `counts`. Empty below [`WEBHOOKS_LEVEL`].
+    /// are also in `counts`.
     pub subscribers: BTreeMap<QueueKey, SubscriberCount>,
     /// The task that is running on the queue.
     pub task: Option<MoveTask>,
@@ -126,10 +126,6 @@ impl PartitionSnapshot {
         existing: &BTreeSet<&QueueKey>,
     ) -> BTreeMap<QueueKey, SubscriberCount> {
         let mut counts: BTreeMap<QueueKey, SubscriberCount> = BTreeMap::new();
-        if self.level < WEBHOOKS_LEVEL {
-            return counts;
-        }
-
         for topic in self.topics.iter().filter(|topic| topic.key.tenant == own.tenant) {
             for (number, subscription) in &topic.subscriptions {
                 if let Some(messages) = by_subscription.get(number)

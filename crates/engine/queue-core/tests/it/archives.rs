@@ -7,9 +7,9 @@ mod model;
 pub(crate) mod stored;
 
 use queue_core::{
-    ARCHIVE_LEVEL, ArchiveStep, ArchiveView, Audience, Command, Delivery, DeniedQueues, HostChange, Outcome,
-    Publish, PublishEntry, QueueError, Quotas, ReplayRequest, ReplayView, SharedContent, Subscription, Texts,
-    TopicChange, TopicStep,
+    ArchiveStep, ArchiveView, Audience, Command, Delivery, DeniedQueues, HostChange, Outcome, Publish,
+    PublishEntry, QueueError, Quotas, ReplayRequest, ReplayView, SharedContent, Subscription, Texts,
+    TopicChange, TopicStep, legacy,
 };
 use types::{MessageId, QueueId, TopicKey, WallTime};
 
@@ -44,7 +44,10 @@ struct Consumed {
 fn new_host(id_space: u32, now: u64, quotas: Quotas) -> Host {
     let mut host = Host::new(id_space, 1_000_000);
     host.now = now;
-    host.ask(&Command::RaiseLevel { level: ARCHIVE_LEVEL }).unwrap();
+    host.ask(&Command::RaiseLevel {
+        level: legacy::LEVEL_26,
+    })
+    .unwrap();
 
     let account = account(1);
     host.change(HostChange::Quotas { account, quotas }).unwrap();

@@ -1,6 +1,6 @@
 //! Repeated receives by name: for how long, and what a repetition begins anew.
 
-use queue_core::{Command, LEVEL, Outcome, QueueError};
+use queue_core::{Command, LEVEL, Outcome, QueueError, legacy};
 
 use crate::node::Node;
 use crate::runner::restored;
@@ -59,7 +59,7 @@ fn an_attempt_whose_answer_was_lost_on_the_way_is_a_new_receive() {
 
 #[test]
 fn an_attempt_whose_answer_was_lost_is_a_new_receive_also_when_others_have_its_messages() {
-    for (level, refused) in [(4, true), (LEVEL, false)] {
+    for (level, refused) in [(legacy::LEVEL_2, true), (LEVEL, false)] {
         let mut node = Node::new();
         node.apply(&Command::RaiseLevel { level });
         let queue = node.create(2, Vec::new());

@@ -1,6 +1,6 @@
 //! Limits that seeded sequences do not reach: messages in flight, work of one command, moves of one receive.
 
-use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError, RedrivePolicy, TOPICS_LEVEL};
+use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError, RedrivePolicy, legacy};
 use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
@@ -183,10 +183,10 @@ fn flooded(level: u32) -> (Node, QueueId, QueueId) {
 
 #[test]
 fn the_timers_of_one_account_do_not_delay_those_of_another() {
-    for level in [TOPICS_LEVEL, LEVEL] {
+    for level in [legacy::LEVEL_2, LEVEL] {
         let (mut node, _, neighbour) = flooded(level);
         node.apply(&Command::RaiseLevel { level: LEVEL });
-        if level == TOPICS_LEVEL {
+        if level == legacy::LEVEL_2 {
             assert_eq!(
                 node.counters(neighbour),
                 counters(1, 1, 0),

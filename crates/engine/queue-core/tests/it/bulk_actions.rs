@@ -1,10 +1,10 @@
 //! Bulk actions: their records, the guard of their steps, and the errors by which jobs are selected.
 
 use job_core::limits::EARLIER_ERRORS_MAX;
-use job_core::{Action, ERROR_HISTORY_LEVEL, Failure, FailureClass, Filter, ReplayPlan, State, Word};
+use job_core::{Action, Failure, FailureClass, Filter, ReplayPlan, State, Word};
 use queue_core::{
     ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, BulkChange, BulkKind, BulkPlan, BulkProgress,
-    BulkStatus, Command, DIAGNOSIS_LEVEL, JobCall, JobStep, OperatorChange, Partition, QueueError, WorkStep,
+    BulkStatus, Command, JobCall, JobStep, OperatorChange, Partition, QueueError, WorkStep, legacy,
 };
 use types::{MessageId, QueueId, WallTime};
 
@@ -59,7 +59,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
 
 /// Returns a state with a record, and a job with an earlier error.
 pub(crate) fn partition() -> Partition {
-    let mut queue = JobQueue::at_level(DIAGNOSIS_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_21, false, false);
     exhaust(&mut queue, 0, &["first", "second"], "it broke");
     queue.node.apply(&start(1)).outcome.unwrap();
     queue.node.partition
@@ -84,23 +84,20 @@ fn exhaust(queue: &mut JobQueue, id: usize, codes: &[&'static str], message: &st
 
 #[test]
 fn a_replay_selects_by_the_last_error_from_its_level_on() {
-    assert_eq!(ERROR_HISTORY_LEVEL, DIAGNOSIS_LEVEL);
-    assert!(
-        examples()
-            .iter()
-            .all(|(_, command)| command.level() == DIAGNOSIS_LEVEL)
-    );
     for (level, code, expected) in [
-        (19, "b", vec![0]),
-        (19, "max_attempts", vec![0, 1]),
-        (18, "b", vec![]),
+        (legacy::LEVEL_21, "b", vec![0]),
+        (legacy::LEVEL_21, "max_attempts", vec![0, 1]),
+        (legacy::LEVEL_15, "b", vec![]),
     ] {
         let mut queue = JobQueue::at_level(level, false, true);
         exhaust(&mut queue, 0, &["a", "b"], "");
         exhaust(&mut queue, 1, &["b", "a"], "");
         let job = queue.job(0).unwrap();
         assert_eq!(job.error_code(), Some("b"));
-        assert_eq!(job.extras().earlier_errors.len(), usize::from(level == 19));
+        assert_eq!(
+            job.extras().earlier_errors.len(),
+            usize::from(level == legacy::LEVEL_21)
+        );
         let filter = Filter {
             code: Some(Word::known(code)),
             ..Filter::default()

@@ -1,7 +1,7 @@
 //! Rules that changed with a feature level: entries that were written below it apply as they did.
 
 use queue_core::attributes::DeduplicationScope;
-use queue_core::{AttributeChange, Command, LEVEL};
+use queue_core::{AttributeChange, Command, LEVEL, legacy};
 use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
@@ -52,7 +52,7 @@ fn a_dead_letter_queue_that_admits_nobody_gets_nothing() {
 
 #[test]
 fn a_dead_letter_queue_of_the_other_type_gets_messages() {
-    for (level, moves) in [(18, false), (19, true)] {
+    for (level, moves) in [(legacy::LEVEL_15, false), (legacy::LEVEL_21, true)] {
         for (from, to) in [(0, 2), (2, 0)] {
             let mut node = Node::new();
             node.apply(&Command::RaiseLevel { level });

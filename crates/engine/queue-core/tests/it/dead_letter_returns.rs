@@ -5,7 +5,7 @@ use std::sync::Arc;
 use queue_core::{
     ChosenMessages, Command, Disposal, DisposalAction, MessageView, Origins, PeekOptions, Publish,
     PublishEntry, QueueError, Selection, SharedContent, SubscriberCount, Subscription, TaskFailure, TaskId,
-    TaskStatus, Texts, TopicChange, TopicStep, WEBHOOKS_LEVEL,
+    TaskStatus, Texts, TopicChange, TopicStep, legacy,
 };
 use queue_model::steps::key;
 use types::{QueueId, QueueKey, Sequence, TopicKey};
@@ -133,7 +133,7 @@ impl SharedQueue {
 
 #[test]
 fn each_dead_letter_of_a_subscription_returns_to_its_own_queue() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU, US]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU, US]);
     let eu = shared.create("eu");
     let us = shared.create("us");
 
@@ -144,7 +144,7 @@ fn each_dead_letter_of_a_subscription_returns_to_its_own_queue() {
 
 #[test]
 fn the_dead_letter_queue_of_a_subscription_is_rejected_at_an_earlier_level() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL - 1, &[EU]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_23, &[EU]);
     shared.create("eu");
 
     assert_eq!(shared.redrive(None), Err(QueueError::NotADeadLetterQueue));
@@ -152,7 +152,7 @@ fn the_dead_letter_queue_of_a_subscription_is_rejected_at_an_earlier_level() {
 
 #[test]
 fn a_move_to_one_subscriber_leaves_the_messages_of_the_others() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU, US, EU]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU, US, EU]);
     let eu = shared.create("eu");
 
     assert_eq!(shared.redrive(Some("eu")), Ok((TaskStatus::Completed, 2)));
@@ -162,7 +162,7 @@ fn a_move_to_one_subscriber_leaves_the_messages_of_the_others() {
 
 #[test]
 fn a_move_to_an_unrelated_queue_takes_all_messages() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU]);
     let parked = shared.create("parked");
 
     assert_eq!(shared.redrive(Some("parked")), Ok((TaskStatus::Completed, 2)));
@@ -171,7 +171,7 @@ fn a_move_to_an_unrelated_queue_takes_all_messages() {
 
 #[test]
 fn a_missing_queue_blocks_no_other_subscriber() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU, US]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU, US]);
     let eu = shared.create("eu");
 
     let failed = TaskStatus::Failed(TaskFailure::NoDestination);
@@ -185,7 +185,7 @@ fn a_missing_queue_blocks_no_other_subscriber() {
 
 #[test]
 fn the_dead_letters_of_a_deleted_subscription_move_only_to_a_named_destination() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU]);
     let eu = shared.create("eu");
     shared.change_topic(TopicStep::Unsubscribe { number: US });
 
@@ -197,7 +197,7 @@ fn the_dead_letters_of_a_deleted_subscription_move_only_to_a_named_destination()
 
 #[test]
 fn a_selection_is_moved_back_past_a_message_that_cannot_return() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU]);
     let eu = shared.create("eu");
 
     let selection = Selection {
@@ -225,7 +225,7 @@ fn a_selection_is_moved_back_past_a_message_that_cannot_return() {
 
 #[test]
 fn dead_letters_are_counted_by_subscriber() {
-    let mut shared = SharedQueue::new(WEBHOOKS_LEVEL, &[US, EU, US]);
+    let mut shared = SharedQueue::new(legacy::LEVEL_26, &[US, EU, US]);
     shared.create("eu");
 
     let snapshot = shared.node.partition.snapshot();
@@ -255,7 +255,7 @@ fn blocked_queue(level: u32, first_key: usize) -> (Node, QueueId) {
 #[test]
 fn a_task_that_passed_over_a_message_fails_last_also_after_a_restart() {
     for first_key in [0, 2] {
-        let (mut node, dead) = blocked_queue(WEBHOOKS_LEVEL, first_key);
+        let (mut node, dead) = blocked_queue(legacy::LEVEL_26, first_key);
         let before = messages(&node, dead).remove(0);
 
         node.start(dead, None, Some(1));
@@ -276,7 +276,7 @@ fn a_task_that_passed_over_a_message_fails_last_also_after_a_restart() {
 
 #[test]
 fn a_task_stops_at_a_message_that_cannot_return_at_an_earlier_level() {
-    let (mut node, dead) = blocked_queue(WEBHOOKS_LEVEL - 1, 0);
+    let (mut node, dead) = blocked_queue(legacy::LEVEL_23, 0);
 
     node.start(dead, None, None);
     node.tick(0);

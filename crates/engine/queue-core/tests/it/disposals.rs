@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use queue_core::{
     ChosenMessages, Command, Disposal, DisposalAction, LEVEL, Origins, Outcome, PeekOptions, QueueError,
-    Selection, TaskId, TaskStatus,
+    Selection, TaskId, TaskStatus, legacy,
 };
 use types::{QueueId, Sequence, Slot};
 
@@ -30,7 +30,7 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
 
 /// Returns a node on which a task has returned one of three dead letters, for the golden snapshot.
 pub(crate) fn node_with_selection() -> Node {
-    let (mut node, _, dead) = with_dead_letters(3, queue_core::CONSOLE_LEVEL);
+    let (mut node, _, dead) = with_dead_letters(3, legacy::LEVEL_15);
     let chosen = matching(u64::MAX, Origins::Among([key(1)].into()), Some(1));
     node.apply(&dispose(dead, DisposalAction::MoveBack, chosen));
     node.tick(0);
@@ -74,9 +74,8 @@ fn with_dead_letters(count: u32, level: u32) -> (Node, QueueId, QueueId) {
 
 #[test]
 fn below_its_level_nothing_is_taken() {
-    let (mut node, _, dead) = with_dead_letters(1, queue_core::CONSOLE_LEVEL - 1);
+    let (mut node, _, dead) = with_dead_letters(1, legacy::LEVEL_11);
     let command = dispose(dead, DisposalAction::Delete, matching(1, Origins::Any, None));
-    assert_eq!(command.level(), queue_core::CONSOLE_LEVEL);
     assert_eq!(node.apply(&command).outcome, Err(QueueError::LevelTooLow));
 }
 

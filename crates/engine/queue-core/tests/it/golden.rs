@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use queue_core::attributes::{DeduplicationScope, FifoThroughputLimit, RedrivePolicy};
 use queue_core::{
-    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Entry, EntryEncoder, Handle, JOBS_LEVEL,
-    LEVEL, Note, OPERATOR_LEVEL, OperatorChange, Outcome, Partition, Quotas, TaskStatus,
+    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Entry, EntryEncoder, Handle, LEVEL, Note,
+    OperatorChange, Outcome, Partition, Quotas, SAFE_DEFAULTS_LEVEL, TaskStatus, legacy,
 };
-use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
+use types::{BASELINE, LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
 
 use crate::fixture::{fixture, hex};
 use crate::later_examples;
@@ -94,12 +94,9 @@ fn a_level_that_is_not_understood_is_refused() {
     );
 }
 
-/// Below the level of operators as nodes of the version before read it: a cluster has both while it is upgraded.
 #[test]
 fn a_snapshot_keeps_its_bytes() {
     for (name, partition) in [
-        ("snapshot-3.hex", small_partition()),
-        ("snapshot-4.hex", operated_partition()),
         ("snapshot-5.hex", partition_with_jobs()),
         (
             "snapshot-5-limits.hex",
@@ -132,51 +129,46 @@ fn a_snapshot_keeps_its_bytes() {
     }
 }
 
-/// In version 1 the id that a move task gave a message stood in its content alone; before version 3 there were no levels.
 #[test]
-fn snapshots_of_earlier_versions_are_read() {
-    for name in ["snapshot-1.hex", "snapshot-2.hex"] {
-        is_read(name);
+fn states_of_formats_3_and_4_are_read_whole() {
+    for (name, partition) in [
+        ("snapshot-3.hex", small_partition()),
+        ("snapshot-4.hex", operated_partition()),
+    ] {
+        let stored = fixture(name, &[]);
+        let restored = Partition::restore(&mut stored.as_slice()).unwrap();
+
+        restored.check_invariants();
+        assert_eq!(restored.state_hash(), partition.state_hash(), "{name}");
+        assert_eq!(restored.operations(), partition.operations(), "{name}");
     }
 }
 
-fn is_read(name: &str) {
-    let stored = fixture(name, &[]);
-    let mut restored = Partition::restore(&mut stored.as_slice()).unwrap();
-    let mut partition = small_partition();
-    restored.check_invariants();
-    assert_eq!(restored.level(), 0);
-    assert_eq!(restored.clock(), partition.clock());
-    assert_eq!(restored.seal_keys(), partition.seal_keys());
-    let mut given = 0;
-    for index in 0..2_000 {
-        // All leases end, move tasks go on, and what is there is received.
-        let context = Context {
-            at: Timestamp::from_millis(partition.clock().as_millis() + 1_000),
-            wall: WALL,
-            index: LogIndex(10_000 + index),
-            ordinal: 0,
-        };
-        let receive = Command::Receive {
-            queue: QueueId(1 + index % 5),
-            max: 10,
-            visibility_timeout_seconds: Some(1),
-            is_long_poll: false,
-            attempt: None,
-            name: 0,
-            worker: None,
-        };
-        let mut one = restored.apply(context, &receive);
-        let mut other = partition.apply(context, &receive);
-        for outcome in [&mut one.outcome, &mut other.outcome] {
-            if let Ok(Outcome::Received(deliveries)) = outcome {
-                let ids = deliveries.iter_mut().map(|delivery| delivery.message_id.take());
-                given += ids.flatten().count();
-            }
-        }
-        assert_eq!(one, other, "{receive:?}");
+#[test]
+fn a_state_of_any_level_is_written_whole_in_the_newest_format() {
+    for partition in [Partition::default(), small_partition(), operated_partition()] {
+        let mut bytes = Vec::new();
+        partition.snapshot().write(&mut bytes).unwrap();
+        assert!(bytes.starts_with(b"HFSTATE\x05"));
+
+        let restored = Partition::restore(&mut bytes.as_slice()).unwrap();
+        restored.check_invariants();
+        assert_eq!(restored.level(), partition.level());
+        assert_eq!(restored.state_hash(), partition.state_hash());
+        assert_eq!(restored.operations(), partition.operations());
     }
-    assert!(given > 0, "no message that was moved was received");
+}
+
+#[test]
+fn only_the_commands_of_a_new_leader_are_proposed_below_the_baseline() {
+    for (name, command) in entries().into_iter().chain(later_examples::all()) {
+        let expected = match name {
+            "add-seal-key" | "set-limits" | "raise-level" => 0,
+            "operate-sign-out" => SAFE_DEFAULTS_LEVEL,
+            _ => BASELINE,
+        };
+        assert_eq!(command.level(), expected, "{name}");
+    }
 }
 
 #[test]
@@ -213,7 +205,7 @@ fn a_flipped_byte_never_panics() {
                 assert_eq!(Entry::decode(&again), Ok(entry), "byte {at} with {mask:#x}");
             }
         }
-        for (snapshot, version) in [&fixture("snapshot-1.hex", &[]), &snapshot].into_iter().zip(1..) {
+        for (snapshot, version) in [&fixture("snapshot-4.hex", &[]), &snapshot].into_iter().zip(4..) {
             for at in 0..snapshot.len() {
                 let mut bytes = snapshot.clone();
                 bytes[at] ^= mask;
@@ -500,7 +492,7 @@ fn operated_partition() -> Partition {
         ordinal: 0,
     };
     let tenant = key(0).tenant;
-    let level = OPERATOR_LEVEL;
+    let level = legacy::LEVEL_2;
     let said = [
         OperatorChange::CreateTenant {
             tenant,
@@ -550,7 +542,12 @@ fn partition_with_jobs() -> Partition {
         };
         partition.apply(context, command).outcome.unwrap()
     };
-    apply(0, &Command::RaiseLevel { level: JOBS_LEVEL });
+    apply(
+        0,
+        &Command::RaiseLevel {
+            level: legacy::LEVEL_11,
+        },
+    );
     apply(1, &submit(jobs, 1));
     apply(2, &submit(jobs, 2));
     let create = Command::CreateQueue {
@@ -585,7 +582,7 @@ fn partition_with_operator() -> Partition {
         index: LogIndex(700),
         ordinal: 0,
     };
-    let level = queue_core::CONSOLE_LEVEL;
+    let level = legacy::LEVEL_15;
     for command in [Command::RaiseLevel { level }, crate::personal_tokens::add("ana")] {
         assert_eq!(partition.apply(context, &command).outcome, Ok(Outcome::Done));
     }

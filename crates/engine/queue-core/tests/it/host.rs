@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use queue_core::{
-    Applied, Command, Context, Effect, HostChange, Outcome, PARTITIONS_LEVEL, Partition, PayloadId,
-    QueueError, TransferStep,
+    Applied, Command, Context, Effect, HostChange, Outcome, Partition, PayloadId, QueueError, TransferStep,
+    legacy,
 };
 use types::{LogIndex, Slot, TenantId, Timestamp, WallTime};
 
@@ -34,7 +34,7 @@ impl Host {
     pub(crate) fn new(id_space: u32, origin: u64) -> Self {
         let mut host = Self::of(Partition::default(), origin, 0);
         host.ask(&Command::RaiseLevel {
-            level: PARTITIONS_LEVEL,
+            level: legacy::LEVEL_15,
         })
         .unwrap();
         if id_space > 0 {

@@ -1,13 +1,10 @@
-//! The optional fields of jobs: their stored form, their feature level, and the cases that the model does not draw.
+//! The optional fields of jobs: their stored form and the cases that the model does not draw.
 
 use job_core::limits::WAIT_SECONDS_MAX;
 use job_core::{
     Backoff, EventRefusal, Extras, FailureClass, Progress, State, SubmissionSource, UniqueKey, Word,
 };
-use queue_core::{
-    Command, EnqueueEntry, Handle, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, Outcome, Partition, QueueError,
-    WorkStep,
-};
+use queue_core::{Command, EnqueueEntry, Handle, JobStep, Outcome, Partition, QueueError, WorkStep, legacy};
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use crate::job_calls::{command, fail};
@@ -78,7 +75,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
 
 /// Returns a state with a running job that has only a handler's fields, and a waiting one that has its own.
 pub(crate) fn partition() -> Partition {
-    let mut queue = JobQueue::at_level(JOBS_2_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
     queue.run(entry(1, |_| {}), heartbeat());
     queue.run(full(), fail(FailureClass::Transient, None));
     queue.node.partition
@@ -96,21 +93,6 @@ fn enqueue(queue: &mut JobQueue, entries: Vec<EnqueueEntry>) -> Vec<Result<bool,
         .into_iter()
         .map(|result| result.map(|added| added.slot.is_some()))
         .collect()
-}
-
-#[test]
-fn only_commands_with_the_fields_need_their_level() {
-    for (name, command) in examples() {
-        assert_eq!(command.level(), JOBS_2_LEVEL, "{name}");
-    }
-    let entries = vec![with(0, |extras| extras.value_digest = Some([9; 8]))];
-    let mut command = Command::Enqueue {
-        queue: QueueId(7),
-        entries,
-    };
-    assert_eq!(command.level(), JOBS_2_LEVEL);
-    command.drop_value_digests();
-    assert_eq!(command.level(), JOBS_LEVEL);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use job_core::State;
-use queue_core::{AttributeChange, Command, JobLimits, JobStep, KEYS_LEVEL, OperatorChange, Rate, WorkStep};
+use queue_core::{AttributeChange, Command, JobLimits, JobStep, OperatorChange, Rate, WorkStep, legacy};
 
 use crate::job_queue::{JobQueue, entry};
 
@@ -169,7 +169,7 @@ fn an_expired_job_keeps_its_payload_until_it_is_replayed() {
 
 #[test]
 fn a_pause_does_not_keep_plain_messages_or_jobs_below_the_level() {
-    for (level, kept) in [(KEYS_LEVEL, 0), (queue_core::WORKERS_LEVEL, 1)] {
+    for (level, kept) in [(legacy::LEVEL_15, 0), (legacy::LEVEL_21, 1)] {
         let mut queue = JobQueue::at_level(level, false, false);
         queue.submit(entry(0, |_| {}));
         queue.node.send_to(queue.home, None);

@@ -6,7 +6,7 @@ use job_core::limits::CLAIM_BYTES;
 use job_core::{EventRefusal, Failure, FailureClass, State, Word};
 use queue_core::{
     Applied, Command, Deduplication, Effect, EnqueueEntry, Handle, JobCall, JobLimits, JobStep, LEVEL,
-    MessageState, MessageView, Outcome, PeekOptions, QueueError, Rate, WorkStep,
+    MessageState, MessageView, Outcome, PeekOptions, QueueError, Rate, WorkStep, legacy,
 };
 use types::{QueueId, Sequence};
 
@@ -35,7 +35,9 @@ pub(crate) fn examples() -> [(&'static str, Command); 1] {
 /// Returns a state with a window of deliveries and a held group.
 pub(crate) fn node_with_limits() -> Node {
     let mut node = Node::new();
-    node.apply(&Command::RaiseLevel { level: 14 });
+    node.apply(&Command::RaiseLevel {
+        level: legacy::LEVEL_15,
+    });
     let queue = node.create(2, Vec::new());
     node.send(queue, 2, 0, Some("a"));
     let head = node.take(queue, 2, 60)[0].handle;
@@ -405,7 +407,7 @@ fn a_job_that_is_given_back_as_unsupported_does_not_spend_the_rate() {
     for (level, class, next) in [
         (LEVEL, FailureClass::Unsupported, &[3][..]),
         (LEVEL, FailureClass::Transient, &[]),
-        (21, FailureClass::Unsupported, &[]),
+        (legacy::LEVEL_21, FailureClass::Unsupported, &[]),
     ] {
         let mut jobs = JobQueue::at_level(level, false, false);
         let limits = JobLimits {

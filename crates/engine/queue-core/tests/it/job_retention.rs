@@ -8,8 +8,8 @@ use std::time::Duration;
 use job_core::limits::DELAY_SECONDS_MAX;
 use job_core::{FailureClass, State};
 use queue_core::{
-    AttributeChange, CONSOLE_LEVEL, Command, Handle, JobStep, LEVEL, MessageState, MessageView, Page,
-    PeekOptions, RedrivePolicy, WorkStep,
+    AttributeChange, Command, Handle, JobStep, LEVEL, MessageState, MessageView, Page, PeekOptions,
+    RedrivePolicy, WorkStep, legacy,
 };
 use types::{QueueId, QueueKey, Sequence, WallTime};
 
@@ -250,13 +250,13 @@ fn a_job_expires_exactly_when_it_was_due_and_unclaimed_for_the_retention() {
 
 #[test]
 fn the_watcher_finds_fault_with_the_rules_of_the_level_before() {
-    assert!((0..8).all(|seed| play(seed, CONSOLE_LEVEL, false).is_err()));
+    assert!((0..8).all(|seed| play(seed, legacy::LEVEL_11, false).is_err()));
 }
 
 #[test]
 fn jobs_from_before_the_level_stay_once_it_is_raised() {
     for (has_dead_letters, is_raised) in [(false, false), (false, true), (true, false), (true, true)] {
-        let mut queue = JobQueue::at_level(CONSOLE_LEVEL, false, has_dead_letters);
+        let mut queue = JobQueue::at_level(legacy::LEVEL_11, false, has_dead_letters);
         queue.run(entry(0, |_| {}), permanent("boom"));
         queue.node.tick(3 * DAY_MILLIS);
         if is_raised {

@@ -1,11 +1,8 @@
-//! What feature level 18 changes for workers and submitters, and its stored forms.
+//! What feature level 21 changes for workers and submitters, and its stored forms.
 
 use job_core::limits::{ERROR_TYPE_BYTES_MAX, STACK_BYTES_MAX};
 use job_core::{ErrorDetail, FailureClass, State, UniqueKey, UniqueUntil};
-use queue_core::{
-    Command, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, KEYS_LEVEL, Partition, QueueError, Success,
-    WORKERS_LEVEL, WorkStep,
-};
+use queue_core::{Command, EnqueueEntry, Handle, JobCall, JobStep, Partition, QueueError, WorkStep, legacy};
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use crate::fixture::fixture;
@@ -56,7 +53,7 @@ fn raised(most: u16, text: &str) -> WorkStep {
     step
 }
 
-/// Returns the report of an error in a workflow's step, which needs feature level 23.
+/// Returns the report of an error in a workflow's step.
 fn raised_in_step() -> WorkStep {
     let mut step = raised(3, "KeyError");
     if let WorkStep::Fail { detail, .. } = &mut step {
@@ -80,7 +77,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
 
 /// Returns a state that has every new field.
 pub(crate) fn partition() -> Partition {
-    let mut queue = JobQueue::at_level(WORKERS_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_21, false, false);
     queue.run(limited(0, None), raised(1, "KeyError"));
     queue.run(
         keyed(1, UniqueUntil::Started),
@@ -95,7 +92,7 @@ pub(crate) fn partition() -> Partition {
 
 /// Returns a state with a job that has failed in a step, and one that is delayed.
 pub(crate) fn partition_with_wait_reasons() -> Partition {
-    let mut queue = JobQueue::at_level(job_core::WORKFLOWS_2_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_23, false, false);
     queue.run(limited(0, None), raised_in_step());
     queue.submit(EnqueueEntry {
         delay_seconds: Some(60),
@@ -106,33 +103,6 @@ pub(crate) fn partition_with_wait_reasons() -> Partition {
     assert!(failed.extras().error_detail.as_ref().unwrap().step().is_some());
     assert!(delayed.extras().delayed_until.is_some());
     queue.node.partition
-}
-
-#[test]
-fn the_new_fields_need_their_level() {
-    let follow_ups = vec![FollowUp {
-        queue: key(0).name,
-        entry: keyed(1, UniqueUntil::Failed),
-    }];
-    let success = Box::new(Success {
-        id: "0".parse().unwrap(),
-        handle: HANDLE,
-        result: None,
-        output: None,
-        follow_ups,
-    });
-    let succeed = Command::Succeed {
-        queue: HANDLE.queue,
-        success,
-    };
-    for (name, command) in examples().into_iter().chain([("follow-up", succeed)]) {
-        let level = if name == "job-fail-in-step" {
-            job_core::WORKFLOWS_2_LEVEL
-        } else {
-            WORKERS_LEVEL
-        };
-        assert_eq!(command.level(), level, "{name}");
-    }
 }
 
 #[test]
@@ -159,7 +129,9 @@ fn a_moved_account_keeps_its_holds_and_the_wait_of_an_unsupported_job() {
         source.contents.insert(slot, (*b"payload").into());
     }
     let mut target = Host::new(1, 9_000_000_000);
-    target.apply(&Command::RaiseLevel { level: WORKERS_LEVEL });
+    target.apply(&Command::RaiseLevel {
+        level: legacy::LEVEL_21,
+    });
     source.move_to(&mut target, key(0).tenant, 1);
     let job = |host: &Host, id| host.partition.job(queue.home, id).unwrap().0;
     assert_eq!(
@@ -200,11 +172,11 @@ fn unsupported_pauses(level: u32, late_seconds: u64) -> Vec<u64> {
 
 #[test]
 fn an_unsupported_job_waits_a_day_in_growing_pauses() {
-    let pauses = unsupported_pauses(WORKERS_LEVEL, 0);
+    let pauses = unsupported_pauses(legacy::LEVEL_21, 0);
     assert_eq!(pauses[..10], [5, 10, 20, 40, 80, 160, 320, 640, 900, 900]);
     assert!((DAY_SECONDS..DAY_SECONDS + 900).contains(&pauses.iter().sum()));
-    assert_eq!(unsupported_pauses(WORKERS_LEVEL, DAY_SECONDS).len(), 9);
-    assert_eq!(unsupported_pauses(KEYS_LEVEL, 0), [30; 9]);
+    assert_eq!(unsupported_pauses(legacy::LEVEL_21, DAY_SECONDS).len(), 9);
+    assert_eq!(unsupported_pauses(legacy::LEVEL_15, 0), [30; 9]);
 }
 
 #[test]
@@ -235,7 +207,7 @@ fn runs(queue: &mut JobQueue, step: &WorkStep) -> usize {
 
 #[test]
 fn the_old_limit_holds_below_the_level() {
-    let mut queue = JobQueue::at_level(KEYS_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
     queue.submit(limited(0, None));
     assert_eq!(runs(&mut queue, &WorkStep::Snooze { seconds: 0 }), 1_000);
 }
@@ -243,14 +215,16 @@ fn the_old_limit_holds_below_the_level() {
 #[test]
 fn the_limit_of_a_handler_holds_for_a_job_without_its_own() {
     for (level, own, of_handler, expected) in [
-        (WORKERS_LEVEL, None, 1, 1),
-        (WORKERS_LEVEL, None, 25, 25),
-        (WORKERS_LEVEL, Some(10), 1, 10),
-        (KEYS_LEVEL, Some(3), 1, 3),
+        (legacy::LEVEL_21, None, 1, 1),
+        (legacy::LEVEL_21, None, 25, 25),
+        (legacy::LEVEL_21, Some(10), 1, 10),
+        (legacy::LEVEL_15, Some(3), 1, 3),
     ] {
         let mut queue = JobQueue::at_level(level, false, false);
         queue.submit(limited(0, own));
-        queue.node.apply(&Command::RaiseLevel { level: WORKERS_LEVEL });
+        queue.node.apply(&Command::RaiseLevel {
+            level: legacy::LEVEL_21,
+        });
         assert_eq!(runs(&mut queue, &raised(of_handler, "KeyError")), expected);
         assert_eq!(queue.job(0).unwrap().state, State::Quarantined);
     }

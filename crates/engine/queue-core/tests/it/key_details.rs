@@ -1,6 +1,6 @@
 //! Labels and last uses of access keys: their rules and their bytes.
 
-use queue_core::{Command, DIAGNOSIS_LEVEL, KeyUse, OperatorChange, QueueError};
+use queue_core::{Command, KeyUse, OperatorChange, QueueError, legacy};
 use types::{TenantId, WallTime};
 
 use crate::fixture::fixture;
@@ -61,7 +61,7 @@ fn node_with_key(level: u32) -> Node {
 
 #[test]
 fn both_changes_need_their_level() {
-    let mut node = node_with_key(DIAGNOSIS_LEVEL - 1);
+    let mut node = node_with_key(legacy::LEVEL_15);
     for (name, command) in examples() {
         assert_eq!(
             node.apply(&command).outcome,
@@ -73,7 +73,7 @@ fn both_changes_need_their_level() {
 
 #[test]
 fn a_snapshot_keeps_its_bytes() {
-    let mut node = node_with_key(DIAGNOSIS_LEVEL);
+    let mut node = node_with_key(legacy::LEVEL_21);
     for (_, command) in examples() {
         node.apply(&command).outcome.unwrap();
     }
@@ -88,7 +88,7 @@ fn a_snapshot_keeps_its_bytes() {
 
 #[test]
 fn the_latest_use_wins_but_is_never_in_the_future() {
-    let mut node = node_with_key(DIAGNOSIS_LEVEL);
+    let mut node = node_with_key(legacy::LEVEL_21);
     let mut after_report = |millis| {
         node.apply(&used_at(millis)).outcome.unwrap();
         node.partition.operations().key_details["K"]
@@ -109,7 +109,7 @@ fn details_go_with_their_key_and_a_late_report_does_not_bring_them_back() {
         },
         OperatorChange::DeleteTenant { tenant: ACCOUNT },
     ] {
-        let mut node = node_with_key(DIAGNOSIS_LEVEL);
+        let mut node = node_with_key(legacy::LEVEL_21);
         for command in [label(), operate(removal), used_at(7)] {
             node.apply(&command).outcome.unwrap();
         }

@@ -1,6 +1,6 @@
 //! Renewals and undone receives that leave a changed visibility timeout alone.
 
-use queue_core::{Command, Handle, LeaseChange, Outcome, QueueError, WEBHOOKS_LEVEL};
+use queue_core::{Command, Handle, LeaseChange, Outcome, QueueError};
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use crate::job_queue::{JobQueue, entry};
@@ -61,12 +61,6 @@ fn set_timeout(node: &mut Node, handle: Handle, seconds: u32) {
         entries: vec![(handle, seconds)],
     };
     assert_eq!(only_result(node, &change), Ok(()));
-}
-
-#[test]
-fn the_command_needs_its_feature_level() {
-    let [(_, command)] = examples();
-    assert_eq!(command.level(), WEBHOOKS_LEVEL);
 }
 
 #[test]

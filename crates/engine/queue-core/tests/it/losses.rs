@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use job_core::Word;
 use queue_core::{
-    Command, DIAGNOSIS_LEVEL, JobStep, LossCause, LossSite, OperatorChange, Outcome, QueueError,
-    ScheduleChange, ScheduleStep, WEBHOOKS_LEVEL,
+    Command, JobStep, LossCause, LossSite, OperatorChange, Outcome, QueueError, ScheduleChange, ScheduleStep,
+    legacy,
 };
 use types::{QueueId, QueueKey, TenantId};
 
@@ -137,14 +137,14 @@ fn the_names_of_deleted_schedules_go_with_their_account_or_a_reset() {
 
 #[test]
 fn deleted_schedules_are_not_recorded_below_their_level() {
-    let mut node = JobQueue::at_level(WEBHOOKS_LEVEL - 1, false, false).node;
+    let mut node = JobQueue::at_level(legacy::LEVEL_23, false, false).node;
     delete_queue_with_schedules(&mut node, account(7), 1);
     assert_eq!(recent(&node), []);
 }
 
 #[test]
 fn a_snapshot_with_deleted_schedules_keeps_its_bytes() {
-    let mut node = JobQueue::at_level(WEBHOOKS_LEVEL, false, false).node;
+    let mut node = JobQueue::at_level(legacy::LEVEL_26, false, false).node;
     delete_queue_with_schedules(&mut node, account(7), 2);
 
     let mut bytes = Vec::new();
@@ -235,7 +235,7 @@ fn a_job_is_counted_once_however_it_goes() {
 #[test]
 fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
     let states = [false, true].map(|restarts| {
-        let mut queue = JobQueue::at_level(DIAGNOSIS_LEVEL - 1, false, false);
+        let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
         purge(&mut queue, 3);
         for (name, command) in examples() {
             assert_eq!(
@@ -250,7 +250,7 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
         assert_eq!(recent(&queue.node).is_empty(), restarts);
         let before = queue.node.partition.state_hash();
         queue.node.apply(&Command::RaiseLevel {
-            level: DIAGNOSIS_LEVEL,
+            level: legacy::LEVEL_21,
         });
         purge(&mut queue, 1);
         let count = if restarts { 1 } else { 4 };
@@ -262,7 +262,7 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
 
 #[test]
 fn a_snapshot_with_losses_keeps_its_bytes() {
-    let mut queue = JobQueue::at_level(DIAGNOSIS_LEVEL, false, false);
+    let mut queue = JobQueue::at_level(legacy::LEVEL_21, false, false);
     purge(&mut queue, 3);
     queue.operate(OperatorChange::RecordLoss(LossCause::LogRepaired));
     let mut bytes = Vec::new();

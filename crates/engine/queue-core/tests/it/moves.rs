@@ -160,9 +160,11 @@ impl Run {
         let mut target = upgraded(0, ORIGINS[self.rng.index(3)]);
         let account = self.client.account;
         // The twins answer alike only under the same rules.
-        let level = self.still.0.partition.level();
-        if level > target.partition.level() {
-            target.apply(&Command::RaiseLevel { level });
+        let level = self.still.0.partition.level().max(target.partition.level());
+        for host in [&mut self.still.0, &mut self.hosts[0], &mut target] {
+            if level > host.partition.level() {
+                host.apply(&Command::RaiseLevel { level });
+            }
         }
         target.now = self.still.0.now;
         let mut neighbour = Client::new(&mut target, self.neighbours[0].account, self.rng.next());

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Command, Effect, KEYS_MAX, MessageState, NOTES_MAX, Note, OPERATOR_LEVEL, OperatorChange, Outcome, Page,
-    PeekOptions, QueueError, Quota, Quotas, Usage,
+    Command, Effect, KEYS_MAX, MessageState, NOTES_MAX, Note, OperatorChange, Outcome, Page, PeekOptions,
+    QueueError, Quota, Quotas, Usage, legacy,
 };
 use types::{QueueId, Sequence, TenantId, WallTime};
 
@@ -28,7 +28,7 @@ impl Node {
     }
 
     fn managed(&mut self, tenant: TenantId, quotas: Quotas) {
-        let level = OPERATOR_LEVEL;
+        let level = legacy::LEVEL_2;
         self.apply(&Command::RaiseLevel { level });
         let name = tenant.to_string().into();
         self.operate(OperatorChange::CreateTenant { tenant, name })
@@ -237,7 +237,7 @@ fn accounts_and_keys_are_there_once() {
 fn a_paused_queue_takes_messages_and_delivers_none() {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel {
-        level: OPERATOR_LEVEL,
+        level: legacy::LEVEL_2,
     });
     let queue = node.create(0, Vec::new());
     let pause = |is_paused| OperatorChange::PauseQueue {

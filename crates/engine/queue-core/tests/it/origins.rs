@@ -2,7 +2,7 @@
 
 use queue_core::{
     AccessKey, Actor, ClaimRule, Command, Credential, Grant, NewCredential, ORIGIN_ACTORS_MAX, Operator,
-    OperatorChange, OperatorRole, Origin, QueueError, RESTORES_LEVEL, Role,
+    OperatorChange, OperatorRole, Origin, QueueError, Role, legacy,
 };
 use types::{TenantId, WallTime};
 
@@ -116,7 +116,7 @@ fn node_after(level: u32, commands: impl IntoIterator<Item = Command>) -> Node {
 }
 
 fn furnished() -> Node {
-    node_after(RESTORES_LEVEL, examples().map(|(_, command)| command))
+    node_after(legacy::LEVEL_23, examples().map(|(_, command)| command))
 }
 
 /// Returns the creator of a credential, and everybody that it is traced to.
@@ -128,7 +128,7 @@ fn trace<'a>(node: &'a Node, credential: &NewCredential) -> (Option<&'a str>, Ve
 
 #[test]
 fn a_grant_needs_its_level() {
-    let mut node = node_after(RESTORES_LEVEL - 1, []);
+    let mut node = node_after(legacy::LEVEL_21, []);
     for (name, command) in examples() {
         assert_eq!(
             node.apply(&command).outcome,
@@ -159,7 +159,7 @@ fn a_credential_is_traced_through_operators_that_are_gone() {
         remove("cli"),
         remove("sre"),
     ];
-    let node = node_after(RESTORES_LEVEL, commands);
+    let node = node_after(legacy::LEVEL_23, commands);
     assert_eq!(
         trace(&node, &key()),
         (Some("cli"), vec!["cli", "sre", "admin token"])
@@ -191,7 +191,7 @@ fn a_changed_or_restored_credential_keeps_its_creator_and_gains_the_actor() {
     );
 
     let node = node_after(
-        RESTORES_LEVEL,
+        legacy::LEVEL_23,
         [grant("admin token", key(), Some(Origin::default()))],
     );
     assert_eq!(trace(&node, &key()), (None, vec!["admin token"]));
@@ -202,7 +202,7 @@ fn a_long_chain_keeps_both_ends() {
     let links =
         (1..100).map(|number| grant(&format!("t{}", number - 1), operator(&format!("t{number}")), None));
     let first = grant("admin token", operator("t0"), None);
-    let node = node_after(RESTORES_LEVEL, [first].into_iter().chain(links));
+    let node = node_after(legacy::LEVEL_23, [first].into_iter().chain(links));
     let (_, through) = trace(&node, &operator("t99"));
     assert_eq!(through.len(), ORIGIN_ACTORS_MAX);
     assert_eq!(through[..2], ["t98", "t97"]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use queue_core::{CONSOLE_LEVEL, Command, OPERATORS_MAX, OperatorChange, OperatorRole, QueueError};
+use queue_core::{Command, OPERATORS_MAX, OperatorChange, OperatorRole, QueueError, legacy};
 
 use crate::node::Node;
 use crate::runner::restored;
@@ -37,8 +37,9 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
 #[test]
 fn operators_have_distinct_names_and_a_limit_and_outlast_a_snapshot() {
     let mut node = Node::new();
-    node.apply(&Command::RaiseLevel { level: CONSOLE_LEVEL });
-    assert_eq!([add("a").level(), remove("a").level()], [CONSOLE_LEVEL; 2]);
+    node.apply(&Command::RaiseLevel {
+        level: legacy::LEVEL_15,
+    });
     for number in 0..OPERATORS_MAX {
         node.apply(&add(&number.to_string())).outcome.unwrap();
     }
@@ -58,7 +59,9 @@ fn a_deleted_account_is_taken_from_its_operators() {
     let tenant = key(0).tenant;
     let name = "acme".into();
     for command in [
-        Command::RaiseLevel { level: CONSOLE_LEVEL },
+        Command::RaiseLevel {
+            level: legacy::LEVEL_15,
+        },
         operate(OperatorChange::CreateTenant { tenant, name }),
         add("ana"),
         operate(OperatorChange::DeleteTenant { tenant }),

@@ -1,8 +1,8 @@
 //! The rules of the placement table.
 
 use queue_core::{
-    Command, ENDED_MOVES_MAX, MovePhase, Outcome, PARTITIONS_LEVEL, PARTITIONS_MAX, Partition, Placement,
-    PlacementChange, PlacementError, QueueError,
+    Command, ENDED_MOVES_MAX, MovePhase, Outcome, PARTITIONS_MAX, Partition, Placement, PlacementChange,
+    PlacementError, QueueError, legacy,
 };
 use types::PartitionId;
 
@@ -149,10 +149,9 @@ pub(crate) fn partition() -> Partition {
 #[test]
 fn the_table_needs_its_level_and_the_first_partition() {
     let command = Command::Place(Box::new(add(1, vec![5])));
-    assert_eq!(command.level(), PARTITIONS_LEVEL);
     let mut old = Host::of(Partition::default(), 0, 0);
     old.apply(&Command::RaiseLevel {
-        level: PARTITIONS_LEVEL - 1,
+        level: legacy::LEVEL_11,
     });
     assert_eq!(old.ask(&command), Err(QueueError::LevelTooLow));
     assert_eq!(

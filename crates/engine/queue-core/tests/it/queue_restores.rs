@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use queue_core::{
     AttributeChange, Command, HostChange, LEVEL, OperatorChange, Outcome, Partition, PayloadId, PeekOptions,
-    PlacementError, QueueError, Quota, Quotas, RESTORES_LEVEL, RestoredQueues, ScheduleChange, ScheduleStep,
-    TransferStep,
+    PlacementError, QueueError, Quota, Quotas, RestoredQueues, ScheduleChange, ScheduleStep, TransferStep,
+    legacy,
 };
 use types::{LogIndex, QueueKey, Sequence, TenantId};
 
@@ -185,11 +185,10 @@ fn send(host: &mut Host, key: &QueueKey) -> bool {
 fn a_restore_of_queues_needs_its_level() {
     let mut host = Host::new(0, 0);
     host.ask(&Command::RaiseLevel {
-        level: RESTORES_LEVEL - 1,
+        level: legacy::LEVEL_21,
     })
     .unwrap();
     for (name, command) in examples() {
-        assert_eq!(command.level(), RESTORES_LEVEL, "{name}");
         assert_eq!(host.ask(&command), Err(QueueError::LevelTooLow), "{name}");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use queue_core::{
     Command, FoundLog, HostChange, OperatorChange, Outcome, Partition, PlacementChange, PlacementError,
-    QueueError, Quotas, RECOVERY_LEVEL, Tenant, TransferStep, UsedIds,
+    QueueError, Quotas, Tenant, TransferStep, UsedIds, legacy,
 };
 use types::{LogIndex, PartitionId, QueueId, TenantId, WallTime};
 
@@ -89,7 +89,7 @@ fn attached(partition: PartitionId, used: UsedIds, accounts: &[u64], moved: &[u6
 
 pub(crate) fn upgraded(id_space: u32, origin: u64) -> Host {
     let mut host = Host::new(id_space, origin);
-    let level = RECOVERY_LEVEL;
+    let level = legacy::LEVEL_21;
     host.ask(&Command::RaiseLevel { level }).unwrap();
     host
 }
@@ -133,7 +133,6 @@ fn busy(host: &mut Host, number: u64) -> Client {
 #[test]
 fn all_of_it_needs_its_level() {
     for (name, command) in examples() {
-        assert_eq!(command.level(), RECOVERY_LEVEL, "{name}");
         assert_eq!(
             Host::new(0, 0).ask(&command),
             Err(QueueError::LevelTooLow),

@@ -1,9 +1,7 @@
 //! Retention does not run while a seal key is missing, and the state records the key that its nodes seal with.
 
 use job_core::State;
-use queue_core::{
-    AttributeChange, Command, LockedQueues, OperatorChange, QueueError, RESTORES_LEVEL, SealChange,
-};
+use queue_core::{AttributeChange, Command, LockedQueues, OperatorChange, QueueError, SealChange, legacy};
 use types::QueueId;
 
 use crate::fixture::fixture;
@@ -46,7 +44,7 @@ pub(crate) fn examples() -> [(&'static str, Command); 3] {
 fn backlog() -> (Node, [QueueId; 2]) {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel {
-        level: RESTORES_LEVEL,
+        level: legacy::LEVEL_23,
     });
     let queues = [0, 1].map(|queue| node.create(queue, vec![AttributeChange::MessageRetentionPeriod(60)]));
     queues.iter().for_each(|queue| node.send(*queue, 1, 0, None));
@@ -64,10 +62,9 @@ fn after(node: &mut Node, millis: u64, queue: QueueId) -> u64 {
 fn both_changes_need_their_level() {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel {
-        level: RESTORES_LEVEL - 1,
+        level: legacy::LEVEL_21,
     });
     for (name, command) in examples() {
-        assert_eq!(command.level(), RESTORES_LEVEL, "{name}");
         assert_eq!(
             node.apply(&command).outcome,
             Err(QueueError::LevelTooLow),
@@ -159,7 +156,7 @@ fn an_account_that_moves_during_a_pause_keeps_the_paused_time() {
     let mut source = Host::new(0, 8 * DAY_MILLIS);
     let mut target = Host::new(1, 2 * DAY_MILLIS);
     for host in [&mut source, &mut target] {
-        let level = RESTORES_LEVEL;
+        let level = legacy::LEVEL_23;
         host.ask(&Command::RaiseLevel { level }).unwrap();
     }
     let create = Command::CreateQueue {

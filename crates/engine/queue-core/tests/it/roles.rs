@@ -1,7 +1,7 @@
 //! Roles, and operators who sign in with a claim: their rules and their bytes.
 
 use queue_core::{
-    ClaimRule, Command, IDENTITY_LEVEL, Operator, OperatorChange, OperatorRole, QueueError, ROLES_MAX, Role,
+    ClaimRule, Command, Operator, OperatorChange, OperatorRole, QueueError, ROLES_MAX, Role, legacy,
 };
 use types::{TenantId, WallTime};
 
@@ -84,9 +84,8 @@ fn refusal(node: &mut Node, command: &Command) -> Option<QueueError> {
 
 #[test]
 fn all_changes_need_their_level() {
-    let mut node = node_with_account(IDENTITY_LEVEL - 1);
+    let mut node = node_with_account(legacy::LEVEL_15);
     for (name, command) in examples() {
-        assert_eq!(command.level(), IDENTITY_LEVEL, "{name}");
         assert_eq!(
             refusal(&mut node, &command),
             Some(QueueError::LevelTooLow),
@@ -97,7 +96,7 @@ fn all_changes_need_their_level() {
 
 #[test]
 fn a_snapshot_keeps_its_bytes() {
-    let mut node = node_with_account(IDENTITY_LEVEL);
+    let mut node = node_with_account(legacy::LEVEL_21);
     for command in [put("worker", 1, None), add_operator()] {
         node.apply(&command).outcome.unwrap();
     }
@@ -112,7 +111,7 @@ fn a_snapshot_keeps_its_bytes() {
 
 #[test]
 fn a_role_is_replaced_only_by_who_knows_its_id() {
-    let mut node = node_with_account(IDENTITY_LEVEL);
+    let mut node = node_with_account(legacy::LEVEL_21);
     for (command, refused, id) in [
         (put("a", 1, Some(1)), Some(QueueError::NoSuchKey), None),
         (put("a", 1, None), None, Some(1)),
@@ -131,7 +130,7 @@ fn a_role_is_replaced_only_by_who_knows_its_id() {
 
 #[test]
 fn an_account_has_a_limited_number_of_roles_which_go_with_it() {
-    let mut node = node_with_account(IDENTITY_LEVEL);
+    let mut node = node_with_account(legacy::LEVEL_21);
     for id in 0..ROLES_MAX as u64 {
         assert_eq!(refusal(&mut node, &put(&id.to_string(), id, None)), None);
     }
@@ -151,7 +150,7 @@ fn an_account_has_a_limited_number_of_roles_which_go_with_it() {
 
 #[test]
 fn a_claim_goes_with_its_operator() {
-    let mut node = node_with_account(IDENTITY_LEVEL);
+    let mut node = node_with_account(legacy::LEVEL_21);
     assert_eq!(refusal(&mut node, &add_operator()), None);
     assert_eq!(refusal(&mut node, &add_operator()), Some(QueueError::KeyExists));
     assert_eq!(&*node.partition.operations().claim_rules["on-call"].value, "sre");

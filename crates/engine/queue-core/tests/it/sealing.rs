@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use job_core::{Extras, Output};
 use queue_core::codec::{Decoder, postcard, put_postcard};
 use queue_core::{
-    Command, DATA_KEYS_MAX, DataKey, DeploymentKeys, KEYS_LEVEL, OperatorChange, OperatorRole, QueueError,
-    ResealedSecret, SealChange, SealedSecret, Texts, TopicChange, TopicStep,
+    Command, DATA_KEYS_MAX, DataKey, DeploymentKeys, OperatorChange, OperatorRole, QueueError,
+    ResealedSecret, SealChange, SealedSecret, Texts, TopicChange, TopicStep, legacy,
 };
 use types::{Slot, TopicKey, WallTime};
 
@@ -84,7 +84,9 @@ pub(crate) fn examples() -> [(&'static str, Command); 7] {
 
 fn node_after(commands: impl IntoIterator<Item = Command>) -> Node {
     let mut node = Node::new();
-    node.apply(&Command::RaiseLevel { level: KEYS_LEVEL });
+    node.apply(&Command::RaiseLevel {
+        level: legacy::LEVEL_21,
+    });
     for command in commands {
         node.apply(&command).outcome.unwrap();
     }
@@ -99,10 +101,9 @@ fn sealing(node: &Node) -> &DeploymentKeys {
 fn all_of_it_needs_its_level() {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel {
-        level: KEYS_LEVEL - 1,
+        level: legacy::LEVEL_15,
     });
     for (name, command) in examples() {
-        assert_eq!(command.level(), KEYS_LEVEL, "{name}");
         assert_eq!(
             node.apply(&command).outcome,
             Err(QueueError::LevelTooLow),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use queue_core::{
     Command, LossCause, OperatorChange, Publish, PublishEntry, QueueError, Quota, Quotas, SharedContent,
-    Subscription, Texts, TopicChange, TopicStep, UNREAD_TAG, WEBHOOKS_LEVEL,
+    Subscription, Texts, TopicChange, TopicStep, UNREAD_TAG, legacy,
 };
 use queue_model::steps::key;
 use types::{QueueId, TopicKey};
@@ -134,7 +134,7 @@ impl Topic {
 
 #[test]
 fn publishing_goes_on_at_the_message_quota_and_evicts_the_oldest_copies() {
-    let mut topic = Topic::new(WEBHOOKS_LEVEL, messages_quota(50));
+    let mut topic = Topic::new(legacy::LEVEL_26, messages_quota(50));
 
     topic.publish_and_consume(100).unwrap();
     topic.node.partition = restored(&topic.node.partition);
@@ -152,7 +152,7 @@ fn publishing_goes_on_at_the_byte_quota() {
         bytes_max: Some(bytes_max),
         ..Quotas::default()
     };
-    let mut topic = Topic::new(WEBHOOKS_LEVEL, quotas);
+    let mut topic = Topic::new(legacy::LEVEL_26, quotas);
 
     topic.publish_and_consume(200).unwrap();
 
@@ -162,7 +162,7 @@ fn publishing_goes_on_at_the_byte_quota() {
 
 #[test]
 fn other_messages_can_use_the_whole_quota_and_no_more() {
-    let mut topic = Topic::new(WEBHOOKS_LEVEL, messages_quota(50));
+    let mut topic = Topic::new(legacy::LEVEL_26, messages_quota(50));
     topic.publish_and_consume(60).unwrap();
 
     topic.node.send(topic.group, 49, 0, None);
@@ -182,7 +182,7 @@ fn nothing_is_evicted_from_a_queue_that_is_used_or_has_the_only_copies() {
     ];
 
     for (number, change) in changes.into_iter().enumerate() {
-        let mut topic = Topic::new(WEBHOOKS_LEVEL, messages_quota(50));
+        let mut topic = Topic::new(legacy::LEVEL_26, messages_quota(50));
         topic.publish_and_consume(10).unwrap();
         change(&mut topic);
 
@@ -194,7 +194,7 @@ fn nothing_is_evicted_from_a_queue_that_is_used_or_has_the_only_copies() {
 
 #[test]
 fn nothing_is_evicted_at_an_earlier_level() {
-    let mut topic = Topic::new(WEBHOOKS_LEVEL - 1, messages_quota(50));
+    let mut topic = Topic::new(legacy::LEVEL_23, messages_quota(50));
 
     assert_eq!(
         topic.publish_and_consume(50),
@@ -204,7 +204,7 @@ fn nothing_is_evicted_at_an_earlier_level() {
 
 #[test]
 fn spare_copies_at_the_end_of_their_retention_count_as_evicted() {
-    let mut topic = Topic::new(WEBHOOKS_LEVEL, Quotas::default());
+    let mut topic = Topic::new(legacy::LEVEL_26, Quotas::default());
     topic.publish_and_consume(3).unwrap();
 
     topic.node.tick(5 * DAY_MILLIS);
@@ -215,7 +215,7 @@ fn spare_copies_at_the_end_of_their_retention_count_as_evicted() {
 
 #[test]
 fn the_owner_can_evict_a_batch_without_changing_the_topic() {
-    let mut topic = Topic::new(WEBHOOKS_LEVEL, Quotas::default());
+    let mut topic = Topic::new(legacy::LEVEL_26, Quotas::default());
     topic.publish_and_consume(1_200).unwrap();
     let revision = |topic: &Topic| topic.node.partition.topic(&topic_key()).unwrap().revision;
     let before = revision(&topic);

@@ -5,8 +5,8 @@ mod model;
 use job_core::limits::{OUTPUT_SLOT_BYTES, REMEMBERED_SECONDS};
 use job_core::{EventRefusal, ResultRef, State, UniqueKey};
 use queue_core::{
-    AttributeChange, Command, Effect, EnqueueEntry, FollowUp, FollowUpError, Handle, JOBS_2_LEVEL, JobStep,
-    OperatorChange, Outcome, Partition, QueueError, Quota, Quotas, Success, WorkStep,
+    AttributeChange, Command, Effect, EnqueueEntry, FollowUp, FollowUpError, Handle, JobStep, OperatorChange,
+    Outcome, Partition, QueueError, Quota, Quotas, Success, WorkStep, legacy,
 };
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
@@ -100,7 +100,9 @@ pub(crate) fn examples() -> [(&'static str, Command); 1] {
 
 pub(crate) fn partition_with_output() -> Partition {
     let mut node = Node::new();
-    node.apply(&Command::RaiseLevel { level: JOBS_2_LEVEL });
+    node.apply(&Command::RaiseLevel {
+        level: legacy::LEVEL_15,
+    });
     let queue = node.create(HOME, Vec::new());
     let entries = vec![job(0)];
     node.apply(&Command::Enqueue { queue, entries });

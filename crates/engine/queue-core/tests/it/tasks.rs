@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use queue_core::{AttributeChange, Command, LEVEL, TaskFailure, TaskStatus};
+use queue_core::{AttributeChange, Command, LEVEL, TaskFailure, TaskStatus, legacy};
 use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
@@ -32,7 +32,7 @@ fn messages_count_as_no_larger_after_a_move_to_a_queue_with_groups() {
 
 #[test]
 fn a_task_waits_for_the_timers_of_its_own_account_only() {
-    for (level, moved) in [(10, 0), (LEVEL, 50)] {
+    for (level, moved) in [(legacy::LEVEL_2, 0), (LEVEL, 50)] {
         let mut node = Node::new();
         node.apply(&Command::RaiseLevel { level });
         let flooded = node.create(0, vec![AttributeChange::MessageRetentionPeriod(60)]);

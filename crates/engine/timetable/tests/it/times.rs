@@ -79,11 +79,6 @@ fn a_fixed_time_that_daylight_saving_repeats_ticks_once() {
         &["2026-10-25T00:30", "2026-10-26T01:30"],
     );
     check(&berlin("30 2 * * *"), "2026-10-25T01:10", &["2026-10-26T01:30"]);
-    check(
-        &berlin("*/15 * * * *").with_fixed_times(true),
-        "2026-10-25T00:30",
-        &["2026-10-25T00:45", "2026-10-25T02:00"],
-    );
 }
 
 #[test]

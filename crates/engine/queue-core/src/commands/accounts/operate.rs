@@ -11,7 +11,8 @@ use crate::accounts::operator::{BackupReport, KEYS_MAX, NOTES_MAX, Note, Operato
 use crate::accounts::rights::Operator;
 use crate::accounts::tenant::{AccessKey, Quotas, Tenant};
 use crate::{
-    Context, Credential, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL, RestorePause,
+    Context, Credential, Effect, LossSite, OperatorRole, Outcome, Partition, QueueError, RestorePause,
+    SAFE_DEFAULTS_LEVEL, SealChange, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -19,13 +20,46 @@ pub(in crate::commands) fn apply(
     context: Context,
     change: &OperatorChange,
 ) -> Result<Outcome, QueueError> {
-    // Enforce the required feature level only for changes introduced at `RECOVERY_LEVEL` or later. Older changes are
-    // accepted at any level.
-    if change.level() >= RECOVERY_LEVEL && partition.level < change.level() {
+    if partition.level < lowest_level(change) {
         return Err(QueueError::LevelTooLow);
     }
 
     carry_out(partition, context, change).map(|()| Outcome::Done)
+}
+
+/// Returns the feature level below which `change` is rejected.
+const fn lowest_level(change: &OperatorChange) -> u32 {
+    match change {
+        OperatorChange::SignOut { .. } => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
+        | OperatorChange::Grant(_) => legacy::LEVEL_23,
+        OperatorChange::Seal(_)
+        | OperatorChange::ReportBackup { .. }
+        | OperatorChange::AddOperator {
+            role: OperatorRole::Backup,
+            ..
+        }
+        | OperatorChange::RestoreTenant { .. }
+        | OperatorChange::Bulk(..)
+        | OperatorChange::RecordLoss(_)
+        | OperatorChange::ForgetLosses(_)
+        | OperatorChange::LabelKey { .. }
+        | OperatorChange::ReportKeyUses(_)
+        | OperatorChange::PutRole { .. }
+        | OperatorChange::RemoveRole { .. }
+        | OperatorChange::AddClaimOperator { .. } => legacy::LEVEL_21,
+        OperatorChange::CreateTenant { .. }
+        | OperatorChange::DeleteTenant { .. }
+        | OperatorChange::SuspendTenant { .. }
+        | OperatorChange::SetQuotas { .. }
+        | OperatorChange::AddKey { .. }
+        | OperatorChange::ExpireKey { .. }
+        | OperatorChange::RemoveKey { .. }
+        | OperatorChange::PauseQueue { .. }
+        | OperatorChange::Note(_)
+        | OperatorChange::AddOperator { .. }
+        | OperatorChange::RemoveOperator { .. } => 0,
+    }
 }
 
 #[rustfmt::skip] // One line for the fields of each change.

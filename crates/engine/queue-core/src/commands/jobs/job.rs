@@ -13,7 +13,7 @@ use crate::jobs::work_step::WorkStep;
 use crate::messages::header::{ANSWERED, Delivery};
 use crate::rules::jobs::lifecycle::HELD_SECONDS;
 use crate::{
-    Context, DIAGNOSIS_LEVEL, Handle, LossCause, Outcome, Partition, QueueError, Totals, WEBHOOK_QUEUE_PREFIX,
+    Context, Handle, LossCause, Outcome, Partition, QueueError, Totals, WEBHOOK_QUEUE_PREFIX, legacy,
 };
 
 /// Retry delay for a failed plain message (not a job) if the worker specifies no delay.
@@ -403,7 +403,8 @@ fn count_report(partition: &mut Partition, queue: QueueId, slot: Slot, step: &Wo
 /// instead of deleting the message, so that the loss is recorded.
 fn is_last_webhook_failure(partition: &Partition, queue: QueueId, code: &str) -> bool {
     let name = partition.queues[&queue].key().name.as_str();
-    partition.level >= DIAGNOSIS_LEVEL
+    // Below level 21, the state has no record of losses.
+    partition.level >= legacy::LEVEL_21
         && name.starts_with(WEBHOOK_QUEUE_PREFIX)
         && code == LossCause::WebhookFailed.name()
 }

@@ -21,8 +21,8 @@ use crate::commands::messages::enqueue;
 use crate::messages::header::Delivery;
 use crate::{
     Context, Effect, FollowUp, FollowUpError, Handle, JobCall, JobStep, NewPart, Outcome, Part, Partition,
-    PayloadId, QueueError, SourceSubscription, WORKFLOWS_2_LEVEL, WorkStep, WorkflowAnswer, WorkflowCall,
-    WorkflowError, WorkflowStep,
+    PayloadId, QueueError, SourceSubscription, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
+    WorkflowStep, legacy,
 };
 use subject::{Refusal, Subject};
 
@@ -140,7 +140,8 @@ fn carry_out(
     };
 
     let state = partition.jobs.state(subject.row);
-    let is_told = state == State::Running && partition.level >= WORKFLOWS_2_LEVEL;
+    // Below level 23, the response does not report a cancel.
+    let is_told = state == State::Running && partition.level >= legacy::LEVEL_23;
     Ok(WorkflowAnswer {
         state,
         parts: Ok(parts),

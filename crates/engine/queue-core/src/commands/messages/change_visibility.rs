@@ -2,9 +2,8 @@
 
 use types::{QueueId, limits};
 
-use crate::base::level::CHANGED_RULES_LEVEL;
 use crate::messages::header::Delivery;
-use crate::{Handle, Outcome, Partition, QueueError, Totals};
+use crate::{Handle, Outcome, Partition, QueueError, Totals, legacy};
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -37,8 +36,8 @@ pub(super) fn change(
     let is_current = history.token == handle.token;
     let is_in_flight = partition.slab.header(slot).delivery == Delivery::InFlight;
     if is_fifo && !(is_current && is_in_flight) {
-        // A handle that is no longer the message's current handle is reported as expired.
-        let is_expired = !is_current && partition.level >= CHANGED_RULES_LEVEL;
+        // From level 11 on, a handle that is no longer the message's current handle is reported as expired.
+        let is_expired = !is_current && partition.level >= legacy::LEVEL_11;
         return Err(if is_expired {
             QueueError::ReceiptExpired
         } else {

@@ -4,13 +4,12 @@
 
 use types::QueueId;
 
-use crate::base::level::CHANGED_RULES_LEVEL;
 use crate::messages::enqueue_entry::EnqueueEntry;
 use crate::messages::header::{Delivery, Header, RetentionState};
 use crate::messages::history::NO_HISTORY;
 use crate::queues::deduplication::{self, AcceptedSend, Key};
 use crate::queues::queue::Queue;
-use crate::{Context, EnqueuedMessage, Outcome, Partition, QueueError, Quota, SourceSubscription};
+use crate::{Context, EnqueuedMessage, Outcome, Partition, QueueError, Quota, SourceSubscription, legacy};
 
 /// Maximum number of expired deduplication ids that one send removes.
 pub(in crate::commands) const FORGET_MAX: u32 = 64;
@@ -32,11 +31,11 @@ pub(in crate::commands) fn apply(
         partition.accounts.recount_ids(queue);
     }
 
-    // A FIFO batch is rejected as a whole. Otherwise later messages would overtake a rejected message that the sender
-    // retries.
+    // From level 11 on, a FIFO batch is rejected as a whole. Otherwise later messages would overtake a rejected message
+    // that the sender retries.
     let max_bytes = queue.attributes().maximum_message_bytes;
     let is_whole =
-        is_fifo && partition.level >= CHANGED_RULES_LEVEL && !entries.iter().any(EnqueueEntry::is_job_call);
+        is_fifo && partition.level >= legacy::LEVEL_11 && !entries.iter().any(EnqueueEntry::is_job_call);
     if is_whole && entries.iter().any(|entry| entry.size_bytes > max_bytes) {
         return Err(QueueError::MessageTooLong { max_bytes });
     }

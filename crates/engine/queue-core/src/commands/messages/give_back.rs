@@ -4,9 +4,8 @@
 use job_core::State;
 use types::{LeaseToken, QueueId, Slot, WallTime};
 
-use crate::base::level::BOUNDED_LEVEL;
 use crate::messages::header::Delivery;
-use crate::{Handle, Outcome, Partition, QueueError};
+use crate::{Handle, Outcome, Partition, QueueError, legacy};
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -77,7 +76,8 @@ fn uncount(partition: &mut Partition, handle: &Handle) -> Option<Slot> {
         history.first_received = WallTime::from_millis(0);
     }
 
-    if partition.level >= BOUNDED_LEVEL
+    // From level 11 on, the receive attempt id of a returned message is forgotten.
+    if partition.level >= legacy::LEVEL_11
         && let Some(queue) = partition.queues.get_mut(&handle.queue)
     {
         queue.attempts.undo(handle.token);

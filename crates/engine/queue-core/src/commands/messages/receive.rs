@@ -6,12 +6,11 @@ use job_core::limits::CLAIM_BYTES;
 use job_core::{Verdict, Word};
 use types::{QueueId, Slot, Timestamp, limits};
 
-use crate::base::level::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL, SHORT_ENTRIES_LEVEL};
 use crate::messages::header::Delivery as State;
 use crate::messages::slab::LineOwner;
 use crate::queues::attempts::{Attempt, Key};
 use crate::queues::order::Order;
-use crate::{Claim, Context, Delivery, Handle, Outcome, Partition, QueueError, Quota, Totals};
+use crate::{Claim, Context, Delivery, Handle, Outcome, Partition, QueueError, Quota, Totals, legacy};
 
 /// The parameters of one receive.
 pub(in crate::commands) struct Request<'a> {
@@ -44,8 +43,8 @@ impl<'a> Request<'a> {
 const MOVES_MAX: u32 = 100;
 /// Maximum number of due timers that a receive fires in one batch when it finds no message.
 const SETTLE_STEP: u32 = 1_000;
-/// Maximum number of `SETTLE_STEP` batches per receive, from `BOUNDED_LEVEL` on. Other queues may have many due timers,
-/// so the remaining timers are left to ticks.
+/// Maximum number of `SETTLE_STEP` batches per receive, from feature level 11 on. Other queues may have many due
+/// timers, so the remaining timers are left to ticks.
 const SETTLE_STEPS_MAX: u32 = 4;
 /// Maximum number of FIFO groups that one receive skips because they are at their concurrency limit.
 const HELD_GROUPS_MAX: u32 = 100;
@@ -109,7 +108,8 @@ pub(in crate::commands) fn apply(
     let room = room.min(account_room.unwrap_or(u64::MAX));
     let max = request.max.min(usize::try_from(room).unwrap_or(usize::MAX));
 
-    let shares_moves = partition.level >= SHORT_ENTRIES_LEVEL;
+    // From level 11 on, all receives of an entry share one limit on dead-lettered messages.
+    let shares_moves = partition.level >= legacy::LEVEL_11;
     let moves_max = if shares_moves {
         MOVES_MAX.min(partition.work_left.on_request())
     } else {
@@ -234,7 +234,7 @@ impl Take<'_> {
     /// Takes messages. If none is available, fires due timers and tries again.
     fn run_with_timers(&mut self) {
         self.run();
-        let mut steps_left = if self.partition.level >= BOUNDED_LEVEL {
+        let mut steps_left = if self.partition.level >= legacy::LEVEL_11 {
             SETTLE_STEPS_MAX
         } else {
             u32::MAX
@@ -254,8 +254,9 @@ impl Take<'_> {
 
     /// Returns whether nothing was taken so far and firing timers could make a message available.
     fn may_find_more(&self) -> bool {
+        // Below level 11, a receive fires timers even if its own queue has none.
         let may_come =
-            self.partition.level < BOUNDED_LEVEL || self.partition.queues[&self.id].has_hidden_messages();
+            self.partition.level < legacy::LEVEL_11 || self.partition.queues[&self.id].has_hidden_messages();
         self.taken.is_empty() && self.moves_left > 0 && may_come
     }
 
@@ -532,12 +533,12 @@ impl Partition {
             .map(Slot)
     }
 
-    /// Returns the dead-letter queue of `policy` if that queue exists, has a compatible type, and (from
-    /// `CHANGED_RULES_LEVEL` on) allows `from` as a source.
+    /// Returns the dead-letter queue of `policy` if that queue exists, has a compatible type, and (from feature level
+    /// 11 on) allows `from` as a source.
     pub(crate) fn dead_letter_target(&self, from: QueueId, policy: &crate::RedrivePolicy) -> Option<QueueId> {
         let source = self.queue(from)?;
         let target = self.queue(self.queue_id(&policy.dead_letter_queue)?)?;
-        let admits = self.level < CHANGED_RULES_LEVEL || target.attributes().admits(source.key());
+        let admits = self.level < legacy::LEVEL_11 || target.attributes().admits(source.key());
         (admits && self.may_transfer(source, target)).then_some(target.id())
     }
 }

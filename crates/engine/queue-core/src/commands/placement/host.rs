@@ -13,8 +13,8 @@ use super::restore;
 use crate::placement::host_state::{ID_SPACE_MAX, QUEUE_NUMBER_BITS};
 use crate::rules::placement::staging::stage;
 use crate::{
-    Context, Effect, HostChange, Mark, MarkState, Outcome, PARTITIONS_LEVEL, Partition, PlacementError,
-    QueueError, Quotas, RECOVERY_LEVEL, RESTORES_LEVEL, TransferStep,
+    Context, Effect, HostChange, Mark, MarkState, Outcome, Partition, PlacementError, QueueError, Quotas,
+    TransferStep, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -22,9 +22,10 @@ pub(in crate::commands) fn apply(
     context: Context,
     change: &HostChange,
 ) -> Result<Outcome, QueueError> {
-    if partition.level < PARTITIONS_LEVEL
-        || (partition.level < RECOVERY_LEVEL && change.is_recovery())
-        || (partition.level < RESTORES_LEVEL && change.restores_queues())
+    // Partitions exist from level 15 on, restores of accounts from 21, and restores of queues from 23.
+    if partition.level < legacy::LEVEL_15
+        || (partition.level < legacy::LEVEL_21 && change.is_recovery())
+        || (partition.level < legacy::LEVEL_23 && change.restores_queues())
     {
         return Err(QueueError::LevelTooLow);
     }

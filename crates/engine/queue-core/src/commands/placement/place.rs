@@ -9,8 +9,8 @@ use super::attach;
 use crate::placement::host_state::ID_SPACE_MAX;
 use crate::placement::table::{ENDED_MOVES_MAX, EPOCH_MAX};
 use crate::{
-    AccountMove, Context, MovePhase, Outcome, PARTITIONS_LEVEL, PARTITIONS_MAX, Partition, PartitionEntry,
-    Placement, PlacementChange, PlacementError, QueueError, RECOVERY_LEVEL,
+    AccountMove, Context, MovePhase, Outcome, PARTITIONS_MAX, Partition, PartitionEntry, Placement,
+    PlacementChange, PlacementError, QueueError, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -18,7 +18,8 @@ pub(in crate::commands) fn apply(
     context: Context,
     change: &PlacementChange,
 ) -> Result<Outcome, QueueError> {
-    if partition.level < PARTITIONS_LEVEL || (partition.level < RECOVERY_LEVEL && change.is_recovery()) {
+    // Partitions exist from level 15 on, and can be attached and renewed from 21.
+    if partition.level < legacy::LEVEL_15 || (partition.level < legacy::LEVEL_21 && change.is_recovery()) {
         return Err(QueueError::LevelTooLow);
     }
     if partition.is_founded() {

@@ -12,8 +12,7 @@ use crate::placement::host_state::INDEX_MAX;
 use crate::rules::placement::staging::stage;
 use crate::stored::account_image::AccountImage;
 use crate::{
-    Context, Mark, MarkState, Outcome, Partition, PayloadId, PlacementError, QueueError, RESTORES_LEVEL,
-    TransferStep,
+    Context, Mark, MarkState, Outcome, Partition, PayloadId, PlacementError, QueueError, TransferStep, legacy,
 };
 
 /// Starts a restore by reserving one log index for each content. Returns the first index, which is also the id of the
@@ -52,9 +51,9 @@ pub(in crate::commands) fn step(
     };
 
     // Only `Adopt` requires an empty account, because the staging steps are also used to restore single queues into an
-    // account that has data. Below `RESTORES_LEVEL`, every step except `Drop` requires an empty account.
+    // account that has data. Below feature level 23, every step except `Drop` requires an empty account.
     if matches!(step, TransferStep::Adopt { .. })
-        || (*step != TransferStep::Drop && partition.level < RESTORES_LEVEL)
+        || (*step != TransferStep::Drop && partition.level < legacy::LEVEL_23)
     {
         require_vacant(partition, account)?;
     } else if *step != TransferStep::Drop {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{QueueId, QueueKey};
 
-use crate::{Effect, LossCause, LossSite, Outcome, Partition, QueueError, WEBHOOKS_LEVEL};
+use crate::{Effect, LossCause, LossSite, Outcome, Partition, QueueError, legacy};
 
 pub(in crate::commands) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     let messages = partition.queue(id).map_or(0, |queue| queue.counters.total());
@@ -16,7 +16,8 @@ pub(in crate::commands) fn apply(partition: &mut Partition, id: QueueId) -> Resu
 /// Deletes a queue, and records its schedules as lost. The caller must already have recorded the queue's messages.
 pub(in crate::commands) fn delete(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     let key = partition.queue(id).ok_or(QueueError::NoSuchQueue)?.key().clone();
-    if partition.level >= WEBHOOKS_LEVEL {
+    // Below level 26, the record of losses has no place for schedules.
+    if partition.level >= legacy::LEVEL_26 {
         record_deleted_schedules(partition, id, &key);
     }
 

@@ -9,8 +9,8 @@ use crate::queues::disposal::SelectiveTask;
 use crate::queues::task::{MoveTask, TaskFailure, TaskStatus, new_id};
 use crate::rules::queues::subscribers::SubscriberCache;
 use crate::{
-    CONSOLE_LEVEL, ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Outcome,
-    Partition, QueueError, Selection,
+    ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Outcome, Partition,
+    QueueError, Selection, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -19,7 +19,8 @@ pub(in crate::commands) fn apply(
     id: QueueId,
     disposal: &Disposal,
 ) -> Result<Outcome, QueueError> {
-    if partition.level < CONSOLE_LEVEL {
+    // Operators can choose messages from level 15 on.
+    if partition.level < legacy::LEVEL_15 {
         return Err(QueueError::LevelTooLow);
     }
     let queue = partition.queue(id).filter(|_| id == disposal.incarnation);

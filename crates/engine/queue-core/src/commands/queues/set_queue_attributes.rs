@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use types::QueueId;
 
-use crate::base::level::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL};
 use crate::queues::attributes::AttributeChange;
-use crate::{Context, Outcome, Partition, QueueError};
+use crate::{Context, Outcome, Partition, QueueError, legacy};
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -24,7 +23,8 @@ pub(in crate::commands) fn apply(
 
     let old_delay_seconds = queue.attributes().delay_seconds;
     partition.unlist_source(id);
-    let counts_at_once = partition.level >= CHANGED_RULES_LEVEL;
+    // Below level 11, a changed deduplication scope has no effect.
+    let counts_at_once = partition.level >= legacy::LEVEL_11;
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
     let settings = Arc::make_mut(&mut queue.record.settings);
     changes
@@ -56,7 +56,8 @@ const SHOWN_AT_ONCE: u32 = 1_000;
 ///
 /// Messages are processed in send order, because groups are served in the order in which they become available.
 fn reapply_delay(partition: &mut Partition, id: QueueId, delay_seconds: u32) {
-    if partition.level >= BOUNDED_LEVEL {
+    // From level 11 on, only the first delayed message has a timer, so a change takes no work per message.
+    if partition.level >= legacy::LEVEL_11 {
         partition.time_first_delay(id);
         partition.settle_for(id, SHOWN_AT_ONCE);
         return;

@@ -8,9 +8,9 @@ use crate::messages::header::Header;
 use crate::queues::deduplication::{AcceptedSend, Memory};
 use crate::queues::footprint::MESSAGE_BYTES;
 use crate::{
-    Audience, Context, DELIVERY_LEVEL, DeniedQueues, Effect, EnqueueEntry, Footprint, Outcome, Partition,
-    PayloadId, Publish, PublishEntry, PublishOutcome, Queue, QueueError, Quota, SharedContent,
-    SourceSubscription, Topic, TopicError, TopicReplay,
+    Audience, Context, DeniedQueues, Effect, EnqueueEntry, Footprint, Outcome, Partition, PayloadId, Publish,
+    PublishEntry, PublishOutcome, Queue, QueueError, Quota, SharedContent, SourceSubscription, Topic,
+    TopicError, TopicReplay, legacy,
 };
 
 /// The destination of one subscription's copy of a message.
@@ -334,10 +334,10 @@ impl Partition {
         })
     }
 
-    /// Returns the content size to compare with a queue's message size limit. From [`DELIVERY_LEVEL`] on the result is
-    /// 0 because, as on AWS, the limit applies only to direct sends.
+    /// Returns the content size to compare with a queue's message size limit. From feature level 15 on the result is 0
+    /// because, as on AWS, the limit applies only to direct sends.
     const fn limited_bytes(&self, content: &SharedContent) -> u32 {
-        if self.level >= DELIVERY_LEVEL {
+        if self.level >= legacy::LEVEL_15 {
             0
         } else {
             content.size_bytes

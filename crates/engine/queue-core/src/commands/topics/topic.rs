@@ -13,10 +13,9 @@ use crate::queues::deduplication::Memory;
 use crate::queues::footprint::QUEUE_BYTES;
 use crate::topics::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, text_bytes};
 use crate::{
-    ArchiveStep, Backfill, Context, DELIVERY_LEVEL, Effect, FILTERED_GROUP_TAG, Footprint, LossCause,
-    LossSite, Outcome, Partition, QueueError, Quota, ReplayRequest, SUBSCRIPTIONS_DELETED,
-    SourceSubscription, Subscription, Topic, TopicChange, TopicError, TopicStep, WEBHOOK_QUEUE_PREFIX,
-    WEBHOOKS_LEVEL,
+    ArchiveStep, Backfill, Context, Effect, FILTERED_GROUP_TAG, Footprint, LossCause, LossSite, Outcome,
+    Partition, QueueError, Quota, ReplayRequest, SUBSCRIPTIONS_DELETED, SourceSubscription, Subscription,
+    Topic, TopicChange, TopicError, TopicStep, WEBHOOK_QUEUE_PREFIX, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -250,7 +249,8 @@ fn subscribe(
         subscription.queue = Some(name);
     }
 
-    if partition.level >= WEBHOOKS_LEVEL
+    // From level 26 on, the queue of a group records that it has lost a subscription with a filter.
+    if partition.level >= legacy::LEVEL_26
         && let Some(queue) = partition.queue_of(&topic.key, new.queue.as_ref())
     {
         tags::untag(partition, queue.id(), &[FILTERED_GROUP_TAG.into()])?;
@@ -305,7 +305,8 @@ fn unsubscribed(
 ) -> Result<(), QueueError> {
     replay::cancel(partition, topic, number, None);
 
-    if partition.level >= DELIVERY_LEVEL {
+    // From level 15 on, a topic counts its deleted subscriptions.
+    if partition.level >= legacy::LEVEL_15 {
         let before = topic.attributes.clone();
         let count = before
             .get(SUBSCRIPTIONS_DELETED)
@@ -332,7 +333,8 @@ fn tag_filtered_group(
     topic: &Topic,
     removed: &Subscription,
 ) -> Result<(), QueueError> {
-    if partition.level >= WEBHOOKS_LEVEL
+    // Below level 26, no queue has this tag.
+    if partition.level >= legacy::LEVEL_26
         && topic.is_filtered_group(removed)
         && let Some(queue) = partition.queue_of(&topic.key, removed.queue.as_ref())
     {

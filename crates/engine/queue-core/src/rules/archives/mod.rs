@@ -1,4 +1,4 @@
-//! The rules of topic archives and their replays, from [`ARCHIVE_LEVEL`](crate::ARCHIVE_LEVEL) on.
+//! The rules of topic archives and their replays.
 
 pub(crate) mod pacing;
 mod ranges;

@@ -1,4 +1,4 @@
-//! Holds: from [`WORKERS_LEVEL`] on, time that jobs spend blocked by a limit or a pause does not count towards their
+//! Holds: from feature level 21 on, time that jobs spend blocked by a limit or a pause does not count towards their
 //! retention.
 //!
 //! A queue stores the last time at which it held jobs back, and no job expires within one retention period of that
@@ -8,7 +8,7 @@
 use types::{QueueId, TenantId, Timestamp};
 
 use crate::messages::header::{Delivery, Header};
-use crate::{Partition, Queue, Quota, WORKERS_LEVEL};
+use crate::{Partition, Queue, Quota, legacy};
 
 impl Partition {
     /// Returns the last time at which a limit or a pause blocked the queue's jobs, if that time is within the retention
@@ -52,7 +52,7 @@ impl Partition {
     }
 
     fn holds_jobs(&self, queue: &Queue) -> bool {
-        if self.level < WORKERS_LEVEL || queue.live_jobs == 0 {
+        if self.level < legacy::LEVEL_21 || queue.live_jobs == 0 {
             return false;
         }
 

@@ -18,10 +18,7 @@ use types::{LeaseToken, MessageId, QueueId, Slot, WallTime};
 use super::counting::ending_event;
 use crate::base::codec::DecodeError;
 use crate::messages::header::{Delivery, RetentionState};
-use crate::{
-    Effect, EnqueueEntry, EnqueuedMessage, Handle, JOBS_2_LEVEL, LossCause, Partition, QueueError,
-    WORKERS_LEVEL,
-};
+use crate::{Effect, EnqueueEntry, EnqueuedMessage, Handle, LossCause, Partition, QueueError, legacy};
 
 /// Delay before quarantine is tried again for a job that has no usable dead-letter queue.
 pub(crate) const HELD_SECONDS: u32 = 15 * 60;
@@ -258,7 +255,8 @@ impl Partition {
     /// Stores in the job the time at which its new message's delay ends, so that job listings can show the time.
     #[cold]
     pub(crate) fn note_delay(&mut self, row: RowId, slot: Slot) {
-        if self.level >= job_core::WORKFLOWS_2_LEVEL && self.slab.header(slot).delivery == Delivery::Delayed {
+        // Below level 23, a job has no field for this time.
+        if self.level >= legacy::LEVEL_23 && self.slab.header(slot).delivery == Delivery::Delayed {
             let left = self.hidden_until(slot).since(self.clock).as_secs();
             let until = self.wall.plus_seconds(u32::try_from(left).unwrap_or(u32::MAX));
             self.update_job_unrecorded(row, |job, _| {
@@ -500,7 +498,7 @@ impl Partition {
 
     /// Handles a message that is older than its queue's retention, and returns whether the message was removed.
     ///
-    /// A job is quarantined instead of removed. Below [`WORKERS_LEVEL`], that requires a dead-letter queue.
+    /// A job is quarantined instead of removed. Below feature level 21, that requires a dead-letter queue.
     pub(crate) fn expire(&mut self, slot: Slot) -> bool {
         if self.queues[&self.slab.header(slot).queue].is_archive() {
             self.remove_archived(slot);
@@ -515,8 +513,8 @@ impl Partition {
         let row = self.job_at_home(slot);
         let is_held = row.is_some_and(|row| self.jobs.state(row) == State::Quarantined);
         // Quarantine the job again: its message only became available because an operator moved it within its home
-        // queue.
-        if is_held && self.level >= JOBS_2_LEVEL {
+        // queue. Below level 15, a quarantined job expires.
+        if is_held && self.level >= legacy::LEVEL_15 {
             self.quarantine(slot);
             return false;
         }
@@ -525,7 +523,10 @@ impl Partition {
             self.slab.header_mut(slot).aging = RetentionState::Expired;
         }
         let queue = self.slab.header(slot).queue;
-        if row.is_some() && !is_held && (self.level >= WORKERS_LEVEL || self.quarantine_of(queue).is_some()) {
+        if row.is_some()
+            && !is_held
+            && (self.level >= legacy::LEVEL_21 || self.quarantine_of(queue).is_some())
+        {
             self.apply_job_event(slot, Job::expire);
             return false;
         }
@@ -591,7 +592,8 @@ impl Partition {
     /// Returns a message to quarantine if a move brought it to the job's home queue without replaying the job.
     pub(crate) fn keep_quarantined(&mut self, slot: Slot) {
         let state = self.job_at_home(slot).map(|row| self.jobs.state(row));
-        if self.level >= WORKERS_LEVEL && state == Some(State::Quarantined) {
+        // Below level 21, the message stays available.
+        if self.level >= legacy::LEVEL_21 && state == Some(State::Quarantined) {
             self.quarantine(slot);
         }
     }
@@ -601,13 +603,15 @@ impl Partition {
     /// Neither move may discard jobs.
     fn stays_quarantined(&self, home: QueueId, from: QueueId, target: QueueId) -> bool {
         let quarantines = || [Some(from), self.quarantine_of(from), self.quarantine_of(home)];
-        self.level >= JOBS_2_LEVEL && quarantines().contains(&Some(target))
+        // Below level 15, such a move does discard the job.
+        self.level >= legacy::LEVEL_15 && quarantines().contains(&Some(target))
     }
 
     /// Forgets all jobs of a queue that is about to be purged or deleted.
     pub(crate) fn forget_jobs_of(&mut self, queue: QueueId) {
         let home = self.home(queue);
-        if self.level >= job_core::WORKFLOWS_2_LEVEL {
+        // From level 23 on, a parent keeps the outcomes of its children in this queue.
+        if self.level >= legacy::LEVEL_23 {
             self.jobs.keep_children_of(home, &self.queues[&queue].key().name);
         }
         self.jobs.forget_queue(home);

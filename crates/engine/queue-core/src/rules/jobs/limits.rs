@@ -16,7 +16,7 @@ use crate::queues::limiter::{JobLimits, Limiter, Limiters, LimitsStatus};
 use crate::queues::limits::{WAITS_IN_FLIGHT, waits_in_flight};
 use crate::queues::order::Order;
 use crate::queues::rate_window::ENTRIES_MAX;
-use crate::{Effect, Partition, PartitionSnapshot, WORKFLOWS_2_LEVEL};
+use crate::{Effect, Partition, PartitionSnapshot, legacy};
 
 /// Maximum number of groups that [`Partition::can_start_more_than`] inspects.
 const ESTIMATED_GROUPS_MAX: usize = 1_024;
@@ -75,7 +75,8 @@ impl Partition {
     pub(crate) fn refund_start(&mut self, slot: Slot) {
         let id = self.slab.header(slot).queue;
         let started = self.slab.history(slot).leased_at;
-        if self.level >= WORKFLOWS_2_LEVEL
+        // Below level 23, every delivery counts.
+        if self.level >= legacy::LEVEL_23
             && let Some(queue) = self.queues.get_mut(&id)
             && let Some(limiter) = &mut queue.record.limiter
             && let Some(rate) = limiter.limits.rate

@@ -7,11 +7,11 @@
 //! The slot is freed together with the row.
 
 use job_core::limits::VALUE_BYTES_MAX;
-use job_core::{Job, Output, RowId, WORKFLOWS_2_LEVEL};
+use job_core::{Job, Output, RowId};
 use types::{QueueId, Sequence, Slot};
 
 use crate::messages::header::Header;
-use crate::{Context, Effect, EncryptedHead, KEYS_LEVEL, Partition, Payload, PayloadId};
+use crate::{Context, Effect, EncryptedHead, Partition, Payload, PayloadId, legacy};
 
 /// Sentinel queue id that marks a slot's header as a job output. No real queue has this id.
 const NO_QUEUE: QueueId = QueueId(u64::MAX);
@@ -69,7 +69,8 @@ impl Partition {
 
     /// Returns the number of bytes that encryption added to an output.
     fn overhead_bytes(&self, content: &[u8]) -> u8 {
-        let is_encrypted = self.level >= KEYS_LEVEL && EncryptedHead::from_stored(content).is_some();
+        // Below level 21, nothing is encrypted, whatever the first bytes of a content are.
+        let is_encrypted = self.level >= legacy::LEVEL_21 && EncryptedHead::from_stored(content).is_some();
         if is_encrypted {
             EncryptedHead::OVERHEAD_BYTES as u8
         } else {
@@ -84,7 +85,8 @@ impl Partition {
 
     /// Returns whether a job may store `bytes` more bytes of step results and signal values.
     pub(crate) fn may_record(&self, job: &Job, bytes: u64) -> bool {
-        bytes == 0 || self.level < WORKFLOWS_2_LEVEL || self.jobs.value_bytes(job) + bytes <= VALUE_BYTES_MAX
+        // Below level 23, only the size of each single value is limited.
+        bytes == 0 || self.level < legacy::LEVEL_23 || self.jobs.value_bytes(job) + bytes <= VALUE_BYTES_MAX
     }
 
     /// Returns the [`Payload`] of an output, attributed to the queue that retains the output. Returns `None` if the

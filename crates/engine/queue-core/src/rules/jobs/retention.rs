@@ -1,4 +1,4 @@
-//! Retention of jobs. From [`JOBS_2_LEVEL`] on, a job expires only after it has been continuously due and unclaimed for
+//! Retention of jobs. From feature level 15 on, a job expires only after it has been continuously due and unclaimed for
 //! the queue's whole retention period.
 //!
 //! A job does not age while it is delayed, running, waiting or quarantined, and its age restarts when it is due again.
@@ -10,14 +10,14 @@ use std::collections::BTreeMap;
 use types::{QueueId, Sequence, Slot, Timestamp};
 
 use crate::messages::header::{Delivery, Header, RetentionState};
-use crate::{JOBS_2_LEVEL, Partition};
+use crate::{Partition, legacy};
 
 impl Partition {
     /// Returns whether the age of a message should be paused. The result depends only on the current state.
     fn is_age_paused(&self, slot: Slot) -> bool {
         let header = self.slab.header(slot);
         header.is_job
-            && self.level >= JOBS_2_LEVEL
+            && self.level >= legacy::LEVEL_15
             && (header.delivery != Delivery::Available || self.job_at_home(slot).is_none())
     }
 
@@ -59,7 +59,7 @@ impl Partition {
     /// Returns whether a message is allowed to expire once it exceeds its queue's retention period.
     pub(crate) fn may_expire(&self, slot: Slot) -> bool {
         let header = self.slab.header(slot);
-        if !header.is_job || self.level < JOBS_2_LEVEL {
+        if !header.is_job || self.level < legacy::LEVEL_15 {
             return true;
         }
         header.aging != RetentionState::Paused
@@ -84,12 +84,12 @@ impl Partition {
         let header = self.slab.header(next);
         let has_waited =
             header.is_job && header.aging != RetentionState::Paused && header.sequence > left.sequence;
-        if self.level >= JOBS_2_LEVEL && has_waited && left.aging != RetentionState::Expired {
+        if self.level >= legacy::LEVEL_15 && has_waited && left.aging != RetentionState::Expired {
             self.restart_age(next);
         }
     }
 
-    /// Applies the aging rules to existing jobs when the level is raised to [`JOBS_2_LEVEL`].
+    /// Applies the aging rules to existing jobs when the level is raised to 15.
     pub(crate) fn pause_ages(&mut self) {
         for slot in self.jobs.slots().collect::<Vec<_>>() {
             if self.is_live(slot) {

@@ -8,7 +8,7 @@ use job_core::{RowId, State};
 use types::{QueueId, Timestamp};
 
 use crate::messages::header::Delivery;
-use crate::{JobSummary, Partition, WORKFLOWS_2_LEVEL};
+use crate::{JobSummary, Partition, legacy};
 
 const REMEMBERED: Duration = Duration::from_secs(REMEMBERED_SECONDS as u64);
 /// Maximum number of scheduled jobs that one command starts, and of ended jobs that one command removes.
@@ -76,7 +76,8 @@ impl Partition {
     /// Returns whether a job is a quarantined child whose outcome its parent no longer needs. Bulk replays skip such
     /// jobs.
     pub(crate) fn is_unwanted(&self, row: RowId) -> bool {
-        self.level >= WORKFLOWS_2_LEVEL
+        // Below level 23, a bulk replay skips no job.
+        self.level >= legacy::LEVEL_23
             && self.jobs.state(row) == State::Quarantined
             && !self.jobs.is_wanted(row)
     }

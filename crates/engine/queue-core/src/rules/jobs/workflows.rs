@@ -9,7 +9,7 @@ use job_core::{FamilyWork, Order, PartKey, PartSearch, PartState, PartType, Reco
 use types::{QueueId, TenantId, WallTime};
 
 use crate::jobs::workflow::SMALL_SET_WAITS;
-use crate::{Effect, Footprint, NewPart, Part, Partition, WORKFLOWS_2_LEVEL, WorkflowCall, WorkflowStep};
+use crate::{Effect, Footprint, NewPart, Part, Partition, WorkflowCall, WorkflowStep, legacy};
 
 impl Partition {
     /// Returns up to `max` workflow parts (steps, children, signals and timers) of a job that match `search`, ordered
@@ -51,9 +51,9 @@ impl Partition {
     }
 
     /// Allocates sequence numbers for `count` new records (steps, signals or timeouts) of a job. The range is empty
-    /// below [`WORKFLOWS_2_LEVEL`].
+    /// below feature level 23.
     pub(crate) fn take_sequences(&mut self, parent: RowId, count: usize) -> Range<u32> {
-        if count == 0 || self.level < WORKFLOWS_2_LEVEL {
+        if count == 0 || self.level < legacy::LEVEL_23 {
             return 0..0;
         }
         self.jobs

@@ -1,4 +1,4 @@
-//! Eviction of spare copies, from [`WEBHOOKS_LEVEL`] on.
+//! Eviction of spare copies, from feature level 26 on.
 //!
 //! A topic that is created over plain HTTP gets a default queue, which many users never read. While the topic has other
 //! subscribers, the copies in a default queue that was never read are *spare*: they do not count against quotas, and are
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use types::{QueueId, TenantId, TopicKey};
 
 use crate::queues::footprint::MESSAGE_BYTES;
-use crate::{LossCause, Partition, Queue, QueueError, Quota, Topic, UNREAD_TAG, WEBHOOKS_LEVEL};
+use crate::{LossCause, Partition, Queue, QueueError, Quota, Topic, UNREAD_TAG, legacy};
 
 /// Maximum number of copies that one [`TopicStep::Evict`](crate::TopicStep::Evict) removes.
 const EVICTION_BATCH: u32 = 1_000;
@@ -19,7 +19,7 @@ impl Partition {
     /// Returns whether any queue could hold spare copies.
     #[inline]
     pub fn may_have_spare_copies(&self) -> bool {
-        self.accounts.has_unread_queues() && self.level >= WEBHOOKS_LEVEL
+        self.accounts.has_unread_queues() && self.level >= legacy::LEVEL_26
     }
 
     /// Returns the topic whose default queue holds the most spare copies, in one account or in all accounts.
@@ -49,7 +49,7 @@ impl Partition {
 
     /// Returns the topic of which `queue` is the unread default queue, if the topic has another subscriber.
     fn topic_with_spare_queue(&self, queue: &Queue) -> Option<&Topic> {
-        if !queue.is_unread || self.level < WEBHOOKS_LEVEL {
+        if !queue.is_unread || self.level < legacy::LEVEL_26 {
             return None;
         }
 

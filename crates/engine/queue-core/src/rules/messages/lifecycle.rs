@@ -3,11 +3,10 @@
 
 use types::{LeaseToken, QueueId, Slot, Timestamp};
 
-use crate::base::level::{BOUNDED_LEVEL, MIXED_TYPES_LEVEL};
 use crate::messages::header::{ANSWERED, Delivery, Header, NO_GROUP, RENEWED, RetentionState};
 use crate::messages::history::History;
 use crate::messages::timers::Lapse;
-use crate::{Effect, Partition, Queue};
+use crate::{Effect, Partition, Queue, legacy};
 
 /// The group name assigned to messages that move into a FIFO queue without a group. The name contains a space, so no
 /// sender can use it.
@@ -34,7 +33,8 @@ impl Partition {
     pub(crate) fn time_new(&mut self, slot: Slot, at: Timestamp) {
         let header = self.slab.header(slot);
         let follows = header.delivery == Delivery::Delayed && self.queues[&header.queue].is_fifo();
-        if follows && self.level >= BOUNDED_LEVEL {
+        // Below level 11, every delayed message has a timer.
+        if follows && self.level >= legacy::LEVEL_11 {
             self.time_first_delay(header.queue);
         } else {
             self.set_timer(slot, at);
@@ -236,7 +236,7 @@ impl Partition {
 
         self.transfer(slot, target, |header, history| {
             history.origin = old.queue;
-            // Restart a job's age. Below `JOBS_2_LEVEL` quarantined jobs can expire, and the job must get a full
+            // Restart a job's age. Below feature level 15 quarantined jobs can expire, and the job must get a full
             // retention period in the dead-letter queue.
             if is_fifo || header.is_job || is_from_webhook {
                 header.age_from = clock;
@@ -247,7 +247,9 @@ impl Partition {
 
     /// Returns whether the types of two queues allow a message to move between them.
     pub(crate) fn may_transfer(&self, source: &Queue, target: &Queue) -> bool {
-        source.is_fifo() == target.is_fifo() || self.level >= MIXED_TYPES_LEVEL
+        // From level 21 on, the types may differ. Only a server that stands in for an SQS emulator accepts such a
+        // redrive policy.
+        source.is_fifo() == target.is_fifo() || self.level >= legacy::LEVEL_21
     }
 
     /// Returns the group that a message with the group `name` (if any) joins in `target`, whose queue type may differ.

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use job_core::Advance;
 use types::{QueueId, Slot, TenantId, TopicKey};
 
-use crate::{DIAGNOSIS_LEVEL, DeniedQueues, Effect, LossCause, LossSite, Losses, Partition, Topic};
+use crate::{DeniedQueues, Effect, LossCause, LossSite, Losses, Partition, Topic, legacy};
 
 impl Partition {
     /// Returns the losses that the partition has recorded.
     pub fn losses(&self) -> Arc<Losses> {
         let mut all = Arc::clone(&self.operations.losses);
-        // Include the losses recorded below `DIAGNOSIS_LEVEL`, so that they stay listed after the level rises.
+        // Include the losses recorded below feature level 21, so that they stay listed after the level rises.
         if !self.unstored_losses.is_empty() {
             Arc::make_mut(&mut all).absorb(&self.unstored_losses);
         }
@@ -93,7 +93,8 @@ impl Partition {
     }
 
     pub(crate) fn record_loss(&mut self, cause: LossCause, site: LossSite, count: u64) {
-        let losses = if self.level >= DIAGNOSIS_LEVEL {
+        // Below level 21, the record of losses is not part of the state.
+        let losses = if self.level >= legacy::LEVEL_21 {
             &mut self.operations.losses
         } else {
             &mut self.unstored_losses

@@ -2,7 +2,7 @@
 
 use types::Timestamp;
 
-use crate::base::level::ATTEMPTS_LEVEL;
+use crate::legacy;
 use crate::partition::state::Partition;
 
 impl Partition {
@@ -19,7 +19,8 @@ impl Partition {
                 return;
             };
             most -= queue.deduplication.forget(self.clock, most);
-            if self.level >= ATTEMPTS_LEVEL {
+            // Below level 11, ticks leave expired receive attempt ids alone.
+            if self.level >= legacy::LEVEL_11 {
                 most -= queue.attempts.forget(self.clock, most);
             }
             self.accounts.recount_ids(queue);

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 
 use types::{QueueId, TenantId, Timestamp};
 
-use crate::Partition;
-use crate::base::level::TURNS_LEVEL;
 use crate::messages::header::Delivery;
 use crate::messages::timers::{Lane, Lapse};
+use crate::{Partition, legacy};
 
 /// Number of timers that fire for one account before the next account's turn.
 const TIMERS_PER_TURN: u32 = 4;
@@ -19,8 +18,8 @@ impl Partition {
         self.timers.lapses.next()
     }
 
-    /// Works like [`Self::next_due`], but only for this account's timers. Below `TURNS_LEVEL`, all accounts share their
-    /// timers.
+    /// Works like [`Self::next_due`], but only for this account's timers. Below feature level 11, all accounts share
+    /// their timers.
     pub fn next_due_of(&self, tenant: TenantId) -> Option<Timestamp> {
         self.timers.lapses.next_in(self.lane(tenant))
     }
@@ -30,18 +29,17 @@ impl Partition {
         self.timers.expiries.next()
     }
 
-    /// Works like [`Self::next_expiry`], but only for this account's timers. Below `TURNS_LEVEL`, all accounts share
+    /// Works like [`Self::next_expiry`], but only for this account's timers. Below feature level 11, all accounts share
     /// their timers.
     pub fn next_expiry_of(&self, tenant: TenantId) -> Option<Timestamp> {
         self.timers.expiries.next_in(self.lane(tenant))
     }
 
     pub(crate) fn lane(&self, tenant: TenantId) -> Lane {
-        (self.level >= TURNS_LEVEL).then_some(tenant)
+        (self.level >= legacy::LEVEL_11).then_some(tenant)
     }
 
-    /// Splits the shared timer heaps into separate heaps per account. Called when the level is raised to
-    /// [`TURNS_LEVEL`].
+    /// Splits the shared timer heaps into separate heaps per account. Called when the level is raised to 11.
     pub(crate) fn separate_timers(&mut self) {
         let lane_of = |id: QueueId| self.queues.get(&id).map(|queue| Some(queue.key().tenant));
         self.timers.lapses.regroup(|lapse| lane_of(lapse.queue));
@@ -50,7 +48,8 @@ impl Partition {
 
     /// Fires at most `budget` due timers, taking the accounts in turn. Returns the number of timers fired.
     pub(crate) fn settle(&mut self, budget: u32) -> u32 {
-        let turn = if self.level >= TURNS_LEVEL {
+        // Below level 11, all accounts share one lane, so there are no turns.
+        let turn = if self.level >= legacy::LEVEL_11 {
             TIMERS_PER_TURN
         } else {
             budget
@@ -74,10 +73,10 @@ impl Partition {
         budget - left
     }
 
-    /// Fires at most `most` due timers of the account that owns queue `id` (of any account below `TURNS_LEVEL`).
+    /// Fires at most `most` due timers of the account that owns queue `id` (of any account below feature level 11).
     /// Returns the number of timers fired.
     pub(crate) fn settle_for(&mut self, id: QueueId, most: u32) -> u32 {
-        if self.level < TURNS_LEVEL {
+        if self.level < legacy::LEVEL_11 {
             return self.settle(most);
         }
         let lane = self.lane(self.queues[&id].key().tenant);

@@ -1,15 +1,15 @@
-//! The rules in which a webhook's queue differs from other queues, from [`WEBHOOKS_LEVEL`] on.
+//! The rules in which a webhook's queue differs from other queues, from feature level 26 on.
 
 use types::{QueueId, Slot};
 
 use crate::messages::header::Delivery;
-use crate::{Partition, WEBHOOKS_LEVEL};
+use crate::{Partition, legacy};
 
 impl Partition {
     /// Returns whether the rules of this module apply to a queue.
     pub(crate) fn follows_webhook_rules(&self, id: QueueId) -> bool {
         let queue = &self.queues[&id];
-        self.level >= WEBHOOKS_LEVEL && !queue.is_fifo() && queue.is_webhook()
+        self.level >= legacy::LEVEL_26 && !queue.is_fifo() && queue.is_webhook()
     }
 
     /// Hides a plain message until its next attempt. A webhook's message is delayed and not in flight meanwhile, so that

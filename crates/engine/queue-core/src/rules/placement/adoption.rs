@@ -19,7 +19,9 @@ use crate::queues::attempts::{Attempt, Attempts};
 use crate::queues::deduplication::{AcceptedSend, Memory};
 use crate::queues::retention_pause::PausedTime;
 use crate::stored::account_image::AccountImage;
-use crate::{Effect, Footprint, Partition, PlacementError, Queue, Selection, SelectiveTask, TaskStatus};
+use crate::{
+    Effect, Footprint, Partition, PlacementError, Queue, Selection, SelectiveTask, TaskStatus, legacy,
+};
 
 /// The offset that converts times from the source's state clock to the target's.
 #[derive(Debug, Clone, Copy)]
@@ -98,15 +100,14 @@ impl Partition {
             .map_or(0, BTreeMap::len);
         let image = state.and_then(|state| AccountImage::read(state, contents, self.in_flight_max()).ok());
         let image = image.filter(|image| image.accounts().all(|owner| owner == account));
-        // Below `RESTORES_LEVEL`, some nodes cannot read retention pauses. Reject an image that has any, so that all
-        // nodes get the same result.
-        let image = image.filter(|image| self.level >= crate::RESTORES_LEVEL || image.pauses.is_empty());
-        let image =
-            image.filter(|image| self.level >= crate::ARCHIVE_LEVEL || image.topics.archives.is_empty());
+        // An image is rejected if it has retention pauses, archives or workflow fields that not every node of the
+        // feature level could read, so that all nodes get the same result.
+        let image = image.filter(|image| self.level >= legacy::LEVEL_23 || image.pauses.is_empty());
+        let image = image.filter(|image| self.level >= legacy::LEVEL_26 || image.topics.archives.is_empty());
 
         let is_too_new = |extras: &job_core::Extras| {
-            (self.level < job_core::WORKFLOWS_2_LEVEL && extras.needs_workflows_2())
-                || (self.level < job_core::WORKFLOWS_3_LEVEL && extras.needs_workflows_3())
+            (self.level < legacy::LEVEL_23 && extras.needs_workflows_2())
+                || (self.level < legacy::LEVEL_26 && extras.needs_workflows_3())
         };
         let image = image.filter(|image| !image.jobs.iter().any(|(_, row)| is_too_new(row.job.extras())));
         image.ok_or(PlacementError::Damaged)

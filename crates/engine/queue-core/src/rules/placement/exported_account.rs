@@ -3,7 +3,7 @@
 use types::{LogIndex, TenantId};
 
 use crate::stored::account_image::SnapshotSubset;
-use crate::{PARTITIONS_LEVEL, Partition, PartitionSnapshot, PayloadId};
+use crate::{Partition, PartitionSnapshot, PayloadId, legacy};
 
 /// An account, or some of its queues, without the bytes of its contents.
 #[derive(Debug)]
@@ -25,7 +25,8 @@ pub struct ExportedAccount {
 impl Partition {
     /// Exports an account from a state whose last entry is `last`. The state may be of any earlier version.
     pub fn export_account(mut self, account: TenantId, last: LogIndex) -> ExportedAccount {
-        self.raise_level(PARTITIONS_LEVEL, last);
+        // An account image always follows the rules of level 15 or later, at which partitions began.
+        self.raise_level(legacy::LEVEL_15, last);
         let state = self.snapshot();
         let is_wanted = |owner| owner == account;
         let usage = self.usage(account);

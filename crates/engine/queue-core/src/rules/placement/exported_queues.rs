@@ -7,7 +7,7 @@ use types::{LogIndex, QueueId, Slot};
 
 use crate::rules::queues::subscribers::topics_in_account;
 use crate::stored::account_image::{Reach, SnapshotSubset};
-use crate::{ExportedAccount, PARTITIONS_LEVEL, Partition};
+use crate::{ExportedAccount, Partition, legacy};
 
 impl Partition {
     /// Returns the sorted slots whose contents are needed to restore `queues`.
@@ -18,7 +18,8 @@ impl Partition {
     /// Exports selected queues of one account from a state whose last entry is `last`. The state may be of any earlier
     /// version.
     pub fn export_queues(mut self, queues: &BTreeSet<QueueId>, last: LogIndex) -> ExportedAccount {
-        self.raise_level(PARTITIONS_LEVEL, last);
+        // An account image always follows the rules of level 15 or later, at which partitions began.
+        self.raise_level(legacy::LEVEL_15, last);
         // Record which queues are blocked by a pause or a limit now, because blocked time does not count towards
         // retention, and the target queue may no longer be paused or limited.
         queues.iter().for_each(|id| self.note_hold(*id));

@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use job_core::{Family, FamilyRenumbering, Job, JobId, PartState, Row, RowId, State, WORKFLOWS_3_LEVEL};
+use job_core::{Family, FamilyRenumbering, Job, JobId, PartState, Row, RowId, State};
 use types::{QueueId, QueueKey, QueueName, Slot, TenantId};
 
 use super::adoption::Shift;
 use crate::stored::account_image::AccountImage;
-use crate::{Partition, RestoredQueues};
+use crate::{Partition, RestoredQueues, legacy};
 
 /// The mapping from the queues in a backup image to the queues of this partition.
 #[derive(Debug, Default)]
@@ -146,7 +146,8 @@ impl Partition {
         (targets, plan): (&Targets, &JobPlan),
         account: TenantId,
     ) -> Vec<(QueueId, JobId)> {
-        if self.level < WORKFLOWS_3_LEVEL {
+        // Below level 26, a restore also brings back the children of a cancelled parent.
+        if self.level < legacy::LEVEL_26 {
             return Vec::new();
         }
 

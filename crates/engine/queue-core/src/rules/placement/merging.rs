@@ -22,7 +22,7 @@ use crate::rules::queues::subscribers::topics_in_account;
 use crate::stored::account_image::AccountImage;
 use crate::{
     Effect, FILTERED_GROUP_TAG, Partition, PlacementError, Queue, QueueError, Quota, RestorePause,
-    RestoredQueues, WEBHOOK_QUEUE_PREFIX, WEBHOOKS_LEVEL,
+    RestoredQueues, WEBHOOK_QUEUE_PREFIX, legacy,
 };
 
 /// Adjustments for the messages of one restored queue.
@@ -82,7 +82,8 @@ impl Partition {
         self.accounts.check(account, Quota::Queues, missing)?;
         self.accounts
             .check(account, Quota::Messages, own.count() as u64)?;
-        if self.level >= crate::ARCHIVE_LEVEL {
+        // From level 26 on, the quota leaves out spare copies, which can be evicted.
+        if self.level >= legacy::LEVEL_26 {
             self.check_quota(account, Quota::Bytes, bytes)?;
         } else {
             self.accounts.check(account, Quota::Bytes, bytes)?;
@@ -176,7 +177,8 @@ impl Partition {
                 restored.created.push(name.clone());
             }
 
-            if was_filtered && self.level >= WEBHOOKS_LEVEL {
+            // Below level 26, no queue has the tag of a filtered group.
+            if was_filtered && self.level >= legacy::LEVEL_26 {
                 let is_unsubscribed = !self.is_subscribed_as_group(here);
                 self.set_filtered_group_tag(here, is_unsubscribed);
             }

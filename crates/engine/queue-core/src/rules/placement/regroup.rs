@@ -8,9 +8,7 @@ use std::sync::Arc;
 use types::{LogIndex, PartitionId, TenantId, WallTime};
 
 use crate::stored::account_image::{AccountImage, SnapshotSubset};
-use crate::{
-    MarkState, Operations, PARTITIONS_LEVEL, Partition, PartitionSnapshot, Placement, PlacementError, Sites,
-};
+use crate::{MarkState, Operations, Partition, PartitionSnapshot, Placement, PlacementError, Sites, legacy};
 
 /// The error returned when the states of a backup cannot be regrouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -69,7 +67,8 @@ pub fn regroup(
     let mut targets = empty_partitions(&parts, table, last, now)?;
 
     for (source, (entry, mut part)) in parts {
-        part.raise_level(PARTITIONS_LEVEL, entry);
+        // An account image always follows the rules of level 15 or later, at which partitions began.
+        part.raise_level(legacy::LEVEL_15, entry);
         let state = part.snapshot();
         drop(part);
         let own = homes.iter().filter(|(account, _)| old.home(**account) == source);
@@ -172,7 +171,8 @@ fn empty_partitions(
             in_flight_max: old.in_flight_max,
             ..Partition::default()
         };
-        partition.raise_level(old.level.max(PARTITIONS_LEVEL), last);
+        // Partitions exist from level 15 on.
+        partition.raise_level(old.level.max(legacy::LEVEL_15), last);
         partition
     };
 

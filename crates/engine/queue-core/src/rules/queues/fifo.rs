@@ -5,10 +5,9 @@
 
 use types::QueueId;
 
-use crate::base::level::BOUNDED_LEVEL;
 use crate::messages::group::Groups;
 use crate::messages::header::Delivery;
-use crate::{Effect, Partition};
+use crate::{Effect, Partition, legacy};
 
 impl Partition {
     /// Sets the timer of the first delayed message of a FIFO queue. Each later message gets its timer when it becomes
@@ -16,8 +15,9 @@ impl Partition {
     pub(crate) fn time_first_delay(&mut self, id: QueueId) {
         let fifo = self.queues.get_mut(&id).and_then(|queue| queue.order.fifo());
         let first = fifo.and_then(|fifo| fifo.first_delayed(&self.slab, id));
+        // Below level 11, every delayed message has a timer already.
         if let Some(slot) = first
-            && self.level >= BOUNDED_LEVEL
+            && self.level >= legacy::LEVEL_11
         {
             self.set_timer(slot, self.hidden_until(slot));
         }

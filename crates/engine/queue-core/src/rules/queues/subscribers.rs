@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use types::{QueueId, QueueKey, Slot, TenantId, TopicKey};
 
-use crate::{Partition, SourceSubscription, Subscription, Topic, WEBHOOK_QUEUE_PREFIX, WEBHOOKS_LEVEL};
+use crate::{Partition, SourceSubscription, Subscription, Topic, WEBHOOK_QUEUE_PREFIX, legacy};
 
 /// Results of searches through an account's topics, so that a search is not repeated for each message. The cache must
 /// be dropped before a topic changes or another task starts.
@@ -20,16 +20,16 @@ pub(crate) struct SubscriberCache {
 }
 
 impl Partition {
-    /// Returns whether a subscription has `queue` as its dead-letter queue. Returns `false` below [`WEBHOOKS_LEVEL`].
+    /// Returns whether a subscription has `queue` as its dead-letter queue. Returns `false` below feature level 26.
     pub(crate) fn takes_dead_letters_of_subscriptions(&self, queue: &QueueKey) -> bool {
-        self.level >= WEBHOOKS_LEVEL && self.subscriptions_with_dead_letter_queue(queue).next().is_some()
+        self.level >= legacy::LEVEL_26 && self.subscriptions_with_dead_letter_queue(queue).next().is_some()
     }
 
     /// Returns the queue of the subscription that a message was published to, unless the message is in that queue.
-    /// Returns `None` below [`WEBHOOKS_LEVEL`].
+    /// Returns `None` below feature level 26.
     pub(crate) fn subscriber_queue(&self, slot: Slot, cache: &mut SubscriberCache) -> Option<QueueKey> {
         let header = self.slab.header(slot);
-        if self.level < WEBHOOKS_LEVEL || header.via == SourceSubscription::DIRECT {
+        if self.level < legacy::LEVEL_26 || header.via == SourceSubscription::DIRECT {
             return None;
         }
 
@@ -56,7 +56,8 @@ impl Partition {
         destination: &QueueKey,
         cache: &mut SubscriberCache,
     ) -> bool {
-        if self.level < WEBHOOKS_LEVEL {
+        // Below level 26, a move to one subscriber takes the messages of all.
+        if self.level < legacy::LEVEL_26 {
             return false;
         }
 

@@ -10,7 +10,7 @@ use crate::messages::header::Delivery;
 use crate::messages::slab::LineOwner;
 use crate::queues::order::Order;
 use crate::queues::task::{MoveProgress, MoveTask, TaskFailure, TaskStatus, new_id};
-use crate::{Partition, WEBHOOKS_LEVEL};
+use crate::{Partition, legacy};
 
 /// Retry interval of a task that waits for in-flight messages. Also the maximum lag that a rate-limited task catches up
 /// on.
@@ -240,7 +240,8 @@ impl Partition {
         subscribers: &mut SubscriberCache,
     ) -> Result<Handling, TaskFailure> {
         let destination = self.tasks.get(&key).and_then(|task| task.destination.as_ref());
-        let may_pass_over = destination.is_none() && self.level >= WEBHOOKS_LEVEL;
+        // Below level 26, a task fails at the first message that cannot return.
+        let may_pass_over = destination.is_none() && self.level >= legacy::LEVEL_26;
         // The messages of a selective task were chosen by an operator, who may give them to any subscriber.
         let is_foreign = self.selective(key).is_none()
             && destination.is_some_and(|name| self.is_for_another_subscriber(slot, name, subscribers));

@@ -25,10 +25,7 @@ use crate::base::codec::{
     Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
 };
 use crate::base::level::check_level;
-use crate::{
-    COMMAND_BYTES_MAX, CONSOLE_LEVEL, Command, DELIVERY_LEVEL, DeniedQueues, EnqueueEntry, Handle,
-    JOBS_2_LEVEL, JOBS_LEVEL, PARTITIONS_LEVEL, Publish, RECOVERY_LEVEL, TOPICS_LEVEL,
-};
+use crate::{COMMAND_BYTES_MAX, Command, DeniedQueues, EnqueueEntry, Handle, Publish};
 
 const ENTRY_VERSION: u8 = 1;
 const COUNT_AT: usize = 1 + 8 + 8;
@@ -58,37 +55,36 @@ pub mod kind {
     pub const RAISE_LEVEL: u8 = 19;
     pub const COMPARE: u8 = 20;
     pub const OPERATE: u8 = 21;
-    /// A receive forwarded by another node, with an identifier. Requires [`NAMED_LEVEL`](crate::NAMED_LEVEL).
+    /// A receive forwarded by another node, with an identifier.
     pub const RECEIVE_NAMED: u8 = 22;
-    /// An enqueue that carries jobs. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// An enqueue that carries jobs.
     pub const ENQUEUE_JOBS: u8 = 23;
-    /// A call about one job. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// A call about one job.
     pub const JOB: u8 = 24;
-    /// A receive by a worker. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// A receive by a worker.
     pub const CLAIM: u8 = 25;
-    /// A removal of ended jobs. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// A removal of ended jobs.
     pub const FORGET_JOBS: u8 = 26;
-    /// A bulk replay of quarantined jobs. Requires [`JOBS_LEVEL`](crate::JOBS_LEVEL).
+    /// A bulk replay of quarantined jobs.
     pub const REPLAY_JOBS: u8 = 27;
-    /// A topic change. This kind and `PUBLISH` require [`TOPICS_LEVEL`](crate::TOPICS_LEVEL).
+    /// A topic change.
     pub const TOPIC: u8 = 28;
     pub const PUBLISH: u8 = 29;
-    /// A publish that lists the queues whose policies deny it. Requires [`DELIVERY_LEVEL`](crate::DELIVERY_LEVEL).
+    /// A publish that lists the queues whose policies deny it.
     pub const PUBLISH_DENIED: u8 = 30;
-    /// An operator's move or deletion of selected messages. Requires [`CONSOLE_LEVEL`](crate::CONSOLE_LEVEL).
+    /// An operator's move or deletion of selected messages.
     pub const DISPOSE: u8 = 31;
-    /// A job's success with an output or follow-ups. This kind and `LIMIT_JOBS` require
-    /// [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// A job's success with an output or follow-ups.
     pub const SUCCEED: u8 = 32;
     pub const LIMIT_JOBS: u8 = 33;
-    /// A schedule change. Requires [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL).
+    /// A schedule change.
     pub const SCHEDULE: u8 = 34;
-    /// A change to the placement table. This kind and `HOST` require [`PARTITIONS_LEVEL`](crate::PARTITIONS_LEVEL).
+    /// A change to the placement table.
     pub const PLACE: u8 = 35;
     pub const HOST: u8 = 36;
-    /// A workflow call. Requires [`WORKFLOWS_LEVEL`](crate::WORKFLOWS_LEVEL).
+    /// A workflow call.
     pub const WORKFLOW: u8 = 37;
-    /// A change of leases that are still unchanged. Requires [`WEBHOOKS_LEVEL`](crate::WEBHOOKS_LEVEL).
+    /// A change of leases that are still unchanged.
     pub const CHANGE_LEASES: u8 = 38;
 }
 
@@ -391,33 +387,7 @@ fn put_name(out: &mut Vec<u8>, name: u64) {
     }
 }
 
-impl Command {
-    /// Returns the lowest feature level at which every node understands the command.
-    pub fn level(&self) -> u32 {
-        if let Self::Operate(change) = self {
-            return change.level();
-        }
-        let of_kind = match kind_of(self) {
-            kind::HOST if matches!(self, Self::Host(change) if change.restores_queues()) => {
-                crate::RESTORES_LEVEL
-            }
-            kind::PLACE | kind::HOST if self.is_recovery() => RECOVERY_LEVEL,
-            kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
-            kind::TOPIC if let Self::Topic(change) = self => change.step.level(),
-            kind::PUBLISH => TOPICS_LEVEL,
-            kind::PUBLISH_DENIED => DELIVERY_LEVEL,
-            kind::DISPOSE => CONSOLE_LEVEL,
-            kind::PLACE | kind::HOST => PARTITIONS_LEVEL,
-            kind::SUCCEED | kind::LIMIT_JOBS | kind::SCHEDULE => JOBS_2_LEVEL,
-            kind::WORKFLOW => crate::WORKFLOWS_LEVEL,
-            kind::CHANGE_LEASES => crate::WEBHOOKS_LEVEL,
-            _ => return 0,
-        };
-        of_kind.max(self.job_level())
-    }
-}
-
-/// Returns the kind of an Enqueue. An Enqueue without jobs uses the plain kind, which every version can read.
+/// Returns the kind of an Enqueue. An Enqueue without jobs uses the plain kind, which is shorter.
 fn enqueue_kind(entries: &[EnqueueEntry]) -> u8 {
     if entries.iter().any(|entry| entry.job.is_some()) {
         kind::ENQUEUE_JOBS

@@ -1,8 +1,8 @@
-//! The stored forms that feature level 26 adds.
+//! The stored forms of archives and their replays.
 
 use queue_core::{
-    ARCHIVE_LEVEL, ArchiveStep, Command, HostChange, Partition, PlacementError, QueueError, ReplayBatch,
-    ReplayRequest, SourceSubscription, TopicStep, TransferStep,
+    ArchiveStep, Command, HostChange, Partition, PlacementError, QueueError, ReplayBatch, ReplayRequest,
+    SourceSubscription, TopicStep, TransferStep, legacy,
 };
 use types::{MessageId, Sequence, TopicKey, WallTime};
 
@@ -92,18 +92,11 @@ fn with_every_status() -> ArchivedTopic {
 }
 
 #[test]
-fn every_step_needs_its_level() {
-    for (name, command) in examples() {
-        assert_eq!(command.level(), ARCHIVE_LEVEL, "{name}");
-    }
-}
-
-#[test]
 fn an_account_with_an_archive_is_not_adopted_below_the_level() {
     let topic = in_a_replay();
     let account = topic.key.tenant;
     let mut target = Host::new(2, 1_000_000);
-    let level = ARCHIVE_LEVEL - 1;
+    let level = legacy::LEVEL_23;
     target.ask(&Command::RaiseLevel { level }).unwrap();
 
     let (id, steps) = begin_restore(&topic.host, &mut target, account);

@@ -1,7 +1,7 @@
 //! Bulk replays leave out the children that their parents no longer want.
 
 use job_core::{Replay, ReplayPlan, ReplayStatus, State, WaitFor};
-use queue_core::{Command, JobCall, JobStep, TaskId, TaskStatus};
+use queue_core::{Command, JobCall, JobStep, TaskId, TaskStatus, legacy};
 
 use super::ops::{Answer, DEAD, Decision, MAIN, Name, OTHER, Op, THIRD, Work};
 use super::script::{CANCEL, FOREVER, PARENT, REPLAY, add, step, wait};
@@ -186,8 +186,8 @@ fn a_redrive_leaves_an_unwanted_child_in_the_dead_letter_queue() {
 }
 
 #[test]
-fn a_cluster_that_is_not_fully_upgraded_skips_nothing() {
-    let mut world = World::at_level(21);
+fn a_replay_below_level_23_skips_nothing() {
+    let mut world = World::at_level(legacy::LEVEL_21);
     world.apply(&Op::Submit(PARENT, 0));
     world.claim(MAIN);
     world.add_children(PARENT, OTHER, 1..2);

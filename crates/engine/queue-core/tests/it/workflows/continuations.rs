@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use job_core::{
     Carryover, EventKind, Lineage, NewJob, PartState, PartType, ReplayPlan, ReplayStatus, State, UniqueKey,
-    WORKFLOWS_2_LEVEL, WaitFor,
+    WaitFor,
 };
-use queue_core::{Command, Entry, EntryEncoder, FollowUp, FollowUpError, Partition, QueueError, Quotas};
+use queue_core::{
+    Command, Entry, EntryEncoder, FollowUp, FollowUpError, Partition, QueueError, Quotas, legacy,
+};
 use types::{Timestamp, WallTime};
 
 use super::choice::Chooser;
@@ -369,14 +371,14 @@ fn a_replay_that_keeps_the_steps_keeps_their_keys_until_one_drops_them() {
 }
 
 #[test]
-fn keys_and_continuations_keep_their_bytes_and_need_their_level() {
+fn keys_and_continuations_keep_their_bytes() {
     let keyed = |follow_up| {
         changed(follow_up, |job| {
             job.extras.lineage = Lineage::from_submission(Some([7; 16]), true)
         })
     };
     // The stored snapshot has this level.
-    let mut world = World::running_at_level(queue_core::RESTORES_LEVEL);
+    let mut world = World::running_at_level(legacy::LEVEL_23);
     world.must(&signal("unread", 1));
     let success = world.success(PARENT, [keyed(next_round(PARENT, 5, &["read"]))]);
     let with_key = world.success(PARENT, [keyed(follow_up((OTHER, 1), 0))]);
@@ -387,7 +389,6 @@ fn keys_and_continuations_keep_their_bytes_and_need_their_level() {
         ("succeed-with-key", with_key),
         ("enqueue-replay-keeping-steps", world.correction(6, true)),
     ] {
-        assert_eq!(command.level(), WORKFLOWS_2_LEVEL, "{name}");
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
         encoder.push(&command);

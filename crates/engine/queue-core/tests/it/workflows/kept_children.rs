@@ -1,7 +1,7 @@
 //! A child that has succeeded keeps its outcome for its parent when its queue goes.
 
-use job_core::{PartState, State, WORKFLOWS_2_LEVEL};
-use queue_core::{Command, Partition, WorkflowError};
+use job_core::{PartState, State};
+use queue_core::{Command, Partition, WorkflowError, legacy};
 
 use super::commands::{VALUE_BYTES, key};
 use super::ops::{Answer, MAIN, Name, NewPartKind, OTHER, Op, Value, Work};
@@ -29,7 +29,7 @@ fn gathered_at(level: u32) -> World {
 }
 
 fn gathered() -> World {
-    gathered_at(WORKFLOWS_2_LEVEL)
+    gathered_at(legacy::LEVEL_23)
 }
 
 /// Returns what the parent sees of its first child. An output that it is shown has to be readable.
@@ -91,15 +91,15 @@ fn a_kept_output_counts_for_the_parents_queue_and_goes_with_it() {
 #[test]
 fn a_child_from_before_the_upgrade_is_kept_unless_the_purge_came_before_it_too() {
     let raise = Command::RaiseLevel {
-        level: WORKFLOWS_2_LEVEL,
+        level: legacy::LEVEL_23,
     };
-    let mut world = gathered_at(WORKFLOWS_2_LEVEL - 1);
+    let mut world = gathered_at(legacy::LEVEL_21);
     world.ask(&raise);
     world.apply(&Op::Delete(OTHER));
     world.settle();
     assert_eq!(outcome(&world), KEPT);
 
-    let mut world = gathered_at(WORKFLOWS_2_LEVEL - 1);
+    let mut world = gathered_at(legacy::LEVEL_21);
     world.apply(&Op::Delete(OTHER));
     assert_eq!(outcome(&world), LOST);
     world.ask(&raise);

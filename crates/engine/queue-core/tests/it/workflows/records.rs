@@ -1,13 +1,13 @@
 //! What a job records besides results: their order, failures, the outcomes of gathers, and what its runs have come to.
 
 use job_core::limits::OTHER_PARTS_MAX;
-use job_core::{Failure, FailureClass, PartSearch, PartState, State, WORKFLOWS_2_LEVEL, WaitFor, Word};
-use queue_core::{Command, JobStep, Outcome, WorkStep, WorkflowError};
+use job_core::{Failure, FailureClass, PartSearch, PartState, State, WaitFor, Word};
+use queue_core::{Command, JobStep, Outcome, WorkStep, WorkflowError, legacy};
 
 use super::commands;
 use super::ops::{Answer, DEAD, Decision, LEASE_SECONDS, MAIN, NewPartKind, OTHER, Op, Work};
 use super::script::{CANCEL, PARENT, REPLAY, add, child, signal, step, wait};
-use super::wait_sets::{any, signal_of, sleep};
+use super::wait_sets::{any, sleep};
 use super::world::World;
 
 pub(super) fn failed(name: &str) -> NewPartKind {
@@ -208,7 +208,7 @@ fn a_record_restarts_the_timeout_and_the_lease_that_it_had_cut_short() {
 
 #[test]
 fn the_answer_to_a_worker_says_that_its_job_was_cancelled() {
-    for level in [WORKFLOWS_2_LEVEL - 1, WORKFLOWS_2_LEVEL] {
+    for level in [legacy::LEVEL_21, legacy::LEVEL_23] {
         let mut world = World::at_level(level);
         world.apply(&Op::Submit(PARENT, 0));
         world.claim(MAIN);
@@ -218,7 +218,7 @@ fn the_answer_to_a_worker_says_that_its_job_was_cancelled() {
             let Ok(Outcome::Workflow(answer)) = world.host.ask(&command) else {
                 panic!("{op:?} is refused")
             };
-            let is_new = level == WORKFLOWS_2_LEVEL;
+            let is_new = level == legacy::LEVEL_23;
             let has_sequence = answer.parts.unwrap()[0].sequence.is_some();
             assert_eq!(
                 (answer.is_cancel_requested, has_sequence),
@@ -231,27 +231,17 @@ fn the_answer_to_a_worker_says_that_its_job_was_cancelled() {
 
 #[test]
 fn a_run_that_began_below_the_level_goes_on_with_sequences_and_sets() {
-    let mut world = World::at_level(WORKFLOWS_2_LEVEL - 1);
+    let mut world = World::at_level(legacy::LEVEL_21);
     world.apply(&Op::Submit(PARENT, 0));
     world.claim(MAIN);
     world.must(&add(PARENT, [step("old")]));
-    let newer = [
-        add(PARENT, [failed("ship")]),
-        add_after(1, [step("next")]),
-        wait(WaitFor::Gather, "c", 5),
-        wait(signal_of("go"), "day-1", 5),
-        any(&[sleep("rest", 5)], true),
-    ];
-    for op in &newer {
-        assert_eq!(world.command(op).unwrap().level(), WORKFLOWS_2_LEVEL, "{op:?}");
-    }
     world.must(&wait(WaitFor::Time, "older", 5));
     world.ask(&Command::RaiseLevel {
-        level: WORKFLOWS_2_LEVEL,
+        level: legacy::LEVEL_23,
     });
     world.apply(&Op::Pass(5));
     world.claim(MAIN);
-    world.must(&newer[0]);
+    world.must(&add(PARENT, [failed("ship")]));
     assert_eq!(world.order(), ["older", "ship"]);
     assert_eq!(world.see(PARENT).unwrap().parts.len(), 3);
 }

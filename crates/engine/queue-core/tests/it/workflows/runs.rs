@@ -1,4 +1,4 @@
-//! The calls of feature level 25: retries of steps, the inbox, cleanup after a cancel, and cancelled children.
+//! The calls of feature level 26: retries of steps, the inbox, cleanup after a cancel, and cancelled children.
 //!
 //! This file builds the commands. Each submodule tests one feature, and `seeded.rs` mixes all of them.
 

@@ -1,7 +1,7 @@
-//! The stored forms of workflows, and the feature level that they need.
+//! The stored forms of workflows.
 
-use job_core::{PartType, State, WORKFLOWS_2_LEVEL, WORKFLOWS_LEVEL, WaitFor};
-use queue_core::{Command, Entry, EntryEncoder, Handle, Partition};
+use job_core::{PartType, State, WaitFor};
+use queue_core::{Command, Entry, EntryEncoder, Handle, Partition, legacy};
 use types::{LeaseToken, QueueId, Sequence, Slot, Timestamp, WallTime};
 
 use super::commands;
@@ -44,7 +44,7 @@ fn examples() -> [(&'static str, Command); 5] {
     ]
 }
 
-/// Returns the commands that need [`WORKFLOWS_2_LEVEL`].
+/// Returns the commands with sequences, failed steps and sets of waits.
 fn newer_examples() -> [(&'static str, Command); 3] {
     let parts = vec![
         failed("ship"),
@@ -80,7 +80,7 @@ fn newer_examples() -> [(&'static str, Command); 3] {
 
 /// Returns a state with sequences, a failed step, the outcome of a gather, a job that was woken, and one that waits for a set.
 fn newer_world() -> World {
-    let mut world = World::at_level(WORKFLOWS_2_LEVEL);
+    let mut world = World::at_level(legacy::LEVEL_23);
     world.apply(&Op::Submit(PARENT, 0));
     world.claim(MAIN);
     world.must(&add(PARENT, [failed("ship"), child((OTHER, 0))]));
@@ -94,7 +94,7 @@ fn newer_world() -> World {
 
 /// Returns a state with each type of part, each wait, a child that only its parent keeps, and a cancellation under way.
 fn world() -> World {
-    let mut world = World::at_level(WORKFLOWS_LEVEL);
+    let mut world = World::at_level(legacy::LEVEL_21);
     world.apply(&Op::Submit(PARENT, 0));
     world.claim(MAIN);
     world.must(&add(PARENT, [step("kept"), step("lost"), child((THIRD, 9))]));
@@ -124,13 +124,10 @@ pub(super) fn snapshot(partition: &Partition) -> Vec<u8> {
 }
 
 #[test]
-fn each_command_keeps_its_bytes_and_needs_its_level() {
+fn each_command_keeps_its_bytes() {
     let at = Timestamp::from_millis(1_000);
     let wall = WallTime::from_millis(1_764_000_000_000);
-    let older = examples().map(|example| (example, WORKFLOWS_LEVEL));
-    let newer = newer_examples().map(|example| (example, WORKFLOWS_2_LEVEL));
-    for ((name, command), level) in older.into_iter().chain(newer) {
-        assert_eq!(command.level(), level, "{name}");
+    for (name, command) in examples().into_iter().chain(newer_examples()) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
         encoder.push(&command);
@@ -185,36 +182,6 @@ fn a_state_with_sequences_and_sets_keeps_its_bytes_and_its_dates() {
     world.host.partition = Partition::restore(&mut stored.as_slice()).unwrap();
     world.host.check();
     assert_eq!(seen(&world), before);
-}
-
-#[test]
-fn a_job_without_parts_has_the_bytes_that_it_has_below_the_level() {
-    let rows = [WORKFLOWS_LEVEL - 1, WORKFLOWS_LEVEL].map(|level| {
-        let mut world = World::at_level(level);
-        for (id, work) in (0..).zip([
-            Work::Succeed(Some(1)),
-            Work::FailForGood,
-            Work::Retry(9),
-            Work::Heartbeat,
-        ]) {
-            world.apply(&Op::Submit((MAIN, id), 0));
-            world.finish_next(MAIN, work);
-        }
-        world.must(&Op::Decide((MAIN, 2), CANCEL));
-        let payload = Some(1);
-        let is_fresh = level == WORKFLOWS_LEVEL;
-        world.apply(&Op::Decide((MAIN, 1), Decision::Replay { payload, is_fresh }));
-        world.apply(&Op::Lose((MAIN, 0), None));
-        world
-            .partition()
-            .ledger()
-            .tables()
-            .rows
-            .iter()
-            .cloned()
-            .collect::<Vec<_>>()
-    });
-    assert_eq!((rows[0].len(), &rows[0]), (4, &rows[1]));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Sets of waits: their dates, their order among the signals, and what they count against.
 
 use job_core::limits::{OTHER_PARTS_MAX, SIGNALS_MAX};
-use job_core::{PartState, State, WORKFLOWS_2_LEVEL, WaitFor};
-use queue_core::{Command, Context, WorkflowError};
+use job_core::{PartState, State, WaitFor};
+use queue_core::{Command, Context, WorkflowError, legacy};
 use types::{LogIndex, WallTime};
 
 use super::ops::{Answer, LEASE_SECONDS, MAIN, NewPartKind, NewWait, OTHER, Op, Work};
@@ -192,11 +192,11 @@ fn the_time_out_of_a_wait_with_its_own_name_leaves_the_signal_open() {
 fn an_awaited_signal_is_accepted_after_100_others() {
     let too_many = Answer::Workflow(WorkflowError::TooManySignals);
     for (level, op) in [
-        (WORKFLOWS_2_LEVEL - 1, wait(WaitFor::Signal, "go", HOUR)),
-        (WORKFLOWS_2_LEVEL, wait(WaitFor::Signal, "go", HOUR)),
-        (WORKFLOWS_2_LEVEL, wait(signal_of("go"), "day-1", HOUR)),
+        (legacy::LEVEL_21, wait(WaitFor::Signal, "go", HOUR)),
+        (legacy::LEVEL_23, wait(WaitFor::Signal, "go", HOUR)),
+        (legacy::LEVEL_23, wait(signal_of("go"), "day-1", HOUR)),
         (
-            WORKFLOWS_2_LEVEL,
+            legacy::LEVEL_23,
             any(&[sleep("rest", 5), for_signal("go", HOUR)], true),
         ),
     ] {
@@ -208,7 +208,7 @@ fn an_awaited_signal_is_accepted_after_100_others() {
         world.refuses(&signal("stray", 1), too_many.clone());
         assert_eq!(
             world.apply(&signal("go", 1)) == too_many,
-            level < WORKFLOWS_2_LEVEL,
+            level < legacy::LEVEL_23,
             "{op:?}"
         );
     }

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use job_core::limits::STEP_STATES_MAX;
-use job_core::{CANCELLED, Job, Moment, PartName, PartType, WORKFLOWS_3_LEVEL};
+use job_core::{CANCELLED, Job, Moment, PartName, PartType};
 
 use super::subject::Subject;
-use crate::{NewPart, Part, Partition, RunReport, Totals, WorkflowError};
+use crate::{NewPart, Part, Partition, RunReport, Totals, WorkflowError, legacy};
 
 /// The error code of a call that the handler has cancelled itself.
 const ABANDONED: &str = "abandoned";
@@ -70,7 +70,8 @@ pub(super) fn begin_cleanup(partition: &mut Partition, subject: &Subject, parts:
 /// Returns the number of pending waits that `parts` record as interrupted. Each record takes the part that its wait has
 /// reserved, so a job at its limit on parts can still be cancelled.
 pub(super) fn interrupted_waits(partition: &Partition, job: &Job, parts: &[NewPart]) -> u32 {
-    if partition.level < WORKFLOWS_3_LEVEL {
+    // Below level 26, a cancel interrupts no waits.
+    if partition.level < legacy::LEVEL_26 {
         return 0;
     }
 
@@ -91,7 +92,8 @@ pub(super) fn interrupted_waits(partition: &Partition, job: &Job, parts: &[NewPa
 
 /// Updates a job for the parts that a call has just added.
 pub(super) fn follow_parts(job: &mut Job, parts: &[Part], now: Moment) {
-    if now.level < WORKFLOWS_3_LEVEL {
+    // Below level 26, a job stores nothing about its unfinished steps.
+    if now.level < legacy::LEVEL_26 {
         return;
     }
 

@@ -4,7 +4,7 @@ use job_core::limits::{OTHER_PARTS_MAX, SIGNALS_MAX};
 use job_core::{Order, PartKey, PartState, Record};
 
 use super::subject::{Refusal, Subject};
-use crate::{Context, Part, PartValue, Partition, Quota, WORKFLOWS_2_LEVEL, WorkflowError};
+use crate::{Context, Part, PartValue, Partition, Quota, WorkflowError, legacy};
 
 /// Stores a signal and ends the waits for it. Waits whose deadlines have already passed are timed out first.
 pub(super) fn store(
@@ -36,7 +36,8 @@ pub(super) fn store(
 
     let mut waits = job.waits().iter();
     let is_awaited = waits.any(|pending| pending.wait.signal_key().as_ref() == Some(&key));
-    let is_exempt = is_awaited && partition.level >= WORKFLOWS_2_LEVEL;
+    // From level 23 on, an awaited signal is accepted beyond the limit.
+    let is_exempt = is_awaited && partition.level >= legacy::LEVEL_23;
     if !is_exempt && partition.jobs.part_totals(&job).signals >= SIGNALS_MAX {
         return Err(WorkflowError::TooManySignals.into());
     }

@@ -1,4 +1,4 @@
-//! Seeded sequences that mix the calls of feature level 25 into the operations of the model's chooser.
+//! Seeded sequences that mix the calls of feature level 26 into the operations of the model's chooser.
 //!
 //! The partition's invariants are checked after each command, and every inbox is compared with a queue of the accepted
 //! messages.

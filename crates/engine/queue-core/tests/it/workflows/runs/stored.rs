@@ -1,7 +1,7 @@
-//! The stored forms that feature level 25 adds.
+//! The stored forms that feature level 26 adds to workflows.
 
-use job_core::{PathChange, StepReport, WORKFLOWS_3_LEVEL};
-use queue_core::{Command, Entry, EntryEncoder, Partition, RunReport};
+use job_core::{PathChange, StepReport};
+use queue_core::{Command, Entry, EntryEncoder, Partition, RunReport, legacy};
 use types::{Timestamp, WallTime};
 
 use super::{
@@ -75,7 +75,7 @@ fn examples() -> [(&'static str, Command); 5] {
 
 /// Returns a state with every field, part type and wait of the level.
 fn world() -> World {
-    let mut world = World::running_at_level(WORKFLOWS_3_LEVEL);
+    let mut world = World::running_at_level(legacy::LEVEL_26);
     world.add_children(PARENT, OTHER, 1..2);
     world.continue_with(PARENT, next_round(PARENT, 1, &[]));
     world.claim(MAIN);
@@ -93,12 +93,10 @@ fn world() -> World {
 }
 
 #[test]
-fn each_command_keeps_its_bytes_and_needs_the_level() {
+fn each_command_keeps_its_bytes() {
     let at = Timestamp::from_millis(1_000);
     let wall = WallTime::from_millis(1_764_000_000_000);
     for (name, command) in examples() {
-        assert_eq!(command.level(), WORKFLOWS_3_LEVEL, "{name}");
-
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
         encoder.push(&command);
@@ -132,8 +130,8 @@ fn a_state_with_steps_and_an_inbox_keeps_its_bytes_and_its_waits() {
 }
 
 #[test]
-fn a_continuation_below_the_level_stores_nothing_that_older_nodes_cannot_read() {
-    let mut world = World::running_at_level(WORKFLOWS_3_LEVEL - 1);
+fn a_continuation_below_the_level_stores_none_of_its_fields() {
+    let mut world = World::running_at_level(legacy::LEVEL_23);
     world.add_children(PARENT, OTHER, 1..2);
     world.continue_with(PARENT, next_round(PARENT, 1, &[]));
 
