@@ -74,7 +74,8 @@ admin API, each cause has a code:
 | `address_blocked` | the webhook's address is not public |
 | `pending`, `unsupported` | the subscription is not confirmed; its protocol is not delivered |
 
-In the admin API, a subscription whose queue rejects every message still has the state `ok`. The cause is in `blocked_by`.
+In the admin API, a subscription whose queue rejects every message has the state `blocked`, with the cause in `blocked_by`. A webhook
+whose last request failed has the state `failing`, with the cause in `last_error`.
 "#;
 
 const TAIL: &str = "

@@ -165,12 +165,21 @@ impl SubscriptionRows<'_> {
             .filter(|_| !one.is_pending)
             .and_then(|name| publisher.obstacle(&topic.key, name, queue.is_some()));
 
+        let blocked_by = match obstacle {
+            Some(Obstacle::Denied) => Some(BlockedBy::Denied),
+            Some(Obstacle::QueueType) => Some(BlockedBy::QueueType),
+            Some(Obstacle::QueueMissing | Obstacle::NeedsEnvelope) | None => None,
+        };
+
+        let failure = self.last_failure(topic, number, retries);
         let is_locked = NeededKeys::default().add_webhook(&self.describer.directory.secrets, one);
         let state = match &one.queue {
             None => SubscriptionState::Unsupported,
             Some(_) if one.is_pending => SubscriptionState::Pending,
             Some(_) if is_locked => SubscriptionState::SealKeyMissing,
             Some(_) if obstacle == Some(Obstacle::QueueMissing) => SubscriptionState::QueueMissing,
+            Some(_) if blocked_by.is_some() => SubscriptionState::Blocked,
+            Some(_) if failure.is_some_and(|failure| failure.failures > 0) => SubscriptionState::Failing,
             Some(_) => SubscriptionState::Ok,
         };
 
@@ -178,11 +187,7 @@ impl SubscriptionRows<'_> {
             arn: sees_secrets.then(|| format!("{}:{}", topic.key.arn(region), topic.subscription_id(number))),
             subscriber: subscriber(topic, number, one, sees_secrets),
             state: state.into(),
-            blocked_by: match obstacle {
-                Some(Obstacle::Denied) => Some(BlockedBy::Denied.into()),
-                Some(Obstacle::QueueType) => Some(BlockedBy::QueueType.into()),
-                Some(Obstacle::QueueMissing | Obstacle::NeedsEnvelope) | None => None,
-            },
+            blocked_by: blocked_by.map(Into::into),
             dead_letter_queue: one.dead_letter_queue.as_ref().map(ToString::to_string),
             totals: self.totals.get(&topic.key).map(|totals| {
                 let fates = totals.subscriptions.get(&number);
@@ -197,9 +202,7 @@ impl SubscriptionRows<'_> {
             waiting: one
                 .owns_queue
                 .then(|| queue.map_or(0, |queue| queue.view.counters.total())),
-            last_error: self
-                .last_failure(topic, number, retries)
-                .and_then(|failure| failure.error.clone()),
+            last_error: failure.and_then(|failure| failure.error.clone()),
             refused: retries.map(|retries| retries.messages),
             next_try_seconds: next_try.map(|(next, now)| next.since(now).as_secs()),
             attributes: settings(one),

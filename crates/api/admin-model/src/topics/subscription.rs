@@ -48,7 +48,7 @@ pub struct SubscriptionRow {
     #[serde(flatten)]
     pub subscriber: Subscriber,
     pub state: OpenEnum<SubscriptionState>,
-    /// The reason that the subscription's queue rejects every message, although the state is `ok`
+    /// The reason that a `blocked` subscription's queue rejects every message
     pub blocked_by: Option<OpenEnum<BlockedBy>>,
     /// Whether messages are delivered without an SNS envelope
     #[serde(default)]
@@ -75,11 +75,13 @@ pub struct SubscriptionRow {
     pub attributes: BTreeMap<String, String>,
 }
 
-/// `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted
+/// `blocked` has a queue that rejects every message; `failing` is a webhook whose last request failed; `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SubscriptionState {
     Ok,
+    Blocked,
+    Failing,
     Pending,
     QueueMissing,
     SealKeyMissing,

@@ -62,7 +62,7 @@ function stateCell(subscription, archive) {
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View} */
 function actionsCell(topic, subscription, archive) {
-  const replay = archive && subscription.state == "ok" ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
+  const replay = archive && ["ok", "failing"].includes(subscription.state) ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
   return html`<div class="row">${replay}${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
     ${action(`${w.remove}…`, () => unsubscribe(topic, subscription), "act")}</div>`;
 }

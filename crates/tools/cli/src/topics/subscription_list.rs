@@ -1,5 +1,6 @@
 //! Collects and formats subscriptions for `sub list` and `topic show`.
 
+use admin_model::topics::SubscriptionState;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use types::masked_url;
@@ -155,7 +156,7 @@ fn mark_paused(items: &mut [Subscription], session: &mut Session, topic_arn: &st
     }
 }
 
-/// Adds the last error to each failing webhook. Only the admin API has the errors.
+/// Marks the failing webhooks, and adds their last errors. Only the admin API has the errors.
 fn add_failures(items: &mut [Subscription], session: &Session, topic_arn: &str) {
     for row in described_subscriptions(session, topic_arn) {
         // A viewer sees only the host of a URL, so its rows match nothing here, and `sub stats` has to show them.
@@ -164,6 +165,9 @@ fn add_failures(items: &mut [Subscription], session: &Session, topic_arn: &str) 
         };
 
         if let Some((item, line)) = items.iter_mut().find(is_same).zip(failure_line(&row)) {
+            if row.state.known() == Some(SubscriptionState::Failing) {
+                item.state = "failing";
+            }
             item.failure = Some(WebhookFailure {
                 last_error: row.last_error,
                 waiting: row.waiting,
@@ -193,10 +197,7 @@ pub(super) fn listed(items: &[Subscription], shows_topics: bool) -> String {
             item.topic.clone(),
             item.subscriber.clone(),
             item.protocol.clone(),
-            match item.failure {
-                Some(_) if item.state == "confirmed" => "failing".to_owned(),
-                Some(_) | None => item.state.to_owned(),
-            },
+            item.state.to_owned(),
             or_dash(item.queue.clone().flatten()),
             or_dash(details.map(|details| details.raw)),
             or_dash(details.and_then(|details| details.dlq.as_ref())),

@@ -31,6 +31,7 @@ export default {
   subscriptionStates: {
     seal_key_missing: "seal key missing",
     ok: "active",
+    failing: "failing",
     pending: "pending confirmation",
     queue_missing: "queue not found",
     denied: "access denied",

@@ -32,6 +32,7 @@ export default {
   subscriptionStates: {
     seal_key_missing: "falta la clave de sellado",
     ok: "activa",
+    failing: "con fallos",
     pending: "sin confirmar",
     queue_missing: "la cola no existe",
     denied: "acceso denegado",

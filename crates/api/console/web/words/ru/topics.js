@@ -32,6 +32,7 @@ export default {
   subscriptionStates: {
     seal_key_missing: "нет ключа шифрования",
     ok: "работает",
+    failing: "сбой доставки",
     pending: "не подтверждена",
     queue_missing: "нет очереди",
     denied: "доступ запрещён",

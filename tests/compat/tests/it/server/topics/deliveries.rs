@@ -72,7 +72,7 @@ fn totals_count_each_result_with_its_cause() -> Result<()> {
         ),
         json!([
             ["ok", null, null],
-            ["ok", "denied", "denied"],
+            ["blocked", "denied", "denied"],
             ["queue_missing", null, "queue_missing"],
             ["ok", null, "needs_envelope"]
         ])

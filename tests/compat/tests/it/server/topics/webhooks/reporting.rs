@@ -35,6 +35,15 @@ fn every_node_names_the_failing_webhook_and_not_the_healthy_one() -> Result<()> 
     }
     assert_eq!(failing.row(follower)?["totals"]["delivered"], 0);
     assert_eq!(healthy.row(follower)?["last_error"], json!(null));
+    assert_eq!(failing.row(follower)?["state"], "failing");
+    assert_eq!(healthy.row(follower)?["state"], "ok");
+
+    let listed = Shell::of(follower).json("sub list events")?;
+    for (receiver, state) in [(&healthy, "confirmed"), (&failing, "failing")] {
+        let mut items = list(&listed["items"]).iter();
+        let item = items.find(|item| item["subscriber"] == receiver.url());
+        assert_eq!(item.map(|item| &item["state"]), Some(&json!(state)), "{listed}");
+    }
     Ok(())
 }
 
