@@ -3,8 +3,11 @@
 //! A history is an unbroken run of a partition's data, and ends when the partition loses data or is rolled back. Later
 //! backups therefore do not replace the last backup of a history.
 
+mod legacy;
+
 use std::collections::BTreeSet;
 
+use self::legacy::history_of;
 use crate::manifest::{Manifest, Part};
 
 /// Separator that appears only in the id of a history that began after data loss or a rollback. The id of a partition's
@@ -66,11 +69,4 @@ fn continues(backup: &Manifest, part: &Part, earlier: &[Manifest]) -> bool {
     // Also treat a lower entry number as a rollback: a server whose files were replaced by older copies cannot detect
     // that itself.
     is_same_history && before.is_none_or(|(_, before)| part.entry >= before.entry)
-}
-
-/// Returns the history id of one partition's part of a backup. Version 0.2.0 records the first partition's id for every
-/// partition, so that id is ignored for the other partitions.
-fn history_of<'a>(backup: &Manifest, part: &'a Part) -> Option<&'a str> {
-    let is_own = part.partition == 0 || part.history != backup.first.history;
-    if is_own { part.history.as_deref() } else { None }
 }

@@ -1,7 +1,7 @@
 //! A row that is a call for an existing job: a signal, an inbox message or a cancel.
 //!
 //! Such a row has the kind [`KIND`], and its `job_id` is a path that starts with the job's id. Neither is valid for a
-//! job, so a dispatcher of an earlier version refuses the row and keeps it. The table needs no further column.
+//! job, so the table needs no further column.
 
 use client::jobs::{Refusal, encode};
 use client::{CallError, Client};
@@ -15,7 +15,7 @@ use crate::row::Row;
 
 /// The value of the column `kind` that marks a call.
 pub(crate) const KIND: &str = "@call";
-/// The refusal code of an invalid call. It differs from `invalid`, which an earlier dispatcher gives to every call.
+/// The refusal code of an invalid call. It differs from `invalid`, which marks a call that was taken for a job.
 pub(crate) const INVALID: &str = "invalid_call";
 /// The server's error code for a job that has too many unread messages.
 pub(crate) const INBOX_FULL: &str = "inbox_full";

@@ -128,8 +128,6 @@ impl Row {
         let options = options.map_err(|_| ("invalid", "options must be a JSON object of at most 64 KiB."))?;
         let mut options = options.unwrap_or_default();
         options.retain(|_, value| !value.is_null());
-        // Omit the default `unique_until: ended`. Older servers do not know the option, and always behave that way.
-        options.retain(|name, value| name != "unique_until" || value != "ended");
 
         if options
             .keys()

@@ -1,5 +1,7 @@
 //! The table `holdfast_outbox`, with every statement that reads or changes it.
 
+mod legacy;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -25,15 +27,9 @@ const PENDING: &str = "published_at is null and refused_at is null";
 const REFUSED: &str = "refused_at is not null";
 const HELD_BACK: &str = "exists (select 1 from holdfast_outbox r
     where r.refused_at is not null and r.queue = o.queue and r.order_key = o.order_key and r.id < o.id)";
-/// The condition for a call that a dispatcher of an earlier version took for an invalid job. This version never gives a
-/// call that code: see [`call::INVALID`].
-const MISTAKEN_FOR_A_JOB: &str = "refused_at is not null and refusal like 'invalid:%'";
 
-/// A query that takes the dispatcher's per-table advisory lock. Earlier versions take an exclusive lock keyed only by
-/// the table name, so the query also takes that lock in shared mode, to keep those versions out during an upgrade.
-const LOCK: &str = "select case
-    when pg_try_advisory_xact_lock(hashtext('holdfast_outbox'), 'holdfast_outbox'::regclass::oid::integer)
-    then pg_try_advisory_xact_lock_shared(hashtext('holdfast_outbox')) else false end";
+/// A query that takes the dispatcher's per-table advisory lock.
+const LOCK: &str = "select pg_try_advisory_xact_lock(hashtext('holdfast_outbox'), 'holdfast_outbox'::regclass::oid::integer)";
 /// Statements that change no row, but need the same privileges as the dispatcher's real changes.
 const EMPTY_CHANGES: &str =
     "update holdfast_outbox set published_at = null, refused_at = null, refusal = null where false;
@@ -47,7 +43,7 @@ const PRUNE_ROWS_MAX: u64 = 1_000;
 pub struct Outbox {
     connection: Connection,
     dialect: Dialect,
-    /// Whether the column `options` is known to exist. Tables of earlier versions lack the column.
+    /// Whether the column `options` is known to exist. See [`legacy`].
     has_options: AtomicBool,
 }
 
@@ -113,17 +109,7 @@ impl Outbox {
         let schema = database.dialect().schema(notify)?;
         let outbox = Self::new(database.connect(true, None).await?, database.dialect());
         outbox.connection.script(schema).await?;
-
-        // SQLite has no `add column if not exists`. Check first, and again after a failure in case another process
-        // added the column.
-        let add = "alter table holdfast_outbox add column options text";
-        if !outbox.find_options().await?
-            && let Err(error) = outbox.connection.script(add).await
-            && !outbox.find_options().await?
-        {
-            return Err(error);
-        }
-        Ok(())
+        outbox.add_options().await
     }
 
     const fn new(connection: Connection, dialect: Dialect) -> Self {
@@ -132,13 +118,6 @@ impl Outbox {
             dialect,
             has_options: AtomicBool::new(false),
         }
-    }
-
-    /// Checks whether the table has the column `options`, and caches the result.
-    async fn find_options(&self) -> Result<bool, Error> {
-        let (columns,): (u64,) = self.one(self.dialect.options_columns(), &[]).await?;
-        self.has_options.store(columns > 0, Ordering::Relaxed);
-        Ok(columns > 0)
     }
 
     /// Checks that [`Self::init`] would succeed, without changing anything.
@@ -295,8 +274,7 @@ impl Outbox {
         let paused = Value::from(paused).to_string();
         let mut rows = self.read_pending(&paused).await?;
 
-        // The check follows the read, because on SQLite an earlier dispatcher can refuse a call at any time, and the
-        // job's later calls must not overtake that call.
+        // The check follows the read, because a job's later calls must not overtake a call that was refused meanwhile.
         if self.reclaim_calls().await? {
             rows = self.read_pending(&paused).await?;
         }
@@ -307,17 +285,6 @@ impl Outbox {
             return Ok(rows);
         }
         self.read_pending(&paused).await
-    }
-
-    /// Makes the calls pending again that a dispatcher of an earlier version has refused. Returns whether there were any.
-    async fn reclaim_calls(&self) -> Result<bool, Error> {
-        let mistaken = format!("where {MISTAKEN_FOR_A_JOB} and {}", is_call());
-
-        // In SQLite, even an update that finds nothing takes the write lock.
-        let count = format!("select count(*) from holdfast_outbox {mistaken}");
-        let (count,): (u64,) = self.one(&count, &[]).await?;
-        let retry = format!("{} {mistaken}", action(Change::Retry));
-        Ok(count > 0 && self.connection.execute(&retry, &[]).await? > 0)
     }
 
     /// Returns a condition on the call `o`: whether its job has a row that meets `condition`.

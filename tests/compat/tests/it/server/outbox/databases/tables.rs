@@ -179,7 +179,7 @@ fn a_dispatcher_that_cannot_write_does_not_start() -> Result<()> {
 }
 
 #[test]
-fn each_outbox_has_its_own_lock_and_still_excludes_an_older_dispatcher() -> Result<()> {
+fn each_outbox_has_its_own_lock() -> Result<()> {
     let site = site()?;
     let mut frozen = site.schema("frozen")?;
     let free = site.schema("free")?;
@@ -205,21 +205,7 @@ fn each_outbox_has_its_own_lock_and_still_excludes_an_older_dispatcher() -> Resu
     free.wait_for_published("a")?;
     frozen.wait_for_published("")?;
 
-    // This is the lock of a dispatcher of an earlier version.
-    session.write_line(&format!(
-        "select 'older', pg_advisory_lock(hashtext('holdfast_outbox')), pg_advisory_unlock({key});"
-    ))?;
-    session.wait_for("older")?;
-    free.insert("b")?;
-    // After two more commits of each dispatcher, a whole round has begun and ended.
-    for _ in 0..2 {
-        let now = free.sql("select clock_timestamp()")?;
-        let committed = "select count(*) from pg_stat_activity where usename = 'app' and query = 'commit'";
-        free.wait_for(&format!("{committed} and query_start > '{now}'"), "2")?;
-    }
-    free.wait_for_published("a")?;
     drop(session);
-    free.wait_for_published("a b")?;
     frozen.wait_for_published("stuck")
 }
 
