@@ -44,7 +44,7 @@ const AFTER_MOVE: &str = "\
 Each message is sent to the destination before it is deleted from the source, so an interruption loses none: run the command again
 to continue. If the process was killed, up to 40 messages reappear in the source after a minute, and may then be in both queues; a
 FIFO queue detects such duplicates for 5 minutes. Attributes, groups and their order are kept. Message IDs, timestamps and receive
-counts are new.
+counts are new. In a FIFO destination, each message without a group gets a group of its own.
 
 Messages in flight stay. Delayed messages move only with an operator token that may read bodies and delete messages. If any message
 stays, the exit code is 3.

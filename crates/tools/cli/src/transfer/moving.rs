@@ -12,7 +12,7 @@ use super::sender::{Queue, Sender};
 use crate::connection::access::Target;
 use crate::connection::ports::{is_one_process, is_same_address};
 use crate::connection::session::{Account, SessionOptions};
-use crate::display::output::counted;
+use crate::display::output::{complain, counted};
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
@@ -63,6 +63,8 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
             .extend(context.iter().map(|context| format!(" at {context}")));
     }
 
+    warn_of_new_groups(&source, &target);
+
     dry_run::stop_before(|| {
         let change = json!({ "action": "move", "from": names[0], "to": names[1], "messages": limit });
         let messages = limit.map_or_else(
@@ -98,6 +100,17 @@ pub(super) fn run(arguments: &Move) -> Result<Outcome, Failure> {
         failure,
         left.ok().as_ref(),
     ))
+}
+
+/// Prints a warning if messages without a group may enter a FIFO queue, where they are not ordered.
+fn warn_of_new_groups(source: &Queue, target: &Queue) {
+    if target.is_fifo && !source.is_fifo {
+        complain(format_args!(
+            "warning: {} is a standard queue: in {}, each message without a group gets a group of its own, and may be \
+             received out of order",
+            source.name, target.name
+        ));
+    }
 }
 
 /// Returns the number of lanes. A FIFO queue has one, because parallel lanes would reorder the messages, and so has a

@@ -230,7 +230,11 @@ impl Sender {
                 Kind::Precondition,
                 format!("queue {name} has unfinished background jobs"),
                 "receiving a job counts as an attempt, and deleting it as its success",
-                format!("let them finish, or cancel them; to read them: holdfast peek {name} --reveal"),
+                format!(
+                    "let them finish, or read them with `holdfast peek {name} --reveal`; to copy them to another server, run \
+                     `holdfast backup create --to DIR --key file:KEY` here, and \
+                     `holdfast restore DIR --key file:KEY --account ACCOUNT --queue {name}` there"
+                ),
             ));
         }
 

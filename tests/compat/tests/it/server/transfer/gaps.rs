@@ -112,6 +112,51 @@ fn a_delayed_message_does_not_overtake_its_group() -> Result<()> {
 }
 
 #[test]
+fn a_move_into_a_fifo_queue_warns_of_the_new_groups_before_it_moves() -> Result<()> {
+    const WARNING: &str = "gets a group of its own";
+
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    shell.done("queue create to.fifo")?;
+    shell.done("queue create last.fifo")?;
+    shell.done("send from first --create")?;
+
+    ensure!(shell.done("move from to.fifo --dry-run")?.contains(WARNING));
+    ensure!(shell.done("move from to.fifo")?.contains(WARNING));
+    ensure!(!shell.done("move to.fifo last.fifo")?.contains(WARNING));
+    Ok(())
+}
+
+#[test]
+fn the_commands_that_a_rejected_move_names_copy_the_jobs_to_another_server() -> Result<()> {
+    let old = Server::dev()?;
+    let new = Server::dev()?;
+    Shell::of(&old).done("queue create exports")?;
+    Shell::of(&old).done("jobs submit exports/export-42 --kind export --payload 1")?;
+
+    let home = Scratch::new("move")?;
+    let key = home.path().join("key");
+    fs::write(&key, "0123456789abcdef".repeat(4))?;
+
+    let error = Shell::of(&old).exits("move exports elsewhere", 5)?;
+    for (server, verb) in [(&old, "backup create"), (&new, "restore")] {
+        let mut commands = error.split('`').filter_map(|text| text.strip_prefix("holdfast "));
+        let command = commands.find(|command| command.starts_with(verb)).context(verb)?;
+        let command = command
+            .replace("ACCOUNT", "000000000000")
+            .replace("KEY", &key.to_string_lossy())
+            .replace(" DIR", &format!(" {}/backups", home.path().display()));
+        Shell::of(server).done(&command)?;
+    }
+
+    assert_eq!(
+        Shell::of(&new).json("jobs show exports/export-42")?["state"],
+        "queued"
+    );
+    Ok(())
+}
+
+#[test]
 fn delayed_messages_stay_unless_the_caller_may_delete_them() -> Result<()> {
     let (server, shell) = server_with_key()?;
     let viewer = server
