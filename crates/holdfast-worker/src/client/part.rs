@@ -105,8 +105,7 @@ pub(crate) enum NewPart<'a> {
     Child {
         #[serde(flatten)]
         child: &'a NewChild,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        seen: Option<u32>,
+        seen: u32,
     },
 }
 
@@ -187,8 +186,6 @@ pub(crate) enum Waits {
 pub(crate) enum WaitKind {
     Time,
     Signal,
-    /// A wait for the child jobs of a `gather`, in the form that servers below feature level 23 accept.
-    Children,
     Gather,
     Message,
     Retry,

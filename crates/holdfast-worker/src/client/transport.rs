@@ -199,8 +199,6 @@ impl Transport {
         loop {
             let answer = Box::pin(self.call_once(method.clone(), path, body.clone())).await;
             match answer.and_then(|(status, body)| Ok((status, self.read(status, &body)?))) {
-                // A cluster upgrade can take longer than a lease, so a worker returns this error instead of retrying.
-                Err(error) if self.was_served && error.awaits_upgrade() => return Err(error),
                 Err(error) if error.is_retryable() && began.elapsed() < retry_limit => {}
                 answer => return answer,
             }

@@ -4,7 +4,6 @@ use job_core::{ErrorDetail, Failure};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use types::limits::VISIBILITY_SECONDS_MAX;
 
 use crate::values::completion::Completion;
 use crate::values::new_job::without_nulls;
@@ -36,7 +35,7 @@ pub(crate) enum Call<'a> {
     Snooze(u32),
 }
 
-/// The fields of a heartbeat that only a workflow sends, from feature level 25 on.
+/// The fields of a heartbeat that only a workflow sends.
 #[derive(Default)]
 pub(crate) struct WorkflowFields<'a> {
     /// The steps that are running or about to begin. `None` leaves the server's list unchanged.
@@ -58,8 +57,7 @@ pub(crate) struct Body<'a> {
 }
 
 impl Call<'_> {
-    /// Returns the last segment of the path, and the body. Null fields are left out, because older servers reject
-    /// unknown fields.
+    /// Returns the last segment of the path, and the body. Null fields are left out.
     pub(crate) fn encode(&self, lease: &str) -> (&'static str, Body<'_>) {
         let mut exact_output = None;
         let (name, mut body) = match self {
@@ -129,43 +127,5 @@ impl Call<'_> {
             output: exact_output,
         };
         (name, body)
-    }
-
-    /// Downgrades this call for a server below feature level 14. Returns `None` if the downgrade would change nothing
-    /// or would lose work.
-    pub(crate) fn for_older_server(&self) -> Option<Self> {
-        let older = match *self {
-            Self::Heartbeat { ref workflow, .. }
-                if workflow.checkpoint_step.is_some() || workflow.declares_cleanup =>
-            {
-                return None;
-            }
-            Self::Heartbeat {
-                seconds, checkpoint, ..
-            } => Self::Heartbeat {
-                seconds,
-                checkpoint,
-                progress: None,
-                timeout_seconds: None,
-                max_attempts: None,
-                workflow: WorkflowFields::default(),
-            },
-            Self::Fail {
-                failure,
-                retry_after_seconds,
-                ..
-            } => Self::Fail {
-                failure,
-                retry_after_seconds: retry_after_seconds.map(|seconds| seconds.min(VISIBILITY_SECONDS_MAX)),
-                backoff: None,
-                detail: None,
-                failed_step: None,
-                max_attempts: None,
-            },
-            Self::Snooze(seconds) => Self::Snooze(seconds.min(VISIBILITY_SECONDS_MAX)),
-            Self::Result(_) | Self::Succeed(..) => return None,
-        };
-
-        (older.encode("").1.fields != self.encode("").1.fields).then_some(older)
     }
 }

@@ -50,7 +50,6 @@ pub(crate) struct CheckedGather {
 /// The properties that children inherit from their parent job.
 pub(crate) struct Origin<'a> {
     pub(crate) queue: &'a str,
-    pub(crate) has_order: bool,
     /// Function that derives a child's idempotency key from the child's name. Returns `None` unless the parent is a
     /// workflow.
     pub(crate) key_of: &'a dyn Fn(&str) -> Option<String>,
@@ -94,7 +93,7 @@ impl Child {
         Ok(NewChild {
             name,
             job,
-            random_id: origin.has_order && self.job.has_random_id(),
+            random_id: self.job.has_random_id(),
         })
     }
 }

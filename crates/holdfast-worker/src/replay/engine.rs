@@ -104,7 +104,7 @@ pub(crate) async fn drive(
     job: &Claimed,
     handler: impl Future<Output = Result<(), JobError>>,
 ) -> Result<(), JobError> {
-    check_options(job)?;
+    check_can_clean_up(job)?;
     Box::pin(recording::load(job)).await?;
 
     let task = HandlerTask::new();
@@ -806,16 +806,8 @@ impl Drop for OpenRun<'_> {
     }
 }
 
-/// Fails if the server lacks a feature that an option of the handler needs, or the handler cannot clean up a cancelled
-/// job.
-fn check_options(job: &Claimed) -> Result<(), JobError> {
-    if job.rules.cleans_up {
-        job.claim.require_step_state("the option `cleanup`")?;
-    }
-    if job.rules.is_strict {
-        job.claim.require_step_state("the option `strict`")?;
-    }
-
+/// Fails if the job is being cancelled, and the handler cannot clean up.
+fn check_can_clean_up(job: &Claimed) -> Result<(), JobError> {
     if job.lease.is_cancelling() && !job.tracks_steps() {
         return Err(JobError::unsupported(
             "the job is being cancelled, and only a workflow can clean up",

@@ -18,9 +18,6 @@ use crate::replay::run::{CallId, Stop, attempt_ended};
 use crate::replay::slot::{KnownPart, Request, Stage};
 use crate::values::error::JobError;
 
-/// Delay before retrying after a quota error. Below feature level 23, the server reports its per-second rate limit with
-/// the same error, and that limit resets within this delay.
-const QUOTA_PAUSE: Duration = Duration::from_secs(1);
 /// Delay before waiting again if a child is still unfinished after the wait ended. That happens if the child was
 /// replayed in the meantime.
 const REREAD_PAUSE: Duration = Duration::from_millis(100);
@@ -152,18 +149,14 @@ impl<'a> PendingGather<'a> {
         children.iter().try_for_each(reject_lost)?;
 
         let gather = &*self.gather;
-        let has_order = self.job.claim.has_order();
         let fails = !gather.allows_failures && children.iter().any(Part::has_failed);
-        let record = if has_order && (!fails || self.job.rules.records_failures) {
-            record::write(gather, &children)
-        } else if gather.allows_failures {
-            record::write_marks(gather, &children)
-        } else {
+        if fails && !self.job.rules.records_failures {
             let order = self.job.run().history.end();
             self.set_stage(Stage::Known(order, KnownPart::Ready(Ok(children))));
             return Ok(());
-        };
+        }
 
+        let record = record::write(gather, &children);
         let mut run = self.job.run();
         // Record the outcome only if the handler has not dropped the call meanwhile.
         if let Some(slot) = run.slots.get_mut(&self.id) {
@@ -188,10 +181,8 @@ impl<'a> PendingGather<'a> {
     /// Adds the children in batches, halving a batch for which the server has no free space. Returns `None` if not even
     /// one child fits.
     async fn add_children(&self) -> Result<Option<Vec<Part>>, JobError> {
-        let has_order = self.job.claim.has_order();
         let mut added = Vec::new();
         let mut size = usize::MAX;
-        let mut has_paused = false;
 
         for batch in batches(self.gather.children.iter().collect()) {
             let mut rest = batch.as_slice();
@@ -205,21 +196,9 @@ impl<'a> PendingGather<'a> {
                     Some(children) => {
                         added.extend(children);
                         rest = later;
-                        has_paused = false;
-                        // On an older server, the earlier rejection may have been the request rate limit. Small batches
-                        // would hit that limit again, so grow the batch.
-                        size = if has_order { size } else { size.saturating_mul(2) };
                     }
                     None if next.len() > 1 => size = next.len() / 2,
-                    None if has_order => return Ok(None),
-                    None if has_paused => {
-                        tracing::warn!(code = "quota_exceeded", "no room for another child; snoozing");
-                        return Err(JobError::snooze(QUOTA_PAUSE));
-                    }
-                    None => {
-                        has_paused = true;
-                        sleep_until(Instant::now() + QUOTA_PAUSE).await;
-                    }
+                    None => return Ok(None),
                 }
             }
         }
@@ -227,10 +206,12 @@ impl<'a> PendingGather<'a> {
     }
 
     async fn offer(&self, children: &[&NewChild]) -> Result<Option<Vec<Part>>, JobError> {
-        let seen = self.job.claim.has_order().then_some(self.seen);
         let parts: Vec<_> = children
             .iter()
-            .map(|child| NewPart::Child { child, seen })
+            .map(|child| NewPart::Child {
+                child,
+                seen: self.seen,
+            })
             .collect();
 
         let additions = Additions {

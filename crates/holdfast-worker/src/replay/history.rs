@@ -6,7 +6,7 @@ use crate::client::own_calls::is_own_call;
 use crate::client::part::{Part, PartType};
 
 /// The sort key of a recorded part (step, signal or timer): the server's sequence number, then the order in which the
-/// parts were read. Parts from before feature level 23 have sequence number 0.
+/// parts were read. A part that was stored without a sequence number has the number 0.
 pub(crate) type Order = (u32, usize);
 
 #[derive(Default)]

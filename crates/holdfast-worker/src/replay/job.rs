@@ -7,14 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ::client::FiniteValue;
-use job_core::limits::{OUTPUT_BYTES_MAX, SHORT_OUTPUT_BYTES_MAX};
-use job_core::{WORKERS_LEVEL, WORKFLOWS_2_LEVEL, WORKFLOWS_3_LEVEL};
+use ::client::jobs::encode;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::client::part::{Additions, NewPart, Part};
+use crate::client::part::{Additions, Part};
 use crate::client::trace::{self, Delivery};
 use crate::replay::carryover::Carryover;
 use crate::replay::lease::{Grantor, Lease, refused};
@@ -23,7 +22,7 @@ use crate::replay::phase::{CurrentPhase, Phase};
 use crate::replay::rules::Rules;
 use crate::replay::run::{Run, Stop};
 use crate::replay::step_state::{INSIDE_STEP, UnfinishedStep, current_step, is_inside_step};
-use crate::values::completion::{Completion, Draft, ValueLimit};
+use crate::values::completion::{Completion, Draft};
 use crate::values::error::JobError;
 use crate::values::job_info::ChildCounts;
 use crate::values::new_job::{NewJob, without_nulls};
@@ -74,6 +73,7 @@ pub(crate) struct Claim {
     pub(crate) max_attempts: Option<u16>,
     pub(crate) own_max_attempts: Option<bool>,
     pub(crate) scheduled_at: Option<String>,
+    /// The feature level of the server. A server that reports none is too old for this library.
     pub(crate) feature_level: Option<u32>,
     /// Digest of the kind, the payload version and the payload.
     #[serde(default)]
@@ -121,7 +121,6 @@ impl Claim {
             result: result_of(&job),
             checkpoint: job.checkpoint.as_ref().map(|text| text.0.to_string()),
             body: Some(payload.to_owned()),
-            feature_level: Some(WORKFLOWS_3_LEVEL),
             digest: format!("{:016x}", u64::from_be_bytes(job.spec.digest)),
             failures: Some(job.failures()),
             parts: parts.count(),
@@ -137,67 +136,23 @@ impl Claim {
         })
     }
 
+    /// Returns the path of the job in the jobs API.
+    pub(crate) fn path(&self) -> String {
+        format!("/jobs/{}/{}", encode(&self.queue), encode(&self.id))
+    }
+
     pub(crate) fn payload_version(&self) -> u32 {
         self.payload_version.unwrap_or(1)
-    }
-
-    /// Returns whether the server accepts an error's type and stack, and a handler's attempt limit. Older servers
-    /// reject these fields.
-    pub(crate) fn takes_details(&self) -> bool {
-        self.feature_level >= Some(WORKERS_LEVEL)
-    }
-
-    /// Returns whether the server supports `WORKFLOWS_2_LEVEL`, the feature level from which a job's parts have
-    /// sequence numbers.
-    pub(crate) fn has_order(&self) -> bool {
-        self.feature_level >= Some(WORKFLOWS_2_LEVEL)
-    }
-
-    pub(crate) fn require_order(&self, feature: &str) -> Result<(), JobError> {
-        self.require_level(WORKFLOWS_2_LEVEL, feature)
-    }
-
-    /// Returns whether the server supports `WORKFLOWS_3_LEVEL`, the feature level from which it keeps the state of
-    /// unfinished steps, has inboxes, and lets a cancelled job clean up.
-    pub(crate) fn has_step_state(&self) -> bool {
-        self.feature_level >= Some(WORKFLOWS_3_LEVEL)
-    }
-
-    pub(crate) fn require_step_state(&self, feature: &str) -> Result<(), JobError> {
-        self.require_level(WORKFLOWS_3_LEVEL, feature)
     }
 
     pub(crate) fn unfinished_step(&self, name: &str) -> Option<&UnfinishedStep> {
         self.steps.iter().find(|step| step.name == name)
     }
 
-    fn require_level(&self, level: u32, feature: &str) -> Result<(), JobError> {
-        if self.feature_level >= Some(level) {
-            return Ok(());
-        }
-        let message =
-            format!("the server does not support {feature} yet; upgrade the server, on all its nodes");
-        Err(JobError::unsupported(message))
-    }
-
-    pub(crate) fn value_limit(&self) -> ValueLimit {
-        if self.has_order() {
-            return ValueLimit {
-                bytes: OUTPUT_BYTES_MAX,
-                text: "1 MiB",
-            };
-        }
-        ValueLimit {
-            bytes: SHORT_OUTPUT_BYTES_MAX,
-            text: "16 KiB",
-        }
-    }
-
-    /// Returns the handler's attempt limit if it applies: the claim is a job without its own limit, and the server
-    /// accepts the field.
+    /// Returns the handler's attempt limit if it applies: the claim is a job without its own limit.
     pub(crate) fn attempt_limit_from(&self, handler_limit: Option<u16>) -> Option<u16> {
         let is_job = self.max_attempts.is_some();
-        if is_job && self.takes_details() && self.own_max_attempts != Some(true) {
+        if is_job && self.own_max_attempts != Some(true) {
             handler_limit
         } else {
             None
@@ -214,12 +169,12 @@ impl Claimed {
         carryover: Carryover,
     ) -> Arc<Self> {
         let is_job = claim.max_attempts.is_some();
-        if rules.cleans_up && is_job && claim.has_step_state() && !claim.cleanup {
+        if rules.cleans_up && is_job && !claim.cleanup {
             lease.declare_cleanup();
         }
         lease.note_cancel(false, claim.cancelling);
 
-        let mut run = Run::new(rules, rules.records_failures && claim.has_step_state());
+        let mut run = Run::new(rules);
         run.has_added_children = claim
             .children
             .is_some_and(|children| children.queued + children.running + children.waiting > 0);
@@ -336,8 +291,7 @@ impl Claimed {
         self.lease.set_progress(without_nulls(progress));
     }
 
-    /// Sets the job's output, which callers receive if this attempt succeeds. The limit is 1 MiB of JSON, or 16 KiB on
-    /// a server below feature level 23.
+    /// Sets the job's output, which callers receive if this attempt succeeds. The limit is 1 MiB of JSON.
     pub fn set_output(&self, output: &impl Serialize) -> Result<(), JobError> {
         let output = serde_json::to_value(FiniteValue(output));
         self.store_output(output, None)
@@ -352,17 +306,15 @@ impl Claimed {
     }
 
     fn store_output(&self, output: serde_json::Result<Value>, text: Option<&str>) -> Result<(), JobError> {
-        let limit = self.claim.value_limit();
         let object = output
             .as_ref()
             .ok()
             .filter(|output| self.claim.returns && output.is_object());
         match object.and_then(|object| enclose(&text.map_or_else(|| object.to_string(), str::to_owned))) {
-            Some(envelope) => {
-                self.draft()
-                    .set_output(serde_json::from_str(&envelope), Some(&envelope), limit)
-            }
-            None => self.draft().set_output(output, text, limit),
+            Some(envelope) => self
+                .draft()
+                .set_output(serde_json::from_str(&envelope), Some(&envelope)),
+            None => self.draft().set_output(output, text),
         }
     }
 
@@ -376,14 +328,12 @@ impl Claimed {
 
         let has_own_id = queue == self.queue() && job.id == self.id();
         let continues = has_own_id && self.rules.derives_jobs;
-        if continues {
-            self.claim.require_order("the continuation of a job")?;
-        } else if has_own_id {
+        if has_own_id && !continues {
             let text = "a follow-up with the job's own id continues the job only under `worker.workflow`";
             tracing::warn!(job = ?self, "{text}");
         }
 
-        let has_key = self.rules.derives_jobs && self.claim.has_order() && (continues || job.has_random_id());
+        let has_key = self.rules.derives_jobs && (continues || job.has_random_id());
         trace::inject_current(&mut job);
         let job = job.encode();
         let mut job = job.map_err(|error| JobError::permanent("invalid_follow_up", error))?;
@@ -419,19 +369,18 @@ impl Claimed {
         Ok(())
     }
 
-    /// Returns whether this is a workflow on a server that keeps the state of its steps. Each step then has its own
-    /// attempts and checkpoint.
-    pub(crate) fn tracks_steps(&self) -> bool {
-        self.rules.records_failures && self.claim.has_step_state()
+    /// Returns whether this is a workflow, in which each step has its own attempts and checkpoint.
+    pub(crate) const fn tracks_steps(&self) -> bool {
+        self.rules.records_failures
     }
 
     /// Fails unless the job [tracks its steps](Self::tracks_steps), which `feature` needs.
     pub(crate) fn require_workflow(&self, feature: &str) -> Result<(), JobError> {
-        if !self.rules.records_failures {
+        if !self.tracks_steps() {
             let message = format!("{feature} needs a handler that is registered with `Worker::workflow`");
             return Err(JobError::permanent("invalid", message));
         }
-        self.claim.require_step_state(feature)
+        Ok(())
     }
 
     /// Returns whether the job is being cancelled, and the cancel has not interrupted a call yet.
@@ -501,13 +450,7 @@ impl Claimed {
     /// Stores workflow parts (steps or children) on the server, and returns the stored form of each. Returns `None` if
     /// the server has no free space.
     pub(crate) async fn add_parts(&self, additions: Additions<'_>) -> Result<Option<Vec<Part>>, JobError> {
-        // An older server has no specific error for lack of space. When adding children, treat `quota_exceeded` as that
-        // error. A step's result is simply retried until it fits.
-        let has_children = matches!(additions.parts, [NewPart::Child { .. }, ..]);
-        let full_code = (has_children && !self.claim.has_order()).then_some("quota_exceeded");
-        let added = self
-            .lease
-            .add_parts(additions, self.rules.ends_between_steps, full_code);
+        let added = self.lease.add_parts(additions, self.rules.ends_between_steps);
         added.await.map_err(refused)
     }
 

@@ -84,7 +84,6 @@ pub(crate) struct Lease {
     cancelling: watch::Sender<bool>,
     /// Whether the server has yet to learn that the handler cleans up after a cancel.
     declares_cleanup: AtomicBool,
-    has_warned: AtomicBool,
 }
 
 /// A server response that describes a job. Requiring the `state` field rejects other responses with status 200, such as
@@ -125,7 +124,6 @@ impl Lease {
             steps: RunningSteps::default(),
             cancelling: watch::Sender::new(false),
             declares_cleanup: AtomicBool::new(false),
-            has_warned: AtomicBool::new(false),
         }
     }
 
@@ -355,23 +353,19 @@ impl Lease {
     }
 
     /// Stores workflow parts (steps or children), and returns the stored form of each. Returns `None` if the server has
-    /// no free space. A retryable error with the code `full_code` also counts as no free space.
+    /// no free space.
     pub(crate) async fn add_parts(
         &self,
         additions: Additions<'_>,
         restart_timeout: bool,
-        full_code: Option<&str>,
     ) -> Result<Option<Vec<Part>>, Error> {
         let send = || async move {
             let sent = Instant::now();
-            match self.send_parts(additions, restart_timeout).await {
-                Err(error) if error.is_retryable() && Some(error.code()) == full_code => Ok(None),
-                Ok(Some(stored)) if restart_timeout => {
-                    self.restarted_at.send_replace(Some(sent));
-                    Ok(Some(stored))
-                }
-                answer => answer,
+            let stored = self.send_parts(additions, restart_timeout).await?;
+            if restart_timeout && stored.is_some() {
+                self.restarted_at.send_replace(Some(sent));
             }
+            Ok(stored)
         };
         self.persist(send).await
     }
@@ -432,7 +426,7 @@ impl Lease {
                 Err(error) => error,
             };
 
-            let may_pass = error.is_retryable() && !error.awaits_upgrade();
+            let may_pass = error.is_retryable();
             if !self.has_ended() && (may_pass || is_loss(&error) && Box::pin(self.regain(&error)).await) {
                 tracing::warn!(
                     code = error.code(),
@@ -508,26 +502,13 @@ impl Lease {
     }
 
     async fn send(&self, call: &Call<'_>, retry_limit: Duration) -> Result<(), Error> {
-        let mut result = self.deliver(call, retry_limit).await;
-        if let Err(error) = &result
-            && (error.code() == "invalid" || error.awaits_upgrade())
-            && let Some(older) = call.for_older_server()
-        {
-            if !self.has_warned.swap(true, Ordering::Relaxed) {
-                let text = "going on without progress, the handler's backoff, the server's timeout and delays beyond 12 hours";
-                tracing::warn!(%error, "the server refused a newer field; {text}");
-            }
-            result = self.deliver(&older, retry_limit).await;
-        }
+        self.deliver(call, retry_limit).await?;
 
-        if let (
-            Ok(()),
-            Call::Heartbeat {
-                progress: sent,
-                workflow,
-                ..
-            },
-        ) = (&result, call)
+        if let Call::Heartbeat {
+            progress: sent,
+            workflow,
+            ..
+        } = call
         {
             if workflow.declares_cleanup {
                 self.declares_cleanup.store(false, Ordering::Relaxed);
@@ -538,7 +519,7 @@ impl Lease {
                     .is_some()
             });
         }
-        result
+        Ok(())
     }
 
     async fn deliver(&self, call: &Call<'_>, retry_limit: Duration) -> Result<(), Error> {
@@ -581,9 +562,6 @@ pub(crate) fn is_loss(error: &Error) -> bool {
 
 /// Converts the error of a workflow's call to the server into a [`JobError`].
 pub(crate) fn refused(error: Error) -> JobError {
-    if error.awaits_upgrade() {
-        return JobError::unsupported(error);
-    }
     match error {
         Error::Refused(refusal) if !refusal.retryable => JobError::permanent(&refusal.code, refusal.message),
         Error::Setup(text) => JobError::permanent("invalid", text),

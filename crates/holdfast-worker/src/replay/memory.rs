@@ -4,8 +4,10 @@ mod parts;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use job_core::limits::MAX_ATTEMPTS_DEFAULT;
-use job_core::{Checkpoint, EventRefusal, Job, JobId, Moment, NewJob, Spec};
+use job_core::limits::{DELIVERIES_MAX, MAX_ATTEMPTS_DEFAULT, UNSUPPORTED_MAX};
+use job_core::{
+    Checkpoint, EventRefusal, Failure, FailureClass, Job, JobId, Moment, NewJob, OUT_OF_ATTEMPTS, Spec, Word,
+};
 use types::{Timestamp, WallTime};
 
 use crate::client::part::{Additions, Part, WaitResponse, Waits};
@@ -19,17 +21,25 @@ use crate::values::result::{ResultRef, Saved};
 pub(crate) const NOW: Moment = Moment {
     at: Timestamp::ZERO,
     wall: WallTime::from_millis(0),
-    // Stay below `WORKERS_LEVEL`. From that level on, no delivery limit ends a job that always snoozes or is
-    // unsupported, so the test kit would loop forever.
-    level: job_core::WORKERS_LEVEL - 1,
+    // The current rules apply, whichever level introduced them.
+    level: u32::MAX,
 };
 
 #[derive(Clone)]
 pub(crate) struct Memory {
     job: Arc<Mutex<Job>>,
     parts: Arc<Mutex<MemoryParts>>,
+    postponements: Arc<Mutex<Postponements>>,
     /// The state that the test kit's single worker keeps between deliveries.
     pub(crate) carryover: Carryover,
+}
+
+/// The number of deliveries that have postponed the job since its last progress. A server keeps such a job waiting, but
+/// a test must end.
+#[derive(Default)]
+struct Postponements {
+    snoozed: u32,
+    unsupported: u8,
 }
 
 impl Memory {
@@ -54,6 +64,7 @@ impl Memory {
         Self {
             job: Arc::new(Mutex::new(Job::new(new, MAX_ATTEMPTS_DEFAULT, NOW))),
             parts: Arc::default(),
+            postponements: Arc::default(),
             carryover: Carryover::default(),
         }
     }
@@ -66,11 +77,22 @@ impl Memory {
         self.parts.lock().expect("no handler runs under this lock")
     }
 
+    fn postponements(&self) -> MutexGuard<'_, Postponements> {
+        self.postponements
+            .lock()
+            .expect("no handler runs under this lock")
+    }
+
+    fn advance(&self) {
+        self.job().advance();
+        *self.postponements() = Postponements::default();
+    }
+
     pub(crate) fn add_parts(&self, new: Additions<'_>) -> Result<Vec<Part>, Error> {
         let before = self.parts().count();
         let stored = self.parts().add(new)?;
         if self.parts().count() > before {
-            self.job().advance();
+            self.advance();
         }
         Ok(stored)
     }
@@ -86,7 +108,7 @@ impl Memory {
         }
 
         if is_suspended || self.parts().count() > before {
-            self.job().advance();
+            self.advance();
         }
         Ok(answer)
     }
@@ -104,6 +126,10 @@ impl Memory {
         }
 
         let mut job = self.job();
+        if let Some(failure) = self.postponements().count(call) {
+            return job.fail(failure, None, NOW).map(drop);
+        }
+
         match *call {
             Call::Heartbeat { checkpoint, .. } => job
                 .heartbeat(checkpoint.map(|text| Checkpoint(text.into())), NOW)
@@ -116,6 +142,27 @@ impl Memory {
                 ..
             } => job.fail(failure.clone(), retry_after_seconds, NOW).map(drop),
             Call::Snooze(seconds) => job.snooze(seconds, NOW).map(drop),
+        }
+    }
+}
+
+impl Postponements {
+    /// Counts a call that postpones the job. Returns the failure that quarantines the job instead, once the job has been
+    /// postponed too often.
+    fn count(&mut self, call: &Call<'_>) -> Option<Failure> {
+        match call {
+            Call::Snooze(_) => {
+                self.snoozed += 1;
+                let message = "the handler snoozes in every delivery";
+                (self.snoozed >= DELIVERIES_MAX)
+                    .then(|| Failure::new(FailureClass::Permanent, Word::known(OUT_OF_ATTEMPTS), message))
+            }
+            Call::Fail { failure, .. } if failure.class == FailureClass::Unsupported => {
+                self.unsupported += 1;
+                (self.unsupported >= UNSUPPORTED_MAX)
+                    .then(|| Failure::new(FailureClass::Permanent, failure.code.clone(), failure.message()))
+            }
+            Call::Heartbeat { .. } | Call::Result(_) | Call::Succeed(..) | Call::Fail { .. } => None,
         }
     }
 }

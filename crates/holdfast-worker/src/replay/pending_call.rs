@@ -7,8 +7,7 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use job_core::limits::MAX_ATTEMPTS_DEFAULT;
-use job_core::{JobId, PartName, WORKFLOWS_LEVEL};
+use job_core::limits::{MAX_ATTEMPTS_DEFAULT, OUTPUT_BYTES_MAX};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -40,13 +39,11 @@ impl<'a> PendingCall<'a> {
         request: Result<Request, JobError>,
     ) -> Result<Self, JobError> {
         job.reject_inside_step(&format_args!("the step or wait {name}"))?;
-        if !job.rules.needs_order() {
+        if !job.tracks_steps() {
             job.carryover.advise_workflow(job.kind().unwrap_or_default());
         }
 
-        let request = check_job(job)
-            .and_then(|()| check_name_is_supported(job, name))
-            .and(request);
+        let request = check_job(job).and(request);
         let registered = job.run().register(name, request);
         if registered.is_err() {
             // Yield, so that the engine can still drop a handler that ignores errors in a loop.
@@ -229,8 +226,6 @@ impl<'a> PendingCall<'a> {
 
     fn step_from_result<T: Serialize + DeserializeOwned>(&self, result: &T) -> Result<NewStep, JobError> {
         let name = self.name;
-        let limit = self.job.claim.value_limit();
-
         let output = self.encode_result(result).map_err(|error| {
             JobError::permanent(
                 "invalid_output",
@@ -239,10 +234,9 @@ impl<'a> PendingCall<'a> {
         })?;
 
         let bytes = output.get().len();
-        if bytes > limit.bytes {
+        if bytes > OUTPUT_BYTES_MAX {
             let message = format!(
-                "the result of {name} has {bytes} bytes, and the limit is {}; store it elsewhere and return its name",
-                limit.text
+                "the result of {name} has {bytes} bytes, and the limit is 1 MiB; store it elsewhere and return its name"
             );
             return Err(JobError::permanent("too_large", message));
         }
@@ -310,26 +304,10 @@ fn check_options(job: &Claimed, options: StepOptions) -> Result<(), JobError> {
         .map_err(|rule| JobError::permanent("invalid", rule))
 }
 
-/// Fails if the name has a character that only newer servers accept.
-pub(crate) fn check_name_is_supported(job: &Claimed, name: &str) -> Result<(), JobError> {
-    if name.parse::<JobId>().is_err() && name.parse::<PartName>().is_ok() {
-        return job.claim.require_step_state("'@', '+', ':' and '=' in names");
-    }
-    Ok(())
-}
-
 pub(crate) fn check_job(job: &Claimed) -> Result<(), JobError> {
     if job.claim.max_attempts.is_none() {
         let message = "a plain message cannot have steps; submit it as a job";
         return Err(JobError::permanent("invalid", message));
-    }
-
-    if job.claim.feature_level < Some(WORKFLOWS_LEVEL) {
-        let message = "the server does not support workflows yet; upgrade the server, on all its nodes";
-        return Err(JobError::unsupported(message));
-    }
-    if job.rules.needs_order() {
-        job.claim.require_order("`Worker::workflow`")?;
     }
 
     if job.queue().ends_with(QueueName::FIFO_SUFFIX) {

@@ -49,12 +49,13 @@ async fn read_history(job: &Claimed, has_children: bool) -> Result<Vec<Part>, Jo
         return job.lease.read_parts(Selection::default()).await.map_err(refused);
     }
 
-    let messages = job.claim.has_step_state().then_some(PartType::Message);
     let mut parts = Vec::new();
-    for part_type in [PartType::Step, PartType::Signal, PartType::Timer]
-        .into_iter()
-        .chain(messages)
-    {
+    for part_type in [
+        PartType::Step,
+        PartType::Signal,
+        PartType::Timer,
+        PartType::Message,
+    ] {
         parts.extend(
             job.lease
                 .read_parts(Selection::new(part_type, ""))
@@ -193,10 +194,6 @@ async fn record_results(job: &Claimed) {
     while let Some(mut batch) = batches.pop_front()
         && !job.lease.has_ended()
     {
-        if !job.claim.has_order() {
-            batch.iter_mut().for_each(|(_, step)| step.seen = None);
-        }
-
         let parts: Vec<_> = batch.iter().map(|(_, step)| NewPart::Step(step)).collect();
         let dropped_gathers = batch
             .iter()
@@ -236,15 +233,8 @@ async fn record_results(job: &Claimed) {
 
 /// Reads the signals and timers that are new.
 pub(crate) async fn refresh(job: &Claimed) -> Result<(), JobError> {
-    if job.claim.has_order() {
-        read_new_parts(job).await?;
-        return close_gaps(job).await;
-    }
-    for part_type in [PartType::Signal, PartType::Timer] {
-        let parts = job.lease.read_parts(Selection::new(part_type, "")).await;
-        job.run().learn(parts.map_err(refused)?);
-    }
-    Ok(())
+    read_new_parts(job).await?;
+    close_gaps(job).await
 }
 
 /// Reads new parts until the sequence numbers have no gap. A gap is a signal or timer that arrived between two known

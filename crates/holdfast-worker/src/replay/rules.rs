@@ -38,9 +38,4 @@ impl Rules {
             is_strict: false,
         }
     }
-
-    /// Returns whether any rule requires a server that assigns sequence numbers to a job's parts.
-    pub(crate) const fn needs_order(self) -> bool {
-        self.records_failures || self.waits_for_sets
-    }
 }

@@ -59,8 +59,6 @@ pub(crate) struct FailedAttempt {
 
 pub(crate) struct Run {
     rules: Rules,
-    /// Whether dropping a `gather` cancels its children, which needs a workflow and feature level 25.
-    cancels_dropped_gathers: bool,
     pub(crate) history: History,
     pub(crate) path: Path,
     pub(crate) slots: BTreeMap<CallId, Slot>,
@@ -112,10 +110,9 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(rules: Rules, cancels_dropped_gathers: bool) -> Self {
+    pub(crate) fn new(rules: Rules) -> Self {
         Self {
             rules,
-            cancels_dropped_gathers,
             history: History::default(),
             path: Path::default(),
             slots: BTreeMap::new(),
@@ -331,7 +328,7 @@ impl Run {
         self.give_up_children(&slot);
         let is_open_gather = matches!(slot.request, Request::Gather(_)) && slot.is_pending();
         let cancels_children =
-            is_open_gather && self.cancels_dropped_gathers && self.has_added_children && self.stop.is_none();
+            is_open_gather && self.rules.records_failures && self.has_added_children && self.stop.is_none();
 
         let name = if matches!(slot.stage, Stage::Running) || cancels_children {
             slot.name

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use crate::client::part::{Part, Wait, WaitKind};
 use crate::replay::child::{CheckedGather, Child, ChildError, Origin, check_name, child_failed, reject_lost};
 use crate::replay::job::Claimed;
-use crate::replay::pending_call::{PendingCall, check_name_is_supported};
+use crate::replay::pending_call::PendingCall;
 use crate::replay::slot::{Outcome, Request, timed_out};
 use crate::replay::step_state::StepOptions;
 use crate::replay::workflow::step_builder::StepBuilder;
@@ -50,7 +50,7 @@ impl Claimed {
 
 impl<'a> Workflow<'a> {
     /// Runs `code` unless the step is already recorded, and returns the recorded result. The result is limited to 1 MiB
-    /// of JSON, or 16 KiB on a server below feature level 23.
+    /// of JSON.
     ///
     /// The result is recorded once, but the code runs at least once. The code receives an idempotency key, which is the
     /// same each time. Steps may run concurrently. Inside a step, other steps, waits and follow-ups fail as
@@ -137,8 +137,6 @@ impl<'a> Workflow<'a> {
         self.warn_if_read(name, of);
         let request = new_wait(name, WaitKind::Signal, timeout.into()).and_then(|wait| {
             check_name(of)?;
-            check_name_is_supported(self.job, of)?;
-            self.job.claim.require_order("`signal_of`")?;
             Ok(Request::Wait(Wait {
                 of: Some(of.to_owned()),
                 ..wait
@@ -247,15 +245,8 @@ impl<'a> Workflow<'a> {
             job.require_workflow("`cancelling_children`")?;
         }
 
-        let awaited = if job.claim.has_order() {
-            WaitKind::Gather
-        } else {
-            WaitKind::Children
-        };
-
         let origin = Origin {
             queue: job.queue(),
-            has_order: job.claim.has_order(),
             key_of: &|child| {
                 job.rules
                     .derives_jobs
@@ -265,7 +256,7 @@ impl<'a> Workflow<'a> {
 
         let children = children.into_iter().map(Into::into).collect();
         let mut gather = CheckedGather::new(
-            new_wait(name, awaited, timeout)?,
+            new_wait(name, WaitKind::Gather, timeout)?,
             children,
             allows_failures,
             &origin,
@@ -283,7 +274,6 @@ impl<'a> Workflow<'a> {
     ) -> Result<Option<Part>, JobError> {
         let request = new_wait(name, WaitKind::Message, timeout).and_then(|wait| {
             check_name(of)?;
-            self.job.claim.require_step_state("`receive`")?;
             Ok(Request::Wait(Wait {
                 of: Some(of.to_owned()),
                 ..wait

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use job_core::limits::OUTPUT_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -34,13 +35,6 @@ pub struct Completion {
     /// Whether a parent workflow awaits the output, in which case even a null output is sent.
     #[serde(skip)]
     pub(crate) returns: bool,
-}
-
-/// The maximum JSON size of a step's result or a job's output.
-#[derive(Clone, Copy)]
-pub(crate) struct ValueLimit {
-    pub(crate) bytes: usize,
-    pub(crate) text: &'static str,
 }
 
 /// A [`Completion`] that the handler is still building.
@@ -104,7 +98,6 @@ impl Draft {
         &mut self,
         output: serde_json::Result<Value>,
         text: Option<&str>,
-        limit: ValueLimit,
     ) -> Result<(), JobError> {
         let invalid = |message: &dyn fmt::Display| JobError::permanent("invalid_output", message);
         let output = output.map_err(|error| invalid(&error))?;
@@ -113,10 +106,9 @@ impl Draft {
             .as_ref()
             .map_or_else(|| output.to_string().len(), String::len);
 
-        if bytes > limit.bytes {
+        if bytes > OUTPUT_BYTES_MAX {
             return Err(invalid(&format!(
-                "the output has {bytes} bytes, and the limit is {}; store it elsewhere and return its name",
-                limit.text
+                "the output has {bytes} bytes, and the limit is 1 MiB; store it elsewhere and return its name"
             )));
         }
         if self.is_recorded && output != self.completion.output {

@@ -4,8 +4,8 @@ use std::any::{Any, type_name};
 use std::fmt::Display;
 use std::time::Duration;
 
+use ::client::full_text;
 use ::client::jobs::Refusal;
-use ::client::{full_text, reason_of};
 use job_core::{ErrorDetail, Failure, FailureClass, PartName, Word};
 use types::limits::VISIBILITY_SECONDS_MAX;
 
@@ -66,16 +66,6 @@ impl Error {
             hint: "pass the error on with `?`".to_owned(),
             ..Refusal::default()
         }))
-    }
-
-    /// Returns whether the call needs a feature that some node of the cluster lacks.
-    pub(crate) fn awaits_upgrade(&self) -> bool {
-        let Self::Refused(refusal) = self else {
-            return false;
-        };
-        // Reports are sent in batches, whose entries have no headers, so the reason is derived from the code and
-        // message.
-        reason_of(None, &refusal.code, &refusal.message) == Some(types::Reason::FeatureLevel)
     }
 }
 

@@ -146,7 +146,7 @@ impl NewJob {
         self.random_id.as_ref() == Some(&self.id)
     }
 
-    /// Encodes the job for a request. Unset fields are left out, because older servers reject unknown fields.
+    /// Encodes the job for a request. Unset fields are left out.
     pub(crate) fn encode(&self) -> Result<Value, Error> {
         if let Some(backoff) = &self.backoff {
             backoff.check().map_err(|text| Error::Setup(text.to_owned()))?;

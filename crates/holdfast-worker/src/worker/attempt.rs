@@ -189,20 +189,12 @@ impl<L: Ledger> Attempt<L> {
                     FailureClass::Transient | FailureClass::Unsupported => Outcome::Failed(&failure.code),
                 };
 
-                let failed_step = if self.job.claim.has_order() {
-                    error.failed_step()
-                } else {
-                    None
-                };
+                let failed_step = error.failed_step();
                 let call = Call::Fail {
                     failure,
                     retry_after_seconds: *retry_after_seconds,
                     backoff: if error.is_transient() { backoff } else { None },
-                    detail: if self.job.claim.takes_details() {
-                        detail.as_deref()
-                    } else {
-                        None
-                    },
+                    detail: detail.as_deref(),
                     failed_step: failed_step.as_deref(),
                     max_attempts: lease.max_attempts,
                 };

@@ -9,16 +9,18 @@ use std::{env, fmt, process};
 use ::client::jobs::encode;
 use job_core::Word;
 use job_core::limits::CRASHES_ALONE;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until};
+use types::BASELINE;
 use types::limits::{RECEIVE_MESSAGES_MAX, WAIT_SECONDS};
 
 use crate::client::connection::Client;
 use crate::client::handle_scope::HandleSource;
 use crate::client::transport::Transport;
+use crate::replay::call::Call;
 use crate::replay::carryover::Carryover;
 use crate::replay::job::{Claim, Claimed, Job};
 use crate::replay::lease::{Grantor, Halt, Lease};
@@ -282,7 +284,8 @@ impl<L: Ledger> Worker<L> {
 
     /// Runs jobs until `stop` completes, then stops gracefully.
     ///
-    /// The worker waits for an unavailable server, and fails if the queue does not exist or the key is rejected.
+    /// The worker waits for an unavailable server, and fails if the queue does not exist, the key is rejected, or the
+    /// server's version is below 0.4.0.
     ///
     /// This method cannot return while the runtime is blocked. If the runtime stays blocked for one lease beyond a
     /// job's timeout or the grace period, the worker returns its jobs and ends the process with exit code 1.
@@ -353,10 +356,8 @@ impl<L: Ledger> Worker<L> {
             }
         };
 
-        // `was_served` means that Holdfast has responded before. With several queues it starts false, so that the error
-        // of an older server, which cannot claim from several queues, is not mistaken for an outage.
-        let mut was_served =
-            self.lease_seconds.is_none() && lease_seconds.is_some() && self.queues.names.len() == 1;
+        // `was_served` means that Holdfast has responded before.
+        let mut was_served = self.lease_seconds.is_none() && lease_seconds.is_some();
         let lease_seconds = lease_seconds
             .filter(|seconds| *seconds > 0)
             .unwrap_or(LEASE_SECONDS);
@@ -373,6 +374,7 @@ impl<L: Ledger> Worker<L> {
             let claim = || self.claim(self.concurrency - running, lease_seconds, was_served, may_wait);
             let Claims { jobs } = self.retry(claim).await?;
             was_served = true;
+            self.require_baseline(&jobs).await?;
 
             if jobs.is_empty() && self.stops_when_empty {
                 match running {
@@ -423,6 +425,33 @@ impl<L: Ledger> Worker<L> {
             .await
     }
 
+    /// Fails if the claims come from a server that is too old for this library. The jobs are snoozed first, so that
+    /// other workers get them at once and no attempt is counted.
+    async fn require_baseline(&self, claims: &[Claim]) -> Result<(), Error> {
+        let Some(outdated) = claims.iter().find(|claim| claim.feature_level < Some(BASELINE)) else {
+            return Ok(());
+        };
+
+        let snooze = Call::Snooze(0);
+        for claim in claims {
+            let (name, body) = snooze.encode(&claim.lease);
+            let path = format!("{}/{name}", claim.path());
+            let snoozed = self.transport.post::<IgnoredAny>(&path, &body, Duration::ZERO);
+            if let Err(error) = snoozed.await {
+                tracing::warn!(job_id = claim.id, %error, "cannot return the job; it runs again after its lease");
+            }
+        }
+
+        let reported = match outdated.feature_level {
+            Some(level) => format!("feature level {level}"),
+            None => "no feature level".to_owned(),
+        };
+        Err(Error::Setup(format!(
+            "the server reports {reported}, and this library needs level {BASELINE}; \
+             upgrade the server to 0.4.0 or later, on all its nodes"
+        )))
+    }
+
     async fn start(
         &self,
         supervisor: &mut Supervisor,
@@ -433,7 +462,7 @@ impl<L: Ledger> Worker<L> {
         let runs_alone = claim.crashes >= CRASHES_ALONE;
         let grantor = Grantor::Server {
             transport: self.transport.served(true),
-            path: format!("/jobs/{}/{}", encode(&claim.queue), encode(&claim.id)),
+            path: claim.path(),
             token: claim.lease.clone(),
         };
 

@@ -117,8 +117,9 @@ async fn mistakes_are_quarantined_with_their_code() {
 #[tokio::test]
 async fn the_kit_ends_a_job_that_a_server_would_keep_waiting() {
     let handler = async |_: Job<(u8,)>, _: Steps| Err(JobError::snooze(std::time::Duration::ZERO));
-    for payload in [vec![1], vec![1, 2]] {
-        let runs = kill_at_every_step(payload, handler).await;
-        assert!(runs.iter().all(|run| run.state == State::Quarantined));
+    for (payload, code) in [(vec![1], "max_attempts"), (vec![1, 2], "unsupported")] {
+        for run in kill_at_every_step(payload, handler).await {
+            assert_eq!((run.state, run.code.as_deref()), (State::Quarantined, Some(code)));
+        }
     }
 }

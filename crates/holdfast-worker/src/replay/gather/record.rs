@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::client::part::{NewChild, NewStep, Part, PartError};
-use crate::replay::child::{CheckedGather, child_failed, code_of, reject_lost};
+use crate::replay::child::{CheckedGather, child_failed, reject_lost};
 use crate::values::error::JobError;
 use crate::values::recorded::exact_value;
 
@@ -76,33 +76,6 @@ pub(crate) fn write(gather: &CheckedGather, children: &[Part]) -> NewStep {
         failed: error.and_then(|error| error.code().map(str::to_owned)),
         ..step(gather, &record)
     }
-}
-
-/// Builds the record in this library's 0.2.0 format. Used for servers below feature level 23, where a step is limited
-/// to 16 KiB and 0.2.0 workers may read the record.
-pub(crate) fn write_marks(gather: &CheckedGather, children: &[Part]) -> NewStep {
-    let mut codes = Vec::new();
-    let mut places = String::new();
-    for child in children {
-        if !child.has_failed() {
-            places.push('.');
-            continue;
-        }
-
-        // Reserve the last characters of the alphabet for the names of the failed states. A child whose error code no
-        // longer fits is recorded with its state instead.
-        let fits = codes.len() + FAILED_STATES.len() < MARKS.len() || codes.contains(&code_of(child));
-        let code = if fits { code_of(child) } else { &child.state };
-        let number = codes
-            .iter()
-            .position(|known| *known == code)
-            .unwrap_or(codes.len());
-        if number == codes.len() {
-            codes.push(code);
-        }
-        places.push(MARKS[number].into());
-    }
-    step(gather, &json!({ "codes": codes, "places": places }))
 }
 
 /// Applies a `gather` record to the child jobs, restoring their states from when the `gather` ended. A failed child may
@@ -249,10 +222,10 @@ fn step(gather: &CheckedGather, record: &Value) -> NewStep {
 
 #[cfg(test)]
 mod tests {
-    use job_core::limits::CHILDREN_MAX;
 
     use super::*;
     use crate::client::part::{PartType, Wait, WaitKind};
+    use crate::replay::child::code_of;
 
     fn gather(count: u32) -> CheckedGather {
         let child = |number: u32| NewChild {
@@ -303,28 +276,6 @@ mod tests {
         assert_eq!(
             codes(record.get(), &gather).unwrap_err().code(),
             Some("job_conflict")
-        );
-    }
-
-    #[test]
-    fn the_marks_of_the_largest_gather_fit_the_step_of_an_older_server() {
-        let child = |index: u32| {
-            let state = ["succeeded", "quarantined", "cancelled", "discarded"][index as usize % 4];
-            let mut child = Part::new(PartType::Child, "a", state);
-            child.error = Some(PartError {
-                code: format!("{:064}", index % 400),
-                message: None,
-            });
-            child
-        };
-        let gather = gather(CHILDREN_MAX);
-        let record = write_marks(&gather, &(0..CHILDREN_MAX).map(child).collect::<Vec<_>>()).output;
-        assert!(record.get().len() <= 16 << 10);
-        let codes = codes(record.get(), &gather).unwrap();
-        let first = format!("{:064}", 1);
-        assert_eq!(
-            [0, 1, 398, 9_601].map(|index| codes[index].as_deref()),
-            [None, Some(&*first), Some("cancelled"), Some(&*first)]
         );
     }
 }

@@ -241,7 +241,7 @@ impl MemoryParts {
             WaitKind::Message => has(PartType::Message, &wait.name),
             WaitKind::Gather => self.open_children(wait).is_empty(),
             WaitKind::Retry => self.retry_due(&wait.name) <= self.now(),
-            WaitKind::Time | WaitKind::Children | WaitKind::Room => false,
+            WaitKind::Time | WaitKind::Room => false,
         };
         has_event || has(timeout_type(wait), &wait.name)
     }

@@ -6,6 +6,7 @@ mod harness;
 mod kill_matrix;
 mod ledgers;
 mod library;
+mod outdated_server;
 mod proxy_pages;
 mod queues;
 mod results;
