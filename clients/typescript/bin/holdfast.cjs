@@ -7,7 +7,7 @@
 
 const { spawn } = require("node:child_process");
 const { constants } = require("node:os");
-const { MISSING, packagedProgram } = require("../src/integrations/program.cjs");
+const { MISSING, ownProgram } = require("../src/integrations/program.cjs");
 
 /** @param {string} program */
 function run(program) {
@@ -29,7 +29,7 @@ function fail(message) {
   process.exit(1);
 }
 
-const program = packagedProgram();
+const program = ownProgram();
 if (!program) fail(MISSING);
 else if (process.argv[2] === "--print-program") console.log(program);
 else run(program);

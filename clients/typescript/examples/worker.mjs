@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
-import { Client, Permanent, Worker } from "holdfast";
+import { Client, Permanent, Worker } from "holdfast-queue";
 
 const worker = new Worker(new Client(), "exports");
 

@@ -12,7 +12,7 @@ async function startWorker(t, jobs, code, leaseSeconds = 4) {
   const handles = await client.submitMany(queue, jobs.map((job) => ({ maxAttempts: 1, ...job })));
   const program = `import { readFileSync, writeSync } from "node:fs";
     import { setTimeout as sleep } from "node:timers/promises";
-    import { Client, Worker } from "holdfast";
+    import { Client, Worker } from "holdfast-queue";
     const block = (millis) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
     const worker = new Worker(new Client(), "${queue}", { concurrency: 8, leaseSeconds: ${leaseSeconds}, health: "127.0.0.1:0" });
     worker.on("wait", () => sleep(600_000));
@@ -67,7 +67,7 @@ describe("a blocked event loop", { concurrency: true }, () => {
 
   test("a worker on a thread leaves signals to the application", async (t) => {
     const job = await client.submit(await newQueue(), { kind: "k" });
-    const work = `import("${import.meta.resolve("holdfast")}").then(({ Client, Worker }) => new Worker(new Client(), "${job.queue}").on("k", () => {}).run())`;
+    const work = `import("${import.meta.resolve("holdfast-queue")}").then(({ Client, Worker }) => new Worker(new Client(), "${job.queue}").on("k", () => {}).run())`;
     const child = spawn(process.execPath, ["-e", `new worker_threads.Worker(${JSON.stringify(work)}, { eval: true })`]);
     t.after(() => child.kill("SIGKILL"));
     await job.result(LIMIT);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { BatchError, Client, HoldfastError, JobFailed, JobHandle, Permanent } from "holdfast";
+import { BatchError, Client, HoldfastError, JobFailed, JobHandle, Permanent } from "holdfast-queue";
 import { LIMIT, behindProxy, client, inState, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 describe("the client", { concurrency: true }, () => {

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { describe, test } from "node:test";
-import { Client, Permanent, Unsupported, Worker } from "holdfast";
-import { startServer } from "holdfast/testing";
+import { Client, Permanent, Unsupported, Worker } from "holdfast-queue";
+import { startServer } from "holdfast-queue/testing";
 import { LIMIT, client, inState, newQueue, setUp } from "./harness.mjs";
 
 const { z } = createRequire(import.meta.url)("zod");

@@ -5,7 +5,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { after, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { enqueue, enqueueCancel, enqueueMessage, enqueueSignal } from "holdfast";
+import { enqueue, enqueueCancel, enqueueMessage, enqueueSignal } from "holdfast-queue";
 import { queryOn } from "../src/client/drivers.js";
 import { LIMIT, client, setUp, until } from "./harness.mjs";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { describe, test } from "node:test";
-import { Permanent, RetryAfter, Snooze, Stopped, Suspended, Worker, runTwice, testJob } from "holdfast";
+import { Permanent, RetryAfter, Snooze, Stopped, Suspended, Worker, runTwice, testJob } from "holdfast-queue";
 import { replacement } from "../src/worker/outcome.js";
 import { LIMIT, client, events, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
 
@@ -227,7 +227,7 @@ describe("a handler", { concurrency: true }, () => {
 
 /** Blocks the event loop until a condition on `job` holds on the server, and returns the job's state. */
 function blockUntil({ queue, id }, condition) {
-  const program = `import { Client } from "holdfast";
+  const program = `import { Client } from "holdfast-queue";
     const job = await new Client().get("${queue}", "${id}");
     while (!(${condition})) await new Promise((resolve) => setTimeout(resolve, 50)).then(() => job.refresh());
     process.stdout.write(job.state);`;

@@ -6,7 +6,7 @@ import { once, setMaxListeners } from "node:events";
 import { createServer, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, Worker } from "holdfast";
+import { Client, Worker } from "holdfast-queue";
 
 /** Seconds after which a test gives up waiting. */
 export const LIMIT = 60;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { describe, test } from "node:test";
-import { Client, Permanent, enqueue } from "holdfast";
+import { Client, Permanent, enqueue } from "holdfast-queue";
 import { LIMIT, client, newQueue, setUp, until } from "./harness.mjs";
 
 const require = createRequire(import.meta.url);

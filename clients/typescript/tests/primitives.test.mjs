@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Cancelled, HoldfastError, JobHandle, Permanent, RetryAfter, Stopped, runTwice } from "holdfast";
+import { Cancelled, HoldfastError, JobHandle, Permanent, RetryAfter, Stopped, runTwice } from "holdfast-queue";
 import { delaySeconds } from "../src/values/backoff.js";
 import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
 

@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { format, inspect, promisify } from "node:util";
-import { ChildError, Permanent, Suspended, Worker, runTwice } from "holdfast";
+import { ChildError, Permanent, Suspended, Worker, runTwice } from "holdfast-queue";
 import { digestOf, readRecord } from "../src/replay/gather-record.js";
 import { fromDocument, toDocument } from "../src/values/recorded-error.js";
 import { decode, encode } from "../src/values/recorded.js";
@@ -248,7 +248,7 @@ describe("promises", { concurrency: true }, () => {
   });
 
   test("unwinding ends no process", async () => {
-    const program = `import { Permanent, runTwice } from "holdfast";
+    const program = `import { Permanent, runTwice } from "holdfast-queue";
       let tries = 0;
       await runTwice(async ({ steps }) => {
         const any = Promise.any([steps.sleep("a", 1), steps.sleep("b", 2)]);

@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { inspect } from "node:util";
-import { Client, Worker } from "holdfast";
-import { startServer } from "holdfast/testing";
+import { Client, Worker } from "holdfast-queue";
+import { startServer } from "holdfast-queue/testing";
 import { LIMIT, behindProxy, gate, refusal, until } from "./harness.mjs";
 
 const { HOLDFAST_ENDPOINT: SERVER, TEST_ROLES_URL: ROLES, TEST_ADMIN_TOKEN, TEST_TOKENS } = process.env;

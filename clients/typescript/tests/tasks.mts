@@ -1,6 +1,6 @@
 // Must pass `tsc --strict`.
 
-import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice, testJob } from "holdfast";
+import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice, testJob } from "holdfast-queue";
 
 const client = new Client().use((submission, next) => {
   submission.metadata.user = "ada";

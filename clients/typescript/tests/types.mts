@@ -1,6 +1,6 @@
 // Must pass `tsc --strict`.
 
-import { Client, type Job, Permanent, Worker, runTwice } from "holdfast";
+import { Client, type Job, Permanent, Worker, runTwice } from "holdfast-queue";
 
 async function exportReport(job: Job<{ report: string }>) {
   if (job.payload.report === "") throw new Permanent("empty_report");

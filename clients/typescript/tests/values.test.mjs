@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { enqueue } from "holdfast";
+import { enqueue } from "holdfast-queue";
 import { LIMIT, client, newQueue, setUp } from "./harness.mjs";
 
 const unused = { query: () => assert.fail("nothing may be inserted") };

@@ -4,7 +4,7 @@ import assert from "node:assert";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, renameSync, writeFileSync, writeSync } from "node:fs";
-import { Client, Permanent, RetryAfter, Snooze, Worker, runTwice } from "holdfast";
+import { Client, Permanent, RetryAfter, Snooze, Worker, runTwice } from "holdfast-queue";
 
 const settings = JSON.parse(process.argv[2]);
 const client = new Client({ basic: settings.basic });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { RetryAfter, Worker } from "holdfast";
+import { RetryAfter, Worker } from "holdfast-queue";
 import { LIMIT, behindProxy, client, events, gate, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const numbers = (count) => Array.from({ length: count }, (_, at) => at);

@@ -5,8 +5,8 @@ import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
-import { ChildError, Client, Permanent, Snooze, Suspended, Worker, runTwice } from "holdfast";
-import { startServer } from "holdfast/testing";
+import { ChildError, Client, Permanent, Snooze, Suspended, Worker, runTwice } from "holdfast-queue";
+import { startServer } from "holdfast-queue/testing";
 import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const HOUR = 3600;
@@ -213,7 +213,7 @@ describe("a wait", { concurrency: true }, () => {
   });
 
   test("ends no process through a promise that nobody awaits, while other rejections still do", async () => {
-    const program = `import { runTwice } from "holdfast";
+    const program = `import { runTwice } from "holdfast-queue";
       await runTwice(async ({ steps }) => {
         const later = (async () => void (await steps.sleep("later", 1)))();
         await steps.sleep("first", 1);

@@ -81,8 +81,7 @@ pub(super) fn pack(job: &Job) -> Result<()> {
     Ok(())
 }
 
-/// Returns the manifest of the main package. The source manifest keeps the name `holdfast`, under which a checkout's
-/// folder is linked.
+/// Returns the manifest of the main package.
 fn manifest() -> Result<Value> {
     let file = format!("{SOURCE}/package.json");
     let mut manifest: Value = serde_json::from_slice(&fs::read(root().join(&file))?)?;
@@ -95,9 +94,6 @@ fn manifest() -> Result<Value> {
         .as_object_mut()
         .context("the manifest is not a JSON object")?;
     fields.retain(|name, _| name != "private" && name != "files");
-    manifest["name"] = PACKAGE.into();
-    // `npx` runs the command that has the package's name.
-    manifest["bin"] = json!({ "holdfast": LAUNCHER, PACKAGE: LAUNCHER });
     // Yarn would otherwise leave the package in a zip file, from which nothing can be run.
     manifest["preferUnplugged"] = true.into();
     Ok(manifest)

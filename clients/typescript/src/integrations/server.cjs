@@ -10,7 +10,7 @@ const { join, resolve } = require("node:path");
 const { text } = require("node:stream/consumers");
 // Not the global timers, which a suite may have faked.
 const { setTimeout: sleep } = require("node:timers/promises");
-const { MISSING, packagedProgram, programOnPath } = require("./program.cjs");
+const { MISSING, ownProgram, programOnPath } = require("./program.cjs");
 const { isolate, variables } = require("./isolation.cjs");
 
 /** The variable through which a test run's main process passes the shared server's directory to its workers. */
@@ -35,7 +35,7 @@ rm -rf "$0"
  * @param {import("../testing/index.cjs").ServerOptions} options
  */
 function launch({ args = [], config = devNull }) {
-  const program = packagedProgram() ?? programOnPath();
+  const program = ownProgram() ?? programOnPath();
   if (!program) throw new Error(MISSING);
 
   const directory = mkdtempSync(resolve(tmpdir(), "holdfast-"));

@@ -76,13 +76,13 @@ fn file() -> String {
 }
 
 #[test]
-fn the_file_runs_a_server_and_imports_under_the_former_name() -> Result<()> {
+fn the_file_runs_a_server_and_has_the_library() -> Result<()> {
     let npm = Npm::new()?;
     let project = &npm.project;
     let printed = project.run(&format!(
-        r#"npm install --ignore-scripts "holdfast@file:$(echo {})"
+        r#"npm install --ignore-scripts {}
         npx --no holdfast serve --help
-        node --input-type=module -e 'import {{ Client }} from "holdfast"; import "holdfast/testing"; console.log(Client.name)'"#,
+        node --input-type=module -e 'import {{ Client }} from "holdfast-queue"; import "holdfast-queue/testing"; console.log(Client.name)'"#,
         file()
     ))?;
     ensure!(
@@ -207,8 +207,7 @@ fn the_node_pages_work_as_written() -> Result<()> {
     let npm = Npm::new()?;
     let project = &npm.project;
     let read = |file: &str| fs::read_to_string(repository().join(file));
-    let example =
-        read("clients/typescript/examples/worker.mjs")?.replace("\"holdfast\"", "\"holdfast-queue\"");
+    let example = read("clients/typescript/examples/worker.mjs")?;
     ensure!(
         read(README)?.contains(&example),
         "the README should quote the example"

@@ -42,7 +42,7 @@ fn the_first_worker_in_rust_works_as_written() -> Result<()> {
 #[test]
 fn the_worker_in_node_works_with_the_library_of_a_clone() -> Result<()> {
     const README: &str = "clients/typescript/README.md";
-    const PACKAGE: &str = "holdfast-queue@file:./clients/typescript";
+    const PACKAGE: &str = "./clients/typescript";
     let page = fs::read_to_string(repository().join(README))?;
     ensure!(
         page.contains(&format!("npm install {PACKAGE}")),
@@ -51,9 +51,9 @@ fn the_worker_in_node_works_with_the_library_of_a_clone() -> Result<()> {
     let server = Server::dev()?;
     // `node_modules` is a link to the packages that all tests share, which npm must leave alone.
     let prelude = format!(
-        "rm node_modules\nnpm install --prefix . {PACKAGE}\nexport HOLDFAST_ENDPOINT={}",
+        "rm node_modules\nnpm install --prefix . {PACKAGE}\nnpx --no holdfast serve --help\nexport HOLDFAST_ENDPOINT={}",
         server.sqs_url()
     );
-    let expected = ["exports/export-72 is succeeded", "sales,42"];
+    let expected = ["--dev", "exports/export-72 is succeeded", "sales,42"];
     follow_with(README, Some("One effect"), &prelude, &expected)
 }
