@@ -47,6 +47,13 @@ pub(crate) struct CheckedGather {
     pub(crate) cancels_children: bool,
 }
 
+/// A child that had failed when its gather ended, with its state and error code if the gather's record has them.
+pub(crate) struct FailedChild<'a> {
+    pub(crate) place: usize,
+    pub(crate) state: Option<&'a str>,
+    pub(crate) code: Option<&'a str>,
+}
+
 /// The properties that children inherit from their parent job.
 pub(crate) struct Origin<'a> {
     pub(crate) queue: &'a str,

@@ -1,5 +1,6 @@
 //! The engine's side of `Workflow::gather`: adding the child jobs, recording how they ended, and reading their outputs.
 
+mod legacy;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +56,7 @@ impl<'a> PendingGather<'a> {
             }
 
             let has_ended = known.len() == self.gather.children.len() && !known.iter().any(Part::is_open);
-            if has_ended && self.was_passed(&known) {
+            if has_ended && legacy::was_passed(&self.job.run(), &known) {
                 return self.conclude(known);
             }
 
@@ -164,18 +165,6 @@ impl<'a> PendingGather<'a> {
             run.submit(self.id, record);
         }
         Ok(())
-    }
-
-    /// Returns whether an earlier run continued past this gather after the children had ended. Workers of version 0.2.0
-    /// did so without recording an outcome.
-    fn was_passed(&self, children: &[Part]) -> bool {
-        let ended = children.iter().filter_map(|child| child.ended.as_deref()).max();
-        let run = self.job.run();
-        ended.is_some_and(|ended| {
-            run.history
-                .begun_since(ended)
-                .any(|part| !run.names.contains(&part.name))
-        })
     }
 
     /// Adds the children in batches, halving a batch for which the server has no free space. Returns `None` if not even

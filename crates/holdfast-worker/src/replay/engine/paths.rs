@@ -42,7 +42,7 @@ impl Engine<'_> {
             run.path.unvisited_after(run.slots.get(&id)?.seen).is_some()
         };
 
-        // Version 0.2.0 recorded no outcome for a gather, so only its children show that the call is not new.
+        // A history may hold no outcome for a gather, and then only its children show that the call is not new.
         let is_added = match PendingGather::new(job, id) {
             Some(gathering) if is_in_front => !gathering.has_earlier_children().await,
             Some(_) | None => is_in_front,

@@ -1,5 +1,4 @@
-//! Encoding of the step that records how the child jobs of a `gather` ended. Supports the format that all worker
-//! libraries share, and the three formats of version 0.2.0.
+//! The step that records how the child jobs of a `gather` ended, in the format that all worker libraries share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,35 +8,23 @@ use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::legacy::LegacyRecord;
 use crate::client::part::{NewChild, NewStep, Part, PartError};
-use crate::replay::child::{CheckedGather, child_failed, reject_lost};
+use crate::replay::child::{CheckedGather, FailedChild, child_failed, reject_lost};
 use crate::values::error::JobError;
 use crate::values::recorded::exact_value;
 
 const DIGEST_DIGITS: usize = 8;
-/// Alphabet of the 0.2.0 formats, in which each distinct error code is abbreviated to one character (a mark). With the
-/// longest codes and 10,000 children, the record still fits in 16 KiB.
-const MARKS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-const FAILED_STATES: [&str; 3] = ["quarantined", "cancelled", "discarded"];
 
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Record {
-    /// The shared format. The Python library of 0.2.0 also wrote it, without the digests.
     Groups {
         failed: Vec<Group>,
+        /// The digests of the children, which a stored record may lack.
         digests: Option<String>,
     },
-    /// Python's 0.2.0 format for many failures: a hexadecimal number with one bit per child.
-    Bits { failed_bits: String },
-    /// The 0.2.0 format of Node.js: one character (mark) per child, and the state and error code that each mark stands
-    /// for.
-    MarksWithStates {
-        failed: String,
-        errors: Vec<(String, String)>,
-    },
-    /// This library's 0.2.0 format: one character (mark) per child, and the error code that each mark stands for.
-    Marks { places: String, codes: Vec<String> },
+    Legacy(LegacyRecord),
 }
 
 #[derive(Deserialize)]
@@ -71,10 +58,12 @@ pub(crate) fn write(gather: &CheckedGather, children: &[Part]) -> NewStep {
     if let Some(error) = &error {
         (record["code"], record["message"]) = (error.code().into(), error.message().into());
     }
+
+    let output = to_raw_value(&record).expect("it is JSON already");
     NewStep {
         gather: true,
         failed: error.and_then(|error| error.code().map(str::to_owned)),
-        ..step(gather, &record)
+        ..NewStep::new(&gather.wait.name, output, Duration::ZERO)
     }
 }
 
@@ -103,14 +92,14 @@ pub(crate) fn apply(
     }
     gather.check_count(children.len())?;
 
-    for (place, state, code) in record.failures() {
+    for FailedChild { place, state, code } in record.failures() {
         let Some(child) = children.get_mut(place) else {
             continue;
         };
         match state {
             Some(state) => state.clone_into(&mut child.state),
             None if child.has_failed() => {}
-            None => FAILED_STATES[0].clone_into(&mut child.state),
+            None => "quarantined".clone_into(&mut child.state),
         }
         if state.is_some() || code.is_some() {
             child.error = code.map(|code| PartError {
@@ -125,43 +114,21 @@ pub(crate) fn apply(
 }
 
 impl Record {
-    /// Returns the index of each failed child, with the state and error code if the format stores them.
-    fn failures(&self) -> Vec<(usize, Option<&str>, Option<&str>)> {
-        let marked = |places: &str| -> Vec<(usize, usize)> {
-            let number = |(place, mark)| Some((place, MARKS.iter().position(|known| *known == mark)?));
-            places.bytes().enumerate().filter_map(number).collect()
-        };
-
-        let mut failures = Vec::new();
+    fn failures(&self) -> Vec<FailedChild<'_>> {
         match self {
-            Self::Groups { failed, .. } => {
-                for Group { state, code, places } in failed {
-                    failures.extend(
-                        places
-                            .iter()
-                            .map(|place| (*place, Some(&**state), code.as_deref())),
-                    );
-                }
-            }
-            Self::Bits { failed_bits } => {
-                for (position, digit) in failed_bits.chars().rev().enumerate() {
-                    let bits = (0..4).filter(|bit| digit.to_digit(16).unwrap_or(0) >> bit & 1 == 1);
-                    failures.extend(bits.map(|bit: usize| (4 * position + bit, None, None)));
-                }
-            }
-            Self::MarksWithStates { failed, errors } => {
-                for (place, number) in marked(failed) {
-                    let error = errors.get(number);
-                    failures.push((place, error.map(|error| &*error.0), error.map(|error| &*error.1)));
-                }
-            }
-            Self::Marks { places, codes } => {
-                for (place, number) in marked(places) {
-                    failures.push((place, None, codes.get(number).map(String::as_str)));
-                }
-            }
+            Self::Groups { failed, .. } => failed.iter().flat_map(Group::failures).collect(),
+            Self::Legacy(record) => record.failures(),
         }
-        failures
+    }
+}
+
+impl Group {
+    fn failures(&self) -> impl Iterator<Item = FailedChild<'_>> {
+        self.places.iter().map(|place| FailedChild {
+            place: *place,
+            state: Some(&self.state),
+            code: self.code.as_deref(),
+        })
     }
 }
 
@@ -213,11 +180,6 @@ fn drop_fractions(value: &mut Value) {
         Value::Object(members) => members.values_mut().for_each(drop_fractions),
         Value::Null | Value::Bool(_) | Value::String(_) => {}
     }
-}
-
-fn step(gather: &CheckedGather, record: &Value) -> NewStep {
-    let output = to_raw_value(record).expect("it is JSON already");
-    NewStep::new(&gather.wait.name, output, Duration::ZERO)
 }
 
 #[cfg(test)]
