@@ -26,6 +26,7 @@ const RECORDED_CAUSE: &str = "the workflow records this call as a step";
 
 /// An error that keeps a client or a worker from continuing.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// A setting is wrong.
     #[error("{0}")]

@@ -134,7 +134,8 @@ impl<L: Ledger> Attempt<L> {
         match lease.tenure() {
             Tenure::Released { is_cancelled: true } => return self.announce(Outcome::Cancelled),
             Tenure::Released { is_cancelled: false } => {
-                return self.announce(postponed(self.retried_code().as_deref()));
+                let code = self.retried_code();
+                return self.announce(code.as_deref().map_or(Outcome::Waiting, Outcome::Failed));
             }
             Tenure::Held | Tenure::AwaitingResponse => {}
         }
@@ -202,8 +203,8 @@ impl<L: Ledger> Attempt<L> {
             }
             Reason::Snoozed(seconds) => {
                 let code = self.retried_code();
-                self.send_and_announce(&Call::Snooze(*seconds), postponed(code.as_deref()))
-                    .await
+                let outcome = code.as_deref().map_or(Outcome::Snoozed, Outcome::Failed);
+                self.send_and_announce(&Call::Snooze(*seconds), outcome).await
             }
             // The handler returned a suspension although this job still has its lease, so the error came from another
             // delivery. Snooze the job briefly.
@@ -302,11 +303,6 @@ impl<L: Ledger> Attempt<L> {
         let lost = (outcome == Outcome::LeaseLost).then(|| outcome.name());
         outcome.code().or(lost).map(str::to_owned)
     }
-}
-
-/// Returns the outcome of an attempt that ends with a wait or a snooze, given the error code of a step that is retried.
-fn postponed(retried_code: Option<&str>) -> Outcome<'_> {
-    retried_code.map_or(Outcome::Snoozed, Outcome::Failed)
 }
 
 async fn create_follow_up_queues(transport: &Transport, completion: &Completion) -> Result<(), JobError> {

@@ -31,7 +31,7 @@ use crate::worker::attempt::{Attempt, AttemptOutcome};
 use crate::worker::event::{Event, Observer};
 use crate::worker::handler::{Handler, Middleware, Next};
 use crate::worker::ledger::{HttpLedger, Ledger};
-use crate::worker::notice::{Notice, Notices};
+use crate::worker::notice::Notice;
 use crate::worker::pace::Pace;
 use crate::worker::queues::Queues;
 use crate::worker::steps::Steps;
@@ -57,7 +57,6 @@ pub struct Worker<L = HttpLedger> {
     fallback: Arc<Handler<L>>,
     middleware: Vec<Middleware>,
     observer: Observer,
-    notices: Notices,
     carryover: Carryover,
     max_abandoned: Option<usize>,
     name: Word,
@@ -102,7 +101,6 @@ impl<L: Ledger> Worker<L> {
             routes: Vec::new(),
             fallback: Arc::new(Handler::unsupported()),
             middleware: Vec::new(),
-            notices: Notices::default(),
             carryover,
             max_abandoned: None,
             observer: Arc::new(|_| {}),
@@ -222,12 +220,6 @@ impl<L: Ledger> Worker<L> {
         self
     }
 
-    /// Sets a function that is called for every [`Notice`], in addition to logging. The function must not block.
-    pub fn on_notice(mut self, listener: impl Fn(Notice<'_>) + Send + Sync + 'static) -> Self {
-        self.notices = Notices(Some(Arc::new(listener)));
-        self
-    }
-
     /// Sets how many jobs run at once, each on its own thread. The default and minimum is 1.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.concurrency = jobs.max(1);
@@ -291,7 +283,7 @@ impl<L: Ledger> Worker<L> {
     /// job's timeout or the grace period, the worker returns its jobs and ends the process with exit code 1.
     pub async fn run_until(self, stop: impl Future) -> Result<(), Error> {
         self.check()?;
-        let supervisor = Supervisor::new(self.middleware.clone(), self.notices.clone());
+        let supervisor = Supervisor::new(self.middleware.clone(), Arc::clone(&self.observer));
         let mut supervisor = supervisor.map_err(|error| {
             Error::Setup(format!(
                 "cannot start the heartbeat thread: {error}; check `ulimit -a`"
@@ -305,12 +297,12 @@ impl<L: Ledger> Worker<L> {
                     "the health probe cannot listen on {address}: {error}; choose a free HOST:PORT"
                 ))
             })?;
-            self.notices.send(Notice::HealthListening { address });
+            Notice::HealthListening { address }.report(&self.observer);
         }
 
         let abandoned = supervisor.shared.abandoned.subscribe();
         let phase = supervisor.shared.phase.clone();
-        let report = |cause: &str| self.notices.send(Notice::RenewalFailed { cause });
+        let report = |cause: &str| Notice::RenewalFailed { cause }.report(&self.observer);
         let result = tokio::select! {
             biased;
             never = self.transport.report_failed_renewals(report) => match never {},

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use crate::replay::job::Claimed;
 use crate::values::error::Error;
+use crate::worker::notice::Notice;
 
 pub(crate) type Observer = Arc<dyn Fn(Event<'_>) + Send + Sync>;
 
 /// Something that happened in a worker.
 #[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
 pub enum Event<'a> {
     /// An attempt has completed one of the stages in `Boundary`.
     Reached(&'a Claimed, Boundary),
@@ -16,6 +18,8 @@ pub enum Event<'a> {
     Finished(&'a Claimed, Outcome<'a>),
     /// A claim failed, and the worker will try again.
     Unavailable(&'a Error),
+    /// The worker has logged a change in how it runs its jobs, such as an open circuit breaker.
+    Notice(Notice<'a>),
 }
 
 /// The end of each of the nine stages of an attempt, in order. A worker may crash at any of these points.
@@ -41,6 +45,14 @@ pub enum Boundary {
     Succeeded,
 }
 
+impl Notice<'_> {
+    /// Logs the notice, and passes it to the observer.
+    pub(crate) fn report(self, observer: &Observer) {
+        self.log();
+        observer(Event::Notice(self));
+    }
+}
+
 impl Boundary {
     /// All boundaries, in order.
     pub const ALL: [Self; 9] = [
@@ -58,14 +70,17 @@ impl Boundary {
 
 /// The outcome of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Outcome<'a> {
     Succeeded,
     /// The attempt failed with this code. The job is retried if it has attempts left.
     Failed(&'a str),
     /// The attempt failed permanently with this code.
     Quarantined(&'a str),
-    /// The handler postponed the job, the job's workflow is waiting, or the worker returned the job while stopping.
+    /// The handler postponed the job, or the worker returned the job while stopping.
     Snoozed,
+    /// The job's workflow is suspended until a sleep, signal, message or gather is over, or the server has free space.
+    Waiting,
     Cancelled,
     /// The lease ended, or the server did not confirm the outcome.
     LeaseLost,
@@ -79,6 +94,7 @@ impl<'a> Outcome<'a> {
             Self::Failed(_) => "failed",
             Self::Quarantined(_) => "quarantined",
             Self::Snoozed => "snoozed",
+            Self::Waiting => "waiting",
             Self::Cancelled => "cancelled",
             Self::LeaseLost => "lease_lost",
         }
@@ -88,7 +104,7 @@ impl<'a> Outcome<'a> {
     pub const fn code(self) -> Option<&'a str> {
         match self {
             Self::Failed(code) | Self::Quarantined(code) => Some(code),
-            Self::Succeeded | Self::Snoozed | Self::Cancelled | Self::LeaseLost => None,
+            Self::Succeeded | Self::Snoozed | Self::Waiting | Self::Cancelled | Self::LeaseLost => None,
         }
     }
 }

@@ -2,11 +2,10 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use crate::replay::job::Claimed;
 
-/// Something that a worker logs, and passes to [`Worker::on_notice`](crate::Worker::on_notice).
+/// Something that a worker logs, and passes to its [observer](crate::Worker::observe).
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum Notice<'a> {
@@ -29,25 +28,15 @@ pub enum Notice<'a> {
     RenewalFailed { cause: &'a str },
 }
 
-/// A sink that logs notices, and passes them to the application's listener if there is one.
-#[derive(Clone, Default)]
-pub(crate) struct Notices(pub(crate) Option<Arc<Listener>>);
-
-type Listener = dyn Fn(Notice<'_>) + Send + Sync;
-
-impl Notices {
-    pub(crate) fn send(&self, notice: Notice<'_>) {
-        match notice {
-            Notice::BreakerOpened { kind } => tracing::warn!(kind, "{notice}"),
-            Notice::BreakerClosed { kind } => tracing::info!(kind, "{notice}"),
-            Notice::Abandoned { threads, .. } => tracing::warn!(threads, "{notice}"),
-            Notice::AbandonedReturned { threads, .. } => tracing::info!(threads, "{notice}"),
-            Notice::RuntimeBlocked | Notice::RenewalFailed { .. } => tracing::warn!("{notice}"),
-            Notice::HealthListening { .. } => tracing::info!("{notice}"),
-        }
-
-        if let Some(listener) = &self.0 {
-            listener(notice);
+impl Notice<'_> {
+    pub(crate) fn log(self) {
+        match self {
+            Self::BreakerOpened { kind } => tracing::warn!(kind, "{self}"),
+            Self::BreakerClosed { kind } => tracing::info!(kind, "{self}"),
+            Self::Abandoned { threads, .. } => tracing::warn!(threads, "{self}"),
+            Self::AbandonedReturned { threads, .. } => tracing::info!(threads, "{self}"),
+            Self::RuntimeBlocked | Self::RenewalFailed { .. } => tracing::warn!("{self}"),
+            Self::HealthListening { .. } => tracing::info!("{self}"),
         }
     }
 }

@@ -19,9 +19,10 @@ use crate::values::error::{JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
 use crate::values::stack;
 use crate::worker::attempt::{Attempt, AttemptOutcome};
 use crate::worker::breaker::{Breaker, Breakers, Turn};
+use crate::worker::event::Observer;
 use crate::worker::handler::{Handler, Middleware};
 use crate::worker::ledger::Ledger;
-use crate::worker::notice::{Notice, Notices};
+use crate::worker::notice::Notice;
 
 /// Maximum time that a dropped handler may take to clean up.
 const CLEANUP_LIMIT: Duration = Duration::from_secs(2);
@@ -42,7 +43,7 @@ pub(crate) struct WorkerState {
     /// The runtime that drives the handlers' sockets and timers.
     pub(crate) application: Handle,
     pub(crate) middleware: Vec<Middleware>,
-    pub(crate) notices: Notices,
+    pub(crate) observer: Observer,
     pub(crate) phase: CurrentPhase,
     pub(crate) breakers: Breakers,
     /// A channel that is notified whenever an attempt times out.
@@ -212,14 +213,13 @@ impl<L: Ledger> RunningAttempt<L> {
 
         shared.abandoned.send_modify(|threads| *threads += 1);
         let threads = *shared.abandoned.borrow();
-        shared.notices.send(Notice::Abandoned { job: &job, threads });
+        Notice::Abandoned { job: &job, threads }.report(&shared.observer);
 
         tokio::spawn(async move {
             drop(thread.await);
             shared.abandoned.send_modify(|threads| *threads -= 1);
             let threads = *shared.abandoned.borrow();
-            let notice = Notice::AbandonedReturned { job: &job, threads };
-            shared.notices.send(notice);
+            Notice::AbandonedReturned { job: &job, threads }.report(&shared.observer);
         });
     }
 
@@ -241,11 +241,12 @@ impl<L: Ledger> RunningAttempt<L> {
 
         if self.breaker.record(has_failed, Instant::now()) {
             let kind = self.attempt.job.kind().unwrap_or_default();
-            self.shared.notices.send(if has_failed {
+            let notice = if has_failed {
                 Notice::BreakerOpened { kind }
             } else {
                 Notice::BreakerClosed { kind }
-            });
+            };
+            notice.report(&self.shared.observer);
         }
     }
 }

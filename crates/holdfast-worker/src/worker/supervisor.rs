@@ -18,10 +18,10 @@ use crate::client::transport::Transport;
 use crate::replay::phase::{CurrentPhase, Phase};
 use crate::worker::attempt::Attempt;
 use crate::worker::breaker::{Breaker, Breakers};
+use crate::worker::event::Observer;
 use crate::worker::handler::{Handler, Middleware};
 use crate::worker::health::Health;
 use crate::worker::ledger::Ledger;
-use crate::worker::notice::Notices;
 use crate::worker::running::{Admission, RETURN_LIMIT, RunningAttempt, WorkerState};
 use crate::worker::watchdog::Watchdog;
 
@@ -36,7 +36,7 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn new(middleware: Vec<Middleware>, notices: Notices) -> io::Result<Self> {
+    pub(crate) fn new(middleware: Vec<Middleware>, observer: Observer) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let heartbeats = runtime.handle().clone();
         let (_keeps_thread, dropped) = oneshot::channel();
@@ -46,7 +46,7 @@ impl Supervisor {
         let shared = WorkerState {
             application: Handle::current(),
             middleware,
-            notices,
+            observer,
             phase: CurrentPhase::default(),
             breakers: Breakers::default(),
             timeouts: watch::Sender::new(()),

@@ -67,7 +67,7 @@ impl Watchdog {
     async fn take_pulse(&self) {
         if !self.responds_within(self.lease.min(STUCK_AFTER_MAX)).await {
             self.shared.is_stuck.store(true, Ordering::Relaxed);
-            self.shared.notices.send(Notice::RuntimeBlocked);
+            Notice::RuntimeBlocked.report(&self.shared.observer);
             drop(self.shared.application.spawn(async {}).await);
             self.shared.is_stuck.store(false, Ordering::Relaxed);
         }

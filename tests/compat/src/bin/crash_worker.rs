@@ -70,7 +70,8 @@ async fn run<L: Ledger>(worker: Worker<L>) -> Result<()> {
     let worker = worker.observe(|event| match event {
         Event::Reached(_, boundary) => reach(&format!("{boundary:?}")),
         Event::Finished(..) => reach("Reported"),
-        Event::Unavailable(_) => {}
+        Event::Unavailable(_) | Event::Notice(_) => {}
+        _ => {}
     });
     let lease = Duration::from_secs(argument(3).parse()?);
     Ok(worker.lease(lease).run_until(stop_signal()?).await?)

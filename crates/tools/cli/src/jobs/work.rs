@@ -194,15 +194,7 @@ async fn work(
         unusable,
     };
 
-    let mut worker = worker(client, queues, arguments)
-        .observe(move |event| show(event, as_json))
-        .on_notice(move |notice| {
-            if as_json {
-                complain(json!({ "schema": "holdfast.jobs.work_notice/v1", "notice": notice.to_string() }))
-            } else {
-                complain(notice)
-            }
-        });
+    let mut worker = worker(client, queues, arguments).observe(move |event| show(event, as_json));
 
     for kind in arguments.kind.iter().collect::<BTreeSet<_>>() {
         worker = worker.handle(kind, 0..=u32::MAX, handler(program.clone(), arguments));
@@ -295,6 +287,11 @@ fn show(event: Event<'_>, as_json: bool) {
             ));
         }
         Event::Unavailable(error) => complain(format!("warning: {error} (retrying)")),
+        Event::Notice(notice) if as_json => {
+            complain(json!({ "schema": "holdfast.jobs.work_notice/v1", "notice": notice.to_string() }))
+        }
+        Event::Notice(notice) => complain(notice),
+        _ => {}
     }
 }
 

@@ -35,7 +35,8 @@ async fn a_proxys_page_is_an_outage_for_claims_once_the_worker_has_been_served()
         .observe(move |event| match event {
             Event::Finished(..) => proxy.set(PAGES[0]),
             Event::Unavailable(error) => sender.send(error.to_string()).expect("the test is listening"),
-            Event::Reached(..) => {}
+            Event::Reached(..) | Event::Notice(_) => {}
+            _ => {}
         });
     let mut warnings = Vec::new();
     let outages = async {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use holdfast_worker::{Job, JobError, NewJob, Steps, Worker};
+use holdfast_worker::{Event, Job, JobError, NewJob, Steps, Worker};
 use tokio::sync::{Barrier, Semaphore, mpsc};
 
 use super::harness::{LIMIT, client, drain, events, server, show, until};
@@ -61,7 +61,11 @@ async fn the_breaker_slows_only_the_failing_kind_and_says_so() -> Result<()> {
     let together = Barrier::new(3);
     let worker = Worker::new(client.clone(), "exports")
         .concurrency(4)
-        .on_notice(move |notice| drop(sender.send(notice.to_string())))
+        .observe(move |event| {
+            if let Event::Notice(notice) = event {
+                drop(sender.send(notice.to_string()));
+            }
+        })
         .on_any(async move |job, _| {
             match job.kind() {
                 Some("mail") => _ = together.wait().await,

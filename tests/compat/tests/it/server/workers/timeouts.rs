@@ -69,7 +69,11 @@ async fn blocked_handlers_give_up_their_slots_and_are_counted() -> Result<()> {
             })?)
         })
         .on_any(async |_, _| Ok(()))
-        .on_notice(move |notice| drop(sender.send(notice.to_string())));
+        .observe(move |event| {
+            if let Event::Notice(notice) = event {
+                drop(sender.send(notice.to_string()));
+            }
+        });
     let worker = tokio::spawn(worker.run_until(pending::<()>()));
     until("the handler", async || Ok(forced.get().await?.progress)).await?;
     forced.cancel(true).await?;

@@ -71,7 +71,7 @@ async fn a_client_signals_a_workflow_reads_its_parts_and_replays_it_afresh() -> 
     );
     assert_eq!(order.signal("a/b", &true).await.unwrap_err().code(), "setup");
     drain(worker()).await?;
-    assert_eq!(*outcomes.lock().unwrap(), ["snoozed", "snoozed", "quarantined"]);
+    assert_eq!(*outcomes.lock().unwrap(), ["waiting", "waiting", "quarantined"]);
 
     let parts = order.parts_with_outputs().await?;
     ensure!(
