@@ -129,8 +129,7 @@ pub struct RestoredRecord {
     /// Ids of the restored keys
     pub keys: Vec<String>,
     /// Names of the restored roles. Earlier sessions of these roles are not restored
-    #[schemars(with = "Vec<String>", default = "Vec::<String>::new")]
-    pub roles: Option<Vec<String>>,
+    pub roles: Vec<String>,
 }
 
 /// Begins to restore an account, or some of its queues.

@@ -68,8 +68,6 @@ pub struct OperationList {
     /// At most 1,000 operations: the running operations first, then the newest finished operations
     pub operations: Vec<Operation>,
     /// Total number of operations
-    #[serde(default)]
-    #[schemars(!default)]
     pub total: usize,
     /// Unavailable partitions, whose data is missing from this response
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -82,8 +80,6 @@ pub struct Operation {
     #[serde(flatten)]
     pub progress: Progress,
     /// Seconds since the operation started
-    #[serde(default)]
-    #[schemars(!default)]
     pub age_seconds: f64,
 }
 
@@ -96,8 +92,6 @@ pub struct Progress {
     /// Messages or jobs handled so far; bytes for the move of an account
     pub done: u64,
     /// Messages or jobs that a bulk action skipped, because they had changed or no longer existed
-    #[serde(default)]
-    #[schemars(!default)]
     pub skipped: u64,
     /// Messages or jobs selected at the start
     pub total: u64,
@@ -114,16 +108,10 @@ pub struct Progress {
     /// ACCOUNT/QUEUE; null if each message returns to its source queue, or is deleted
     pub destination: Option<String>,
     /// The account of `source`
-    #[serde(default)]
-    #[schemars(!default)]
     pub account: String,
     /// The queue name in `source`
-    #[serde(default)]
-    #[schemars(!default)]
     pub queue: String,
     /// Names of the queues that messages move to, where the names are known
-    #[serde(default)]
-    #[schemars(!default)]
     pub destinations: Vec<String>,
     /// The topic that is replayed
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -167,7 +167,7 @@ pub(crate) fn managed_account(
         keys: tenant.keys.len(),
         quotas: account_quotas(quotas),
         usage,
-        per_second: Some(per_second),
+        per_second,
         missing_partitions: loads.missing_home(home),
         near_limits: near.map(|(limit, ..)| (*limit).into()).collect(),
     }

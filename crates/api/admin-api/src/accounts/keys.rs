@@ -99,8 +99,8 @@ impl AccessKeys {
 
         Ok(NewKey {
             label,
-            endpoint: Some(self.watch.host.sqs_url(host)),
-            region: Some(self.core.options().region.to_string()),
+            endpoint: self.watch.host.sqs_url(host),
+            region: self.core.options().region.to_string(),
             access_key_id: id,
             secret_access_key: secret,
             account: tenant.to_string(),

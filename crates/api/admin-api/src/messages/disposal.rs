@@ -87,7 +87,7 @@ impl Disposer {
             invalid("invalid message selection", cause, hint)
         })?;
 
-        let action = match (verb, asked.destination.clone().flatten()) {
+        let action = match (verb, asked.destination.clone()) {
             (Verb::Delete, _) => DisposalAction::Delete,
             (Verb::Move, None) => DisposalAction::MoveBack,
             (Verb::Move, Some(name)) => DisposalAction::MoveTo(
@@ -105,7 +105,7 @@ impl Disposer {
         match asked.until {
             Some(_) if is_search(asked) => Box::pin(request.start_search(self, context, asked)).await,
             Some(until) => {
-                let source = asked.source.clone().flatten();
+                let source = asked.source.clone();
                 let origins = origins_of(&self.resolver, context, key, source.as_deref()).await?;
                 if !Box::pin(request.other_owners(self, asked)).await?.is_empty() {
                     return Err(misrouted());
@@ -113,12 +113,7 @@ impl Disposer {
 
                 let until = Sequence(until);
                 request
-                    .start(
-                        self,
-                        &context.caller,
-                        Selection { until, origins },
-                        asked.rate.flatten(),
-                    )
+                    .start(self, &context.caller, Selection { until, origins }, asked.rate)
                     .await
             }
             None => {
@@ -172,11 +167,11 @@ fn check(asked: &MessageSelection, verb: Verb) -> Result<(), &'static str> {
         Err("source, text, attribute, state and rate require until, not sequences")
     } else if asked.expected.is_some() && !is_search(asked) {
         Err("expected requires text, attribute or state")
-    } else if asked.text.iter().flatten().any(String::is_empty) {
+    } else if asked.text.iter().any(String::is_empty) {
         Err("text is empty, and would match every message")
     } else if matches!(asked.state.as_deref(), Some("in_flight" | "in-flight")) {
         Err("in-flight messages cannot be moved or deleted")
-    } else if asked.rate.flatten().is_some_and(|rate| !RATES.contains(&rate)) {
+    } else if asked.rate.is_some_and(|rate| !RATES.contains(&rate)) {
         Err("rate is 1 to 500 messages per second")
     } else if verb == Verb::Delete && asked.destination.is_some() {
         Err("a delete has no destination")
@@ -299,9 +294,9 @@ impl Request<'_> {
 
         let filter = MessageFilter {
             state: asked.state.clone(),
-            source: asked.source.clone().flatten(),
-            text: asked.text.clone().flatten(),
-            attribute: asked.attribute.clone().flatten(),
+            source: asked.source.clone(),
+            text: asked.text.clone(),
+            attribute: asked.attribute.clone(),
             until: asked.until,
             incarnation: Some(self.incarnation),
             ..MessageFilter::default()
@@ -319,7 +314,7 @@ impl Request<'_> {
             &context.caller,
             scan,
             self.action.clone(),
-            asked.rate.flatten(),
+            asked.rate,
             confirmed,
         )
         .await?;
@@ -338,7 +333,7 @@ impl Request<'_> {
         disposer: &Disposer,
         asked: &MessageSelection,
     ) -> Result<OtherOwners, AdminAnswer> {
-        let source = asked.source.clone().flatten();
+        let source = asked.source.clone();
         let (DisposalAction::MoveTo(destination), None | Some("")) = (&self.action, source.as_deref()) else {
             return Ok(OtherOwners::default());
         };

@@ -31,8 +31,6 @@ pub struct Key {
     /// Whether this node can decrypt the key's secret
     pub readable: bool,
     /// Whether the key's secret is stored encrypted
-    #[serde(default)]
-    #[schemars(!default)]
     pub encrypted: bool,
 }
 
@@ -100,8 +98,6 @@ pub struct KeyWish {
 
 /// A new access key; only this response contains its secret
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-#[schemars(!default)]
 pub struct NewKey {
     pub access_key_id: String,
     pub secret_access_key: String,
@@ -111,11 +107,9 @@ pub struct NewKey {
     pub expires: Option<String>,
     pub label: Option<Box<str>>,
     /// The URL of the data port, for SDKs
-    #[schemars(with = "String")]
-    pub endpoint: Option<String>,
+    pub endpoint: String,
     /// The region to sign requests for
-    #[schemars(with = "String")]
-    pub region: Option<String>,
+    pub region: String,
 }
 
 /// Replaces a key.

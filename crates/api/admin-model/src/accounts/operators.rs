@@ -29,8 +29,6 @@ pub struct Operator {
     /// Time at which the operator's token, sign-in and sessions stop working; null for never
     pub expires: Option<String>,
     /// Whether the operator has expired
-    #[serde(default)]
-    #[schemars(!default)]
     pub expired: bool,
     /// Time of the operator's last request to this node since the node started
     pub last_seen: Option<String>,
@@ -183,12 +181,8 @@ impl Route for ListCredentials {
 pub struct CreatedCredentials {
     /// Credentials that the operator created, changed or restored, directly or through other operators. Includes the
     /// credentials of earlier operators with the same name
-    #[serde(default)]
-    #[schemars(!default)]
     pub credentials: Vec<CreatedCredential>,
     /// Number of operators, keys and roles on the server with no recorded creator
-    #[serde(default)]
-    #[schemars(!default)]
     pub unknown_creators: usize,
 }
 

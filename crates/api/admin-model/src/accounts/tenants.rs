@@ -29,12 +29,8 @@ pub struct Account {
     pub quotas: AccountQuotas,
     pub usage: AccountUsage,
     /// The account's request rates on this node
-    // Optional because the first release does not report request rates.
-    #[schemars(with = "Activity")]
-    pub per_second: Option<Activity>,
+    pub per_second: Activity,
     /// The limits of which the account uses 95 % or more
-    #[serde(default)]
-    #[schemars(!default)]
     pub near_limits: Vec<OpenEnum<Limit>>,
     /// The account's partition, if that partition is unavailable. `usage` is then unknown, and shown as zero
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -88,8 +84,6 @@ pub struct TenantsQuery {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Accounts {
     pub tenants: Vec<Account>,
-    #[serde(default)]
-    #[schemars(!default)]
     pub unmanaged: Vec<UnmanagedAccount>,
     /// With `details`: the keys of the managed accounts
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -27,20 +27,14 @@ pub struct RedisStatus {
     /// The durability guarantee of the weakest shard, as a description of the data that can be lost
     pub promise: Option<String>,
     /// Checks that could not run or that found a problem, each with a remedy
-    #[serde(default)]
-    #[schemars(!default)]
     pub warnings: Vec<String>,
     /// Recommended settings that Redis lacks
-    #[serde(default)]
-    #[schemars(!default)]
     pub advice: Vec<String>,
     /// The current problem with Redis, and a suggested fix
     pub problem: Option<String>,
     pub term: u64,
     /// The instances, starting with the responding instance
     pub instances: Vec<RedisInstance>,
-    #[serde(default)]
-    #[schemars(!default)]
     pub shards: Vec<RedisShard>,
 }
 

@@ -34,7 +34,7 @@ pub struct FindingList {
     /// The findings, most severe first, then oldest first
     pub findings: Vec<Finding>,
     /// Whether every node and partition was checked
-    pub complete: Option<bool>,
+    pub complete: bool,
     /// False while this node cannot read its queues; findings about queues are then missing
     pub knows_queues: bool,
     /// The responding node, under the name that findings use

@@ -128,8 +128,7 @@ pub struct AccountMatches {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// Every queue that has matches, largest count first
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub queues: Option<Vec<QueueMatches>>,
+    pub queues: Vec<QueueMatches>,
     /// For cancel and discard: every queue with unfinished children, at any depth, that would be cancelled too
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_queues: Option<Vec<String>>,

@@ -39,7 +39,6 @@ impl Route for DeleteMessages {
     type Reply = DisposalResult;
 }
 
-// `None` is omitted. `Some(None)` is serialized as null, and deserialized as `None`.
 /// The messages to move or delete, selected by either `sequences` or `until`
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -55,13 +54,13 @@ pub struct MessageSelection {
     /// With `until`: only messages that were dead-lettered from this queue; empty for messages that were not
     /// dead-lettered
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<Option<String>>,
+    pub source: Option<String>,
     /// With `until`: only messages that contain this text, as in the list of messages
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub text: Option<Option<String>>,
+    pub text: Option<String>,
     /// With `until`: only messages with this exact attribute, as NAME=VALUE
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub attribute: Option<Option<String>>,
+    pub attribute: Option<String>,
     /// With `until`: only messages in this state: any, visible or delayed
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
@@ -71,12 +70,12 @@ pub struct MessageSelection {
     pub expected: Option<u64>,
     /// With `until`: rate limit in messages per second, 1 to 500
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rate: Option<Option<u32>>,
+    pub rate: Option<u32>,
     /// For a move: a queue of the same account and type. By default, each message returns to its source queue. If
     /// the destination is one of several users of the dead-letter queue, the call fails rather than give it the
     /// messages of the others, unless `sequences` or the name of a `source` selects them
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub destination: Option<Option<String>>,
+    pub destination: Option<String>,
 }
 
 /// The result of moving or deleting messages

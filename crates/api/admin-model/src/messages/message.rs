@@ -22,8 +22,6 @@ pub struct Message {
     pub visible_in_seconds: Option<f64>,
     pub sent: String,
     /// The age of the message, as used for retention and for the age of a queue's oldest message
-    #[serde(default)]
-    #[schemars(!default)]
     pub age_seconds: f64,
     pub receive_count: u32,
     pub first_received: Option<String>,
@@ -39,8 +37,6 @@ pub struct Message {
     pub resend_to: Option<String>,
     pub body_bytes: Option<usize>,
     /// Whether the message carries a job
-    #[serde(default)]
-    #[schemars(!default)]
     pub is_job: bool,
     #[serde(flatten)]
     pub revealed: Option<MessageContent>,
@@ -59,8 +55,6 @@ pub enum DeliveryState {
 pub struct MessageContent {
     pub body: String,
     /// Whether `body` is truncated
-    #[serde(default)]
-    #[schemars(!default)]
     pub body_cut: bool,
     pub message_deduplication_id: Option<String>,
     pub attributes: BTreeMap<String, MessageAttribute>,

@@ -65,14 +65,10 @@ pub struct MessageList {
     /// `after` for the next page; null on the last page. A search may have a next page although it found nothing
     pub next: Option<u64>,
     /// Distinguishes this queue from earlier and later queues of the same name; required for moves and deletes
-    #[serde(default)]
-    #[schemars(!default)]
     pub incarnation: u64,
     /// Number of messages searched; null without `text`
     pub searched: Option<usize>,
     /// Whether the search went through bodies and attributes, or only through ids
-    #[serde(default)]
-    #[schemars(!default)]
     pub searched_bodies: bool,
 }
 

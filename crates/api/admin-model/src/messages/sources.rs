@@ -73,8 +73,6 @@ pub struct Source {
     pub publishers: Publishers,
     /// If `source` is null: the messages that never reached a subscriber, counted by subscriber. At most 100, largest
     /// first
-    #[serde(default)]
-    #[schemars(!default)]
     pub subscribers: Vec<SubscriberBacklog>,
 }
 
@@ -92,11 +90,7 @@ pub struct SubscriberBacklog {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Publishers {
     /// For dead letters of subscriptions: the topics found in a sample of the messages
-    #[serde(default)]
-    #[schemars(!default)]
     pub topics: BTreeSet<String>,
     /// Whether the sample has messages that were not published through a topic
-    #[serde(default)]
-    #[schemars(!default)]
     pub sent_directly: bool,
 }

@@ -1,7 +1,4 @@
 //! Routes that list, show, pause and resume queues.
-//!
-//! Older servers omit many fields, so each document is deserialized with defaults. The schema describes the documents
-//! that this version sends.
 
 mod delivery;
 mod details;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::outlook::QueueOutlook;
 use crate::open_enum::OpenEnum;
@@ -25,15 +25,10 @@ pub struct Queue {
     pub sent_per_second: Option<f64>,
     pub received_per_second: Option<f64>,
     pub deleted_per_second: Option<f64>,
-    // Optional because the first two releases do not report an outlook.
-    #[schemars(with = "QueueOutlook")]
-    pub outlook: Option<QueueOutlook>,
+    pub outlook: QueueOutlook,
     /// Seconds for which the oldest due message has waited; null if no message is due. Delayed and in-flight messages
     /// are not due, nor are waiting and quarantined jobs
-    // `None` from a server before version 0.3, which lacks the field.
-    #[serde(deserialize_with = "present")]
-    #[schemars(with = "Option<f64>")]
-    pub oldest_due_age_seconds: Option<Option<f64>>,
+    pub oldest_due_age_seconds: Option<f64>,
     /// Absent if the queue has no jobs
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_jobs: Option<WaitingJobs>,
@@ -171,9 +166,4 @@ impl SampleTime {
             self
         }
     }
-}
-
-/// Wraps a present field in `Some`, so that an explicit `null` differs from an absent field.
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<f64>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
 }

@@ -28,8 +28,6 @@ pub struct DeliveryTotals {
     /// Messages that were not added to any queue, or left a webhook's queue undelivered
     pub dropped: u64,
     /// Copies that were evicted after their delivery to a default queue that nobody reads
-    #[serde(default)]
-    #[schemars(!default)]
     pub evicted: u64,
     /// The dead-lettered and dropped messages, by cause
     pub failures: Vec<DeliveryFailure>,

@@ -51,8 +51,6 @@ pub struct SubscriptionRow {
     /// The reason that a `blocked` subscription's queue rejects every message
     pub blocked_by: Option<OpenEnum<BlockedBy>>,
     /// Whether messages are delivered without an SNS envelope
-    #[serde(default)]
-    #[schemars(!default)]
     pub raw: bool,
     /// The subscription's filter policy, as JSON text
     pub filter: Option<String>,
@@ -107,15 +105,10 @@ pub enum FilterScope {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Subscriber {
     /// A number that identifies the subscription within its topic
-    #[serde(default)]
-    #[schemars(!default)]
     pub number: u32,
-    #[serde(rename = "type", default)]
-    #[schemars(!default)]
+    #[serde(rename = "type")]
     pub kind: OpenEnum<SubscriberType>,
     /// The name of the subscription's queue or consumer group, or else the endpoint
-    #[serde(default)]
-    #[schemars(!default)]
     pub target: String,
     pub protocol: String,
     /// The endpoint. Credentials in a URL are masked; for a viewer, so are the path and query

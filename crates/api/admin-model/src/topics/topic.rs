@@ -53,8 +53,6 @@ pub struct TopicList {
     /// `after` for the next page; null on the last page
     pub next: Option<String>,
     /// Topics that match, on all pages
-    #[serde(default)]
-    #[schemars(!default)]
     pub total: usize,
     /// Unavailable partitions, whose data is missing from this response
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -81,8 +79,6 @@ pub struct Topic {
     pub dropped_total: u64,
     /// Publish rate over the last 10 s, through all nodes; a message that no subscription receives is only counted on
     /// the node that accepted it
-    #[serde(default)]
-    #[schemars(!default)]
     pub published_per_second: f64,
     /// Only with `subscribers`
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -12,7 +12,7 @@ pub(super) struct AccountRow<'a> {
     managed: Option<&'a Account>,
     /// Resource usage, or `None` while the account's partition is unavailable (the server then reports zeros).
     usage: Option<AccountUsage>,
-    pub(super) per_second: Option<Activity>,
+    pub(super) per_second: Activity,
 }
 
 impl<'a> From<&'a Account> for AccountRow<'a> {
@@ -32,7 +32,7 @@ impl<'a> From<&'a UnmanagedAccount> for AccountRow<'a> {
             number: &account.account,
             managed: None,
             usage: account.missing_partitions.is_empty().then_some(account.usage),
-            per_second: Some(account.per_second),
+            per_second: account.per_second,
         }
     }
 }
@@ -50,7 +50,7 @@ impl AccountRow<'_> {
             self.usage
                 .map_or_else(|| "?".to_owned(), |usage| field(usage).to_string())
         };
-        let asked = |field: fn(Activity) -> f64| or_dash(self.per_second.map(field).map(rate));
+        let asked = |field: fn(Activity) -> f64| rate(field(self.per_second));
 
         let state = match self.managed {
             Some(account) if account.suspended => "suspended",

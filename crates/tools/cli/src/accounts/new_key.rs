@@ -45,8 +45,8 @@ pub(super) fn summary(key: &NewKey) -> String {
     );
 
     for (name, value) in [
-        ("endpoint", key.endpoint.as_deref()),
-        ("region", key.region.as_deref()),
+        ("endpoint", Some(key.endpoint.as_str())),
+        ("region", Some(key.region.as_str())),
         ("label", key.label.as_deref()),
     ] {
         lines.extend(value.map(|value| format!("{name:12}{value}\n")));

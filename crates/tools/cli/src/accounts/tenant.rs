@@ -396,7 +396,7 @@ fn deleted_text(account: &DeletedAccount) -> String {
 }
 
 fn tenants(mut accounts: Vec<AccountRow<'_>>) -> String {
-    let requests = |row: &AccountRow<'_>| row.per_second.unwrap_or_default().requests;
+    let requests = |row: &AccountRow<'_>| row.per_second.requests;
     accounts.sort_by(|one, other| requests(other).total_cmp(&requests(one)));
     let rows: Vec<_> = accounts.iter().map(AccountRow::cells).collect();
 

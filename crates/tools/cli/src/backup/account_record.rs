@@ -59,7 +59,7 @@ impl AccountRecord {
             return String::new();
         };
 
-        let is_back = |name: &&str| restored.roles.iter().flatten().any(|role| role == name);
+        let is_back = |name: &&str| restored.roles.iter().any(|role| role == name);
         let (back, others): (Vec<_>, Vec<_>) = roles.keys().map(String::as_str).partition(is_back);
 
         let mut lines = String::new();

@@ -52,11 +52,7 @@ impl Diagnosis {
     }
 
     fn is_complete(&self) -> bool {
-        let is_complete = |list: &FindingList| {
-            list.complete
-                .unwrap_or(list.knows_queues && list.missing_partitions.is_empty())
-        };
-        self.list.as_ref().is_ok_and(is_complete)
+        self.list.as_ref().is_ok_and(|list| list.complete)
     }
 
     /// Marks the result of the command as incomplete if the server has findings that may be missing here.
@@ -188,7 +184,7 @@ mod tests {
     #[test]
     fn only_a_complete_diagnosis_without_findings_prints_nothing() {
         let with = |field: &str, value: Value| {
-            let mut list = json!({ "findings": [], "knows_queues": true, "nodes": 1, "nodes_serving": 1 });
+            let mut list = json!({ "findings": [], "complete": true, "knows_queues": true, "nodes": 1, "nodes_serving": 1 });
             list[field] = value;
             Ok(list)
         };
@@ -200,8 +196,6 @@ mod tests {
         let failed = |kind| Err(Failure::new(kind, "no", "reason", "hint"));
         for (response, expected) in [
             (with("complete", json!(false)), "may be missing"),
-            (with("knows_queues", json!(false)), "may be missing"),
-            (with("missing_partitions", json!([2])), "may be missing"),
             (with("findings", json!([later])), "warning   server: on fire"),
             (with("findings", json!([later, later])), "and 1 more"),
             (Ok(Value::Null), "cannot read"),

@@ -56,8 +56,8 @@ pub(super) struct Targets {
 struct Plan {
     account: String,
     count: u64,
-    /// Number of matches in each queue. `None` if the server is too old to report this.
-    queues: Option<Vec<QueueMatches>>,
+    /// Number of matches in each queue.
+    queues: Vec<QueueMatches>,
     /// Queues of the child jobs that are cancelled too, or `None` if the queues are unknown.
     child_queues: Option<Vec<String>>,
     request: JobActionRequest,
@@ -115,10 +115,10 @@ impl Targets {
                 child_queues: child_queues(&operator, action, &account, &jobs),
                 account,
                 count: jobs.len() as u64,
-                queues: Some(vec![QueueMatches {
+                queues: vec![QueueMatches {
                     queue: jobs[0].queue.clone(),
                     count: jobs.len() as u64,
-                }]),
+                }],
                 request: JobActionRequest {
                     jobs: Some(jobs),
                     ..self.request(action)
@@ -127,7 +127,7 @@ impl Targets {
             account => self.count(&operator, action, account, queue.map(queue_name))?,
         };
 
-        self.confirm_plans(&operator, action, queue, &plans)?;
+        self.confirm_plans(&operator, action, &plans)?;
 
         let mut operations = Vec::new();
         for Plan { account, request, .. } in plans {
@@ -229,7 +229,6 @@ impl Targets {
         &self,
         operator: &Operator,
         action: BulkJobAction,
-        queue: Option<&str>,
         plans: &[Plan],
     ) -> Result<(), Failure> {
         let count: u64 = plans.iter().map(|plan| plan.count).sum();
@@ -239,11 +238,7 @@ impl Targets {
             }
             BulkJobAction::Run | BulkJobAction::Replay => String::new(),
         };
-        let what = format!(
-            "{} {}{loss}",
-            words(action).0,
-            extent(queue.map(queue_name), plans)
-        );
+        let what = format!("{} {}{loss}", words(action).0, extent(plans));
 
         if dry_run::is_dry_run() {
             for plan in plans {
@@ -379,19 +374,18 @@ fn children(plans: &[Plan]) -> String {
     format!("; unfinished children {} are cancelled too", places.join(" and "))
 }
 
-/// Describes how many jobs the plans affect, and in which queues. `queue` is the queue named on the command line.
-fn extent(queue: Option<&str>, plans: &[Plan]) -> String {
+/// Describes how many jobs the plans affect, and in which queues.
+fn extent(plans: &[Plan]) -> String {
     let of_account = |plan: &Plan| {
-        let queues = match plan.queues.as_deref() {
-            Some([only]) => only.queue.clone(),
-            Some(queues) => {
+        let queues = match plan.queues.as_slice() {
+            [only] => only.queue.clone(),
+            queues => {
                 let each: Vec<_> = queues
                     .iter()
                     .map(|each| format!("{} ({})", each.queue, each.count))
                     .collect();
                 each.join(", ")
             }
-            None => queue.unwrap_or("all queues").to_owned(),
         };
         format!(
             "{} of {queues} in account {}",
@@ -403,15 +397,15 @@ fn extent(queue: Option<&str>, plans: &[Plan]) -> String {
     plans.iter().map(of_account).collect::<Vec<_>>().join(" and ")
 }
 
-/// Returns the number of affected jobs per queue as JSON rows, or `None` if the queues of any plan are unknown.
-fn by_queue(plans: &[Plan]) -> Option<Vec<Value>> {
+/// Returns the number of affected jobs per queue as JSON rows.
+fn by_queue(plans: &[Plan]) -> Vec<Value> {
     let mut rows = Vec::new();
     for plan in plans {
         let row =
             |each: &QueueMatches| json!({ "account": plan.account, "queue": each.queue, "jobs": each.count });
-        rows.extend(plan.queues.as_ref()?.iter().map(row));
+        rows.extend(plan.queues.iter().map(row));
     }
-    Some(rows)
+    rows
 }
 
 /// Formats the result of one operation, or the command to watch the operation if it is still running.

@@ -244,8 +244,8 @@ impl Choice {
 
         let until = self.until.map(|message| queue.sequence(message)).transpose()?;
         let from = self.from.as_deref().map(queue_name);
-        body.source = Some(from.map(str::to_owned));
-        body.rate = Some(self.rate.map(|rate| u32::try_from(rate).unwrap_or(u32::MAX)));
+        body.source = from.map(str::to_owned);
+        body.rate = self.rate.map(|rate| u32::try_from(rate).unwrap_or(u32::MAX));
 
         if !self.search.is_set() {
             body.until = Some(until.map_or(shown.until, |until| until.min(shown.until)));
@@ -261,8 +261,8 @@ impl Choice {
 
         body.until = Some(count.until);
         body.expected = Some(count.matches);
-        body.text = Some(filter.text);
-        body.attribute = Some(filter.attribute);
+        body.text = filter.text;
+        body.attribute = filter.attribute;
         Ok((body, counted(count.matches, "matching message")))
     }
 }
@@ -282,7 +282,7 @@ fn dispose(
     let mut result = match disposal {
         Disposal::Move(to) => {
             let to = to.map(queue_name);
-            body.destination = Some(to.map(str::to_owned));
+            body.destination = to.map(str::to_owned);
             let to = to.unwrap_or("their original queues");
             confirm(&format!("This will move {which} from {name} to {to}"), choice.yes)?;
             queue.send::<MoveMessages>(&queue.path, &body)?

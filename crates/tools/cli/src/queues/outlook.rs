@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use admin_model::queues::{OutlookState, Queue, QueueState};
+use admin_model::queues::{OutlookState, Queue};
 use serde_json::Number;
 
 use crate::display::quantity::grouped;
@@ -10,11 +10,7 @@ use crate::display::time::{age, duration};
 
 /// Summarizes a queue's health in a few words, such as `no consumers`.
 pub(crate) fn outlook(queue: &Queue) -> String {
-    let Some(outlook) = &queue.outlook else {
-        let is_paused = queue.stats.state == QueueState::Paused;
-        return if is_paused { "paused" } else { "-" }.to_owned();
-    };
-
+    let outlook = &queue.outlook;
     let jobs = grouped(outlook.count.unwrap_or(0));
     match outlook.state.known() {
         Some(OutlookState::Unread) => "no consumers".to_owned(),
@@ -44,14 +40,9 @@ pub(crate) fn outlook(queue: &Queue) -> String {
     }
 }
 
-/// Formats how long the oldest due message of a queue has waited. A server before version 0.3 reports only the age of
-/// the oldest message, due or not.
+/// Formats how long the oldest due message of a queue has waited.
 pub(crate) fn oldest_due(queue: &Queue) -> String {
-    seconds(
-        queue
-            .oldest_due_age_seconds
-            .unwrap_or(queue.stats.oldest_age_seconds),
-    )
+    seconds(queue.oldest_due_age_seconds)
 }
 
 pub(super) fn seconds(seconds: Option<f64>) -> String {
@@ -70,10 +61,8 @@ mod tests {
     }
 
     #[test]
-    fn an_outlook_has_words_also_from_an_older_server() {
+    fn an_outlook_has_words() {
         for (queue, expected) in [
-            (json!({ "state": "ok" }), "-"),
-            (json!({ "state": "paused" }), "paused"),
             (
                 json!({ "outlook": { "state": "quarantine", "count": 85 } }),
                 "85 quarantined",
@@ -101,8 +90,7 @@ mod tests {
         let queues = [
             json!({ "oldest_age_seconds": 40.0, "oldest_due_age_seconds": null }),
             json!({ "oldest_age_seconds": 40.0, "oldest_due_age_seconds": 2.5 }),
-            json!({ "oldest_age_seconds": 40.0 }),
         ];
-        assert_eq!(queues.map(read).each_ref().map(oldest_due), ["-", "2s", "40s"]);
+        assert_eq!(queues.map(read).each_ref().map(oldest_due), ["-", "2s"]);
     }
 }

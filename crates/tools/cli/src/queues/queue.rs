@@ -536,7 +536,7 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
             "state {}, oldest message {}, oldest due {}\noutlook: {}\n",
             queue.stats.state,
             outlook::seconds(queue.stats.oldest_age_seconds),
-            outlook::seconds(queue.oldest_due_age_seconds.flatten()),
+            outlook::seconds(queue.oldest_due_age_seconds),
             outlook::outlook(queue)
         );
         state += &description::workers(&details.reply);

@@ -109,7 +109,7 @@ impl Endpoint for RestoreRecord {
             name: present.unwrap_or(&record).name.to_string(),
             created: present.is_none(),
             keys: record.keys.keys().map(ToString::to_string).collect(),
-            roles: Some(roles.keys().map(ToString::to_string).collect()),
+            roles: roles.keys().map(ToString::to_string).collect(),
         };
 
         let note = AuditNote {

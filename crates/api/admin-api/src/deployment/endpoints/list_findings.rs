@@ -96,7 +96,7 @@ impl Endpoint for ListFindings {
         let nodes = || survey.nodes.iter();
         Ok(FindingList {
             findings: findings.iter().map(Finding::document).collect(),
-            complete: Some(has_all_queues && survey.is_complete()),
+            complete: has_all_queues && survey.is_complete(),
             knows_queues,
             node: nodes()
                 .find(|node| node.is_self)

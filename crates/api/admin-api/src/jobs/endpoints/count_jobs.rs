@@ -138,7 +138,7 @@ impl Tally {
             count: queues.iter().map(|queue| queue.count).sum(),
             until: self.until,
             tenant,
-            queues: Some(queues),
+            queues,
             child_queues: self.child_queues,
         }
     }

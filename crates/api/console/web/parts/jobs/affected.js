@@ -23,7 +23,7 @@ export function byQueue(jobs) {
 
 /** Lists the match counts by queue. @type {(matches: Api.JobMatches) => AffectedQueue[]} */
 export function matchesByQueue({ accounts }) {
-  return accounts.flatMap(({ account, tenant, queues }) => (queues ?? []).map((counted) => ({ account, tenant, ...counted })));
+  return accounts.flatMap(({ account, tenant, queues }) => queues.map((counted) => ({ account, tenant, ...counted })));
 }
 
 /**
