@@ -170,7 +170,7 @@ fn advice(status: &SealStatus) -> String {
     let sessions_expire = &status.previous_sessions_expire;
 
     let advice = if nodes().any(|node| !node.reports) {
-        "A node is down, starting or of an older version. Keep all keys until it reports."
+        "A node is down or starting. Keep all keys until it reports."
     } else if nodes().any(|node| node.key != status.key) {
         "The nodes have different keys. Give each the new key in auth.seal_key, and the\nold one in auth.seal_key_previous."
     } else if status.previous_key_needed && sessions_expire.is_none() {
