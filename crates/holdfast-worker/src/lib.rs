@@ -42,7 +42,7 @@ mod replay;
 mod values;
 mod worker;
 
-pub use ::client::jobs::{Refusal, Submission};
+pub use ::client::jobs::Refusal;
 pub use ::client::{Credentials, Endpoint, WebIdentity};
 #[cfg(feature = "sqlite")]
 pub use rusqlite;

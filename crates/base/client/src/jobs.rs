@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::Client;
 use crate::error::CallError;
-use crate::finite_value::FiniteValue;
 pub use crate::percent::encode;
 use crate::sentence::reason_of;
 
@@ -33,18 +32,6 @@ pub struct Submission {
     pub source: Option<String>,
     /// Time at which the job was written to the application's outbox table, in RFC 3339.
     pub created: Option<String>,
-}
-
-impl Submission {
-    /// Describes a job with a JSON payload. Fails if the payload has a NaN or an infinity.
-    pub fn new(id: &str, kind: &str, payload: &impl Serialize) -> serde_json::Result<Self> {
-        Ok(Self {
-            id: id.to_owned(),
-            kind: Some(kind.to_owned()),
-            body: serde_json::to_string(&FiniteValue(payload))?,
-            ..Self::default()
-        })
-    }
 }
 
 impl fmt::Debug for Submission {

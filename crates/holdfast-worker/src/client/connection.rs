@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::{env, fmt};
 
-use ::client::jobs::Submission;
 use ::client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
 use serde::Serialize;
 
@@ -136,14 +135,8 @@ impl Client {
         self.transport.create_queue(queue, RETRY_LIMIT).await
     }
 
-    /// Submits a job, retrying for 30 seconds while the server is unavailable.
-    ///
-    /// Returns false if the server already knew the job, possibly from an earlier try of this call.
-    pub async fn submit(&self, queue: &str, job: &Submission) -> Result<bool, Error> {
-        Ok(self.submit_job(queue, &job.clone().into()).await?.is_new())
-    }
-
-    /// Submits a job, and returns a handle to wait for its result.
+    /// Submits a job, and returns a handle to wait for its result. Retries for 30 seconds while the server is
+    /// unavailable.
     pub async fn submit_job(&self, queue: &str, job: &NewJob) -> Result<JobHandle, Error> {
         let mut results = self.submit_many(queue, std::slice::from_ref(job)).await?;
         let dropped = || Err(Error::Setup("middleware dropped the job".to_owned()));

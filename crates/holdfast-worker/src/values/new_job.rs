@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use ::client::jobs::Submission;
+use ::client::FiniteValue;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -35,8 +35,6 @@ pub struct NewJob {
     #[serde(skip_serializing_if = "UniqueUntil::is_default")]
     pub unique_until: UniqueUntil,
     pub metadata: BTreeMap<String, String>,
-    source: Option<String>,
-    created: Option<String>,
     /// The random id generated at creation, if any. The field `id` is public, so `id` may have changed since.
     #[serde(skip)]
     random_id: Option<String>,
@@ -59,18 +57,28 @@ pub enum UniqueUntil {
 impl NewJob {
     /// Creates a job with a JSON payload and a random id. Fails if the payload has a NaN or an infinity.
     pub fn new(kind: &str, payload: &impl Serialize) -> serde_json::Result<Self> {
-        let id = random_id();
-        let mut job = Self::from(Submission::new(&id, kind, payload)?);
+        let mut body = serde_json::to_string(&FiniteValue(payload))?;
         // JSON allows two characters that the body of a message does not.
-        if !types::message_text::are_allowed(&job.body) {
-            job.body = job
-                .body
-                .replace('\u{fffe}', r"\ufffe")
-                .replace('\u{ffff}', r"\uffff");
+        if !types::message_text::are_allowed(&body) {
+            body = body.replace('\u{fffe}', r"\ufffe").replace('\u{ffff}', r"\uffff");
         }
+
+        let id = random_id();
         Ok(Self {
+            id: id.clone(),
+            kind: Some(kind.to_owned()),
+            body,
+            payload_version: None,
+            max_attempts: None,
+            run_at: None,
+            delay_seconds: None,
+            group: None,
+            timeout_seconds: None,
+            backoff: None,
+            unique_key: None,
+            unique_until: UniqueUntil::default(),
+            metadata: BTreeMap::new(),
             random_id: Some(id),
-            ..job
         })
     }
 
@@ -162,29 +170,6 @@ impl NewJob {
 impl UniqueUntil {
     fn is_default(&self) -> bool {
         *self == Self::default()
-    }
-}
-
-impl From<Submission> for NewJob {
-    fn from(job: Submission) -> Self {
-        Self {
-            id: job.id,
-            kind: job.kind,
-            body: job.body,
-            payload_version: job.payload_version,
-            max_attempts: job.max_attempts,
-            run_at: job.run_at,
-            delay_seconds: job.delay_seconds,
-            group: job.group,
-            timeout_seconds: None,
-            backoff: None,
-            unique_key: None,
-            unique_until: UniqueUntil::default(),
-            metadata: BTreeMap::new(),
-            source: job.source,
-            created: job.created,
-            random_id: None,
-        }
     }
 }
 

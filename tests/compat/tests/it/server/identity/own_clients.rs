@@ -10,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
 use harness::{Background, Scratch, Server, holdfast, run_to_end, wait_for};
-use holdfast_worker::{Client, Credentials, Submission, WebIdentity};
+use holdfast_worker::{Client, Credentials, NewJob, WebIdentity};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::{Value, json};
 
@@ -497,7 +497,10 @@ async fn the_library_renews_once_for_all_its_connections_with_the_token_of_the_m
     let (issuer, deployment, token) = start()?;
     let server = deployment.server();
     let client = library(server, &deployment.settings.write("token", &token)?)?;
-    let submit = async |id: &str| anyhow::Ok(client.submit(QUEUE, &Submission::new(id, "any", &1)?).await?);
+    let submit = async |id: &str| {
+        let job = NewJob::new("any", &1)?.id(id);
+        anyhow::Ok(client.submit_job(QUEUE, &job).await?.is_new())
+    };
     tokio::try_join!(submit("a"), submit("b"), submit("c"))?;
 
     // The former token cannot assume the new role.

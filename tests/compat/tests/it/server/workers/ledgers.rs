@@ -9,7 +9,7 @@ use holdfast_worker::testing::{
     Completion, Run, State, kill_at_every_step_with, kill_at_every_step_with_completions,
 };
 use holdfast_worker::tokio_postgres::NoTls;
-use holdfast_worker::{Job, JobError, NewJob, PgLedger, SqliteLedger, Steps, Submission, Worker};
+use holdfast_worker::{Job, JobError, NewJob, PgLedger, SqliteLedger, Steps, Worker};
 
 use super::harness::{client, server, show};
 
@@ -40,8 +40,8 @@ async fn a_postgres_transaction_commits_once() -> Result<()> {
     let url = postgres.url();
     postgres.sql(CREATE)?;
 
-    let job = Submission::new("refund-7", "credit", &1200)?;
-    client.submit("exports", &job).await?;
+    let job = NewJob::new("credit", &1200)?.id("refund-7");
+    client.submit_job("exports", &job).await?;
 
     let ledger = PgLedger::connect(&url, NoTls).await?;
     let worker = Worker::with_ledger(client, "exports", ledger).on("credit", 1..=1, credit);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, wait_for};
-use holdfast_worker::{Client, Credentials, Error, Job, JobError, Saved, Steps, Submission, Worker};
+use holdfast_worker::{Client, Credentials, Error, Job, JobError, NewJob, Saved, Steps, Worker};
 use serde_json::json;
 use tokio::sync::{Barrier, Notify, Semaphore};
 use tokio::time::timeout;
@@ -34,10 +34,10 @@ async fn calls_are_signed_and_refusals_end_the_worker() -> Result<()> {
         )
     };
     let client = with_secret(SECRET_ACCESS_KEY)?;
-    let submit = async |id, payload: u8| {
-        client
-            .submit("exports", &Submission::new(id, "export", &payload).unwrap())
-            .await
+    let submit = async |id: &str, payload: u8| {
+        let job = NewJob::new("export", &payload).unwrap().id(id);
+        let handle = client.submit_job("exports", &job).await;
+        handle.map(|handle| handle.is_new())
     };
     ensure!(submit("a", 1).await? && !submit("a", 1).await?);
     drain(Worker::new(client.clone(), "exports").on_any(async |_, _| Ok(()))).await?;

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use holdfast_worker::{Client, Credentials, Event, Submission, Worker};
+use holdfast_worker::{Client, Credentials, Event, NewJob, Worker};
 use tokio::sync::mpsc;
 
 use super::harness::server;
@@ -19,15 +19,15 @@ async fn a_proxys_page_is_an_outage_for_claims_once_the_worker_has_been_served()
         Credentials::new(None, None),
     )?;
     let worker = || Worker::new(client.clone(), "exports").lease(Duration::from_secs(600));
-    let job = Submission::new("a", "export", &0)?;
+    let job = NewJob::new("export", &0)?.id("a");
     for page in PAGES {
         gateway.set(page);
         ensure!(worker().run_until(pending::<()>()).await.is_err());
-        ensure!(client.submit("exports", &job).await.is_err());
+        ensure!(client.submit_job("exports", &job).await.is_err());
     }
 
     gateway.set(Fault::None);
-    client.submit("exports", &job).await?;
+    client.submit_job("exports", &job).await?;
     let (sender, mut events) = mpsc::unbounded_channel();
     let proxy = gateway.clone();
     let worker = worker()

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use holdfast_worker::{
-    Backoff, Claimed, Handler, Job, JobError, NewJob, Next, ResultError, Steps, Submission, Submitting,
-    Worker,
+    Backoff, Claimed, Handler, Job, JobError, NewJob, Next, ResultError, Steps, Submitting, Worker,
 };
 use serde_json::json;
 use tokio::sync::Notify;
@@ -112,12 +111,9 @@ async fn many_jobs_are_split_into_calls_and_judged_one_by_one() -> Result<()> {
 
     // The same value in another spelling is the same job.
     for (body, is_new) in [(r#"{"a":1,"b":2}"#, true), (r#"{ "b": 2, "a": 1 }"#, false)] {
-        let job = Submission {
-            id: "spelled".to_owned(),
-            body: body.to_owned(),
-            ..Submission::default()
-        };
-        ensure!(client.submit("exports", &job).await? == is_new);
+        let mut job = NewJob::new("export", &())?.id("spelled");
+        job.body = body.to_owned();
+        ensure!(client.submit_job("exports", &job).await?.is_new() == is_new);
     }
     Ok(())
 }
@@ -217,7 +213,7 @@ async fn middleware_wraps_submissions_and_attempts_in_order() -> Result<()> {
     });
     for id in ["fine", "panics", "renamed"] {
         client
-            .submit("exports", &Submission::new(id, "export", &())?)
+            .submit_job("exports", &NewJob::new("export", &())?.id(id))
             .await?;
     }
     let worker = worker
