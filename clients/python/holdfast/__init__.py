@@ -1,15 +1,17 @@
 """Submit and run Holdfast background jobs."""
 
-from .async_client import AsyncClient
-from .client import Client
-from .errors import BatchError, HoldfastError, JobFailed
-from .handle import AsyncJobHandle, JobHandle
-from .job import (
+from ._client.async_client import AsyncClient
+from ._client.client import Client
+from ._client.errors import BatchError, HoldfastError, JobFailed
+from ._client.handle import AsyncJobHandle, JobHandle
+from ._client.submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
+from ._integrations.rehearsal import run_twice
+from ._replay.job import Job, Saved, current_job
+from ._replay.steps import Steps
+from ._values.endings import (
     Cancelled,
-    Job,
     Permanent,
     RetryAfter,
-    Saved,
     Snooze,
     StepFailed,
     StepInterrupted,
@@ -17,14 +19,10 @@ from .job import (
     Suspended,
     Unsupported,
     WaitTimedOut,
-    current_job,
-    run_twice,
 )
+from ._worker.task import Task
+from ._worker.worker import Worker
 from .outbox import enqueue, enqueue_async
-from .steps import Steps
-from .submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
-from .task import Task
-from .worker import Worker
 
 __all__ = [
     "AsyncClient",
@@ -60,3 +58,8 @@ __all__ = [
     "enqueue_async",
     "run_twice",
 ]
+
+# Failure reports and tracebacks identify an exception by its module, so use the public module's name.
+for _class in map(globals().get, __all__):
+    if isinstance(_class, type) and issubclass(_class, BaseException):
+        _class.__module__ = __name__

@@ -13,6 +13,7 @@ from .._client import job_rules
 from .._client.async_client import BATCH_BYTES_MAX, BATCH_JOBS_MAX
 from .._client.errors import JobFailed
 from .._client.submission import NewJob, Submission
+from .._values import legacy
 from .._values.endings import Permanent, Snooze
 from .._values.plain import encode
 from .._values.recorded import Unfaithful, copy_of
@@ -55,7 +56,8 @@ class Children:
         """Finds the children that the server does not have yet, and validates all of them before the first is submitted."""
         self._refuse_shorter_list()
         self._history.check_room_for_children(self._name, sum(not self._history.find("child", name) for name in self._names))
-        is_finished = self._was_finished()
+        known = (self._history.find("child", name) for name in self._names)
+        is_finished = legacy.is_finished_gather(known, self._history.steps_and_timers())
 
         for start in range(0, len(self._jobs), BATCH_JOBS_MAX):
             places = range(start, min(start + BATCH_JOBS_MAX, len(self._jobs)))
@@ -155,11 +157,6 @@ class Children:
     def _failures(self) -> Failures:
         failed = ((place, part) for place, part in self._children() if part["state"] in FAILED_STATES)
         return {place: (part["state"], (part.get("error") or {}).get("code")) for place, part in failed}
-
-    def _was_finished(self) -> bool:
-        """Returns whether the gather was finished by version 0.2.0, which recorded no outcome."""
-        ends = [(self._history.find("child", name) or {}).get("ended") or "" for name in self._names]
-        return all(ends) and self._history.has_part_since(max(ends))
 
     def _refuse_shorter_list(self) -> None:
         before = next(place for place in count(len(self._names)) if not self._history.find("child", f"{self._name}.{place}"))

@@ -1,20 +1,16 @@
-"""The format of the step that records a gather's outcome.
-
-All client libraries share the format, and also read the three formats of version 0.2.0.
-"""
+"""The format of the step that records a gather's outcome, which all client libraries share."""
 
 from __future__ import annotations
 
 import hashlib
 import json
-import string
 from typing import Any
 
 from .._client.submission import NewJob
+from .._values import legacy
 
 DIGEST_DIGITS = 8
 FAILED_STATES = ("quarantined", "cancelled", "discarded")
-_SYMBOLS = string.digits + string.ascii_letters
 
 # The state and error code of each failed child, by index. Either is None if the record had no space for it.
 Failures = dict[int, tuple[Any, Any]]
@@ -36,17 +32,9 @@ def pack(failures: Failures) -> dict[str, Any]:
 
 def unpack(record: Any) -> Failures:
     """Decodes the failures in a record. Raises `TypeError`, `ValueError` or `LookupError` if the record is not from a gather."""
-    if "failed_bits" in record:
-        return {place: (None, None) for place, bit in enumerate(f"{int(record['failed_bits'], 16):b}"[::-1]) if bit == "1"}
-    if "codes" in record:  # The Rust library's 0.2.0 format, which stores the state in place of a missing code.
-        return _by_symbols(record["places"], [(code, None) if code in FAILED_STATES else (None, code) for code in record["codes"]])
-    if "errors" in record:  # The Node library's 0.2.0 format, which does the same.
-        return _by_symbols(record["failed"], [(state, None if code == state else code) for state, code in record["errors"]])
+    if (failures := legacy.failed_children(record, FAILED_STATES)) is not None:
+        return failures
     return {place: (group["state"], group.get("code")) for group in record["failed"] for place in group["places"]}
-
-
-def _by_symbols(symbols: str, errors: list[tuple[Any, Any]]) -> Failures:
-    return {place: errors[_SYMBOLS.index(symbol)] for place, symbol in enumerate(symbols) if symbol != "."}
 
 
 def _canonical(data: Any) -> Any:

@@ -9,7 +9,8 @@ from datetime import datetime
 from typing import Any
 
 from .._values.annotations import restore
-from .._values.endings import Permanent
+from .._values.classes import name_of
+from .._values.endings import Cancelled, Permanent
 
 Part = dict[str, Any]
 # Sort key of a part: sequence number, then end time. Parts stored before the server had sequence numbers sort first.
@@ -157,8 +158,8 @@ class History:
         steps = (part for name, part in self._known["step"].items() if not is_own_name(name))
         return max(steps, key=order_of, default={}).get("name")
 
-    def has_part_since(self, time: str) -> bool:
-        return any(part.get("started", "") >= time for type in ("step", "timer") for part in list(self._known[type].values()))
+    def steps_and_timers(self) -> list[Part]:
+        return [*self._known["step"].values(), *self._known["timer"].values()]
 
     def check_room(self, name: str, running: int) -> None:
         """Rejects a step before its code runs, if recording the step would exceed the limit on parts."""
@@ -199,7 +200,7 @@ def _has_ended_as(part: Part, code: str) -> bool:
     if part["state"] != "failed" or part["type"] != "step" or (part.get("error") or {}).get("code") != code:
         return False
     classes = (part.get("output") or {}).get("classes")
-    return not classes or (code == "cancelled" and classes[0] in ("Cancelled", "holdfast.job:Cancelled"))
+    return not classes or (code == "cancelled" and classes[0] in ("Cancelled", name_of(Cancelled)))
 
 
 def output_of(part: Part) -> Any:

@@ -102,18 +102,10 @@ class Job:
         """The number of this attempt, from 1. Inside a step of a workflow, the number of the step's attempt."""
         return step.attempt if (step := self._own_step()) else self._attempt
 
-    @attempt.setter
-    def attempt(self, number: int) -> None:
-        self._attempt = number
-
     @property
     def last_checkpoint(self) -> str | None:
         """The last checkpoint of an earlier attempt. Inside a step of a workflow, the step's own."""
         return step.checkpoint if (step := self._own_step()) else self._last_checkpoint
-
-    @last_checkpoint.setter
-    def last_checkpoint(self, text: str | None) -> None:
-        self._last_checkpoint = text
 
     @property
     def stopping(self) -> bool:

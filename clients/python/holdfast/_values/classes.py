@@ -9,14 +9,17 @@ from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
+from . import legacy
 from .plain import fields_of, is_model
 
 Path = tuple[Any, ...]
 
 
 def name_of(cls: type) -> str:
+    """Returns the name of a class in a record."""
     # A child process imports the main module under another name.
-    return f"{'__main__' if cls.__module__ == '__mp_main__' else cls.__module__}:{cls.__qualname__}"
+    module = "__main__" if cls.__module__ == "__mp_main__" else cls.__module__
+    return f"{legacy.recorded_module(module, cls.__qualname__)}:{cls.__qualname__}"
 
 
 def is_named_tuple(cls: type) -> bool:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from types import MemberDescriptorType
 from typing import Any, NamedTuple
 
+from . import legacy
 from .classes import name_of
 from .endings import Cancelled, Permanent, RetryAfter, Snooze, StepFailed, StepInterrupted, Unsupported
 from .output import word
@@ -209,4 +210,4 @@ def _text_of(error: Exception) -> str:
 
 def _type_of(name: str) -> str:
     module, _, qualname = name.rpartition(":")
-    return qualname if module in ("", "builtins", "__main__") else f"{module}.{qualname}"
+    return qualname if module in ("", "builtins", "__main__") else f"{legacy.current_module(module, qualname)}.{qualname}"

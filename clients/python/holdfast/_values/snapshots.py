@@ -14,6 +14,7 @@ from enum import Enum
 from types import MemberDescriptorType
 from typing import Any, NoReturn
 
+from . import legacy
 from .classes import name_of
 from .endings import Permanent
 from .output import checked_output
@@ -167,7 +168,7 @@ for _operation in _OPERATIONS:
 def _class_of(node: Snapshot) -> Any:
     """Returns the class if its module is loaded, or None."""
     module, _, qualname = node.get("class", "").partition(":")
-    found: Any = sys.modules.get(module)
+    found: Any = sys.modules.get(legacy.current_module(module, qualname))
     for name in qualname.split("."):
         found = getattr(found, "__dict__", {}).get(name)
     return found if isinstance(found, type) else None

@@ -10,6 +10,7 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
+from .._values import legacy
 from .._values.recorded import copy_of, read
 from ._framework import base
 
@@ -54,8 +55,12 @@ def update(result: Any, **fields: Any) -> None:
 def _error(job: Mapping[str, Any]) -> Any:
     error = job.get("error") or {"code": job["state"], "message": ""}
     path = error.get("error_type") or ""
-    if "." not in path:  # A timeout or a cancellation has no exception from the task.
-        path = f"builtins.{path}" if hasattr(builtins, path) else "holdfast.JobFailed"
+    module, _, name = path.rpartition(".")
+    if module:
+        path = f"{legacy.current_module(module, name)}.{name}"
+    else:  # A timeout or a cancellation has no exception from the task.
+        path = f"builtins.{name}" if hasattr(builtins, name) else "holdfast.JobFailed"
+
     stack = (error.get("stack") or "").rstrip()
     summary = f"{error['code']}: {error['message']}"
     return base.TaskError(exception_class_path=path, traceback=stack if summary in stack else f"{stack}\n{summary}".lstrip("\n"))

@@ -195,6 +195,14 @@ def test_the_backend_defers_a_task(standard):
     assert finished(result).errors[0].exception_class is JobFailed
 
 
+@pytest.mark.parametrize("error_type", ["holdfast.Permanent", "holdfast.job.Permanent"])
+def test_the_backend_finds_the_librarys_exception_under_its_released_name_too(standard, error_type):
+    from holdfast.django._results import result_of
+
+    job = {"queue": "q", "id": "a", "state": "quarantined", "error": {"code": "bad", "message": "why", "error_type": error_type}}
+    assert result_of(standard.add, job).errors[0].exception_class is Permanent
+
+
 @pytest.mark.parametrize("backend", ["on_commit", "outbox"])
 def test_the_backend_follows_the_transaction(standard, framework, backend):
     add = standard.add.using(backend=backend)

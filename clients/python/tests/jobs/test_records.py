@@ -24,7 +24,7 @@ import psycopg2.errors
 import pydantic
 import pytest
 import sqlalchemy
-from holdfast import Client, NewJob, Permanent, StepFailed, Worker, current_job, run_twice
+from holdfast import Client, HoldfastError, NewJob, Permanent, StepFailed, WaitTimedOut, Worker, current_job, run_twice
 from holdfast._replay import gather_record
 from holdfast._values import failures, recorded
 from holdfast._values.signature import Signature
@@ -384,6 +384,25 @@ def test_a_class_that_each_run_defines_anew_is_caught():
 def test_a_failure_of_an_unknown_class_becomes_the_nearest_known(document, cls):
     error = failures.rebuild("ship", {"code": "bad", "message": "why", **document})
     assert (type(error), str(error), failures.blame_of(error).code) == (cls, "why", "bad")
+
+
+@pytest.mark.parametrize(("error", "names"), [
+    (WaitTimedOut("late"), ["holdfast.job:WaitTimedOut", "holdfast.job:Permanent"]),
+    (HoldfastError(404, "not_found", "no such job"), ["holdfast.errors:HoldfastError"]),
+])
+def test_the_librarys_exceptions_are_recorded_and_read_under_their_released_names(error, names):
+    document = failures.describe(error)
+    assert document["classes"] == [*names, "builtins:Exception"]
+
+    rebuilt = failures.rebuild("ship", document)
+    assert type(rebuilt) is type(error)
+    assert failures.blame_of(rebuilt).details["error_type"] == f"holdfast.{type(error).__name__}"
+
+
+def test_a_stand_in_for_an_exception_of_the_library_has_its_class():
+    document = failures.describe(ShippingError("post", fee=1, connection=HoldfastError(0, "no_answer", "refused")))
+    assert document["snapshots"]["connection"]["class"] == "holdfast.errors:HoldfastError"
+    assert isinstance(failures.rebuild("ship", document).connection, HoldfastError)
 
 
 class Base(orm.DeclarativeBase):

@@ -310,7 +310,7 @@ def test_a_stack_keeps_the_cause(client, start):
     start(worker)
     client.submit("q", "a", "fail").wait(LIMIT)
     error = client.job("q", "a", payload=True)["error"]
-    assert error["error_type"] == "holdfast.job.Permanent" and "KeyError: 'é" in error["stack"] and "* 9000]" in error["stack"]
+    assert error["error_type"] == "holdfast.Permanent" and "KeyError: 'é" in error["stack"] and "* 9000]" in error["stack"]
 
 
 def test_w15_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):

@@ -178,7 +178,7 @@ def _answer(job: Job, verb: str, fields: dict[str, Any]) -> dict[str, Any] | Hol
     except HoldfastError as error:
         return error
     if verb == "parts" and "parts" in fields:  # Mirror the reset for the parent's middleware, because the child has a separate `Job`.
-        job.attempt = 1
+        job._attempt = 1
         job._failures = 0
     return answer
 
