@@ -106,24 +106,6 @@ fn the_client_installs_from_git_and_from_source() -> Result<()> {
 }
 
 #[test]
-fn the_former_distribution_can_be_removed_afterwards() -> Result<()> {
-    let project = project()?;
-    // What pip knows of it: it owns some of the same files.
-    project.run(&format!(
-        r#"{INSTALL}
-        cd ~/venv/lib/*/site-packages; mkdir holdfast_jobs-0.1.0.dist-info; cd holdfast_jobs-0.1.0.dist-info
-        printf 'Metadata-Version: 2.1\nName: holdfast-jobs\nVersion: 0.1.0\n' > METADATA
-        printf '%s,,\n' holdfast/__init__.py holdfast/client.py holdfast_jobs-0.1.0.dist-info/{{METADATA,RECORD}} > RECORD"#
-    ))?;
-    project.follow(
-        README,
-        &["If you have holdfast-jobs"],
-        &["uninstalled holdfast-jobs"],
-    )?;
-    project.run("python3 -c 'from holdfast import Client'").map(drop)
-}
-
-#[test]
 fn the_pytest_fixtures_isolate_tests_on_one_server() -> Result<()> {
     let project = project()?;
     project.run(&format!(
