@@ -1,37 +1,23 @@
 //! Receipt handles: only a text that was sealed opens, and no changed bit goes unnoticed.
 
-use base64::alphabet::URL_SAFE;
 use broker::Sealer;
-use queue_core::{ALPHANUMERIC_HANDLES_LEVEL, Handle, JOBS_2_LEVEL, LEVEL};
+use queue_core::Handle;
 use types::{LeaseToken, QueueId, Sequence, Slot, TenantId};
 
 const KEYS: [[u8; 32]; 2] = [[1; 32], [2; 32]];
 const BASE32: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-/// A feature level for each version of the handle.
-const LEVELS: [u32; 3] = [1, JOBS_2_LEVEL, LEVEL];
 
 /// Checks the bytes as the text of a handle, and as the fields of one that is sealed.
 pub fn receipt_handle(input: &[u8]) {
-    let sealer = Sealer::new(&KEYS, LEVEL);
+    let sealer = Sealer::new(&KEYS);
     if let Ok(text) = str::from_utf8(input)
         && let Some(handle) = sealer.open(TenantId::DEV, text)
     {
-        let sealers =
-            (1..=KEYS.len()).flat_map(|count| LEVELS.map(|level| Sealer::new(&KEYS[..count], level)));
-        let is_sealed = sealers
-            .map(|sealer| sealer.seal(TenantId::DEV, &handle))
-            .any(|sealed| sealed == text);
-        assert!(is_sealed, "{text} opens as {handle:?} and was never sealed");
+        let sealed = sealer.seal(TenantId::DEV, &handle);
+        assert_eq!(sealed, text, "it opens as {handle:?} and was never sealed");
     }
     if let Some((handle, rest)) = handle_of(input) {
-        for level in LEVELS {
-            let digits = if level >= ALPHANUMERIC_HANDLES_LEVEL {
-                BASE32
-            } else {
-                URL_SAFE.as_str()
-            };
-            check_sealed(&Sealer::new(&KEYS, level), digits.as_bytes(), &handle, rest);
-        }
+        check_sealed(&sealer, BASE32.as_bytes(), &handle, rest);
     }
 }
 

@@ -115,7 +115,7 @@ pub(crate) fn read(
     read_text(name, text, origin, environment, read_file).map(|text| text.trimmed)
 }
 
-/// Like [`read`], but also returns the untrimmed text, on which stored data or older nodes may depend.
+/// Like [`read`], but also returns the untrimmed text, on which stored data may depend.
 pub(crate) fn read_text(
     name: &str,
     text: &str,

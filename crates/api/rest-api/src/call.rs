@@ -128,10 +128,6 @@ impl Route {
             body_bytes_max: C::BODY_BYTES_MAX,
             run: |context, path, body| {
                 Box::pin(async move {
-                    // Wait until the feature level is known, because several calls drop fields or apply smaller limits
-                    // at a low level.
-                    context.broker.await_level().await?;
-
                     // A call that has query parameters rejects unknown names when it parses the query.
                     if !path.query.is_empty() && !C::TAKES.starts_with("`?") {
                         path.query::<NoQuery>()?;

@@ -48,7 +48,16 @@ fn fill(
 ) -> Result<(u64, Owner<()>), Box<dyn std::error::Error>> {
     let before = resident()?;
 
-    let mut owner = Owner::new(recover(), Limits::RELAXED, NOW);
+    let mut raise = Vec::new();
+    let mut encoder = queue_core::EntryEncoder::begin(&mut raise, types::Timestamp::ZERO, NOW.wall);
+    encoder.push(&queue_core::Command::RaiseLevel { level: broker::LEVEL });
+    encoder.finish();
+    let mut recovered = recover();
+    recovered
+        .apply(LogIndex(0), &raise, None)
+        .map_err(|error| error.to_string())?;
+
+    let mut owner = Owner::new(recovered, Limits::RELAXED, NOW);
     let key = QueueKey {
         tenant: TenantId::DEV,
         name: "q".parse()?,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker::Broker;
 use journal_redis::{Problem, Sibling};
-use queue_core::{FoundLog, PlacementChange, RECOVERY_LEVEL};
+use queue_core::{FoundLog, PlacementChange};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 use tracing::debug;
@@ -102,16 +102,7 @@ impl Instance {
     }
 
     async fn attach_orphans(&self, broker: &Broker, was_lost: bool) -> Result<(), String> {
-        // Logs cannot be attached while any instance runs an earlier version. In that case, do not make new accounts
-        // wait for the attachment.
-        let is_old = self
-            .0
-            .others
-            .all()
-            .iter()
-            .any(|other| other.registration.level < RECOVERY_LEVEL)
-            || broker::level_max() < RECOVERY_LEVEL;
-        if is_old || self.own_orphans(broker, true).is_empty() {
+        if self.own_orphans(broker, true).is_empty() {
             broker.set_awaits_logs(false);
             return Ok(());
         }

@@ -11,7 +11,7 @@ use journal_redis::Registration;
 use link::{LinkError, Links, NodeId, Peer, Pieces, Request, Target};
 use tokio::time::Instant;
 use tracing::debug;
-use types::PartitionId;
+use types::{BASELINE, PartitionId};
 
 use crate::messages::{REPORT, request};
 use crate::report::{HeldPartition, Summary};
@@ -173,11 +173,21 @@ impl OtherInstances {
         self.best(partition, |_, holding| holding.term)
     }
 
+    /// Returns the lowest feature level of the instances that can take part, which are those at the baseline or above.
     pub(crate) fn lowest_level(&self) -> Option<u32> {
-        lock(&self.known)
-            .values()
-            .map(|other| other.registration.level)
-            .min()
+        let known = lock(&self.known);
+        let levels = known.values().map(|other| other.registration.level);
+        levels.filter(|level| *level >= BASELINE).min()
+    }
+
+    /// Returns a registered instance below the baseline. An instance that had this instance's address has stopped.
+    pub(crate) fn below_baseline(&self) -> Option<Registration> {
+        let own = lock(&self.address).clone();
+        let known = lock(&self.known);
+        let mut registered = known.values().map(|other| &other.registration);
+        registered
+            .find(|other| other.level < BASELINE && other.address != own)
+            .cloned()
     }
 
     pub(crate) async fn call(

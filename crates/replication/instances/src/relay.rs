@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, unfold};
 use link::Pieces;
-use queue_core::PARTITIONS_LEVEL;
 use types::PartitionId;
 
 use crate::instance::Instance;
@@ -33,13 +32,12 @@ impl Instance {
     pub fn holder_of(&self, partition: PartitionId) -> Option<Holder> {
         let rank = |other: &OtherInstance, holding: &HeldPartition| {
             let serves = holding.follows && other.fresh().is_some();
-            let rank = (
+            Some((
                 serves,
                 holding.term,
                 holding.report.is_candidate,
                 holding.report.index,
-            );
-            (other.registration.level >= PARTITIONS_LEVEL).then_some(rank)
+            ))
         };
 
         self.0.others.best(partition, rank).map(|other| Holder {

@@ -162,7 +162,7 @@ impl Peers for Route {
         } else {
             inner.level.load(Ordering::Relaxed)
         };
-        lowest.max(floor).min(broker::level_max())
+        lowest.max(floor)
     }
 
     fn raised(&self, level: u32) {

@@ -1,6 +1,7 @@
 //! The callbacks through which the logs and the links call an instance.
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use link::{
 };
 use tokio::time::Instant;
 use tracing::info;
-use types::{LogIndex, PartitionId};
+use types::{BASELINE, LogIndex, PartitionId};
 
 use crate::instance::{Instance, InstanceInner};
 use crate::messages::{
@@ -64,6 +65,20 @@ impl Peers for LogPeers {
         }
     }
 
+    fn objection(&self) -> Option<String> {
+        // Once the level is raised, an old instance cannot read the log, and so must not prevent a failover.
+        let instance = self.instance()?;
+        if instance.0.level.load(Ordering::Relaxed) >= BASELINE {
+            return None;
+        }
+
+        let Registration { name, version, .. } = instance.0.others.below_baseline()?;
+        Some(format!(
+            "the instance {name} runs version {version}, which cannot share a log with this version: stop all old \
+             instances. One that was killed stays registered for a minute"
+        ))
+    }
+
     fn furthest(&self) -> Option<(LogIndex, u64, String)> {
         let instance = self.instance()?;
         let reports = instance
@@ -112,7 +127,7 @@ impl Handler for InstanceHandler {
             FORWARD => {
                 let asker = ForwardingNode {
                     node: Some(types::NodeId(from)),
-                    answer_bytes_max: link::answer_bytes_max(peer.level),
+                    answer_bytes_max: link::BODY_BYTES_MAX,
                     may_move_clock: instance.0.settings.is_dev,
                 };
                 let further = if partition == PartitionId::FIRST {

@@ -121,7 +121,7 @@ impl Shard {
         }
     }
 
-    /// Returns whether an instance has reported on the shard. Instances of earlier versions send no such reports.
+    /// Returns whether an instance has reported on the shard.
     pub fn is_described(&self) -> bool {
         self.grades != UNKNOWN_GRADES
     }

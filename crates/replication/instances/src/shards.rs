@@ -112,8 +112,7 @@ impl Shards {
         }
     }
 
-    /// Adds a partition whose shard no holder has described, because the shard is unreachable or the holders run an
-    /// earlier version.
+    /// Adds a partition whose shard no holder has described, because the shard is unreachable.
     fn add_unseen(&mut self, partition: &PartitionStatus) {
         let address = partition.shard.clone().unwrap_or_default();
         match self.0.iter_mut().find(|known| known.address == address) {

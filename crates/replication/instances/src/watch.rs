@@ -7,7 +7,6 @@ use std::time::Duration;
 use broker::Broker;
 use bytes::Bytes;
 use journal_redis::{Neighbours, Problem};
-use queue_core::PARTITIONS_LEVEL;
 use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, error, info, warn};
@@ -181,7 +180,7 @@ impl Watch {
             let owner = || instance.0.others.best(seat.partition, writes);
             !seat.log.has_recent_contact()
                 && instance.broker_of(seat.partition).is_some_and(is_loaded)
-                && owner().is_some_and(|owner| owner.level >= PARTITIONS_LEVEL)
+                && owner().is_some()
         };
 
         let now: Vec<_> = instance

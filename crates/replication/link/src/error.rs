@@ -46,8 +46,7 @@ pub enum Cause {
     /// The body is larger than the limits allow.
     #[error("body too large")]
     TooLarge,
-    /// A non-discovery request was not executed because the two ends are not members of the same cluster, or because
-    /// this node has blocked such requests with `set_muted`.
+    /// A non-discovery request was not executed because the two ends are not members of the same cluster.
     #[error("not a member of the same cluster")]
     NotMember,
     /// The peer does not know this kind of request.
@@ -77,7 +76,7 @@ pub enum Reason {
     #[error("duplicate node id")]
     DuplicateNode,
     /// The feature level is below what the cluster needs.
-    #[error("feature level too old")]
+    #[error("feature level too old: stop all old nodes, and start them with the new version")]
     TooOld,
     /// The node is about to stop.
     #[error("shutting down")]

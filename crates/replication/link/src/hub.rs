@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -34,7 +33,6 @@ pub(crate) struct Hub {
     pub(crate) outside: Environment,
     pub(crate) handler: Arc<dyn AnyHandler>,
     pub(crate) names: Names,
-    pub(crate) is_muted: AtomicBool,
     state: Mutex<State>,
     /// The runtime on which the links were started, which runs all link tasks. If a link ran on its first caller's
     /// runtime instead, the link and that runtime's clients would delay each other.
@@ -96,7 +94,6 @@ impl Hub {
             outside,
             handler,
             names: Names::default(),
-            is_muted: AtomicBool::new(false),
             state: Mutex::new(state),
             runtime: Handle::current(),
             tasks: Mutex::default(),

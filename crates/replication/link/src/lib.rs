@@ -46,7 +46,7 @@ pub use error::{Cause, HandlerError, LinkError, LossReason, Reason};
 pub use handler::Handler;
 pub use identity::NodeNumber;
 pub use identity::{ClusterId, Identity, NodeId, Peer, Target};
-pub use limits::answer_bytes_max;
+pub use limits::BODY_BYTES_MAX;
 pub use limits::{DISCOVERY_KINDS_END, Limits, Timing};
 pub use links::{Links, PeerStatus};
 pub use network::{BoxFuture, BoxStream, Listener, Network, Stream, Tcp};

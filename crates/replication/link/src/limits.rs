@@ -33,20 +33,7 @@ pub(crate) const FAILURE_BYTES_MAX: usize = 1024;
 pub(crate) const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum size of a body in the link format, and the default of [`Limits::body_bytes_max`].
-const BODY_BYTES_MAX: usize = 17 << 20;
-/// Maximum size of a body for nodes below [`LARGE_BODIES_LEVEL`].
-const SMALL_BODY_BYTES_MAX: usize = (4 << 20) + (64 << 10);
-/// The first feature level at which a node accepts bodies of [`BODY_BYTES_MAX`].
-const LARGE_BODIES_LEVEL: u32 = 3;
-
-/// Returns the maximum size of a response that a node of this feature level accepts.
-pub const fn answer_bytes_max(level: u32) -> usize {
-    if level >= LARGE_BODIES_LEVEL {
-        BODY_BYTES_MAX
-    } else {
-        SMALL_BODY_BYTES_MAX
-    }
-}
+pub const BODY_BYTES_MAX: usize = 17 << 20;
 
 /// Limits of links.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +13,8 @@ use crate::asker::{Asker, BeginError};
 use crate::dialling::DialState;
 use crate::hub::Hub;
 use crate::{
-    Cause, ClusterId, DISCOVERY_KINDS_END, Environment, Handler, Identity, LinkError, NodeId, Options, Peer,
-    Pieces, Request, Security, Target,
+    Cause, ClusterId, Environment, Handler, Identity, LinkError, NodeId, Options, Peer, Pieces, Request,
+    Security, Target,
 };
 
 /// Maximum length of an advertised address.
@@ -131,7 +130,7 @@ impl Links {
         deadline: Instant,
     ) -> Result<Bytes, LinkError> {
         let begin = |asker: &Arc<Asker>| asker.call(&request);
-        let (ask, answer) = self.begin(target, request.kind, deadline, begin).await?;
+        let (ask, answer) = self.begin(target, deadline, begin).await?;
         match timeout_at(deadline, answer).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(ask.give_up(Cause::Lost(super::LossReason::ClosedHere))),
@@ -151,22 +150,16 @@ impl Links {
         request: Request,
         deadline: Instant,
     ) -> Result<Pieces, LinkError> {
-        self.begin(target, request.kind, deadline, |asker| asker.stream(&request))
-            .await
+        self.begin(target, deadline, |asker| asker.stream(&request)).await
     }
 
     /// Starts a request, waiting for a new connection if the current connection no longer accepts requests.
     async fn begin<T>(
         &self,
         target: &Target,
-        kind: u16,
         deadline: Instant,
         begin: impl Fn(&Arc<Asker>) -> Result<T, BeginError>,
     ) -> Result<T, LinkError> {
-        if kind >= DISCOVERY_KINDS_END && self.hub.is_muted.load(Ordering::Relaxed) {
-            return Err(LinkError::NotSent(Cause::NotMember));
-        }
-
         loop {
             let dialling = self
                 .dialling(target)
@@ -203,11 +196,6 @@ impl Links {
         self.hub.last_contact(peer.node).vouch(peer.process);
     }
 
-    /// Blocks or unblocks all outgoing requests except discovery.
-    pub fn set_muted(&self, is_muted: bool) {
-        self.hub.is_muted.store(is_muted, Ordering::Relaxed);
-    }
-
     /// Returns the link to a target, creating the link if needed. Returns `None` during shutdown.
     fn dialling(&self, target: &Target) -> Option<Arc<DialState>> {
         let mut state = self.hub.state();
@@ -236,14 +224,9 @@ impl Links {
         self.hub.set_cluster(None);
     }
 
-    /// Sets the feature level below which nodes are rejected in future handshakes.
+    /// Sets the feature level below which nodes are rejected in future handshakes. The level never falls below the baseline.
     pub fn set_level_min(&self, level_min: u32) {
-        self.hub.state().level_min = level_min;
-    }
-
-    /// Returns the feature level below which nodes are rejected.
-    pub fn level_min(&self) -> u32 {
-        self.hub.state().level_min
+        self.hub.state().level_min = level_min.max(types::BASELINE);
     }
 
     /// Returns the host of the last caller that named another cluster, if both such a call and a call with another

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use types::{Clock, Random};
+use types::{BASELINE, Clock, Random};
 
 use crate::{Limits, Network, Observer, Security, Timing};
 
@@ -31,7 +31,7 @@ impl Options {
         Self {
             listen: listen.into(),
             security,
-            level_min: 0,
+            level_min: BASELINE,
             process: None,
             limits: Limits::default(),
             timing: Timing::default(),

@@ -20,8 +20,7 @@ struct State {
 }
 
 impl RoundTrip {
-    /// Creates a tracker whose initial value is the round trip measured in the handshake. Older peers do not echo a
-    /// ping's number, so for them that value remains the only measurement.
+    /// Creates a tracker whose initial value is the round trip measured in the handshake.
     pub(crate) fn new(first: Duration) -> Self {
         Self(Mutex::new(State {
             next_ping: 0,

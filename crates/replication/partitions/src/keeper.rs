@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{Broker, BrokerError};
-use queue_core::{HostChange, MovePhase, PartitionEntry, Placement, PlacementChange, Quotas, RECOVERY_LEVEL};
+use queue_core::{HostChange, MovePhase, PartitionEntry, Placement, PlacementChange, Quotas};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info};
@@ -161,9 +161,7 @@ async fn repair(broker: &Broker, partition: PartitionId) -> Result<(), BrokerErr
         && held.queues().await?.is_empty()
         && held.state().await?.id_space() == 0
     {
-        if broker.feature_level() >= RECOVERY_LEVEL {
-            broker.place(PlacementChange::RenewIdSpace { partition }).await?;
-        }
+        broker.place(PlacementChange::RenewIdSpace { partition }).await?;
         give_id_space(broker, partition).await?;
     }
 

@@ -9,7 +9,7 @@ use broker::{Broker, BrokerError, PartQuery};
 use history::jobs::LEASE_SECONDS;
 use job_core::{
     CANCELLED, Failure, FailureClass, Job, PartName, PartSearch, PartType, SendId, StepReport, StepRetry,
-    WORKFLOWS_3_LEVEL, Wait, WaitFor, Word,
+    Wait, WaitFor, Word,
 };
 use queue_core::{
     AttributeChange, Handle, JobCall, JobStep, NewPart, PartValue, WorkStep, WorkflowCall, WorkflowStep,
@@ -118,7 +118,6 @@ impl Client {
 }
 
 async fn submit(broker: Broker, id: String) -> Result<(), BrokerError> {
-    broker.require_level(WORKFLOWS_3_LEVEL)?;
     let entry = entry_of(&key(QUEUE), new_job(&id, &id), &id, None);
     broker
         .submit_jobs(key(QUEUE), vec![entry])

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use broker::{Broker, BrokerError, ReceiveOptions, ReceivedBatch};
 use queue_core::{
-    ARCHIVE_LEVEL, ArchiveStep, Audience, Content, DeniedQueues, Publish, PublishEntry, ReplayRequest,
-    ReplayView, SharedContent, Subscription, Texts, TopicError, TopicReplayStatus, TopicStep,
+    ArchiveStep, Audience, Content, DeniedQueues, Publish, PublishEntry, ReplayRequest, ReplayView,
+    SharedContent, Subscription, Texts, TopicError, TopicReplayStatus, TopicStep,
 };
 use tokio::time::{Instant, sleep_until};
 use types::{MessageId, QueueKey, Sequence, TenantId, TopicKey};
@@ -123,8 +123,6 @@ fn id_bytes(number: u64) -> [u8; 16] {
 }
 
 async fn create_topic(broker: Broker) -> Result<(), BrokerError> {
-    broker.require_level(ARCHIVE_LEVEL)?;
-
     let create = TopicStep::Create {
         seed: [0; 16],
         attributes: Texts::new(),

@@ -6,7 +6,7 @@ use history::workflows::{
     Action, Counts, DatedWait, Part, PartType, QUEUES, WaitFor, Work, WorkflowReply, WorkflowView, queue_of,
 };
 use job_core::limits::PARTS_PER_PAGE_MAX;
-use job_core::{Carryover, Job, PartName, PartSearch, Spec, State, WORKFLOWS_LEVEL, Wait, Word};
+use job_core::{Carryover, Job, PartName, PartSearch, Spec, State, Wait, Word};
 use queue_core::{
     EnqueueEntry, FollowUp, Handle, JobAnswer, JobCall, JobStep, NewPart, PartValue, Success, WorkflowCall,
     WorkflowError, WorkflowStep,
@@ -196,7 +196,6 @@ async fn make_call(
     call: WorkflowCall,
     accepted: impl FnOnce(State, &[queue_core::Part]) -> WorkflowReply,
 ) -> Result<WorkflowReply, BrokerError> {
-    broker.require_level(WORKFLOWS_LEVEL)?;
     let answer = broker.update_workflow(home(&call.id), call).await?;
     Ok(match answer.parts {
         Ok(parts) => accepted(answer.state, &parts),

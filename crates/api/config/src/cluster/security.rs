@@ -80,9 +80,7 @@ pub(crate) fn check(
 
         ClusterSecurity::Secret {
             current: ClusterSecret::new(current.trimmed),
-            // If no previous secret is set, also accept the untrimmed secret: during a rolling upgrade, older nodes
-            // read the same file without trimming it.
-            previous: previous.or(current.untrimmed).map(ClusterSecret::new),
+            previous: previous.map(ClusterSecret::new),
         }
     } else {
         check_insecure(raw, may_be_insecure, warnings)?;

@@ -115,7 +115,7 @@ fn only_a_secret_from_a_file_or_a_variable_is_trimmed() {
 }
 
 #[test]
-fn a_node_still_knows_the_untrimmed_secret_of_older_nodes() {
+fn a_cluster_secret_is_trimmed_and_has_no_second_form() {
     let secret = "0123456789abcdef0123456789abcdef";
     let process = Process::default()
         .config("[cluster]\nlisten = 'a'\nsecret = 'file:/s'")
@@ -125,10 +125,7 @@ fn a_node_still_knows_the_untrimmed_secret_of_older_nodes() {
         panic!("there is a secret");
     };
     assert_eq!(current.expose(), secret.as_bytes());
-    assert_eq!(
-        previous.unwrap().expose(),
-        format!("\u{feff}{secret} ").as_bytes()
-    );
+    assert!(previous.is_none());
 }
 
 #[test]

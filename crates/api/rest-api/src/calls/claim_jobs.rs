@@ -146,7 +146,8 @@ fn claimed<'a>(
         cancel: job.is_some_and(|job| job.is_cancel_requested),
         metadata: metadata_of(&content),
         group: content.group,
-        feature_level: context.broker.feature_level(),
+        // The job's partition has reached the baseline, even if the first partition is still being raised.
+        feature_level: context.broker.feature_level().max(types::BASELINE),
         own_max_attempts: job.is_some_and(|job| job.has_own_max_attempts()),
         failures: job.map(|job| job.failures()),
         digest: job.map(|job| job.key_digest()),

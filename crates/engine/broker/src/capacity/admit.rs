@@ -140,7 +140,7 @@ impl Capacity {
             return Ok(());
         }
         if let Some(key) = key {
-            self.note_shortage(partition, key.tenant, Footprint::default());
+            self.shortages.insert(key.tenant, Footprint::default());
         }
         if partition.may_have_spare_copies() {
             self.evict_from = key.map(|key| key.tenant).or(partition.account_of(command));
@@ -482,7 +482,7 @@ impl Capacity {
         }
 
         if output > 0 && partition.check_bytes(tenant, output).is_err() {
-            self.note_shortage(partition, tenant, Footprint::from_contents(output));
+            self.shortages.insert(tenant, Footprint::from_contents(output));
             check_twice_quota(partition, tenant, output, allowance)?;
         }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use queue_core::{
     Command, Effect, Fate, LossCause, Obstacle, Partition, Publish, PublishEntry, PublishOutcome, Topic,
-    TopicTotals, WEBHOOKS_LEVEL,
+    TopicTotals,
 };
 use types::{QueueId, QueueKey, TenantId, TopicKey, WallTime};
 
@@ -193,7 +193,7 @@ impl TopicTally {
         self.arrivals.insert(account, now);
     }
 
-    pub(crate) fn totals(&self, partition: &Partition, topic: &Topic) -> TopicTotals {
+    pub(crate) fn totals(&self, topic: &Topic) -> TopicTotals {
         let counts = self.topics.get(&topic.key);
         let published = counts.map_or(0, |counts| counts.published);
         let since = self.arrivals.get(&topic.key.tenant).unwrap_or(&self.since);
@@ -211,9 +211,6 @@ impl TopicTally {
                         .cloned()
                         .unwrap_or_default(),
                 );
-            }
-            if partition.level() < WEBHOOKS_LEVEL {
-                fates.retain(|(fate, _)| !matches!(fate, Fate::Lost(_)));
             }
 
             (*number, fates)

@@ -5,9 +5,7 @@ use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use queue_core::{
-    Command, DataKey, DeploymentKeys, EncryptedHead, KEYS_LEVEL, SAFE_DEFAULTS_LEVEL, SealChange,
-};
+use queue_core::{Command, DataKey, DeploymentKeys, EncryptedHead, SAFE_DEFAULTS_LEVEL, SealChange};
 
 use crate::encryption::cipher::{Cipher, KEY_BYTES};
 use crate::protocol::{BrokerError, OsRandom, Random};
@@ -28,8 +26,6 @@ pub trait KeyWrap: Debug + Send + Sync {
     fn has_keyless_peer(&self) -> bool {
         false
     }
-    /// Records the deployment's feature level, which determines the format of sealed keys.
-    fn follow_level(&self, _level: u32) {}
 }
 
 /// The encryption settings of a process. With the default, the process has no seal key and does not encrypt.
@@ -103,11 +99,8 @@ impl Keyring {
     }
 
     /// Updates the keyring from the first partition: loads that partition's data keys, and adopts its encryption
-    /// setting and feature level.
-    pub(crate) fn follow(&self, first: &DeploymentKeys, level: u32) {
-        if let Some(wrap) = &self.encryption.wrap {
-            wrap.follow_level(level);
-        }
+    /// setting.
+    pub(crate) fn follow(&self, first: &DeploymentKeys) {
         self.is_locked.store(!self.learn(first), Ordering::Relaxed);
         let encrypts = self.is_on() || first.encrypted_since.is_some();
         self.encrypts.store(encrypts, Ordering::Relaxed);
@@ -126,11 +119,13 @@ impl Keyring {
 
     /// Returns whether a deployment without a data key, at this feature level, stores contents unencrypted for now.
     pub(crate) fn postpones(&self, level: u32) -> bool {
-        if !self.encryption.is_default {
-            return level < KEYS_LEVEL;
-        }
-        let wrap = self.encryption.wrap.as_ref();
-        level < SAFE_DEFAULTS_LEVEL || wrap.is_some_and(|wrap| wrap.has_keyless_peer())
+        let has_keyless_peer = || {
+            self.encryption
+                .wrap
+                .as_ref()
+                .is_some_and(|wrap| wrap.has_keyless_peer())
+        };
+        self.encryption.is_default && (level < SAFE_DEFAULTS_LEVEL || has_keyless_peer())
     }
 
     /// Returns whether the first partition has a data key that this process cannot decrypt.

@@ -8,9 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use queue_core::{
-    ArchiveStep, Command, JOBS_2_LEVEL, JobStep, QueueAttributes, ScheduleStep, TopicChange, TopicStep,
-};
+use queue_core::{ArchiveStep, Command, JobStep, QueueAttributes, ScheduleStep, TopicChange, TopicStep};
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
@@ -270,11 +268,6 @@ fn messages_in(queue: &QueueDescription) -> u64 {
 /// Returns the names of a queue's schedules, separated by commas, or `None` if the queue has none or they cannot be
 /// read. The list ends with `...` if the queue has more schedules.
 async fn schedule_names(broker: &Broker, key: &QueueKey) -> Option<String> {
-    // Below this feature level there are no schedules, and the leader may not understand the request.
-    if broker.feature_level() < JOBS_2_LEVEL {
-        return None;
-    }
-
     let page = broker
         .schedules(key.clone(), None, SCHEDULES_NAMED_MAX)
         .await

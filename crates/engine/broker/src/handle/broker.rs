@@ -166,9 +166,7 @@ impl Broker {
         let answer = self
             .send_request::<QueuePage>(Request::Read(ReadRequest::PROBE))
             .await;
-        // Accept `Moving` too: an older leader treats the probe as a request from a real account, which may live in
-        // another partition.
-        matches!(answer, Ok(_) | Err(BrokerError::Moving))
+        answer.is_ok()
     }
 
     /// Serves a request that another node has forwarded. The request is never forwarded again: a follower returns

@@ -17,7 +17,7 @@ use types::{LogIndex, PartitionId};
 pub use self::dry_run::dry_run;
 pub(super) use self::dry_run::stop_before;
 use crate::partition::PartitionHandle;
-use crate::protocol::{BrokerError, FENCE_LEVEL, Reply, Request};
+use crate::protocol::{BrokerError, Reply, Request};
 
 tokio::task_local! {
     /// The state of the running call. This is a task-local and not a field of the broker handle, because one call
@@ -77,7 +77,7 @@ pub(super) fn note(request: &Request, reply: &Reply) {
 }
 
 /// Returns the fence to send with a request: this node's last applied entry, on which the call's authorization is
-/// based. Returns `None` if no fence is needed or supported. Fails if the authorization is known to be outdated.
+/// based. Returns `None` if no fence is needed. Fails if the authorization is known to be outdated.
 pub(super) fn fence(partition: &PartitionHandle) -> Result<Option<LogIndex>, BrokerError> {
     let fence = |call: &Call| match call.permission.get() {
         Permission::Outdated => Err(BrokerError::NoLeader),
@@ -86,7 +86,7 @@ pub(super) fn fence(partition: &PartitionHandle) -> Result<Option<LogIndex>, Bro
             // as applied, so this order misses no change.
             let applied = partition.rights().last_applied();
             if partition.resources().right_changes.seen() as u32 == call.rights_seen {
-                Ok((partition.level() >= FENCE_LEVEL).then_some(applied))
+                Ok(Some(applied))
             } else {
                 Err(outdate())
             }

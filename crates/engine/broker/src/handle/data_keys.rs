@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use queue_core::{
-    Command, DataKey, DeploymentKeys, KEYS_LEVEL, LockedQueues, OperatorChange, QueueError, RESTORES_LEVEL,
-    SAFE_DEFAULTS_LEVEL, SealChange,
+    Command, DataKey, DeploymentKeys, LockedQueues, OperatorChange, QueueError, SAFE_DEFAULTS_LEVEL,
+    SealChange,
 };
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, error, info, warn};
-use types::{FreeTexts, PartitionId, TenantId};
+use types::{BASELINE, FreeTexts, PartitionId, TenantId};
 
 use crate::handle::broker::Broker;
 use crate::handle::route::Retries;
@@ -94,11 +94,10 @@ impl Broker {
     }
 
     /// Pauses message expiry in the `locked` queues (those that cannot deliver because a seal key is missing) of this
-    /// handle's partition, and resumes expiry in all other queues. Does nothing if that is already the state, or if the
-    /// feature level does not support pauses.
+    /// handle's partition, and resumes expiry in all other queues. Does nothing if that is already the state.
     pub async fn pause_retention(&self, locked: LockedQueues) -> Result<(), BrokerError> {
         let own = self.own();
-        if own.level() < RESTORES_LEVEL || own.operations().retention_pauses.locked == locked {
+        if own.operations().retention_pauses.locked == locked {
             return Ok(());
         }
 
@@ -238,8 +237,7 @@ impl Broker {
         })
     }
 
-    /// Encrypts an account's free texts if encryption is on and every node can read encrypted texts. `subject` names
-    /// the object to which the texts belong.
+    /// Encrypts an account's free texts if encryption is on. `subject` names the object to which the texts belong.
     ///
     /// This is needed only for texts that the caller embeds in another value. The texts of a command are encrypted
     /// automatically.
@@ -254,9 +252,7 @@ impl Broker {
         }
 
         let home = self.held_home(account)?;
-        if self.await_level_of(&home).await? >= RESTORES_LEVEL
-            && let Some(key) = self.data_key_of(&home).await?
-        {
+        if let Some(key) = self.data_key_of(&home).await? {
             self.resources().keyring.encrypt_texts(key, subject, texts)?;
         }
         Ok(())
@@ -337,8 +333,7 @@ impl Broker {
         let first = self.first();
         let is_on = self.resources().keyring.is_on();
         let differs = first.sealing().encrypted_since.is_some() != is_on;
-        let is_possible =
-            first.level() >= KEYS_LEVEL && !self.postpones_encryption() && !self.lacks_data_keys();
+        let is_possible = !self.postpones_encryption() && !self.lacks_data_keys();
         if !differs || !first.leads() || !is_possible {
             return Ok(());
         }
@@ -411,16 +406,14 @@ impl Broker {
                 "other nodes lack this node's auth.seal_key, so it creates no data key and accepts no messages: see `holdfast seal status`",
             );
         }
-        (KEYS_LEVEL..RESTORES_LEVEL).contains(&self.first().level()).then_some(
-            "texts of jobs, payloads of schedules and endpoints are not encrypted until all nodes have this version",
-        )
+        None
     }
 
     /// Returns whether the deployment has never encrypted, and cannot begin yet because some node could not decrypt.
     fn postpones_encryption(&self) -> bool {
         let first = self.first();
-        // A node that is still catching up may not have seen the data key, and level 0 means that the level is unknown.
-        let is_known = first.has_caught_up() && first.level() > 0;
+        // A node that is still catching up or reading its log may not have seen the data key.
+        let is_known = first.has_caught_up() && first.level() >= BASELINE;
         is_known && first.data_key().is_none() && self.resources().keyring.postpones(first.level())
     }
 

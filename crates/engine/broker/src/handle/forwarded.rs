@@ -13,9 +13,8 @@ use crate::handle::route::{RETRY_TIMEOUT, Route};
 use crate::handle::take::{ReceivedBatch, Take};
 use crate::partition::{CountedBytes, PartitionHandle, Window};
 use crate::protocol::{
-    BrokerError, EMPTY_BYTES_MAX, JobWait, RIGHTS_LEVEL, ReadRequest, Receive, ReceivedMessage, Reply,
-    Request, TakenMessage, decode_request, delivery_bytes_max, encode_outdated, encode_reply, has_code,
-    split_fence,
+    BrokerError, EMPTY_BYTES_MAX, JobWait, ReadRequest, Receive, ReceivedMessage, Reply, Request,
+    TakenMessage, decode_request, delivery_bytes_max, encode_outdated, encode_reply, has_code, split_fence,
 };
 use crate::store::HeldContent;
 
@@ -116,8 +115,7 @@ impl Route<'_> {
             }
         };
 
-        let is_unknown =
-            matches!(reply, Reply::Throttled(resource) if !has_code(resource, self.partition.level()));
+        let is_unknown = matches!(reply, Reply::Throttled(resource) if !has_code(resource));
         let reply = if is_unknown { Reply::NotTaken } else { reply };
         let bytes = encode_reply(&reply);
         match permits {
@@ -190,10 +188,7 @@ impl Route<'_> {
         let left = messages.split_off(fitting(&messages, bytes_max));
         take.give_back(left.iter().map(|message| message.delivery.handle).collect());
         if messages.is_empty() {
-            warn!(
-                bytes_max,
-                "a node of an earlier version cannot be sent a message that is so long"
-            );
+            warn!(bytes_max, "a message is too long for a response to another node");
             return Ok(Reply::NotTaken);
         }
 
@@ -204,13 +199,9 @@ impl Route<'_> {
         };
         let taken = messages.into_iter().map(with_content).collect();
 
-        let reply = if self.partition.level() >= RIGHTS_LEVEL {
-            Reply::ReceivedAfter {
-                entry: self.partition.rights().last_entry(tenant),
-                taken,
-            }
-        } else {
-            Reply::Received(taken)
+        let reply = Reply::ReceivedAfter {
+            entry: self.partition.rights().last_entry(tenant),
+            taken,
         };
 
         // From here on, the forwarding node gives back any messages that its client does not get, and reports if the

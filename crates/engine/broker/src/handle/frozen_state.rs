@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{File, LogLocation};
-use queue_core::{LEVEL, Operations, PartitionSnapshot, PayloadId};
+use queue_core::{Operations, PartitionSnapshot, PayloadId};
 use tokio::time::Instant;
 use types::{LogIndex, Slot, TenantId, WallTime};
 
@@ -147,7 +147,7 @@ impl FrozenState {
     /// Returns the id of the partition's first history (a span of the log without data loss or restore), and the id of
     /// the current history if the two differ.
     pub fn histories(&self) -> Result<(u64, Option<u64>), BrokerError> {
-        let sealer = Sealer::new(self.state.seal_keys(), LEVEL);
+        let sealer = Sealer::new(self.state.seal_keys());
         sealer.histories().ok_or(BrokerError::Recovering)
     }
 

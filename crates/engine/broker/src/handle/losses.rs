@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use job_core::{Failure, FailureClass, JobId, Word};
-use queue_core::{
-    DIAGNOSIS_LEVEL, Handle, JobCall, JobStep, LossCause, Losses, OperatorChange, QueueError, WorkStep,
-};
+use queue_core::{Handle, JobCall, JobStep, LossCause, Losses, OperatorChange, QueueError, WorkStep};
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
@@ -46,11 +44,6 @@ impl Broker {
 
     /// Drops a message after its last webhook delivery attempt has failed.
     pub async fn drop_undelivered(&self, key: QueueKey, handle: Handle) -> Result<(), BrokerError> {
-        if self.held_home(key.tenant)?.level() < DIAGNOSIS_LEVEL {
-            let results = self.delete(key, vec![handle]).await?;
-            return Ok(results.into_iter().collect::<Result<(), QueueError>>()?);
-        }
-
         self.report_webhook_attempt(key, handle, failed(FailureClass::Permanent, None))
             .await
     }
@@ -86,13 +79,8 @@ impl Broker {
         }
     }
 
-    /// Journals a change to the record of losses. Does nothing if the feature level does not support that record.
+    /// Journals a change to the record of losses.
     async fn change_losses(&self, change: OperatorChange) -> Result<(), BrokerError> {
-        // A log that was just restarted has no feature level until its owner raises the level.
-        self.route().settle().await;
-        if self.own().level() < DIAGNOSIS_LEVEL {
-            return Ok(());
-        }
         self.route().send_request(Request::operate(change)).await
     }
 }

@@ -12,8 +12,7 @@ use crate::handle::receive::ReceiveOptions;
 use crate::handle::route::{CATCH_UP_TIMEOUT, RETRY_TIMEOUT, Retries, read_reply};
 use crate::handle::take::ReceivedBatch;
 use crate::protocol::{
-    BrokerError, FENCE_LEVEL, Leader, ReadRequest, Reply, Request, decode_outdated, encode_fenced,
-    encode_request,
+    BrokerError, Leader, ReadRequest, Reply, Request, decode_outdated, encode_fenced, encode_request,
 };
 
 /// Delay after each recheck of a receive's right, so that constant policy changes cannot keep the server busy.
@@ -60,7 +59,7 @@ impl Broker {
         let Some(leader) = first.forwarder() else {
             return Ok(None);
         };
-        if first.leads() || first.level() < FENCE_LEVEL {
+        if first.leads() {
             return Ok(None);
         }
 

@@ -9,20 +9,18 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use job_core::Word;
-use queue_core::JOBS_2_LEVEL;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
-use types::{PartitionId, QueueKey, QueueName, TenantId, limits};
+use types::{PartitionId, QueueKey, QueueName, TenantId};
 
 use crate::encryption::DecryptError;
 use crate::handle::broker::Broker;
 use crate::handle::fetch::Form;
 use crate::handle::route::{FORWARD_TIMEOUT, RETRY_TIMEOUT, Retries, Route, reply_from_forward_error};
 use crate::handle::take::{ReceivedBatch, Take};
-use crate::partition::{PartitionHandle, Status};
+use crate::partition::PartitionHandle;
 use crate::protocol::{
-    BrokerError, CONFIRMED_LEVEL, ForwardError, Leader, NAMED_LEVEL, REPEATED_LEVEL, Receive, Reply, Request,
-    TakenMessage, WaiterId, encode_request,
+    BrokerError, ForwardError, Leader, Receive, Reply, Request, TakenMessage, WaiterId, encode_request,
 };
 use crate::store::HeldContent;
 
@@ -99,17 +97,12 @@ impl Broker {
         }
 
         let tenant = key.tenant;
-        let is_too_many = options.max > limits::RECEIVE_MESSAGES_MAX && self.first().level() < JOBS_2_LEVEL;
         let receive = Receive {
             waiter: WaiterId::NONE,
             sent_as: WaiterId::NONE,
             key,
             others,
-            max: if is_too_many {
-                limits::RECEIVE_MESSAGES_MAX
-            } else {
-                options.max
-            },
+            max: options.max,
             visibility_timeout_seconds: options.visibility_timeout_seconds,
             wait: options.wait_seconds.map(|wait| Duration::from_secs(wait.into())),
             attempt: options.attempt,
@@ -243,11 +236,9 @@ impl<'a> Route<'a> {
         let tenant = receive.key.tenant;
         let is_long_poll = deadline.is_long_poll;
         let Deadline { until, tries, .. } = deadline;
+        self.await_baseline().await?;
         loop {
             if !self.partition.leads() && self.partition.sealer().is_none() {
-                if self.partition.status() == Status::Recovering {
-                    return Err(BrokerError::Recovering);
-                }
                 // Wait, because receipt handles cannot be signed until their key (the first seal key) arrives with the
                 // log.
                 tries.pause(self.partition).await?;
@@ -383,15 +374,7 @@ impl<'a> ForwardGuard<'a> {
     /// Assigns a random id to a receive, with which the leader can undo the receive.
     fn name(partition: &'a PartitionHandle, receive: &mut Receive) -> Self {
         let mut name = [0; 8];
-        // A receive with an attempt id needs `REPEATED_LEVEL` to be undone, because older nodes do not track the leases
-        // that a repeated attempt returned again.
-        let needed = match receive.attempt {
-            Some(_) => REPEATED_LEVEL,
-            None => NAMED_LEVEL,
-        };
-        if partition.level() >= needed {
-            partition.options().random.fill(&mut name);
-        }
+        partition.options().random.fill(&mut name);
 
         receive.sent_as = WaiterId(u64::from_le_bytes(name));
         Self {
@@ -401,14 +384,9 @@ impl<'a> ForwardGuard<'a> {
     }
 
     /// Disarms the guard, once the response has arrived or the request is known not to have been sent. Returns the
-    /// receive's id if the leader expects a delivery confirmation, and `WaiterId::NONE` otherwise.
+    /// receive's id, with which the delivery is confirmed.
     fn settled(mut self) -> WaiterId {
-        let waiter = std::mem::replace(&mut self.waiter, WaiterId::NONE);
-        if self.partition.level() >= CONFIRMED_LEVEL {
-            waiter
-        } else {
-            WaiterId::NONE
-        }
+        std::mem::replace(&mut self.waiter, WaiterId::NONE)
     }
 }
 

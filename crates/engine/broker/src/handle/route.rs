@@ -18,9 +18,7 @@ use std::time::Duration;
 use admission::{Permit, Resource};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use queue_core::{
-    AttributeChange, Command, JOBS_2_LEVEL, JOBS_LEVEL, PlacementChange, QueueError, TransferStep,
-};
+use queue_core::{AttributeChange, Command, PlacementChange, QueueError, TransferStep};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
@@ -77,6 +75,7 @@ impl<'a> Route<'a> {
     pub(super) async fn catch_up(self) -> Result<(), BrokerError> {
         let last = self.send_request(Request::Read(ReadRequest::LastEntry)).await?;
         self.partition.applied(last).await;
+        self.await_baseline().await?;
         // Set the flag here and not only in the startup task, because a readiness probe can catch up before that task
         // does.
         self.partition.set_caught_up();
@@ -159,21 +158,21 @@ impl<'a> Route<'a> {
     }
 
     /// Boxes [`Self::send_to_leader`], which is recursive: catching up sends another request to the leader.
-    fn send_to_leader_boxed(self, mut request: Request) -> BoxFuture<'a, Result<Reply, BrokerError>> {
-        Box::pin(async move { self.send_to_leader(&mut request).await })
+    fn send_to_leader_boxed(self, request: Request) -> BoxFuture<'a, Result<Reply, BrokerError>> {
+        Box::pin(async move { self.send_to_leader(&request).await })
     }
 
     /// Sends a request to the leader, retrying across leader changes. The request is borrowed, so that the caller can
     /// retry in another partition.
-    pub(super) async fn send_to_leader(self, request: &mut Request) -> Result<Reply, BrokerError> {
+    pub(super) async fn send_to_leader(self, request: &Request) -> Result<Reply, BrokerError> {
         let Some(forwarder) = self.partition.forwarder() else {
             return self.send_to_local_owner(request.clone()).await;
         };
 
-        if let Request::Write(write) = &mut *request
-            && self.is_below_value_digests(&write.command).await
-        {
-            write.command.drop_value_digests();
+        // A node below the baseline may still find out whether there is a leader, and how far that leader is ahead.
+        let is_about_leader = matches!(request, Request::Read(read) if *read == ReadRequest::LastEntry || *read == ReadRequest::PROBE);
+        if !is_about_leader {
+            self.await_baseline().await?;
         }
 
         let mut tries = Retries::begin();
@@ -198,25 +197,6 @@ impl<'a> Route<'a> {
             }
             tries.pause(self.partition).await?;
         }
-    }
-
-    /// Returns whether the digests of JSON values in a command must be dropped, because the cluster's feature level
-    /// does not support such digests.
-    ///
-    /// A follower that merely lags must not drop the digests: the job may already be stored with a digest, and would
-    /// then be treated as a different job.
-    async fn is_below_value_digests(self, command: &Command) -> bool {
-        let is_below = || self.partition.level() < JOBS_2_LEVEL;
-        if !is_below() || command.level() < JOBS_2_LEVEL {
-            return false;
-        }
-
-        if !self.partition.leads() && timeout(CATCH_UP_TIMEOUT, self.catch_up()).await != Ok(Ok(())) {
-            debug!("this node has not caught up before it compares feature levels");
-        }
-        // On the leader, keep the digests and let the owner decide, because only the owner knows of a level raise that
-        // is proposed but not yet applied.
-        is_below() && !self.partition.leads()
     }
 
     /// Waits until a request fits into its account's flow-control window on the link to the leader.
@@ -356,30 +336,11 @@ impl Retries {
     }
 }
 
-/// Turns a `NotTaken` reply into `LevelTooLow` if the request needs a feature level above `level`. An older leader
-/// cannot decode such a request, and replies as if it were overloaded.
+/// Turns a `NotTaken` reply into `LevelTooLow` if the request needs a feature level above `level`. A leader of the
+/// previous release cannot decode such a request, and replies as if it were overloaded.
 fn at_level(level: u32, request: &Request, reply: Reply) -> Reply {
-    if !matches!(reply, Reply::NotTaken) {
-        return reply;
-    }
-
-    let needed = if let Request::Write(write) = request {
-        write.command.level()
-    } else if matches!(request, Request::Read(ReadRequest::Limits { .. }))
-        || matches!(request, Request::Receive(receive) if !receive.others.is_empty())
-    {
-        JOBS_2_LEVEL
-    } else {
-        let is_claim = matches!(request, Request::Receive(receive) if receive.worker.is_some());
-        let is_about_jobs = is_claim
-            || matches!(
-                request,
-                Request::Read(ReadRequest::Job { .. } | ReadRequest::Jobs { .. })
-            );
-        if is_about_jobs { JOBS_LEVEL } else { 0 }
-    };
-
-    if level < needed {
+    let is_too_new = || matches!(request, Request::Write(write) if level < write.command.level());
+    if matches!(reply, Reply::NotTaken) && is_too_new() {
         Reply::Refused(QueueError::LevelTooLow)
     } else {
         reply
@@ -429,22 +390,19 @@ pub(super) fn reply_from_forward_error(loss: ForwardError) -> Reply {
 
 #[cfg(test)]
 mod tests {
-    use types::{QueueKey, TenantId};
+    use types::BASELINE;
 
     use super::*;
+    use crate::protocol::Write;
 
     #[test]
-    fn what_an_earlier_leader_cannot_read_is_no_overload() {
-        let key = QueueKey {
-            tenant: TenantId::DEV,
-            name: "q".parse().unwrap(),
-        };
-        let of_jobs = Request::Read(ReadRequest::Jobs { key: key.clone() });
-        let of_queues = Request::Read(ReadRequest::FindQueue { key });
+    fn a_command_above_the_feature_level_is_not_reported_as_overload() {
+        let command = Command::Tick;
+        let write = Request::Write(Write { key: None, command });
         let too_low = Reply::Refused(QueueError::LevelTooLow);
-        assert_eq!(at_level(JOBS_LEVEL - 1, &of_jobs, Reply::NotTaken), too_low);
-        assert_eq!(at_level(JOBS_LEVEL, &of_jobs, Reply::NotTaken), Reply::NotTaken);
-        assert_eq!(at_level(0, &of_queues, Reply::NotTaken), Reply::NotTaken);
-        assert_eq!(at_level(0, &of_jobs, Reply::Done), Reply::Done);
+
+        assert_eq!(at_level(BASELINE - 1, &write, Reply::NotTaken), too_low);
+        assert_eq!(at_level(BASELINE, &write, Reply::NotTaken), Reply::NotTaken);
+        assert_eq!(at_level(BASELINE - 1, &write, Reply::Done), Reply::Done);
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use queue_core::{
-    Command, DIAGNOSIS_LEVEL, MessageView, PartitionSnapshot, PeekOptions, Publish, PublishOutcome,
-    QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep, TopicTotals,
+    Command, MessageView, PartitionSnapshot, PeekOptions, Publish, PublishOutcome, TopicChange, TopicError,
+    TopicStep, TopicTotals,
 };
 use tokio::time::timeout;
 use types::{QueueId, QueueKey, QueueName, Sequence, TenantId, TopicKey, limits};
@@ -163,7 +163,6 @@ impl Broker {
 
     /// Returns the leader's delivery totals for a topic.
     pub async fn topic_totals(&self, key: TopicKey) -> Result<Box<TopicTotals>, BrokerError> {
-        self.require_level(DIAGNOSIS_LEVEL)?;
         self.send_request(Request::Read(ReadRequest::TopicTotals { key }))
             .await
     }
@@ -224,15 +223,6 @@ impl Broker {
     }
 
     async fn send_topic_command<A: Answer>(&self, command: Command) -> Result<A, BrokerError> {
-        // A leader of an earlier version cannot decode topic commands.
-        let is_too_low = || !self.first().leads() && self.first().level() < TOPICS_LEVEL;
-        if self.first().forwarder().is_some() && is_too_low() {
-            catch_up(self.route_in(self.table().first.handle())).await?;
-            if is_too_low() {
-                return Err(QueueError::LevelTooLow.into());
-            }
-        }
-
         self.send_request(Request::Write(Write { key: None, command }))
             .await
     }

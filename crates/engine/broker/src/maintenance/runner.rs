@@ -24,7 +24,7 @@ use crate::maintenance::slack::Slack;
 use crate::maintenance::snapshots::Snapshots;
 use crate::maintenance::threads::{FinishedWork, Threads};
 use crate::owner::{Checkpoint, ClockSample, Owner};
-use crate::protocol::{MEMORY_LEVEL, ReplyTo, Request, encode_request};
+use crate::protocol::{ReplyTo, Request, encode_request};
 
 /// Idle time after which the log is sealed: a record is appended which states that all committed entries are durable.
 const SEAL_AFTER: Duration = Duration::from_millis(100);
@@ -476,8 +476,7 @@ fn report_memory(site: &mut Site<'_>, resident_bytes: u64, now: Duration) -> Opt
     let reported = site.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
     let (capacity, state) = site.owner.capacity_mut();
     let bytes = capacity.sample_memory(state, resident_bytes, reported, now)?;
-    let is_needed = !site.owner.leads() && site.owner.partition().level() >= MEMORY_LEVEL;
-    if !is_needed {
+    if site.owner.leads() {
         return None;
     }
 

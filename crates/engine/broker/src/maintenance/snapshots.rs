@@ -40,6 +40,8 @@ pub(crate) struct Snapshots {
     /// much.
     turnover_bytes: u64,
     is_running: bool,
+    /// Whether the running snapshot is the first at the baseline or above, after which no start replays old rules.
+    is_first_raised: bool,
     writer: Arc<WriterState>,
     /// Duration of the last snapshot, without pauses. `applying` is the time spent on applying entries since that
     /// snapshot began.
@@ -122,6 +124,7 @@ impl Snapshots {
 
     pub(crate) fn begin_anew(&mut self) {
         self.of = None;
+        self.is_first_raised = false;
     }
 
     /// Allows another snapshot of the same state, unless the last snapshot is still being written.
@@ -143,10 +146,13 @@ impl Snapshots {
         }
     }
 
-    /// Returns whether a restart would be slow, because the log since the last snapshot is large or expensive to apply.
+    /// Returns whether a restart would be slow, because the log since the last snapshot is large or expensive to apply,
+    /// or would replay data from before the feature level was raised to the baseline.
     pub(crate) fn is_due(&self, site: &Site<'_>) -> bool {
         let applying_max = APPLYING_MAX.max(SNAPSHOTS_IN_APPLYING * self.took);
-        site.journal.log_bytes_since_snapshot() >= self.log_bytes_max(site) || self.applying >= applying_max
+        site.journal.log_bytes_since_snapshot() >= self.log_bytes_max(site)
+            || self.applying >= applying_max
+            || site.owner.awaits_raised_snapshot()
     }
 
     pub(crate) fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
@@ -247,6 +253,7 @@ impl Snapshots {
         });
 
         self.of = if self.is_running { of } else { None };
+        self.is_first_raised = site.owner.awaits_raised_snapshot();
         self.applying = Duration::ZERO;
         self.expected_bytes = Some(snapshot_bytes(site.owner.partition()));
         site.owner.capacity_mut().0.disk_mut().begin_snapshot();
@@ -281,6 +288,10 @@ impl Snapshots {
                 site.observer.snapshot(receipt.bytes(), seconds);
                 info!(index = %receipt.index(), bytes = receipt.bytes(), seconds, "snapshot");
                 site.journal.complete_snapshot(receipt)?;
+                if self.is_first_raised {
+                    site.owner.record_raised_snapshot();
+                    info!("took the snapshot of the raised level");
+                }
                 Ok(true)
             }
             Err(JournalError::SyncFailed { file, source }) => Err(JournalError::SyncFailed { file, source }),

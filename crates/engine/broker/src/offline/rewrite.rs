@@ -3,7 +3,7 @@
 use std::io;
 
 use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
-use queue_core::{Command, DIAGNOSIS_LEVEL, EntryEncoder, LossCause, OperatorChange};
+use queue_core::{Command, EntryEncoder, LossCause, OperatorChange, legacy};
 
 use crate::maintenance::store;
 use crate::protocol::Random;
@@ -27,7 +27,7 @@ pub(super) fn entry_of(state: &RecoveredPartition, command: &Command) -> Vec<u8>
 /// Returns the command that records a loss of entries, if the state's feature level supports that command.
 pub(super) fn loss_report(state: &RecoveredPartition, cause: LossCause) -> Option<Command> {
     let command = Command::Operate(Box::new(OperatorChange::RecordLoss(cause)));
-    (state.partition.level() >= DIAGNOSIS_LEVEL).then_some(command)
+    (state.partition.level() >= legacy::LEVEL_21).then_some(command)
 }
 
 /// Returns the command that begins a new history, by adding a random key for signing receipt handles. A new history

@@ -226,7 +226,6 @@ fn apply(state: &mut RecoveredPartition, command: &Command) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use queue_core::PARTITIONS_LEVEL;
 
     use super::*;
 
@@ -235,7 +234,7 @@ mod tests {
         let mut state = recover();
         let account = TenantId::DEV;
         let epoch = 3;
-        let level = PARTITIONS_LEVEL;
+        let level = queue_core::LEVEL;
         apply(&mut state, &Command::RaiseLevel { level }).unwrap();
         let content = |ordinal| {
             let index = LogIndex(9);

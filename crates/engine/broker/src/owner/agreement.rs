@@ -2,7 +2,7 @@
 //! is right.
 
 use queue_core::Partition;
-use types::LogIndex;
+use types::{BASELINE, LogIndex};
 
 /// Number of entries between two comparisons of the running hash (the hash over all applied entries).
 const COMPARED_EVERY: u64 = 1_000;
@@ -21,11 +21,11 @@ pub struct Checkpoint {
 
 impl Checkpoint {
     /// Returns the running hash, if a comparison became due between the entries `before` and `index`. No comparison is
-    /// due until the cluster has a feature level, because the nodes may have started hashing at different entries.
+    /// due below the baseline, where the nodes may have started hashing at different entries.
     pub(crate) fn between(before: LogIndex, index: LogIndex, partition: &Partition) -> Option<Self> {
         let is_due = index.0 / COMPARED_EVERY != before.0 / COMPARED_EVERY;
         let running = partition.running_hash();
-        (is_due && partition.level() > 0).then_some(Self {
+        (is_due && partition.level() >= BASELINE).then_some(Self {
             index,
             since: Some(running.since),
             hash: running.hash,

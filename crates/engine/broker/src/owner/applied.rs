@@ -179,6 +179,7 @@ impl<R> Owner<R> {
     /// Runs the steps that follow every entry: records a state hash if one is due, schedules another tick if expired
     /// messages remain, and retries the reads that waited for timers.
     fn settle(&mut self, before: LogIndex, at: Timestamp, has_ticked: bool, turn: &mut Turn<R>) {
+        self.replays_old_rules |= !self.has_baseline();
         turn.checkpoints
             .extend(Checkpoint::between(before, self.index, &self.partition));
 
@@ -289,11 +290,11 @@ impl<R> Owner<R> {
         if !self.job_waits.is_empty() {
             self.wake_job_waits(command, applied, turn);
         }
-        if matches!(command, Command::Compare) {
+        if matches!(command, Command::Compare) && self.has_baseline() {
             turn.states.push((self.index, self.partition.snapshot()));
         }
 
-        turn.has_new_seal_keys |= matches!(command, Command::AddSealKey { .. } | Command::RaiseLevel { .. });
+        turn.has_new_seal_keys |= matches!(command, Command::AddSealKey { .. });
         turn.has_new_operations |= matches!(
             command,
             Command::Operate(_) | Command::Place(_) | Command::RaiseLevel { .. }

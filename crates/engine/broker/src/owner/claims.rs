@@ -4,7 +4,7 @@
 //! to start, every waiting worker would journal a receive. Likewise, a single job in the most urgent queue would draw
 //! every worker away from the next queue.
 
-use queue_core::{EntryEncoder, JOBS_2_LEVEL, QueueError};
+use queue_core::EntryEncoder;
 use types::{QueueId, QueueKey, QueueName, Timestamp, limits};
 
 use crate::deliveries::{Choice, Waiter};
@@ -20,10 +20,6 @@ impl<R> Owner<R> {
         waiter: &mut Waiter<R>,
         others: Box<[QueueName]>,
     ) -> Result<(), Reply> {
-        if self.partition.level() < JOBS_2_LEVEL {
-            return Err(Reply::Refused(QueueError::LevelTooLow));
-        }
-
         let mut queues = vec![waiter.queue];
         for name in others {
             let tenant = waiter.tenant;

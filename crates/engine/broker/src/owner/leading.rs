@@ -106,6 +106,7 @@ impl<R> Owner<R> {
         self.contents = recovered.contents;
         self.index = recovered.index;
         self.last_wall = recovered.last_wall;
+        self.replays_old_rules = recovered.replays_old_rules;
         self.stepped = now;
         self.with_policy = queues_with_policy(&self.partition);
         self.clock.replace(self.partition.clock(), now.monotonic);

@@ -58,7 +58,7 @@ impl<R> Owner<R> {
             ReadRequest::LastEntry | ReadRequest::LastEntryFor { .. } => Reply::LastEntry(self.index),
 
             ReadRequest::TopicTotals { key } => match self.partition.topic(&key) {
-                Some(topic) => Reply::TopicTotals(Box::new(self.topic_tally.totals(&self.partition, topic))),
+                Some(topic) => Reply::TopicTotals(Box::new(self.topic_tally.totals(topic))),
                 None => Reply::Refused(TopicError::NoSuchTopic.into()),
             },
             ReadRequest::Mark { tenant } => Reply::Mark(self.partition.marks().get(&tenant).copied()),
@@ -265,12 +265,11 @@ impl<R> Owner<R> {
                 Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
             }
             Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
-            Look::Jobs => Reply::JobsSnapshot(self.shown.jobs.at(self.index, || {
-                self.partition
-                    .ledger()
-                    .snapshot()
-                    .at_level(self.partition.level())
-            })),
+            Look::Jobs => Reply::JobsSnapshot(
+                self.shown
+                    .jobs
+                    .at(self.index, || self.partition.ledger().snapshot()),
+            ),
             Look::Parts(query) => self.parts(&query),
             Look::Archives(now) => Reply::Archives(self.partition.archive_views(now)),
             Look::Archive(key, look) => self.look_at_archive(&key, look),

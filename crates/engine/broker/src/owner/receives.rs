@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use queue_core::{Command, EntryEncoder, JOBS_LEVEL, NAMED_LEVEL, Queue, QueueError};
+use queue_core::{Command, EntryEncoder, Queue};
 use types::{QueueId, TenantId, Timestamp};
 
 use crate::deliveries::{PEEK_TIMEOUT, Waiter};
@@ -113,10 +113,6 @@ impl<R> Owner<R> {
     }
 
     fn admit_receive(&mut self, waiter: &mut Waiter<R>, is_repeated: bool) -> Result<(), Reply> {
-        if waiter.worker.is_some() && self.partition.level() < JOBS_LEVEL {
-            return Err(Reply::Refused(QueueError::LevelTooLow));
-        }
-
         let remembered = waiter.attempt.map(|_| self.receive_command(waiter, false));
         let (capacity, state) = self.capacity_mut();
         capacity.admit_job_growth(state, waiter.queue)?;
@@ -273,14 +269,13 @@ impl<R> Owner<R> {
     }
 
     fn receive_command(&self, waiter: &Waiter<R>, is_long_poll: bool) -> Command {
-        let has_names = self.partition.level() >= NAMED_LEVEL;
         Command::Receive {
             queue: waiter.queue,
             max: waiter.max,
             visibility_timeout_seconds: waiter.visibility_timeout_seconds,
             is_long_poll,
             attempt: waiter.attempt,
-            name: if has_names { waiter.sent_as.0 } else { 0 },
+            name: waiter.sent_as.0,
             worker: waiter.worker.clone(),
         }
     }

@@ -11,9 +11,9 @@ use std::time::Duration;
 use job_core::{Advance, MissedTicks, Overlap, SubmissionSource, Word};
 use queue_core::{
     Command, EntryEncoder, Outcome, OverdueTick, Queue, QueueError, Schedule, ScheduleAnswer, ScheduleChange,
-    ScheduleError, ScheduleKey, ScheduleStep, WORKERS_LEVEL,
+    ScheduleError, ScheduleKey, ScheduleStep,
 };
-use timetable::{Plan, Timetable, TimingError, tick_id};
+use timetable::{Plan, Timetable, tick_id};
 use tracing::{debug, field, info, warn};
 use types::{QueueKey, TenantId};
 
@@ -110,7 +110,7 @@ impl<R> Owner<R> {
             return Ok(Some((tenant, step_without_job(schedule, advance))));
         }
 
-        let timetable = self.timetable(schedule).map_err(|error| error.to_string())?;
+        let timetable = Timetable::new(&schedule.definition.timing).map_err(|error| error.to_string())?;
         let plan = timetable.plan(&schedule.coverage, schedule.revision, definition.missed, now.wall);
         *searches += timetable.searches();
 
@@ -158,11 +158,6 @@ impl<R> Owner<R> {
         Ok(Some((tenant, command)))
     }
 
-    fn timetable(&self, schedule: &Schedule) -> Result<Timetable, TimingError> {
-        let timetable = Timetable::new(&schedule.definition.timing)?;
-        Ok(timetable.with_fixed_times(self.partition.level() < WORKERS_LEVEL))
-    }
-
     /// Returns the step that counts a schedule's due ticks as missed, if `write` would drop those ticks. The step must
     /// precede the write in the batch. The state machine cannot count the ticks, because it has no calendar.
     pub(super) fn step_for_dropped_ticks(&self, write: &Write) -> Option<Command> {
@@ -183,7 +178,7 @@ impl<R> Owner<R> {
 
         // With `Latest`, the plan counts every due tick as missed except the newest.
         let now = self.schedule_clock.now(self.stepped.wall);
-        let timetable = self.timetable(schedule).ok()?;
+        let timetable = Timetable::new(&schedule.definition.timing).ok()?;
         match timetable.plan(&schedule.coverage, schedule.revision, MissedTicks::Latest, now)? {
             Plan::Submit(advance) => {
                 let missed = advance.missed.saturating_add(1);
@@ -359,7 +354,7 @@ impl<R> Owner<R> {
     fn overdue_tick(&self, key: ScheduleKey) -> Option<OverdueTick> {
         let cause = self.ticker.rejection(&key)?.to_owned();
         let schedule = self.partition.find_schedule(&key)?;
-        let timetable = self.timetable(schedule).ok();
+        let timetable = Timetable::new(&schedule.definition.timing).ok();
         let at = timetable.and_then(|timetable| timetable.after(schedule.coverage.current().until));
 
         // The rejected step may only have followed a jump of the clock, with no tick due.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use admission::Meters;
 use journal::LogLocation;
 use queue_core::{Command, EntryEncoder, Partition, PartitionSnapshot, PayloadId, QueueError, Tenants};
-use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, WallTime, limits};
+use types::{BASELINE, LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, WallTime, limits};
 
 use crate::capacity::{Capacity, HeldLimits, RoomWatch, State};
 use crate::deliveries::{Deliveries, JobWaits, TopicTally};
@@ -116,6 +116,8 @@ pub struct Owner<R> {
     pub(super) index: LogIndex,
     /// The wall-clock time of the last applied entry.
     pub(super) last_wall: WallTime,
+    /// See [`RecoveredPartition::replays_old_rules`].
+    pub(super) replays_old_rules: bool,
     /// Queues that have an access policy.
     pub(super) with_policy: BTreeMap<QueueId, QueueKey>,
     pub(super) limits: Limits,
@@ -180,6 +182,7 @@ impl<R> Owner<R> {
             contents: recovered.contents,
             index: recovered.index,
             last_wall: recovered.last_wall,
+            replays_old_rules: recovered.replays_old_rules,
             limits,
             capacity,
             scheduler: Scheduler::default(),
@@ -267,6 +270,21 @@ impl<R> Owner<R> {
 
     pub(crate) fn leads(&self) -> bool {
         self.leads
+    }
+
+    /// Returns whether the state has reached the lowest feature level at which requests are served.
+    pub(crate) fn has_baseline(&self) -> bool {
+        self.partition.level() >= BASELINE
+    }
+
+    /// Returns whether the state has reached the baseline, but a restart would still begin below the baseline.
+    pub(crate) fn awaits_raised_snapshot(&self) -> bool {
+        self.replays_old_rules && self.has_baseline()
+    }
+
+    /// Records that a snapshot at the baseline or above is durable.
+    pub(crate) fn record_raised_snapshot(&mut self) {
+        self.replays_old_rules = false;
     }
 
     /// Returns the last entry that was applied.

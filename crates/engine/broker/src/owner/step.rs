@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use queue_core::{
-    COMMAND_BYTES_MAX, Command, EntryEncoder, JOBS_2_LEVEL, Publish, PublishEntry, PublishOutcome,
-    QueueError, entry_hash,
+    COMMAND_BYTES_MAX, Command, EntryEncoder, Publish, PublishEntry, PublishOutcome, QueueError, entry_hash,
 };
 use types::{TenantId, Timestamp};
 
@@ -97,22 +96,57 @@ impl<R> Owner<R> {
         self.push_evictions(&mut work, &mut encoder);
         let has_tick = self.push_due_commands(at, &mut work, &mut encoder);
 
-        let entry_bytes = encoder.len() as u64;
         let contents = encoder.finish();
+        self.close_batch(entry, contents, at, work, has_tick)
+    }
+
+    /// Builds a batch of only these commands, without requests or the owner's own pending work. Returns whether a batch
+    /// was built, like [`Self::step`].
+    pub(crate) fn step_alone(
+        &mut self,
+        now: ClockSample,
+        commands: Vec<Command>,
+        entry: &mut Vec<u8>,
+    ) -> bool {
+        self.monotonic = now.monotonic;
+        self.stepped = now;
+        self.clock.step(true, now.monotonic);
+        let at = self.at(now.monotonic);
+
+        entry.clear();
+        let mut encoder = EntryEncoder::begin(entry, at, now.wall);
+        for command in commands {
+            self.push(command, Origin::Nobody, &mut encoder);
+        }
+
+        let contents = encoder.finish();
+        self.close_batch(entry, contents, at, Work::default(), false)
+    }
+
+    /// Closes the open batch, which is encoded in `entry`. Returns whether the batch has any commands.
+    fn close_batch(
+        &mut self,
+        entry: &[u8],
+        contents: Vec<u32>,
+        at: Timestamp,
+        work: Work,
+        has_tick: bool,
+    ) -> bool {
         debug_assert!(
             entry.len() <= journal::ENTRY_BYTES_MAX,
             "a batch fits into an entry"
         );
+        let ClockSample { monotonic, wall } = self.stepped;
         self.batches.close(|commands| Batch {
             ticket: None,
             commands,
             contents,
-            entry_bytes,
+            entry_bytes: entry.len() as u64,
             work,
             entry_hash: entry_hash(entry),
             at,
-            wall: now.wall,
-            monotonic: now.monotonic,
+            wall,
+            monotonic,
             has_tick,
         })
     }
@@ -273,9 +307,6 @@ impl<R> Owner<R> {
             .admit_on_full_disk(&self.partition, key.as_ref(), &command)?;
 
         // The command must be valid at the feature level at which it will be applied.
-        if self.partition.level() < JOBS_2_LEVEL && !self.batches.raises_level_to(JOBS_2_LEVEL) {
-            command.drop_value_digests();
-        }
         if self.partition.level() < command.level() && !self.batches.raises_level_to(command.level()) {
             return Err(Reply::Refused(QueueError::LevelTooLow));
         }

@@ -24,7 +24,7 @@ use types::{PartitionId, Term};
 use crate::maintenance::{Maintenance, Relocation, Site};
 use crate::owner::{ClockSample, Owner, Turn};
 use crate::partition::handle::PartitionHandle;
-use crate::protocol::{BEHIND_LEVEL, Input, Reply, ReplyTo, Request, TakenMessage, encode_request};
+use crate::protocol::{Input, Reply, ReplyTo, Request, TakenMessage, encode_request};
 use crate::scheduler::BEHIND;
 use crate::store::HeldContent;
 
@@ -75,6 +75,7 @@ impl Committer {
     /// Runs the five steps of a commit turn: poll, batch, write, apply and respond.
     pub(super) fn turn(&mut self) -> Result<(), JournalError> {
         self.poll_journal()?;
+        self.raise_to_baseline()?;
 
         if self.inputs.is_empty() && self.owner.may_step() {
             self.handle
@@ -139,7 +140,7 @@ impl Committer {
     /// Proposes the batch's entry to the journal, and waits until the entry is durable.
     ///
     /// Returns `false` without waiting if the journal rejects the entry, or if the journal commits on other threads.
-    fn write(&mut self, now: ClockSample) -> Result<bool, JournalError> {
+    pub(super) fn write(&mut self, now: ClockSample) -> Result<bool, JournalError> {
         let proposed = match self.term {
             Some(term) if self.owner.has_made_routine() => self.journal.propose_routine(&self.entry, term),
             Some(term) => self.journal.propose_inline(&self.entry, term),
@@ -174,7 +175,7 @@ impl Committer {
     }
 
     /// Handles the journal's events in order. This applies durable entries, whichever node proposed them.
-    fn apply(&mut self, now: ClockSample) -> Result<(), JournalError> {
+    pub(super) fn apply(&mut self, now: ClockSample) -> Result<(), JournalError> {
         let mut events = std::mem::take(&mut self.events);
         let mut is_written = false;
         // Start timing here, to exclude the time that the journal took to commit inline.
@@ -244,7 +245,6 @@ impl Committer {
         if let Some(leader) = &self.handle.options.forwarder
             && self.term.is_none()
             && now.saturating_sub(began) >= BEHIND
-            && self.owner.partition().level() >= BEHIND_LEVEL
         {
             leader.notify_leader(encode_request(&Request::Behind).into());
         }
@@ -265,7 +265,7 @@ impl Committer {
         // Publish the clock before the new role: followers keep the latest time that they see in a term, so even the
         // first reading must be correct.
         self.handle.clock.store(self.owner.serving_clock());
-        self.handle.set_leads(term.is_some());
+        self.handle.set_leads(term.is_some() && self.owner.has_baseline());
     }
 
     /// Publishes the turn's state changes, and then sends the replies. In this order, a client that gets a reply finds

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use queue_core::{Command, DeploymentKeys, Handle, Operations, Partition, level_max};
+use queue_core::{Command, DeploymentKeys, Handle, Operations, Partition};
 use tokio::runtime;
 use tokio::sync::{Mutex, MutexGuard, Notify};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -24,9 +24,7 @@ use crate::partition::rights::Rights;
 use crate::partition::seal::{Sealer, Seals};
 use crate::partition::stall::Stall;
 use crate::partition::topic_table::TopicTable;
-use crate::protocol::{
-    BrokerError, CONFIRMED_LEVEL, Forwarder, Input, Leader, ReplyTo, Request, WaiterId, encode_request,
-};
+use crate::protocol::{BrokerError, Forwarder, Input, Leader, ReplyTo, Request, WaiterId, encode_request};
 use crate::store::Progress;
 
 /// Time for which a follower batches delivery confirmations before sending them to the leader.
@@ -200,7 +198,7 @@ impl PartitionHandle {
         let keyring = &self.resources.keyring;
         let sealing = &partition.operations().sealing;
         if self.id == PartitionId::FIRST {
-            keyring.follow(sealing, partition.level());
+            keyring.follow(sealing);
         } else {
             keyring.learn(sealing);
         }
@@ -255,15 +253,6 @@ impl PartitionHandle {
     /// requests that wait for the state.
     pub(super) fn publish_level(&self, partition: &Partition) {
         self.level.store(partition.level(), Ordering::Release);
-    }
-
-    /// Returns the feature level, or `None` if this node has just started and the cluster may have a higher level.
-    pub(crate) fn known_level(&self) -> Option<u32> {
-        // Read `has_caught_up` before the level: once that flag is set, the level is at least the leader's level at the
-        // time of the catch-up.
-        let has_caught_up = self.has_caught_up();
-        let level = self.level();
-        (level >= level_max() || (level > 0 && has_caught_up)).then_some(level)
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -482,11 +471,10 @@ impl PartitionHandle {
 
     /// Records that messages are being sent to the node that forwarded the receive with the id `waiter`.
     pub(crate) fn record_answer(&self, waiter: WaiterId, handles: Vec<Handle>) {
-        if waiter == WaiterId::NONE || self.level() < CONFIRMED_LEVEL {
-            // The forwarding node will not confirm the delivery, so treat the messages as delivered.
+        if waiter == WaiterId::NONE {
+            // No node will confirm the delivery, so treat the messages as delivered.
             self.unconfirmed.remove(&handles);
-        }
-        if waiter != WaiterId::NONE {
+        } else {
             self.give_back(self.forwarded.answered(waiter, handles, self.monotonic()));
         }
     }

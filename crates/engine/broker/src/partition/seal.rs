@@ -11,12 +11,12 @@
 //! Handles are sealed with the first key. Each further key marks a new history of the partition, which begins after a
 //! data loss or a restore: see `docs/internals/decisions/0023-a-history-is-a-key.md`.
 
+mod legacy;
+
 use std::sync::{Arc, PoisonError, RwLock};
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
-use queue_core::{ALPHANUMERIC_HANDLES_LEVEL, Handle, JOBS_2_LEVEL, Partition};
+use queue_core::{Handle, Partition};
 use sha2::Sha256;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
@@ -24,16 +24,10 @@ use types::{LeaseToken, QueueId, Sequence, Slot, TenantId};
 
 use crate::partition::base32;
 
-/// The version whose MAC is HMAC-SHA256. Every release accepts this version.
-const WITH_HMAC: u8 = 1;
-/// The version whose MAC is SipHash-2-4, which takes a tenth of the time.
-const WITH_SIPHASH: u8 = 2;
-/// The version with SipHash-2-4 and base32. Earlier versions use base64url, but AWS's handles never contain `-`, and
+/// The version of new handles, with SipHash-2-4 and base32. Base64url would not do: AWS's handles never contain `-`, and
 /// AWS's Python client for large payloads splits a handle at that character. The `+` and `/` of AWS's own handles would
 /// not fit into the paths of the REST API.
-const IN_BASE32: u8 = 3;
-/// Feature level from which every node accepts handles of version [`WITH_SIPHASH`].
-const SIPHASH_LEVEL: u32 = JOBS_2_LEVEL;
+const VERSION: u8 = 3;
 const PLAIN: usize = 1 + 1 + 8 + 4 + 8 + 8;
 const SEALED: usize = PLAIN + 16;
 
@@ -41,8 +35,6 @@ const SEALED: usize = PLAIN + 16;
 #[derive(Clone)]
 pub struct Sealer {
     keys: Vec<Key>,
-    /// The version of new handles.
-    version: u8,
 }
 
 /// A seal key (a key that signs receipt handles), prepared for the MAC of every handle version.
@@ -81,17 +73,10 @@ impl std::fmt::Debug for Sealer {
 }
 
 impl Sealer {
-    /// Creates a sealer from a partition's seal keys and feature level.
-    pub fn new(keys: &[[u8; 32]], level: u32) -> Self {
+    /// Creates a sealer from a partition's seal keys.
+    pub fn new(keys: &[[u8; 32]]) -> Self {
         Self {
             keys: keys.iter().map(Key::new).collect(),
-            version: if level >= ALPHANUMERIC_HANDLES_LEVEL {
-                IN_BASE32
-            } else if level >= SIPHASH_LEVEL {
-                WITH_SIPHASH
-            } else {
-                WITH_HMAC
-            },
         }
     }
 
@@ -99,7 +84,7 @@ impl Sealer {
     pub fn seal(&self, tenant: TenantId, handle: &Handle) -> String {
         // Always use key 0, because a node that has not yet applied a later key would reject the handle permanently.
         let mut bytes = [0; SEALED];
-        bytes[0] = self.version;
+        bytes[0] = VERSION;
         bytes[2..10].copy_from_slice(&handle.queue.0.to_le_bytes());
         bytes[10..14].copy_from_slice(&handle.slot.0.to_le_bytes());
         bytes[14..22].copy_from_slice(&handle.sequence.0.to_le_bytes());
@@ -108,7 +93,7 @@ impl Sealer {
         if let Some(seal) = self.seal_of(tenant, &bytes[..PLAIN]) {
             bytes[PLAIN..].copy_from_slice(&seal);
         }
-        encode(&bytes)
+        base32::encode(&bytes)
     }
 
     /// Verifies and decodes a receipt handle. Returns `None` if the handle was not issued to this tenant.
@@ -165,53 +150,34 @@ impl Sealer {
 
         let key = self.keys.get(usize::from(text[1]))?;
         match text[0] {
-            WITH_HMAC => key
-                .hmac
-                .clone()
-                .chain_update(text)
-                .finalize()
-                .into_bytes()
-                .first_chunk()
-                .copied(),
-            WITH_SIPHASH | IN_BASE32 => Some(key.siphash.hash(&text).as_bytes()),
-            _ => None,
+            VERSION => Some(key.siphash.hash(&text).as_bytes()),
+            _ => legacy::seal_of(&key.hmac, &key.siphash, &text),
         }
     }
 }
 
-/// Encodes a sealed handle in the text encoding of its version.
-fn encode(bytes: &[u8; SEALED]) -> String {
-    if bytes[0] == IN_BASE32 {
-        base32::encode(bytes)
-    } else {
-        URL_SAFE_NO_PAD.encode(bytes)
-    }
-}
-
-/// Reverses [`encode`]. The length identifies the encoding. A version in the wrong encoding is rejected, so that each
-/// handle has exactly one text.
+/// Decodes the text of a sealed handle. The length identifies the encoding. A version in the wrong encoding is
+/// rejected, so that each handle has exactly one text.
 fn decode(text: &str) -> Option<[u8; SEALED]> {
     if text.len() == base32::length(SEALED) {
-        return base32::decode::<SEALED>(text).filter(|bytes| bytes[0] == IN_BASE32);
+        base32::decode::<SEALED>(text).filter(|bytes| bytes[0] == VERSION)
+    } else {
+        legacy::decode(text)
     }
-
-    let mut bytes = [0; SEALED];
-    let length = URL_SAFE_NO_PAD.decode_slice(text, &mut bytes).ok()?;
-    (length == SEALED && bytes[0] != IN_BASE32).then_some(bytes)
 }
 
 /// The partition's current [`Sealer`], published for the reactors. The commit thread replaces the sealer when a key is
-/// added or the feature level rises.
+/// added.
 #[derive(Debug, Default)]
 pub(crate) struct Seals {
     sealer: RwLock<Option<Arc<Sealer>>>,
 }
 
 impl Seals {
-    /// Replaces the sealer, using the partition's current keys and feature level.
+    /// Replaces the sealer, using the partition's current keys.
     pub(crate) fn set(&self, partition: &Partition) {
         let keys = partition.seal_keys();
-        let sealer = (!keys.is_empty()).then(|| Arc::new(Sealer::new(keys, partition.level())));
+        let sealer = (!keys.is_empty()).then(|| Arc::new(Sealer::new(keys)));
         *self.sealer.write().unwrap_or_else(PoisonError::into_inner) = sealer;
     }
 
@@ -224,6 +190,9 @@ impl Seals {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     // Computed from the format's description by another implementation, in Python.
@@ -240,43 +209,43 @@ mod tests {
         }
     }
 
+    /// Encodes a sealed handle in the text encoding of its version.
+    fn encode(bytes: &[u8; SEALED]) -> String {
+        if bytes[0] == VERSION {
+            base32::encode(bytes)
+        } else {
+            URL_SAFE_NO_PAD.encode(bytes)
+        }
+    }
+
     fn tenant(text: &str) -> TenantId {
         text.parse().unwrap()
     }
 
     #[test]
     fn a_handle_opens_for_its_tenant_alone() {
-        let sealer = Sealer::new(&[[1; 32]], SIPHASH_LEVEL);
+        let sealer = Sealer::new(&[[1; 32]]);
         let text = sealer.seal(tenant("000000000001"), &handle());
         assert_eq!(sealer.open(tenant("000000000001"), &text), Some(handle()));
         assert_eq!(sealer.open(tenant("000000000002"), &text), None);
-        assert_eq!(
-            Sealer::new(&[[2; 32]], SIPHASH_LEVEL).open(tenant("000000000001"), &text),
-            None
-        );
+        assert_eq!(Sealer::new(&[[2; 32]]).open(tenant("000000000001"), &text), None);
     }
 
     #[test]
-    fn each_level_seals_its_version_and_opens_all() {
+    fn the_newest_version_is_sealed_and_all_versions_open() {
         let account = tenant("000000000001");
-        for (level, sealed) in [
-            (SIPHASH_LEVEL - 1, VERSION_1),
-            (SIPHASH_LEVEL, VERSION_2),
-            (ALPHANUMERIC_HANDLES_LEVEL - 1, VERSION_2),
-            (ALPHANUMERIC_HANDLES_LEVEL, VERSION_3),
-        ] {
-            let sealer = Sealer::new(&[[1; 32]], level);
-            assert_eq!(sealer.seal(account, &handle()), sealed);
-            for text in [VERSION_1, VERSION_2, VERSION_3] {
-                assert_eq!(sealer.open(account, text), Some(handle()));
-                assert_eq!(sealer.open(tenant("000000000002"), text), None);
-            }
+        let sealer = Sealer::new(&[[1; 32]]);
+
+        assert_eq!(sealer.seal(account, &handle()), VERSION_3);
+        for text in [VERSION_1, VERSION_2, VERSION_3] {
+            assert_eq!(sealer.open(account, text), Some(handle()));
+            assert_eq!(sealer.open(tenant("000000000002"), text), None);
         }
     }
 
     #[test]
     fn a_handle_opens_in_the_spelling_of_its_version_only() {
-        let sealer = Sealer::new(&[[1; 32]], ALPHANUMERIC_HANDLES_LEVEL);
+        let sealer = Sealer::new(&[[1; 32]]);
         for respelled in [
             base32::encode(&decode(VERSION_1).unwrap()),
             base32::encode(&decode(VERSION_2).unwrap()),
@@ -294,8 +263,8 @@ mod tests {
     }
 
     #[test]
-    fn handles_of_the_highest_level_have_only_letters_and_digits() {
-        let sealer = Sealer::new(&[[1; 32]], queue_core::LEVEL);
+    fn handles_have_only_letters_and_digits() {
+        let sealer = Sealer::new(&[[1; 32]]);
         for token in (0..1_000).map(LeaseToken) {
             let handle = Handle { token, ..handle() };
             let text = sealer.seal(TenantId::DEV, &handle);
@@ -306,8 +275,8 @@ mod tests {
 
     #[test]
     fn a_new_history_changes_no_handle() {
-        let old = Sealer::new(&[[1; 32]], SIPHASH_LEVEL).seal(TenantId::DEV, &handle());
-        let sealer = Sealer::new(&[[1; 32], [2; 32]], SIPHASH_LEVEL);
+        let old = Sealer::new(&[[1; 32]]).seal(TenantId::DEV, &handle());
+        let sealer = Sealer::new(&[[1; 32], [2; 32]]);
         assert_eq!(sealer.open(TenantId::DEV, &old), Some(handle()));
         assert_eq!(sealer.seal(TenantId::DEV, &handle()), old);
 
@@ -321,14 +290,11 @@ mod tests {
 
     #[test]
     fn the_key_of_a_history_outlasts_the_restore_of_a_part() {
-        let derived = |keys: &[[u8; 32]]| Sealer::new(keys, SIPHASH_LEVEL).derive_for_history(b"sessions");
+        let derived = |keys: &[[u8; 32]]| Sealer::new(keys).derive_for_history(b"sessions");
         let first = [1; 32];
         let mut after_part = [1; 32];
         after_part[0] = 2;
-        assert_eq!(
-            derived(&[first]),
-            Sealer::new(&[first], SIPHASH_LEVEL).derive(b"sessions")
-        );
+        assert_eq!(derived(&[first]), Sealer::new(&[first]).derive(b"sessions"));
         assert_eq!(derived(&[first, after_part]), derived(&[first]));
         assert_ne!(derived(&[first, [2; 32]]), derived(&[first]));
         assert_ne!(derived(&[first, [2; 32]]), derived(&[first, [3; 32]]));
@@ -336,19 +302,19 @@ mod tests {
 
     #[test]
     fn a_flip_of_any_bit_is_noticed_and_no_text_panics() {
-        for level in [SIPHASH_LEVEL, ALPHANUMERIC_HANDLES_LEVEL] {
-            let sealer = Sealer::new(&[[1; 32]], level);
-            let text = sealer.seal(TenantId::DEV, &handle());
-            let bytes = decode(&text).unwrap();
+        let account = tenant("000000000001");
+        let sealer = Sealer::new(&[[1; 32]]);
+        for text in [VERSION_1, VERSION_2, VERSION_3] {
+            let bytes = decode(text).unwrap();
             for bit in 0..bytes.len() * 8 {
                 let mut changed = bytes;
                 changed[bit / 8] ^= 1 << (bit % 8);
-                assert_eq!(sealer.open(TenantId::DEV, &encode(&changed)), None, "bit {bit}");
+                assert_eq!(sealer.open(account, &encode(&changed)), None, "bit {bit}");
             }
             let longer = format!("{text}A");
             let not_ascii = "ü".repeat(text.len() / 2);
             for wrong in ["", "x", "not a handle", &text[1..], &longer, "ü", &not_ascii] {
-                assert_eq!(sealer.open(TenantId::DEV, wrong), None, "{wrong:?}");
+                assert_eq!(sealer.open(account, wrong), None, "{wrong:?}");
             }
         }
     }

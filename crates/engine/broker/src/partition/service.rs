@@ -28,7 +28,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Committer {
-    /// Recovers the state from the journal. For a new partition, also writes the first entry.
+    /// Recovers the state from the journal. A single node also writes the entry that sets up a new partition, or
+    /// that raises the feature level of an old one.
     pub(super) fn open(handle: Arc<PartitionHandle>, opener: JournalOpener) -> Result<Self, JournalError> {
         let mut recovered = recover();
         recovered.progress = handle.progress.clone();
@@ -96,9 +97,10 @@ impl Committer {
 
         if committer.term.is_some() {
             committer.turn()?;
-            if committer.owner.partition().seal_keys().is_empty() {
-                // Fail to start, because forged receipt handles could not be detected without a seal key.
-                let file = "the key of receipt handles".to_owned();
+            if !committer.owner.has_baseline() || committer.owner.partition().seal_keys().is_empty() {
+                // Fail to start: forged receipt handles could not be detected without a seal key, and no request is
+                // served below the baseline.
+                let file = "the key of receipt handles and the feature level".to_owned();
                 return Err(JournalError::Full { file });
             }
         }

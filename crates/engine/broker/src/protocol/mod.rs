@@ -12,8 +12,8 @@ pub use error::BrokerError;
 pub(crate) use error::refusal_of_contents;
 pub use forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
 pub(crate) use forward::{
-    BEHIND_LEVEL, CONFIRMED_LEVEL, EMPTY_BYTES_MAX, FENCE_LEVEL, MEMORY_LEVEL, NAMED_LEVEL, REPEATED_LEVEL,
-    RIGHTS_LEVEL, decode_outdated, delivery_bytes_max, encode_fenced, encode_outdated, has_code, split_fence,
+    EMPTY_BYTES_MAX, decode_outdated, delivery_bytes_max, encode_fenced, encode_outdated, has_code,
+    split_fence,
 };
 pub use forwarder::{Arrival, ForwardError, ForwardFuture, Forwarder, Leader, Partitions};
 pub use random::{OsRandom, Random, SeededRandom};

@@ -158,7 +158,7 @@ pub enum ReadRequest {
         after: Option<Word>,
         max: usize,
     },
-    /// The rejected ticks of some schedules of a queue. Requires [`WEBHOOKS_LEVEL`](queue_core::WEBHOOKS_LEVEL).
+    /// The rejected ticks of some schedules of a queue.
     OverdueTicks {
         key: QueueKey,
         names: Vec<Word>,
@@ -530,8 +530,7 @@ impl<T> Eq for SharedView<T> {}
 pub struct Receive {
     /// The id with which the waiting receive can be cancelled.
     pub waiter: WaiterId,
-    /// The id that the forwarding node gave the receive. [`WaiterId::NONE`] for a client of this node, or if the
-    /// feature level is too low for such ids.
+    /// The id that the forwarding node gave the receive. [`WaiterId::NONE`] for a client of this node.
     pub sent_as: WaiterId,
     /// The queue.
     pub key: QueueKey,

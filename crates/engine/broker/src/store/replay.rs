@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use journal::{LogLocation, RaftSnapshot, Replay, ReplayError, RestoreSnapshot};
 use queue_core::{Entry, Partition, PartitionSnapshot, entry_hash};
-use types::{LogIndex, WallTime};
+use types::{BASELINE, LogIndex, WallTime};
 
 use crate::store::contents::{Contents, ContentsSnapshot};
 use crate::store::copies::Copies;
@@ -24,6 +24,9 @@ pub struct RecoveredPartition {
     pub index: LogIndex,
     /// The wall time of the last entry, or 0 if there is none.
     pub last_wall: WallTime,
+    /// Whether the snapshot or an entry after it is below the baseline, so that each start needs the old rules until a
+    /// new snapshot is taken.
+    pub(crate) replays_old_rules: bool,
     /// The tracker to which replay progress is reported.
     pub(crate) progress: Arc<Progress>,
 }
@@ -94,6 +97,7 @@ impl RecoveredPartition {
 
         self.index = index;
         self.last_wall = entry.wall;
+        self.replays_old_rules |= self.partition.level() < BASELINE;
         Ok(())
     }
 }
@@ -128,6 +132,7 @@ impl Replay for RecoveredPartition {
         }
 
         *self = Self {
+            replays_old_rules: partition.level() < BASELINE,
             partition,
             contents,
             index,

@@ -10,7 +10,7 @@ use queue_core::{
 };
 use types::{QueueKey, Sequence, TenantId, TopicKey};
 
-use crate::node::Node;
+use crate::node::{Node, lasting};
 use crate::requests::{create, describe, entry, key, send, send_delayed};
 
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -52,7 +52,7 @@ fn a_batch_of_unknown_outcome_is_answered_as_such_to_everybody_in_it() {
     let mut node = Node::with(&[create("q", &[]), create("r", &[])]);
     node.ask(send("q", &["m"]));
     node.ask(send_delayed("r", "due", 1));
-    node.now = Duration::from_secs(1);
+    node.now = lasting(1);
     let receive = Request::Receive(node.receive("q", 20));
     let requests = [send("q", &["n"]), receive, create("s", &[]), describe("r")];
     let replies = requests.map(|request| node.submit(request));
@@ -79,7 +79,7 @@ fn a_refused_take_leaves_its_message_to_the_next_waiter() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 1));
     let polls = [node.poll("q", 20), node.poll("q", 20)];
-    node.now = Duration::from_secs(1);
+    node.now = lasting(1);
     node.turn();
     node.refusal = Some(Reply::NotTaken);
     node.turn();
@@ -133,14 +133,20 @@ fn a_request_is_answered_while_the_journal_takes_nothing() {
 }
 
 #[test]
-fn an_operator_is_answered_from_the_first_entry_on() {
+fn a_command_is_taken_from_the_entry_that_raises_the_level_on() {
     let mut node = Node::with(&[]);
+    node.owner = broker::Owner::new(
+        broker::recover(),
+        broker::Limits::RELAXED,
+        crate::node::now_at(node.now),
+    );
     let account = |name: &str| {
         Request::operate(OperatorChange::CreateTenant {
             tenant: TenantId::DEV,
             name: name.into(),
         })
     };
+
     assert_eq!(
         node.ask(account("early")),
         Reply::Refused(QueueError::LevelTooLow)
@@ -156,7 +162,15 @@ fn missing() -> Reply {
 #[test]
 fn a_neighbour_does_not_wait_for_thousands_of_lists_or_refused_publishes() {
     let tenant = "000000000001".parse().unwrap();
-    let name = "t".parse().unwrap();
+    let topic = TopicKey {
+        tenant,
+        name: "t".parse().unwrap(),
+    };
+    let change = |step| {
+        let key = topic.clone();
+        let command = Command::Topic(Box::new(queue_core::TopicChange { key, step }));
+        Request::Write(Write { key: None, command })
+    };
     let list = Request::Read(ReadRequest::ListQueues {
         tenant,
         prefix: String::new(),
@@ -166,21 +180,34 @@ fn a_neighbour_does_not_wait_for_thousands_of_lists_or_refused_publishes() {
     let contents = vec![SharedContent {
         bytes: entry("m").content,
         size_bytes: 1,
-        subscriptions: (0..1_000).collect(),
+        subscriptions: std::iter::repeat_n(1, 1_000).collect(),
     }];
     let messages = vec![PublishEntry {
         contents,
         ..PublishEntry::default()
     }];
     let publish = Publish {
-        key: TopicKey { tenant, name },
+        key: topic.clone(),
         revision: None,
         messages,
         denied: queue_core::DeniedQueues::default(),
     };
     let command = Command::Publish(publish.into());
     for request in [list, Request::Write(Write { key: None, command })] {
-        let mut node = Node::with(&[create("q", &[])]);
+        let mut node = Node::with(&[
+            create("q", &[]),
+            Request::create_queue(QueueKey { tenant, ..key("a") }, Vec::new(), Vec::new()),
+            change(crate::topics::creation()),
+        ]);
+        node.ask(change(queue_core::TopicStep::Subscribe {
+            subscription: crate::topics::subscription("a"),
+            backfill_from: None,
+        }));
+        // The copies of one publish do not fit in memory.
+        node.owner.set_held_limits(broker::HeldLimits {
+            memory_max: 16 << 10,
+            ..broker::HeldLimits::NONE
+        });
         for _ in 0..2_000 {
             node.submit(request.clone());
         }

@@ -7,7 +7,7 @@ use broker::{
     encode_request,
 };
 use job_core::Word;
-use queue_core::{Command, Entry, JOBS_2_LEVEL, JobLimits, LimitsStatus, QueueError, Rate};
+use queue_core::{Command, Entry, JobLimits, LimitsStatus, QueueError, Rate};
 use types::LogIndex;
 
 use crate::forwarded::fixture;
@@ -16,9 +16,8 @@ use crate::requests::{create, delete, key, receive, send, send_delayed};
 
 const LONG: u32 = 20;
 
-fn node_at(level: u32) -> Node {
-    let raise = Request::Internal(Command::RaiseLevel { level });
-    Node::with(&[raise, create("high", &[]), create("low", &[])])
+fn node() -> Node {
+    Node::with(&[create("high", &[]), create("low", &[])])
 }
 
 fn limit(name: &str, concurrency: Option<u32>, rate: Option<(u32, u32)>) -> Request {
@@ -62,7 +61,7 @@ fn receives_written(node: &Node) -> usize {
 
 #[test]
 fn a_free_slot_wakes_one_poll_and_nothing_else_is_written() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(limit("low", Some(1), None));
     let polls = [(); 4].map(|()| node.poll("low", LONG));
     node.ask(send("low", &["1", "2", "3", "4", "5"]));
@@ -79,7 +78,7 @@ fn a_free_slot_wakes_one_poll_and_nothing_else_is_written() {
 
 #[test]
 fn a_rate_wakes_polls_when_it_allows_more_also_after_a_restart() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(limit("low", None, Some((2, 5))));
     node.ask(send("low", &["1", "2", "3", "4", "5", "6"]));
     assert!(node.take("low").is_some() && node.take("low").is_some());
@@ -99,7 +98,7 @@ fn a_rate_wakes_polls_when_it_allows_more_also_after_a_restart() {
 
 #[test]
 fn a_poll_that_leaves_passes_its_turn_at_the_rate_on() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(limit("low", None, Some((1, 5))));
     node.ask(send("low", &["1", "2"]));
     node.take("low").unwrap();
@@ -112,7 +111,7 @@ fn a_poll_that_leaves_passes_its_turn_at_the_rate_on() {
 
 #[test]
 fn claims_of_one_batch_go_on_to_the_next_queue_without_an_empty_receive() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(send("low", &["l"]));
     node.ask(send("high", &["h"]));
     let claims = [(); 3].map(|()| claim(&mut node, 0));
@@ -125,7 +124,7 @@ fn claims_of_one_batch_go_on_to_the_next_queue_without_an_empty_receive() {
 
 #[test]
 fn a_claim_waits_on_all_its_queues_and_leaves_them_all() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     let claims = [(); 3].map(|()| claim(&mut node, LONG));
     node.settle();
     let entries = node.entries();
@@ -149,7 +148,7 @@ fn a_claim_waits_on_all_its_queues_and_leaves_them_all() {
 
 #[test]
 fn a_claim_that_prefers_another_queue_passes_its_wake_on() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(send_delayed("low", "l", 1));
     node.ask(send_delayed("high", "h", 1));
     let both = claim(&mut node, LONG);
@@ -161,7 +160,7 @@ fn a_claim_that_prefers_another_queue_passes_its_wake_on() {
 
 #[test]
 fn a_short_claim_sees_a_due_job_first_and_goes_on_if_the_timer_was_of_another_queue() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(send("low", &["l"]));
     node.ask(send_delayed("high", "h", 1));
     node.ask(send_delayed("low", "later", 3));
@@ -175,7 +174,7 @@ fn a_short_claim_sees_a_due_job_first_and_goes_on_if_the_timer_was_of_another_qu
 
 #[test]
 fn a_queue_at_its_limit_is_passed_over_until_it_allows_more() {
-    let mut node = node_at(JOBS_2_LEVEL);
+    let mut node = node();
     node.ask(limit("high", None, Some((1, 5))));
     node.ask(send("high", &["h1", "h2"]));
     node.ask(send("low", &["l"]));
@@ -187,16 +186,10 @@ fn a_queue_at_its_limit_is_passed_over_until_it_allows_more() {
 }
 
 #[test]
-fn limits_and_several_queues_wait_for_their_feature_level() {
-    let mut node = node_at(JOBS_2_LEVEL - 1);
-    for request in [limit("low", Some(1), None), of_both(receive(1, "high", 0))] {
-        assert_eq!(node.ask(request), Reply::Refused(QueueError::LevelTooLow));
-    }
-}
-
-#[test]
-fn their_requests_and_replies_keep_their_bytes() {
-    let mut node = node_at(JOBS_2_LEVEL);
+fn requests_and_replies_about_limits_and_several_queues_keep_their_bytes() {
+    let mut node = node();
+    // The recorded reply names the fourth entry.
+    node.ask(create("unused", &[]));
     node.ask(send("low", &["l"]));
     let taken: Vec<TakenMessage> = received(node.ask(of_both(receive(1, "high", 0))));
     let set = limit("low", Some(10), Some((300, 60)));

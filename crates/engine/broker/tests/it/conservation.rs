@@ -395,7 +395,7 @@ impl Run {
                         queue,
                         group,
                         number: text.parse().unwrap(),
-                        visible_at: clock + delay_seconds * 1_000,
+                        visible_at: end_of(clock, delay_seconds),
                         receive_counts: vec![0],
                         handle: None,
                     };
@@ -435,7 +435,7 @@ impl Run {
                     message.handle == Some(handle) || (!is_fifo(message.queue) && message.visible_at > clock)
                 });
                 if let (Some(message), [Ok(())]) = (message, &*results) {
-                    message.visible_at = clock + seconds * 1_000;
+                    message.visible_at = end_of(clock, seconds);
                 }
             }
             (asked, Reply::Refused(QueueError::NoSuchQueue)) => {
@@ -462,7 +462,7 @@ impl Run {
         );
         message.receive_counts = vec![before + 1];
         message.handle = Some(received.delivery.handle);
-        message.visible_at = clock + poll.visibility_timeout_seconds * 1_000;
+        message.visible_at = end_of(clock, poll.visibility_timeout_seconds);
         self.delivered += 1;
     }
 
@@ -558,4 +558,9 @@ fn random_clients_lose_nothing_and_never_wait_for_nothing() {
         runs == 1 || delivered > RUNS * 10,
         "{delivered} deliveries: the runs are not empty"
     );
+}
+
+/// Returns the end of a lease or delay that begins at `clock`, in milliseconds.
+fn end_of(clock: u64, seconds: u64) -> u64 {
+    clock + seconds * 1_000 + u64::from(seconds > 0)
 }

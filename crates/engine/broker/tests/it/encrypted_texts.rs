@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use broker::{Broker, BrokerError};
 use job_core::{MissedTicks, Rule, Word};
-use queue_core::{AttributeChange, LEVEL, QueueError, RESTORES_LEVEL, Schedule, ScheduleStep};
+use queue_core::{AttributeChange, QueueError, Schedule, ScheduleStep};
 
-use crate::encryption::{pair, pair_over};
+use crate::encryption::pair;
 use crate::requests::key;
 use crate::schedules::definition;
 use crate::served::until;
-use crate::shared_log::SharedLog;
 
 pub(crate) const PAYLOAD: &str = "a secret payload";
 
@@ -58,23 +57,6 @@ async fn a_text_that_overtakes_its_data_key_waits_for_it_and_is_refused_if_it_do
         front.stop();
         leader.stop();
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn texts_stay_plain_until_every_node_can_read_encrypted_ones() {
-    let log = SharedLog::new(2);
-    log.add_old_node(RESTORES_LEVEL - 1);
-    let (log, front, leader) = pair_over(log, [1, 1]).await;
-    put(&front.broker, "q", "an earlier payload").await.unwrap();
-    assert!(log.contains("an earlier payload"));
-
-    log.upgrade_old_node();
-    until("the level rises", || front.broker.feature_level() == LEVEL).await;
-    assert_eq!(payload(front.broker.clone()).await.unwrap(), "an earlier payload");
-    put(&front.broker, "q", PAYLOAD).await.unwrap();
-    assert!(!log.contains(PAYLOAD));
-    front.stop();
-    leader.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -28,14 +28,7 @@ impl KeyWrap for NumberedKey {
 
 /// Returns a follower and its leader, with these seal keys and a queue.
 pub(crate) async fn pair(seal_keys: [u8; 2]) -> (SharedLog, RunningBroker, RunningBroker) {
-    pair_over(SharedLog::new(2), seal_keys).await
-}
-
-/// Does the same over a log that the caller has prepared.
-pub(crate) async fn pair_over(
-    log: SharedLog,
-    seal_keys: [u8; 2],
-) -> (SharedLog, RunningBroker, RunningBroker) {
+    let log = SharedLog::new(2);
     let [front, leader] = start_encrypting(&log, seal_keys);
     log.elect(Some(1));
     leader.leads().await;

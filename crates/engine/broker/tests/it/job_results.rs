@@ -10,7 +10,7 @@ use broker::{
 use job_core::{JobId, State, SubmissionSource, Word};
 use journal::Disk;
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, LEVEL, QueueError, Success,
+    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, QueueError, Success,
 };
 
 use crate::forwarded::example_handle;
@@ -79,8 +79,7 @@ fn state(reply: Option<Reply>) -> State {
 
 /// Returns a node on which job 0 runs its only attempt, and its lease of 30 seconds.
 fn running() -> (Node, Handle) {
-    let raise = Request::Internal(Command::RaiseLevel { level: LEVEL });
-    let mut node = Node::with(&[raise, create("q", &[]), create("next", &[])]);
+    let mut node = Node::with(&[create("q", &[]), create("next", &[])]);
     let mut entries = vec![job(0)];
     entries[0].job.as_mut().unwrap().max_attempts = Some(1);
     node.ask(Request::write(key("q"), |queue| Command::Enqueue {

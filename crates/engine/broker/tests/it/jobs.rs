@@ -28,7 +28,7 @@ pub(crate) fn job() -> Job {
     let now = Moment {
         at: Timestamp::from_millis(1_000),
         wall: WallTime::from_millis(2_000),
-        level: queue_core::JOBS_LEVEL,
+        level: queue_core::legacy::LEVEL_11,
     };
     let spec = Spec {
         id: job_core::JobId::known("job-1"),
@@ -54,7 +54,7 @@ fn the_longest_job_fits_into_an_answer() {
     let now = Moment {
         at: Timestamp::from_millis(1_000),
         wall: WallTime::from_millis(1_700_000_000_000),
-        level: job_core::WORKERS_LEVEL,
+        level: queue_core::LEVEL,
     };
     let word: Word = "w".repeat(64).parse().unwrap();
     let mut job = job();

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use broker::{Input, Limits, Owner, ReadRequest, Reply, Request, TakenMessage, Turn, WaiterId, recover};
+use broker::{Input, Limits, Owner, ReadRequest, Reply, Request, TakenMessage, Turn, WaiterId};
 use journal::Ticket;
 use queue_core::{Command, Entry};
 use types::{LogIndex, Term, Timestamp};
 
-use crate::node::{now_at, received};
+use crate::node::{lasting, now_at, raised, received};
 use crate::requests::{create, describe, key, receive, send, send_delayed, send_fifo};
 
 struct Hand {
@@ -22,7 +22,7 @@ impl Hand {
     /// Makes an owner of the queue `q` that may have two batches on their way.
     fn new() -> Self {
         let mut hand = Self {
-            owner: Owner::new(recover(), Limits::RELAXED, now_at(Duration::ZERO)),
+            owner: Owner::new(raised(), Limits::RELAXED, now_at(Duration::ZERO)),
             now: Duration::ZERO,
             index: 0,
             replies: Vec::new(),
@@ -184,7 +184,7 @@ fn a_tick_on_its_way_is_not_proposed_again_and_wakes_nobody() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send_delayed("q", "m", 5))]);
     hand.commit(2);
-    hand.now = Duration::from_secs(5);
+    hand.now = lasting(5);
     assert_eq!(hand.propose(3, &[(2, describe("q"))]), [Command::Tick]);
     assert_eq!(hand.owner.next_wake(), None);
     assert_eq!(hand.step(&[(3, describe("q"))]), None, "it is on its way");
@@ -213,9 +213,9 @@ fn a_read_waits_for_a_tick_of_its_own_time() {
     );
     hand.commit(2);
     hand.replies.clear();
-    hand.now = Duration::from_secs(5);
+    hand.now = lasting(5);
     hand.propose(3, &[(2, describe("q"))]);
-    hand.now = Duration::from_secs(6);
+    hand.now = lasting(6);
     assert_eq!(hand.step(&[(3, describe("q"))]), None);
     hand.commit(3);
     let told: Vec<_> = hand.replies.iter().map(|(to, _)| *to).collect();
@@ -278,7 +278,7 @@ fn a_take_rejected_after_the_term_leaves_its_receive_the_rest_of_its_wait() {
 #[test]
 fn entries_of_others_set_the_clock_that_a_new_leader_goes_on_with() {
     let mut leader = Hand::new();
-    let mut follower = Owner::<u64>::new(recover(), Limits::RELAXED, now_at(Duration::ZERO));
+    let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();
     // Its own clock goes by another start.
     let ahead = Duration::from_secs(1_000);
@@ -299,7 +299,7 @@ fn entries_of_others_set_the_clock_that_a_new_leader_goes_on_with() {
     assert!(turn.replies.is_empty() && turn.commit == broker::Commit::default());
     follower.lead();
     let mut take = |seconds: u64| {
-        let mut now = now_at(Duration::from_secs(seconds));
+        let mut now = now_at(lasting(seconds));
         now.monotonic += ahead;
         let mut turn = Turn::default();
         let mut entry = Vec::new();
@@ -319,7 +319,7 @@ fn entries_of_others_set_the_clock_that_a_new_leader_goes_on_with() {
 #[test]
 fn what_is_kept_of_the_clock_is_what_the_owner_would_lead_by() {
     let leader = Hand::new();
-    let mut follower = Owner::<u64>::new(recover(), Limits::RELAXED, now_at(Duration::ZERO));
+    let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();
     let mut turn = Turn::default();
     // The leader begins anew after its power was lost, and is a minute behind.

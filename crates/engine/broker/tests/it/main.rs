@@ -32,6 +32,8 @@ mod archives;
 #[cfg(test)]
 mod backlog;
 #[cfg(test)]
+mod baseline;
+#[cfg(test)]
 mod batches;
 #[cfg(test)]
 mod claims;

@@ -10,12 +10,29 @@ use broker::{
     TakenMessage, Turn, recover,
 };
 use journal::{ClockReading, Replay};
-use queue_core::{Command, Entry, Handle};
-use types::{LogIndex, WallTime};
+use queue_core::{Command, Entry, EntryEncoder, Handle, LEVEL};
+use types::{LogIndex, Timestamp, WallTime};
 
 const STARTED_AT: u64 = 1_700_000_000_000;
 /// More turns than any amount of work takes at one instant.
 const TURNS_MAX: usize = 20_000;
+
+/// Encodes an entry at time 0.
+pub(crate) fn entry_of(commands: &[Command]) -> Vec<u8> {
+    let mut entry = Vec::new();
+    let mut encoder = EntryEncoder::begin(&mut entry, Timestamp::ZERO, WallTime::default());
+    commands.iter().for_each(|command| encoder.push(command));
+    encoder.finish();
+    entry
+}
+
+/// Returns an empty partition at today's feature level, before its first entry.
+pub(crate) fn raised() -> RecoveredPartition {
+    let mut recovered = recover();
+    let raise = entry_of(&[Command::RaiseLevel { level: LEVEL }]);
+    recovered.apply(LogIndex(0), &raise, None).unwrap();
+    recovered
+}
 
 /// What one turn did.
 #[derive(Debug, Default)]
@@ -46,7 +63,7 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(limits: Limits) -> Self {
         Self {
-            owner: Owner::new(recover(), limits, now_at(Duration::ZERO)),
+            owner: Owner::new(raised(), limits, now_at(Duration::ZERO)),
             kept: None,
             now: Duration::ZERO,
             refusal: None,
@@ -72,7 +89,7 @@ impl Node {
 
     /// Ends the process and starts it again on the same log. Parked receives end with it.
     pub(crate) fn restart(&mut self) {
-        let mut recovered = recover();
+        let mut recovered = raised();
         for (index, entry) in (1..).zip(&self.log) {
             recovered.apply(LogIndex(index), entry, None).unwrap();
         }
@@ -232,7 +249,7 @@ impl Node {
         let (state, contents) = self.owner.snapshot();
         let mut bytes = Vec::new();
         broker::write_snapshot(WallTime::default(), &state, &contents, &mut bytes).unwrap();
-        let mut recovered = recover();
+        let mut recovered = raised();
         recovered.snapshot(LogIndex(1), &mut &bytes[..]).unwrap();
         contents_of(&recovered)
     }
@@ -241,6 +258,11 @@ impl Node {
     pub(crate) fn entries(&self) -> usize {
         self.log.len()
     }
+}
+
+/// Returns the length of a lease or delay of `seconds`, which has a millisecond more so that it never ends early.
+pub(crate) fn lasting(seconds: u64) -> Duration {
+    Duration::from_millis(seconds * 1_000 + 1)
 }
 
 pub(crate) fn now_at(monotonic: Duration) -> ClockSample {

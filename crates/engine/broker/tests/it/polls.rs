@@ -7,7 +7,7 @@ use broker::{ReadRequest, Receive, Reply, Request, WaiterId};
 use queue_core::{AttributeChange, Command, QueueError};
 use types::QueueKey;
 
-use crate::node::Node;
+use crate::node::{Node, lasting};
 use crate::requests::{create, key, send, send_delayed};
 
 const NO_SUCH_QUEUE: Reply = Reply::Refused(QueueError::NoSuchQueue);
@@ -57,7 +57,7 @@ fn a_receive_that_waits_takes_what_comes_in_the_entry_that_brings_it() {
     // What comes later cannot be taken now.
     node.submit(send_delayed("q", "later", 1));
     assert!(!node.turn().commands.iter().any(is_receive));
-    node.pass_seconds(1);
+    node.pass(lasting(1));
     assert_eq!(node.text(polls[1]).as_deref(), Some("later"));
 }
 
@@ -200,7 +200,7 @@ fn a_waiter_cancelled_after_it_was_woken_takes_nothing_and_the_next_one_is_woken
     node.ask(send_delayed("q", "m", 1));
     let cancelled = node.poll("q", 20);
     let stays = node.poll("q", 20);
-    node.now = Duration::from_secs(1);
+    node.now = lasting(1);
     node.turn();
     node.tell(Request::Cancel { waiter: WaiterId(1) });
     let played = node.settle();

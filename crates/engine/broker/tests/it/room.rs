@@ -7,8 +7,8 @@ use broker::{BrokerError, HeldLimits, ReceivedBatch, Reply, Request, Take, Write
 use job_core::{Extras, ForgetPhase, Job, PartSearch, State, SubmissionSource, Wait, WaitFor};
 use queue_core::codec::{Decoder, postcard, put_block, put_postcard};
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, LEVEL, NewPart, OperatorChange, PartValue,
-    Partition, QueueError, Quotas, Success, WorkflowCall, WorkflowStep,
+    Command, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, NewPart, OperatorChange, PartValue, Partition,
+    QueueError, Quotas, Success, WorkflowCall, WorkflowStep,
 };
 use types::{QueueId, QueueKey, TenantId};
 
@@ -61,11 +61,10 @@ struct Shop {
 
 impl Shop {
     fn new(concurrency: usize) -> Self {
-        let raise = Request::Internal(Command::RaiseLevel { level: LEVEL });
         let name = "shop".into();
         let account = operate(OperatorChange::CreateTenant { tenant: TENANT, name });
         Self {
-            node: Node::with(&[raise, account, create("q", &[])]),
+            node: Node::with(&[account, create("q", &[])]),
             concurrency,
             programs: Vec::new(),
             slots: VecDeque::new(),

@@ -7,7 +7,7 @@ use broker::{
     Broker, BrokerError, Clock, ForwardError, ForwardingNode, ManualClock, OsClock, ReadRequest, Receive,
     ReceiveOptions, ReceivedBatch, Reply, Request, Right,
 };
-use queue_core::{ALPHANUMERIC_HANDLES_LEVEL, AttributeChange, QueueError, RedrivePolicy};
+use queue_core::{AttributeChange, QueueError, RedrivePolicy};
 use types::{TenantId, WallTime};
 
 use crate::node::text_of;
@@ -63,36 +63,6 @@ async fn a_follower_sends_receives_and_deletes_by_way_of_the_leader() {
     assert_eq!(moved, Err(BrokerError::Overloaded), "nobody allowed it");
     assert!(log.forwarded() >= 7);
     assert_eq!(front.counts.now().sent, 0, "the leader counts it");
-    front.stop();
-    leader.stop();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn running_nodes_spell_handles_anew_when_the_level_rises_and_open_the_earlier_ones() {
-    let log = SharedLog::new(2);
-    log.add_old_node(ALPHANUMERIC_HANDLES_LEVEL - 1);
-    let front = log.start(0);
-    let leader = log.start(1);
-    log.elect(Some(1));
-    leader.leads().await;
-    let created = leader.broker.create_queue(key("q"), Vec::new(), Vec::new());
-    created.await.unwrap();
-    send(leader.broker.clone(), "hello".to_owned()).await.unwrap();
-    let received = receive(front.broker.clone(), 20).await.unwrap();
-    received.take.unwrap().delivered();
-    let handle = received.messages[0].delivery.handle;
-    let sealed = || [&front, &leader].map(|node| node.broker.seal(TenantId::DEV, &handle));
-    let lengths = || sealed().map(|text| text.len());
-    assert_eq!(lengths(), [62; 2]);
-    let earlier = sealed();
-
-    log.upgrade_old_node();
-    until("handles in base32", || lengths() == [74; 2]).await;
-    for text in earlier.iter().chain(&sealed()) {
-        for node in [&front, &leader] {
-            assert_eq!(node.broker.open(TenantId::DEV, text), Some(handle));
-        }
-    }
     front.stop();
     leader.stop();
 }

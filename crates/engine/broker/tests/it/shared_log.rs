@@ -16,6 +16,7 @@ use journal::{
     Counters, Event, Journal, JournalError, ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source,
     Ticket, Waker,
 };
+use queue_core::{Command, Entry};
 use tokio::runtime::Handle;
 use types::{LogIndex, Term};
 
@@ -28,6 +29,7 @@ struct Seat {
     broker: Option<Broker>,
     /// The snapshot that replaces the state.
     snapshot: Option<(LogIndex, Vec<u8>)>,
+    snapshots_begun: usize,
     /// It hears of nothing for as long as it is set.
     is_behind: bool,
     /// Its commit thread blocks in the journal for as long as this is locked.
@@ -53,9 +55,8 @@ struct State {
     told: usize,
     /// That of the brokers that start from now on.
     encryption: broker::Encryption,
-    /// The feature level of the earlier version that a node has, or had.
-    old_level: Option<u32>,
-    has_old_node: bool,
+    /// Whether a member never reports its feature level.
+    has_silent_member: bool,
     /// What brokers came to, by entry.
     compared: BTreeMap<LogIndex, Vec<Checkpoint>>,
 }
@@ -91,13 +92,28 @@ impl SharedLog {
         result
     }
 
-    /// Keeps the feature level down, as a node of an earlier version does.
-    pub(crate) fn add_old_node(&self, level: u32) {
-        self.change(|state| (state.old_level, state.has_old_node) = (Some(level), true));
+    /// Adds a member that is down, or lets that member report today's feature level.
+    pub(crate) fn set_silent_member(&self, is_silent: bool) {
+        self.change(|state| state.has_silent_member = is_silent);
     }
 
-    pub(crate) fn upgrade_old_node(&self) {
-        self.change(|state| state.has_old_node = false);
+    /// Commits an entry that none of the brokers has proposed.
+    pub(crate) fn append(&self, entry: Vec<u8>) {
+        self.change(|state| {
+            state.waiting.push_back((usize::MAX, Ticket(0), entry));
+            state.commit();
+        });
+    }
+
+    /// Returns the commands of each committed entry.
+    pub(crate) fn commands(&self) -> Vec<Vec<Command>> {
+        let decode = |(_, bytes): &(LogIndex, Vec<u8>)| Entry::decode(bytes).unwrap().commands;
+        self.state().entries.iter().map(decode).collect()
+    }
+
+    /// Returns how often a node has begun a snapshot. Each of them fails.
+    pub(crate) fn snapshots_begun(&self, node: usize) -> usize {
+        self.state().seats[node].snapshots_begun
     }
 
     /// Ends the term of the one that leads, and begins that of another.
@@ -387,7 +403,9 @@ impl Journal for SharedJournal {
     }
 
     fn begin_snapshot(&mut self, _: LogIndex, _: &[u32]) -> Result<Box<dyn SnapshotSink>, JournalError> {
-        panic!("the log never grows long")
+        self.log.state().seats[self.node].snapshots_begun += 1;
+        let file = "snapshot".to_owned();
+        Err(JournalError::Full { file })
     }
 
     fn complete_snapshot(&mut self, _: SnapshotReceipt) -> Result<(), JournalError> {
@@ -450,16 +468,15 @@ impl Peers for Way {
             .push(checkpoint);
     }
 
-    fn level(&self, _: u32) -> u32 {
-        let state = self.log.state();
-        let old_level = state.old_level.filter(|_| state.has_old_node);
-        old_level.unwrap_or(broker::LEVEL)
+    fn level(&self, unheard: u32) -> u32 {
+        if self.log.state().has_silent_member {
+            unheard
+        } else {
+            broker::LEVEL
+        }
     }
 
-    fn raised(&self, level: u32) {
-        let old_level = self.log.state().old_level;
-        assert!(level == broker::LEVEL || Some(level) == old_level, "{level}");
-    }
+    fn raised(&self, _: u32) {}
 }
 
 impl Forwarder for Way {

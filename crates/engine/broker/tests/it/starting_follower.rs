@@ -1,4 +1,4 @@
-//! A follower that has just started must not mistake an unknown feature level for a low one.
+//! A follower that has just started encrypts like the other nodes.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -80,23 +80,6 @@ async fn texts_are_encrypted_while_the_commit_thread_stalls_after_catching_up() 
     stored.unwrap();
     assert!(!log.contains(PAYLOAD), "the text is in the log unencrypted");
     assert_eq!(level, LEVEL);
-    follower.stop();
-    leader.stop();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_waits_for_the_level_instead_of_using_zero() {
-    let (log, follower, leader) = follower_without_state().await;
-    let forwarded = log.forwarded();
-    assert_eq!(follower.broker.feature_level(), 0);
-
-    let deliver_entries = async {
-        until("the follower contacts the leader", || log.forwarded() > forwarded).await;
-        log.hold_up(0, false);
-    };
-    let (level, ()) = tokio::join!(follower.broker.await_level(), deliver_entries);
-
-    assert_eq!(level, Ok(LEVEL));
     follower.stop();
     leader.stop();
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use broker::{
     ClockSample, Input, Limits, Owner, ReadRequest, RecoveredPartition, Reply, Request, Turn, WaiterId,
-    recover,
 };
 use journal::{Replay, Ticket};
 use queue_core::{Command, Context, Entry, Handle, Outcome, Partition, entry_hash};
@@ -17,6 +16,7 @@ use simulator::Random;
 use types::{LogIndex, MessageId, QueueId, Sequence, Timestamp};
 
 use crate::node::now_at;
+use crate::node::raised;
 use crate::requests::{create, delete, entry, key, receive};
 
 const NODES: usize = 3;
@@ -99,7 +99,7 @@ struct Coverage {
 impl World {
     fn new(seed: u64) -> Self {
         let member = |_| {
-            let mut owner = Owner::new(recover(), Limits::RELAXED, now_at(Duration::ZERO));
+            let mut owner = Owner::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
             owner.suspend();
             owner.allow_batches(IN_FLIGHT_MAX);
             Member {
@@ -120,9 +120,9 @@ impl World {
             leader: 0,
             term: 0,
             last_ticket: 0,
-            reference: recover(),
+            reference: raised(),
             hashes: BTreeMap::new(),
-            shadow: Partition::default(),
+            shadow: raised().partition,
             leases: BTreeMap::new(),
             committed_handles: BTreeSet::new(),
             asked: BTreeMap::new(),
@@ -438,7 +438,7 @@ impl World {
         let state = self.reference.partition.snapshot();
         let contents = self.reference.contents.snapshot();
         broker::write_snapshot(self.reference.last_wall, &state, &contents, &mut bytes).unwrap();
-        let mut recovered = recover();
+        let mut recovered = raised();
         recovered
             .snapshot(LogIndex(self.committed as u64), &mut &bytes[..])
             .unwrap();

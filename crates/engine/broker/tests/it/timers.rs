@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use broker::{Limits, QueueDescription, ReadRequest, Reply, Request};
-use queue_core::{AttributeChange, Command, Counters, LEVEL, QueueError};
+use queue_core::{AttributeChange, Command, Counters, QueueError};
 use types::QueueKey;
 
-use crate::node::Node;
+use crate::node::{Node, lasting};
 use crate::requests::{create, describe, entry, key, send, send_delayed};
 
 fn description(node: &mut Node, name: &str) -> QueueDescription {
@@ -35,10 +35,10 @@ fn counters_are_exact_when_timers_are_due_and_cost_an_entry_only_then() {
     let entries = node.entries();
     assert_eq!(counters(&mut node, "q"), (1, 1, 1));
     assert_eq!(node.entries(), entries, "nothing was due");
-    node.pass_seconds(1);
+    node.pass(lasting(1));
     assert_eq!(counters(&mut node, "q"), (2, 0, 1));
     assert_eq!(node.entries(), entries + 1);
-    node.pass_seconds(1);
+    node.pass(lasting(1));
     let reply = node.submit(describe("q"));
     assert_eq!(node.turn().commands, [Command::Tick]);
     assert!(node.take_reply(reply).is_some());
@@ -59,14 +59,13 @@ fn counters_do_not_show_what_has_expired() {
 fn counters_are_exact_even_if_one_tick_is_not_enough() {
     let mut node = Node::with(&[create("q", &[AttributeChange::DelaySeconds(5)])]);
     send_many(&mut node, 30_000);
-    node.now = Duration::from_secs(5);
+    node.now = lasting(5);
     assert_eq!(counters(&mut node, "q"), (30_000, 0, 0));
 }
 
 #[test]
 fn a_read_waits_for_the_timers_of_its_own_account_only() {
     let mut node = Node::with(&[create("q", &[AttributeChange::DelaySeconds(5)])]);
-    node.ask(Request::Internal(Command::RaiseLevel { level: LEVEL }));
     let key = QueueKey {
         tenant: "000000000001".parse().unwrap(),
         ..key("q")
@@ -107,7 +106,7 @@ fn send_many(node: &mut Node, messages: usize) {
 fn a_read_of_a_queue_that_goes_meanwhile_is_refused() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 1));
-    node.now = Duration::from_secs(1);
+    node.now = lasting(1);
     let read = node.submit(describe("q"));
     node.submit(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     node.settle();
@@ -191,12 +190,12 @@ fn the_clock_can_be_turned_and_everything_due_by_then_happens() {
     let by = Duration::from_secs(29);
     assert_eq!(node.ask(Request::AdvanceClock { by }), Reply::Done);
     assert_eq!(node.take_reply(poll), None);
-    let by = Duration::from_secs(1);
+    let by = lasting(1);
     assert_eq!(node.ask(Request::AdvanceClock { by }), Reply::Done);
     assert_eq!(node.text(poll).as_deref(), Some("m"), "without any time passing");
     node.pass_seconds(29);
     assert_eq!(node.take("q"), None);
-    node.pass_seconds(1);
+    node.pass(lasting(1));
     assert!(
         node.take("q").is_some(),
         "the clock goes on from where it was turned to"

@@ -10,10 +10,10 @@ use broker::{
 };
 use journal::{LogLocation, Replay};
 use queue_core::{
-    AttributeChange, Command, Content, Context, DELIVERY_LEVEL, DeniedQueues, EntryEncoder, Fate,
-    MessageView, Obstacle, OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish,
-    PublishEntry, QueueError, Quota, Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription,
-    TOPICS_LEVEL, Texts, TopicChange, TopicError, TopicStep, TopicTotals, entry_hash,
+    AttributeChange, Command, Content, Context, DeniedQueues, EntryEncoder, Fate, MessageView, Obstacle,
+    OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish, PublishEntry, QueueError, Quota,
+    Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription, Texts, TopicChange, TopicError, TopicStep,
+    TopicTotals, entry_hash, legacy,
 };
 use simulator::Random;
 use types::{LogIndex, MessageId, Slot, TenantId, Timestamp, WallTime, limits};
@@ -42,7 +42,11 @@ struct Twins {
 impl Twins {
     fn new() -> Self {
         let mut twins = Self::default();
-        twins.apply(&Command::RaiseLevel { level: TOPICS_LEVEL }).unwrap();
+        twins
+            .apply(&Command::RaiseLevel {
+                level: legacy::LEVEL_11,
+            })
+            .unwrap();
         twins
     }
 
@@ -254,7 +258,7 @@ impl Model {
             (16..18, _) => {
                 let number = known.subscriptions.pop_first().map_or(0, |(number, _)| number);
                 real.change(name, TopicStep::Unsubscribe { number }).unwrap();
-                known.deleted += u64::from(number > 0 && real.partition.level() >= DELIVERY_LEVEL);
+                known.deleted += u64::from(number > 0 && real.partition.level() >= legacy::LEVEL_15);
                 let attributes = &real.partition.topic(&topic(name)).unwrap().attributes;
                 let counted = attributes
                     .get(SUBSCRIPTIONS_DELETED)
@@ -285,7 +289,7 @@ impl Model {
                 ..PublishEntry::default()
             }
         });
-        let has_new_rules = real.partition.level() >= DELIVERY_LEVEL;
+        let has_new_rules = real.partition.level() >= legacy::LEVEL_15;
         let [queues, dead_letter_queues] = [0; 2].map(|_| {
             (0..=self.last_subscription)
                 .filter(|_| has_new_rules && random.below(4) == 0)
@@ -358,7 +362,7 @@ fn a_publish_is_a_send_to_each_queue_and_its_content_counts_once() {
         for step in 0..300 {
             if step == 8 * seed {
                 real.apply(&Command::RaiseLevel {
-                    level: DELIVERY_LEVEL,
+                    level: legacy::LEVEL_15,
                 })
                 .unwrap();
             }
@@ -668,7 +672,7 @@ fn entries_snapshots_and_replies_about_topics_keep_their_bytes() {
 fn a_publish_that_queues_refuse_and_the_count_of_deleted_subscriptions_keep_their_bytes() {
     let mut real = Twins::with_topic();
     real.apply(&Command::RaiseLevel {
-        level: DELIVERY_LEVEL,
+        level: legacy::LEVEL_15,
     })
     .unwrap();
     real.denied = DeniedQueues {

@@ -6,20 +6,16 @@ use broker::{Reply, Request};
 use queue_core::{AttributeChange, Command};
 use types::limits::IN_FLIGHT_MAX;
 
-use crate::node::{Node, received};
+use crate::node::{Node, lasting, received};
 use crate::requests::{
     change_visibility, create, create_source, delete, entry, key, send, send_delayed, send_fifo,
 };
 
 const LONG: u32 = 20;
 
-/// Checks that of two waiters the first was answered with this message at this second, and the other waits on.
-fn check(node: &mut Node, polls: [u64; 2], text: &str, at_seconds: u64) {
-    assert_eq!(
-        node.now,
-        Duration::from_secs(at_seconds),
-        "at this instant, by the effect of a commit"
-    );
+/// Checks that of two waiters the first was answered with this message at this time, and the other waits on.
+fn check(node: &mut Node, polls: [u64; 2], text: &str, at: Duration) {
+    assert_eq!(node.now, at, "at this instant, by the effect of a commit");
     assert_eq!(node.text(polls[0]).as_deref(), Some(text));
     assert_eq!(node.take_reply(polls[1]), None);
     assert_eq!(node.owner.parked(), 1, "one waiter woken for one message");
@@ -34,7 +30,7 @@ fn a_send() {
     let mut node = Node::with(&[create("q", &[])]);
     let polls = two_polls(&mut node, "q");
     node.ask(send("q", &["m"]));
-    check(&mut node, polls, "m", 0);
+    check(&mut node, polls, "m", Duration::from_secs(0));
 }
 
 #[test]
@@ -42,10 +38,10 @@ fn the_end_of_a_delay() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 3));
     let polls = two_polls(&mut node, "q");
-    node.pass(Duration::from_millis(2_999));
+    node.pass(Duration::from_secs(3));
     assert_eq!(node.owner.parked(), 2);
     node.pass(Duration::from_millis(1));
-    check(&mut node, polls, "m", 3);
+    check(&mut node, polls, "m", lasting(3));
 }
 
 #[test]
@@ -56,7 +52,7 @@ fn a_visibility_change_to_zero() {
     let polls = two_polls(&mut node, "q");
     node.pass_seconds(1);
     node.ask(change_visibility("q", taken.delivery.handle, 0));
-    check(&mut node, polls, "m", 1);
+    check(&mut node, polls, "m", Duration::from_secs(1));
 }
 
 #[test]
@@ -65,8 +61,8 @@ fn the_end_of_a_lease() {
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
     let polls = two_polls(&mut node, "q");
-    node.pass_seconds(4);
-    check(&mut node, polls, "m", 4);
+    node.pass(lasting(4));
+    check(&mut node, polls, "m", lasting(4));
 }
 
 #[test]
@@ -77,7 +73,7 @@ fn a_group_unblocked_by_the_delete_of_its_head() {
     let polls = two_polls(&mut node, "q.fifo");
     node.pass_seconds(2);
     node.ask(delete("q.fifo", &[head.delivery.handle]));
-    check(&mut node, polls, "2", 2);
+    check(&mut node, polls, "2", Duration::from_secs(2));
 }
 
 #[test]
@@ -86,8 +82,8 @@ fn a_group_unblocked_by_the_lapse_of_its_head() {
     node.ask(send_fifo("q.fifo", "g", &["1", "2"]));
     node.take("q.fifo").unwrap();
     let polls = two_polls(&mut node, "q.fifo");
-    node.pass_seconds(4);
-    check(&mut node, polls, "1", 4);
+    node.pass(lasting(4));
+    check(&mut node, polls, "1", lasting(4));
 }
 
 #[test]
@@ -98,7 +94,7 @@ fn a_dead_letter_arrival() {
     node.ask(change_visibility("q", taken.delivery.handle, 0));
     let polls = two_polls(&mut node, "dead");
     assert_eq!(node.take("q"), None, "the second receive moves it");
-    check(&mut node, polls, "m", 0);
+    check(&mut node, polls, "m", Duration::from_secs(0));
 }
 
 #[test]
@@ -109,7 +105,7 @@ fn a_give_back() {
     let polls = two_polls(&mut node, "q");
     node.give_back(&[taken]);
     node.settle();
-    check(&mut node, polls, "m", 0);
+    check(&mut node, polls, "m", Duration::from_secs(0));
 }
 
 #[test]
@@ -121,7 +117,7 @@ fn a_receive_that_leaves_its_message_visible() {
     let polls = two_polls(&mut node, "q");
     node.ask(send("q", &["m"]));
     assert_eq!(node.text(fleeting).as_deref(), Some("m"));
-    check(&mut node, polls, "m", 0);
+    check(&mut node, polls, "m", Duration::from_secs(0));
 }
 
 #[test]
@@ -142,8 +138,8 @@ fn after_a_restart_a_receive_finds_what_is_available() {
     node.restart();
     assert_eq!(node.owner.parked(), 0);
     let polls_after = two_polls(&mut node, "q");
-    node.pass_seconds(11);
-    check(&mut node, polls_after, "m", 30);
+    node.pass(lasting(11));
+    check(&mut node, polls_after, "m", lasting(30));
     assert_eq!(polls.map(|poll| node.take_reply(poll)), [None, None]);
 }
 
@@ -223,5 +219,5 @@ fn a_message_behind_more_spent_ones_than_one_receive_moves() {
     node.ask(send("q", &["fresh"]));
     node.pass_seconds(1);
     let polls = two_polls(&mut node, "q");
-    check(&mut node, polls, "fresh", 1);
+    check(&mut node, polls, "fresh", Duration::from_secs(1));
 }

@@ -12,8 +12,8 @@ use job_core::{
     PartType, SendId, State, StepReport, StepRetry, SubmissionSource, Wait, WaitFor, Word,
 };
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, LEVEL, NewPart, OperatorChange,
-    Part, PartValue, QueueError, Quota, Quotas, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
+    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, NewPart, OperatorChange, Part,
+    PartValue, QueueError, Quota, Quotas, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
     WorkflowStep,
 };
 use types::{Slot, WallTime};
@@ -98,8 +98,7 @@ fn about(queue: &str, number: usize, step: JobStep) -> Request {
 
 /// Returns a node on which job 0 runs, and its lease.
 fn running() -> (Node, Handle) {
-    let raise = Request::Internal(Command::RaiseLevel { level: LEVEL });
-    let mut node = Node::with(&[raise, create("q", &[]), create("next", &[])]);
+    let mut node = Node::with(&[create("q", &[]), create("next", &[])]);
     let entries = vec![job(0)];
     node.ask(Request::write(key("q"), |queue| Command::Enqueue {
         queue,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::future::{BoxFuture, join_all};
-use link::{Cause, NodeId, Request, Target};
+use link::{NodeId, Request, Target};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::quorum::{Absence, Member, Quorum};
@@ -128,8 +128,6 @@ impl Cluster {
         let deadline = Instant::now() + CONDITION_TIMEOUT;
         match self.links().call(&target, request, deadline).await {
             Ok(answer) => decode(answer).unwrap_or(Some(Absence::Unreachable)),
-            // A node of an older version is judged by its leader and its lag alone.
-            Err(error) if *error.cause() == Cause::UnknownKind => None,
             Err(_) => Some(Absence::Unreachable),
         }
     }

@@ -172,22 +172,18 @@ async fn check_at(cluster: &Cluster, view: &View, address: &str, mut own: Addres
     let target = Target::anyone(address);
     let has_other_name = address != cluster.address();
 
-    // Nodes of older versions do not reject copies, so a process that finds itself to be a copy blocks its own outgoing
-    // requests.
     if has_other_name && own != AddressHolder::ThisProcess {
         match links.meet(&target, Instant::now() + DIAL_TIMEOUT).await {
             Err(Cause::Refused(Reason::DuplicateNode)) => own = AddressHolder::Original,
             Err(Cause::Refused(Reason::Myself)) => own = AddressHolder::ThisProcess,
             Ok(_) | Err(_) => {}
         }
-        links.set_muted(own == AddressHolder::Original);
     }
 
     let connected = others(view).filter(|target| links.answering(target).is_some());
     let verdicts = join_all(connected.map(|target| ask_verdict(links, target))).await;
     if verdicts.contains(&Some(Verdict::Found)) {
         own = AddressHolder::ThisProcess;
-        links.set_muted(false);
         cluster.conflicts_met().withdraw(Conflict::is_own);
     } else if own == AddressHolder::Original || verdicts.contains(&Some(Verdict::Copy)) {
         let address = address.to_owned();
@@ -200,8 +196,7 @@ async fn check_at(cluster: &Cluster, view: &View, address: &str, mut own: Addres
     own
 }
 
-/// Asks another node whether this process is the member or a copy. Returns `None` on failure, or if the node runs an
-/// older version without this request.
+/// Asks another node whether this process is the member or a copy. Returns `None` on failure.
 async fn ask_verdict(links: &Links, target: Target) -> Option<Verdict> {
     let request = Request::new(VERIFY, Bytes::new());
     let deadline = Instant::now() + VERDICT_TIMEOUT;

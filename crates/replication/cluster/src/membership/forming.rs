@@ -239,18 +239,8 @@ async fn discover<'a>(cluster: &Cluster, seed: &'a str) -> Result<Seed<'a>, Caus
         NodeStanding::Member { cluster } => cluster,
     };
 
-    let description = match call(DESCRIBE, Description::default().encode()).await {
-        // Older versions do not support `DESCRIBE`, so only the seed's own address is known.
-        Err(Cause::UnknownKind) => Description {
-            addresses: links
-                .answering(&target)
-                .map(|peer| peer.address)
-                .into_iter()
-                .collect(),
-            ..Description::default()
-        },
-        answer => Description::decode(answer?).map_err(malformed)?,
-    };
+    let answer = call(DESCRIBE, Description::default().encode()).await?;
+    let description = Description::decode(answer).map_err(malformed)?;
 
     Ok(Seed::Member(MemberSeed {
         seed,

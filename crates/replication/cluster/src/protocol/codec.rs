@@ -195,8 +195,7 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// Encodes the mark. Uses version 1 whenever that can hold all fields, since nodes below feature level 22 read no
-    /// other version.
+    /// Encodes the mark. Uses version 1 whenever that can hold all fields.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let is_long = self.former.is_some() || self.committed.last.is_some();
         let mut to = vec![if is_long { LONG_MARK } else { VERSION }];

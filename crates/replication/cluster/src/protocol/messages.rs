@@ -7,11 +7,9 @@ use crate::protocol::codec::{ADDRESS_BYTES_MAX, CodecError, NODES_MAX};
 
 const VERSION: u8 = 1;
 
-// Compile-time size checks. A log entry must fit in one link message at every feature level. A journal record of any
-// format version, and the broker's longest response, must fit at this build's feature level.
-const _: () = assert!(journal::ENTRY_BYTES_MAX + (32 << 10) <= link::answer_bytes_max(0));
-const _: () = assert!(journal::RECORD_BYTES_MAX + (1 << 20) <= link::answer_bytes_max(broker::LEVEL));
-const _: () = assert!(broker::ANSWER_BYTES_MAX <= link::answer_bytes_max(broker::LEVEL));
+// A journal record of any format version, and the broker's longest response, must fit in one link message.
+const _: () = assert!(journal::RECORD_BYTES_MAX + (1 << 20) <= link::BODY_BYTES_MAX);
+const _: () = assert!(broker::ANSWER_BYTES_MAX <= link::BODY_BYTES_MAX);
 
 /// Wire numbers of the request kinds. Kinds below 256 are also accepted from nodes that have no cluster yet.
 pub(crate) const DISCOVER: u16 = 1;

@@ -24,7 +24,7 @@ pub(crate) struct SyncBegin {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state_bytes: u64,
     pub(crate) state_crc: u32,
-    /// Ids of the first entry in each of the sender's recent terms. Empty below feature level 22.
+    /// Ids of the first entry in each of the sender's recent terms.
     pub(crate) term_starts: Vec<LogId>,
 }
 

@@ -43,8 +43,6 @@ const NEAR_ENTRIES: u64 = 256;
 /// win the election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// First feature level at which the committed prefix is persisted in the log's mark (its Raft metadata).
-const COMMITTED_MARK_LEVEL: u32 = 22;
 
 /// Range of the randomized election timeout: the time without contact from a leader after which a node stands for
 /// election.
@@ -476,13 +474,6 @@ impl Node {
     /// Returns the index of the last entry that this node has persisted as committed, or 0 if there is none.
     pub fn stored_as_committed(&self) -> u64 {
         self.store.mark().committed.last.map_or(0, |last| last.index)
-    }
-
-    /// Records the cluster's feature level.
-    pub fn set_level(&self, level: u32) {
-        if level >= COMMITTED_MARK_LEVEL {
-            self.store.shared().allow_storing_committed();
-        }
     }
 
     /// Records that a message content on this node could not be read.

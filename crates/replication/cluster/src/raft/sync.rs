@@ -87,8 +87,7 @@ async fn send_all(peer: &Peer, store: &Arc<shared::SharedLog>, vote: Vote, meta:
         index: key.index,
         bytes: state.export.content_bytes(),
     };
-    // Ignore an error: an older version does not know this request, and receives the state without a check of its space.
-    drop(peer.ask_sync(Kind::SyncSize, size.encode()).await);
+    peer.ask_sync(Kind::SyncSize, size.encode()).await?;
 
     let (sent, next) = match ask(peer, Kind::SyncBegin, begin.encode()).await? {
         SyncAnswer::From { state_bytes, next } => (state_bytes, next),

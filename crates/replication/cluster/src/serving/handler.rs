@@ -2,7 +2,7 @@
 
 use broker::ForwardingNode;
 use bytes::Bytes;
-use link::{DISCOVERY_KINDS_END, Handler, HandlerError, Links, Peer, answer_bytes_max};
+use link::{DISCOVERY_KINDS_END, Handler, HandlerError, Links, Peer};
 
 use crate::health::{agreement, clocks, full_follower, room};
 use crate::membership::{copies, forming, removal, strangers};
@@ -17,7 +17,7 @@ impl Cluster {
     async fn answer_forwarded(&self, peer: &Peer, body: &[u8]) -> Result<Bytes, HandlerError> {
         let asker = ForwardingNode {
             node: Some(types::NodeId(peer.node.as_u64())),
-            answer_bytes_max: answer_bytes_max(peer.level),
+            answer_bytes_max: link::BODY_BYTES_MAX,
             may_move_clock: self.settings().is_dev,
         };
         let broker = self.0.broker.get().ok_or(HandlerError::Busy)?;

@@ -27,7 +27,7 @@ impl broker::Peers for Cluster {
         let view = node.view();
         let others = view.members.into_keys().filter(|id| *id != view.id);
         let lowest = self.0.levels.lowest(others, unheard);
-        lowest.map_or_else(broker::level_max, |lowest| lowest.min(broker::level_max()))
+        lowest.unwrap_or_else(broker::level_max)
     }
 
     fn quorum_margin(&self) -> Option<Margin> {
@@ -49,9 +49,7 @@ impl broker::Peers for Cluster {
     }
 
     fn raised(&self, level: u32) {
-        if let Some(node) = self.started() {
-            node.set_level(level);
-        }
+        self.0.levels.raised(level);
         if let Some(links) = self.0.links.get() {
             links.set_level_min(level);
         }

@@ -179,7 +179,7 @@ impl Cluster {
 
     /// Returns the cluster's feature level, or 0 before this node knows the level.
     pub fn feature_level(&self) -> u32 {
-        self.0.links.get().map_or(0, Links::level_min)
+        self.0.levels.of_cluster()
     }
 
     /// Returns the highest feature level that a node supports, or `None` if it has not connected since this node started.

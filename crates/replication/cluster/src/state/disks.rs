@@ -36,7 +36,7 @@ impl Disk {
         }
     }
 
-    /// Encodes the status. Earlier versions read only the first byte.
+    /// Encodes the status.
     pub(crate) fn encode(self) -> Bytes {
         let mut bytes = vec![u8::from(self == Self::Short)];
         if let Self::Tight(Margin { left, reserve }) = self {

@@ -1,28 +1,44 @@
-//! The feature levels of the other nodes.
+//! The feature levels of the cluster and of the other nodes.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// The feature levels that other nodes have announced, by node.
+/// The feature levels that this node knows of.
 #[derive(Debug, Default)]
-pub(crate) struct Levels(Mutex<BTreeMap<u64, u32>>);
+pub(crate) struct Levels {
+    /// The level that this node has applied, or 0.
+    of_cluster: AtomicU32,
+    /// The levels that other nodes have announced, by node.
+    announced: Mutex<BTreeMap<u64, u32>>,
+}
 
 impl Levels {
+    /// Records the level that this node has applied.
+    pub(crate) fn raised(&self, level: u32) {
+        self.of_cluster.store(level, Ordering::Relaxed);
+    }
+
+    /// Returns the level that this node has applied, or 0.
+    pub(crate) fn of_cluster(&self) -> u32 {
+        self.of_cluster.load(Ordering::Relaxed)
+    }
+
     /// Records the level that a node has announced.
     pub(crate) fn announced(&self, node: u64, level: u32) {
-        let mut levels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
         levels.insert(node, level);
     }
 
     /// Returns the level that a node has announced.
     pub(crate) fn of(&self, node: u64) -> Option<u32> {
-        let levels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
         levels.get(&node).copied()
     }
 
     /// Returns the lowest level among `nodes`. A node that has announced no level is assumed to be at level `unheard`.
     pub(crate) fn lowest(&self, nodes: impl Iterator<Item = u64>, unheard: u32) -> Option<u32> {
-        let levels = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
         nodes
             .map(|node| levels.get(&node).copied().unwrap_or(unheard))
             .min()

@@ -29,6 +29,9 @@ async fn session(network: Arc<Memory>, security: Security) -> String {
     let [mut first, mut second] = [setup(1, "one:7901"), setup(2, "two:7901")];
     for setup in [&mut first, &mut second] {
         setup.options.security = security.clone();
+        // The bytes were recorded between nodes of this level.
+        setup.level = 1;
+        setup.options.level_min = 1;
         setup.options.limits.stream_window_bytes = 1000;
     }
     let one = first.start(&network).await;

@@ -220,7 +220,6 @@ impl Group {
             *waker.0.lock().unwrap() = true;
             waker.1.notify_one();
         }));
-        node.set_level(broker::LEVEL);
         self.switch.nodes.lock().unwrap().insert(id, node.clone());
         let member = Member {
             node,

@@ -47,8 +47,8 @@ async fn another_cluster_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn an_old_feature_level_is_refused_on_either_side() {
     let mut strict = two();
-    strict.options.level_min = 2;
-    strict.level = 2;
+    strict.options.level_min = types::BASELINE + 1;
+    strict.level = types::BASELINE + 1;
     refused(one(), strict.clone(), Reason::TooOld).await;
     refused(
         Setup {
@@ -60,6 +60,14 @@ async fn an_old_feature_level_is_refused_on_either_side() {
         Reason::TooOld,
     )
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_below_the_baseline_is_refused_before_any_level_is_known() {
+    let mut old = one();
+    old.level = types::BASELINE - 1;
+
+    refused(old, two(), Reason::TooOld).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -208,7 +208,7 @@ pub(crate) fn setup(id: u64, address: &'static str) -> Setup {
         id,
         advertise: address,
         cluster: cluster(1),
-        level: 1,
+        level: types::BASELINE,
         wall_millis: 1_000_000,
         options: Options::new(address, with_secret(7)),
     }

@@ -686,7 +686,6 @@ impl Pair {
         self.ways.iter().for_each(|way| *way.other.lock().unwrap() = None);
         self.runtime.block_on(self.first.node.shutdown()).unwrap();
         self.first = Owner::start(1, disk, &self.ways[0], self.runtime.handle());
-        self.first.node.set_level(broker::LEVEL);
         self.first.wait("it leads again", |owner| owner.term.is_some());
     }
 

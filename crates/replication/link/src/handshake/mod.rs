@@ -37,7 +37,7 @@ use super::seal::{Protection, Seal, seals};
 use super::{Identity, Peer, Reason, Side};
 
 /// Prefix that marks a nonce whose next eight bytes are the sender's process number, which distinguishes processes with
-/// the same node id. Older versions treat these bytes as an ordinary nonce.
+/// the same node id.
 const PROCESS_FOLLOWS: [u8; 8] = *b"process:";
 
 /// A connection whose handshake is complete.

@@ -178,6 +178,11 @@ pub trait Peers: Debug + Send + Sync {
     /// Called with the current list of the other registered instances.
     fn registered(&self, _others: Vec<Registration>) {}
 
+    /// Returns the reason, if any, for which this instance must not take the lease because of another instance.
+    fn objection(&self) -> Option<String> {
+        None
+    }
+
     /// Queries the other instances for their last entries. Returns the highest index, its chain hash, and the name of
     /// the instance that has that entry.
     fn furthest(&self) -> Option<(LogIndex, u64, String)> {

@@ -561,6 +561,10 @@ impl Session {
         }
 
         self.check_server()?;
+        if let Some(objection) = self.shared.options.peers.objection() {
+            return Err(Stop::Blocked(objection));
+        }
+
         // Do not take over while a loaded state is waiting to be applied: the instance would hold the lease without
         // serving.
         let is_loading = self.shared.lock().loaded.is_some();

@@ -3,7 +3,6 @@
 
 use std::ops::Add;
 
-use job_core::WORKFLOWS_2_LEVEL;
 use queue_core::{CHILD_BYTES, Command, Footprint, Partition, RoomWaiter};
 use types::{QueueId, TenantId};
 
@@ -116,7 +115,7 @@ impl Capacity {
         };
 
         if !has_room {
-            self.note_shortage(partition, tenant, own_need.held());
+            self.shortages.insert(tenant, own_need.held());
         }
         has_room
     }
@@ -135,12 +134,6 @@ impl Capacity {
             && self.check_held(state, tenant, added, allowance).is_ok()
     }
 
-    pub(super) fn note_shortage(&mut self, partition: &Partition, tenant: TenantId, wanted: Footprint) {
-        if partition.level() >= WORKFLOWS_2_LEVEL {
-            self.shortages.insert(tenant, wanted);
-        }
-    }
-
     /// Checks a rejected command again, this time with the command's [`Allowance`], if it has one. Also records that
     /// the account is short of capacity.
     #[cold]
@@ -156,7 +149,7 @@ impl Capacity {
         }
 
         if let Some((tenant, added)) = partition.addition(command) {
-            self.note_shortage(partition, tenant, added);
+            self.shortages.insert(tenant, added);
         }
 
         let Some(tenant) = partition.changes_jobs_of(command) else {
@@ -198,6 +191,5 @@ impl Capacity {
 /// capacity.
 fn has_workflows(partition: &Partition) -> bool {
     let ledger = partition.ledger();
-    partition.level() >= WORKFLOWS_2_LEVEL
-        && (ledger.has_families() || ledger.queues_with_finished_workflows().next().is_some())
+    ledger.has_families() || ledger.queues_with_finished_workflows().next().is_some()
 }

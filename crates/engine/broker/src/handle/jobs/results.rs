@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use job_core::{Job, JobId, State};
 use queue_core::entry::put_command;
-use queue_core::{COMMAND_BYTES_MAX, Command, EncryptedHead, JOBS_2_LEVEL, JobAnswer, QueueError, Success};
+use queue_core::{COMMAND_BYTES_MAX, Command, EncryptedHead, JobAnswer, QueueError, Success};
 use tokio::time::Instant;
 use types::{QueueId, QueueKey};
 
@@ -128,15 +128,7 @@ impl Route<'_> {
             return self.await_own_job(wait).await;
         }
 
-        // A node that has just started may not have applied the current feature level yet.
-        if self.partition.level() < JOBS_2_LEVEL {
-            let last = self.send_request(Request::Read(ReadRequest::LastEntry)).await?;
-            let applied = tokio::time::timeout(FORWARD_TIMEOUT, self.partition.applied(last)).await;
-            applied.map_err(|_| BrokerError::NoLeader)?;
-            if self.partition.level() < JOBS_2_LEVEL {
-                return Err(QueueError::LevelTooLow.into());
-            }
-        }
+        self.await_baseline().await?;
 
         let within = wait.wait + FORWARD_TIMEOUT;
         let wait_left = Some(wait.wait);

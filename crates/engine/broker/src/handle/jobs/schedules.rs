@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use job_core::Word;
 use queue_core::{
     Command, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, SchedulePage, ScheduleStep,
-    WEBHOOKS_LEVEL,
 };
 use types::{QueueKey, WallTime};
 
@@ -41,14 +40,13 @@ impl Broker {
         Ok(answer.schedule)
     }
 
-    /// Returns the overdue ticks of the named schedules of a queue. Returns none below [`WEBHOOKS_LEVEL`], because the
-    /// leader may not understand the request.
+    /// Returns the overdue ticks of the named schedules of a queue.
     pub async fn overdue_ticks(
         &self,
         key: QueueKey,
         names: Vec<Word>,
     ) -> Result<Vec<OverdueTick>, BrokerError> {
-        if names.is_empty() || self.feature_level() < WEBHOOKS_LEVEL {
+        if names.is_empty() {
             return Ok(Vec::new());
         }
         self.send_request(Request::Read(ReadRequest::OverdueTicks { key, names }))

@@ -1,19 +1,19 @@
-//! Access to the feature level for request handlers.
+//! The feature level as request handlers see it, and the gate at which requests wait for the baseline.
 //!
-//! A node that has just started has the level of its last snapshot, or 0. Some requests degrade at a low level, for
-//! example by storing a text unencrypted or dropping a field. Such a request must first wait until the cluster's level
-//! is known.
+//! A node that has just started has the level of its last snapshot, or 0. No leader takes a request below the baseline,
+//! and no follower sends one, so handlers check only the levels above the baseline.
 
 use queue_core::QueueError;
+use types::BASELINE;
 
 use crate::handle::broker::Broker;
-use crate::handle::route::Retries;
-use crate::partition::PartitionHandle;
+use crate::handle::route::{Retries, Route};
+use crate::partition::Status;
 use crate::protocol::BrokerError;
 
 impl Broker {
-    /// Returns the feature level that this node has applied. Until [`Self::await_level`] has succeeded, the cluster's
-    /// level may be higher.
+    /// Returns the feature level that this node has applied. Until this node has caught up, the cluster's level may be
+    /// higher.
     pub fn feature_level(&self) -> u32 {
         self.own().level()
     }
@@ -26,33 +26,28 @@ impl Broker {
             Err(QueueError::LevelTooLow.into())
         }
     }
+}
 
-    /// Waits until this node knows the cluster's feature level, and returns it. Fails if this node cannot catch up with a leader.
-    pub async fn await_level(&self) -> Result<u32, BrokerError> {
-        self.await_level_of(self.own()).await
-    }
-
-    pub(in crate::handle) async fn await_level_of(
-        &self,
-        partition: &PartitionHandle,
-    ) -> Result<u32, BrokerError> {
-        match partition.known_level() {
-            Some(level) => Ok(level),
-            // Boxed, so that the futures of all other requests stay small.
-            None => Box::pin(self.learn_level(partition)).await,
+impl Route<'_> {
+    /// Waits until this node's copy of the partition has reached the baseline. Fails like a request that finds no
+    /// leader.
+    pub(in crate::handle) async fn await_baseline(self) -> Result<(), BrokerError> {
+        if self.partition.level() >= BASELINE {
+            return Ok(());
         }
+        // Boxed, so that the futures of all other requests stay small.
+        Box::pin(self.poll_for_baseline()).await
     }
 
-    async fn learn_level(&self, partition: &PartitionHandle) -> Result<u32, BrokerError> {
+    async fn poll_for_baseline(self) -> Result<(), BrokerError> {
         let mut tries = Retries::begin();
-        loop {
-            self.catch_up_with(partition.id()).await?;
-            if let Some(level) = partition.known_level() {
-                return Ok(level);
+        while self.partition.level() < BASELINE {
+            match self.partition.status() {
+                Status::Recovering => return Err(BrokerError::Recovering),
+                Status::Stopping | Status::Stopped => return Err(BrokerError::Stopping),
+                Status::Serving => tries.pause(self.partition).await?,
             }
-
-            // The partition is still being opened, or its leader has not yet set the level of a new log.
-            tries.pause(partition).await?;
         }
+        Ok(())
     }
 }

@@ -157,7 +157,7 @@ impl Broker {
     }
 
     /// Routes a request to its account's partition, and retries while the account moves.
-    async fn send_to_home(&self, mut request: Request) -> RoutedAnswer<Reply> {
+    async fn send_to_home(&self, request: Request) -> RoutedAnswer<Reply> {
         let mut tries = None;
         loop {
             let account = request.account();
@@ -182,7 +182,7 @@ impl Broker {
             let reply = if is_look {
                 route.send_to_local_owner(request.clone()).await
             } else {
-                route.send_to_leader(&mut request).await
+                route.send_to_leader(&request).await
             };
 
             let account = match (reply.map_err(|error| home.explain(error))?, account) {
@@ -234,7 +234,7 @@ impl Broker {
     pub(in crate::handle) async fn send_to_partition(
         &self,
         id: PartitionId,
-        mut request: Request,
+        request: Request,
     ) -> Result<Reply, BrokerError> {
         let mut tries = Retries::begin();
         loop {
@@ -242,7 +242,7 @@ impl Broker {
             if let Some(held) =
                 held.filter(|held| id == PartitionId::FIRST || held.status() != Status::Recovering)
             {
-                let reply = self.route_in(&held).send_to_leader(&mut request).await;
+                let reply = self.route_in(&held).send_to_leader(&request).await;
                 if !held.is_released() || reply.is_ok() || reply == Err(BrokerError::Unknown) {
                     return reply.map_err(|error| held.explain(error));
                 }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use job_core::limits::FORGOTTEN_PARTS_MAX;
-use job_core::{ForgetPhase, Home, JobId, Precedence, WORKFLOWS_2_LEVEL};
+use job_core::{ForgetPhase, Home, JobId, Precedence};
 use queue_core::{Command, EntryEncoder, JobCall, JobStep, RoomWaiter};
 use types::{QueueId, TenantId};
 
@@ -31,7 +31,7 @@ impl<R> Owner<R> {
     /// no job waits for capacity.
     pub(super) fn next_capacity_check(&self) -> Option<Duration> {
         let is_needed = self.partition.ledger().has_room_waiters() || self.capacity.has_shortages();
-        if !is_needed || self.partition.level() < WORKFLOWS_2_LEVEL || self.deliveries.polls_ended() {
+        if !is_needed || self.deliveries.polls_ended() {
             return None;
         }
 

@@ -1,14 +1,10 @@
 //! The encoding of fences. A fence is a request prefix with the sender's last applied entry. If rights have changed
 //! since that entry, the leader rejects the request as outdated.
 
-use queue_core::IDENTITY_LEVEL;
 use types::LogIndex;
 
 use crate::protocol::forward::fields::VERSION;
 use crate::protocol::forward::reply::kind;
-
-/// Feature level from which a leader understands fenced requests.
-pub(crate) const FENCE_LEVEL: u32 = IDENTITY_LEVEL;
 
 /// The two header bytes of a fence prefix: message kind and version.
 const FENCED: [u8; 2] = [46, VERSION];

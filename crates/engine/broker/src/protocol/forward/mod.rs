@@ -15,10 +15,8 @@ mod refusal;
 mod reply;
 mod request;
 
-pub(crate) use fence::{FENCE_LEVEL, decode_outdated, encode_outdated, split_fence};
+pub(crate) use fence::{decode_outdated, encode_outdated, split_fence};
 pub use reply::{ANSWER_BYTES_MAX, decode_reply, encode_reply};
-pub(crate) use reply::{EMPTY_BYTES_MAX, RIGHTS_LEVEL, delivery_bytes_max, has_code};
-pub(crate) use request::{
-    BEHIND_LEVEL, CONFIRMED_LEVEL, MEMORY_LEVEL, NAMED_LEVEL, REPEATED_LEVEL, encode_fenced,
-};
+pub(crate) use reply::{EMPTY_BYTES_MAX, delivery_bytes_max, has_code};
+pub(crate) use request::encode_fenced;
 pub use request::{decode_request, encode_request};

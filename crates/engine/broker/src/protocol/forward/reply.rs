@@ -35,40 +35,28 @@ pub(super) mod kind {
     pub(super) const NO_ROOM: u8 = 12;
     pub(super) const NOT_LEADER: u8 = 13;
     pub(super) const LAST_ENTRY: u8 = 14;
-    /// Requires [`RIGHTS_LEVEL`](super::RIGHTS_LEVEL).
     pub(super) const RECEIVED_AFTER: u8 = 15;
     pub(super) const THROTTLED: u8 = 16;
-    /// This kind and the next three require [`JOBS_LEVEL`](queue_core::JOBS_LEVEL).
     pub(super) const CLAIMED: u8 = 17;
     pub(super) const JOB: u8 = 18;
     pub(super) const SUBMITTED: u8 = 19;
     pub(super) const JOBS: u8 = 20;
-    /// Requires [`TOPICS_LEVEL`](queue_core::TOPICS_LEVEL).
     pub(super) const PUBLISHED: u8 = 21;
-    /// This kind and the next require [`JOBS_2_LEVEL`](queue_core::JOBS_2_LEVEL).
     pub(super) const CLAIMED_RANKED: u8 = 22;
     pub(super) const LIMITS: u8 = 23;
     pub(super) const SCHEDULE: u8 = 24;
     pub(super) const SCHEDULES: u8 = 25;
-    /// Requires [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL).
     pub(super) const MARK: u8 = 26;
-    /// Requires [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL).
     pub(super) const TOPIC_TOTALS: u8 = 30;
-    /// Requires [`WORKFLOWS_LEVEL`](job_core::WORKFLOWS_LEVEL).
     pub(super) const WORKFLOW: u8 = 31;
     /// The reply that rejects a request because the sender authorized it with outdated rights. This kind has no
     /// [`Reply`](super::Reply) variant, and is handled in `fence.rs`.
     pub(in crate::protocol::forward) const OUTDATED: u8 = 32;
-    /// Requires [`RESTORES_LEVEL`](queue_core::RESTORES_LEVEL).
     pub(super) const RESTORED: u8 = 33;
-    /// Requires [`WEBHOOKS_LEVEL`](queue_core::WEBHOOKS_LEVEL).
     pub(super) const OVERDUE_TICKS: u8 = 34;
     /// Placeholder for replies to node-local reads. Decoding this kind fails.
     pub(super) const NONE: u8 = 0;
 }
-
-/// Feature level from which the reply to a forwarded receive names the last entry that changed the client's rights.
-pub(crate) const RIGHTS_LEVEL: u32 = 4;
 
 /// Flags for the optional fields that follow the fixed fields of a delivery.
 const HAS_MESSAGE_ID: u8 = 1;
@@ -268,34 +256,28 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
     Ok(reply)
 }
 
-/// The resources that a `Throttled` reply can name, each with the feature level that introduced it. A resource's index
-/// is its wire code.
-const THROTTLING: [(Resource, u32); 5] = [
-    (Resource::DeduplicationIds, 4),
-    (Resource::LongPolls, 4),
-    (Resource::InboxRequests, 4),
-    (Resource::Contents, 4),
-    (Resource::StateMemory, 6),
+/// The resources that a `Throttled` reply can name. A resource's index is its wire code.
+const THROTTLING: [Resource; 5] = [
+    Resource::DeduplicationIds,
+    Resource::LongPolls,
+    Resource::InboxRequests,
+    Resource::Contents,
+    Resource::StateMemory,
 ];
 
-/// Returns whether nodes at this feature level can decode a reply that names `resource`.
-pub(crate) fn has_code(resource: Resource, level: u32) -> bool {
-    THROTTLING
-        .iter()
-        .any(|(known, since)| *known == resource && level >= *since)
+/// Returns whether a reply to another node can name `resource`.
+pub(crate) fn has_code(resource: Resource) -> bool {
+    THROTTLING.contains(&resource)
 }
 
 /// Returns the wire code of a resource. A resource that is not in [`THROTTLING`] gets a code that fails to decode.
 fn code_of(resource: Resource) -> u8 {
-    THROTTLING
-        .iter()
-        .take_while(|(known, _)| *known != resource)
-        .count() as u8
+    THROTTLING.iter().take_while(|known| **known != resource).count() as u8
 }
 
 fn resource(decoder: &mut Decoder<'_>) -> Result<Resource, DecodeError> {
     let known = THROTTLING.get(usize::from(decoder.u8()?));
-    Ok(known.ok_or(DecodeError::Invalid("pool"))?.0)
+    known.copied().ok_or(DecodeError::Invalid("pool"))
 }
 
 fn put_results<T>(

@@ -28,34 +28,24 @@ mod kind {
     pub(super) const LAST_ENTRY: u8 = 21;
     pub(super) const SETTLE: u8 = 22;
     pub(super) const OPERATE: u8 = 23;
-    /// This kind and the next require [`NAMED_LEVEL`](super::NAMED_LEVEL).
     pub(super) const RECEIVE_NAMED: u8 = 24;
     pub(super) const UNDELIVERED: u8 = 25;
-    /// Requires [`CONFIRMED_LEVEL`](super::CONFIRMED_LEVEL).
     pub(super) const DELIVERED: u8 = 26;
-    /// This kind and the next two require [`JOBS_LEVEL`](queue_core::JOBS_LEVEL).
     pub(super) const CLAIM: u8 = 27;
     pub(super) const FIND_JOB: u8 = 28;
     pub(super) const COUNT_JOBS: u8 = 29;
-    /// Requires [`BEHIND_LEVEL`](super::BEHIND_LEVEL).
     pub(super) const BEHIND: u8 = 30;
-    /// Requires [`MEMORY_LEVEL`](super::MEMORY_LEVEL).
     pub(super) const MEMORY_LEFT: u8 = 31;
-    /// Requires [`JOBS_2_LEVEL`](queue_core::JOBS_2_LEVEL).
     pub(super) const JOB_END: u8 = 32;
-    /// This kind and the next require [`JOBS_2_LEVEL`](queue_core::JOBS_2_LEVEL).
     pub(super) const CLAIM_FROM_QUEUES: u8 = 33;
     pub(super) const SHOW_LIMITS: u8 = 34;
     pub(super) const FIND_SCHEDULE: u8 = 36;
     pub(super) const LIST_SCHEDULES: u8 = 37;
-    /// This kind and the next two require [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL).
     pub(super) const LAST_ENTRY_FOR: u8 = 38;
     pub(super) const REQUIRE_EMPTY: u8 = 39;
     pub(super) const MARK: u8 = 40;
-    /// Requires [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL).
     pub(super) const TOPIC_TOTALS: u8 = 45;
     // Kind 46 is taken by the fence prefix in `fence.rs`.
-    /// Requires [`WEBHOOKS_LEVEL`](queue_core::WEBHOOKS_LEVEL).
     pub(super) const OVERDUE_TICKS: u8 = 47;
     /// Flag for commands without a dedicated wire kind. Such a command is sent as its log entry kind plus this flag.
     pub(super) const COMMAND: u8 = 128;
@@ -80,19 +70,6 @@ const COMMANDS: [(u8, u8); 14] = [
     (kind::WITHHOLD, stored::WITHHOLD),
     (kind::OPERATE, stored::OPERATE),
 ];
-
-/// Feature level from which a forwarded receive has an id, with which the leader can undo the receive.
-pub(crate) const NAMED_LEVEL: u32 = 3;
-
-/// Feature level from which a forwarding node confirms that a receive's response has reached the client.
-pub(crate) const CONFIRMED_LEVEL: u32 = 4;
-/// Feature level from which nodes track the leases that a repeated FIFO receive attempt returned again, so that such a
-/// receive can be undone.
-pub(crate) const REPEATED_LEVEL: u32 = 5;
-/// Feature level from which a follower reports to the leader that it is behind.
-pub(crate) const BEHIND_LEVEL: u32 = 9;
-/// Feature level from which a follower reports to the leader that it is low on memory.
-pub(crate) const MEMORY_LEVEL: u32 = 10;
 
 /// Encodes a request. A node-local request is encoded as bytes that every node rejects.
 pub fn encode_request(request: &Request) -> Vec<u8> {

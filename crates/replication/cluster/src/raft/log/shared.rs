@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
@@ -150,8 +150,6 @@ pub(crate) struct SharedLog {
     /// The committed prefix (a summary of the entries known to be committed), and the time at which the prefix was last
     /// copied into `mark`.
     committed: Mutex<(CommittedPrefix, Option<Instant>)>,
-    /// Whether `mark` may include the committed prefix. Allowed only once every node can read that format.
-    stores_committed: AtomicBool,
     timings: Timings,
     election: ElectionBackoff,
     own: Mutex<OwnProposals>,
@@ -181,7 +179,6 @@ impl SharedLog {
             applied: AtomicU64::new(0),
             late: AtomicU64::new(0),
             committed: Mutex::new((mark.committed.clone(), None)),
-            stores_committed: AtomicBool::new(mark.committed.last.is_some()),
             mark: Mutex::new(mark),
             timings: Timings::default(),
             election: ElectionBackoff::default(),
@@ -317,16 +314,10 @@ impl SharedLog {
         store(mark.clone())
     }
 
-    /// Allows the committed prefix to be persisted with the Raft metadata from now on.
-    pub(crate) fn allow_storing_committed(&self) {
-        self.stores_committed.store(true, Ordering::Relaxed);
-    }
-
     /// Returns the committed prefix if a write of the prefix to disk is due, and otherwise `None`.
     pub(crate) fn committed_to_store(&self) -> Option<CommittedPrefix> {
         let (committed, stored_at) = &mut *lock(&self.committed);
-        let is_due = self.stores_committed.load(Ordering::Relaxed)
-            && stored_at.is_none_or(|at| at.elapsed() >= NOTE_COMMITTED_EVERY)
+        let is_due = stored_at.is_none_or(|at| at.elapsed() >= NOTE_COMMITTED_EVERY)
             && committed.last != lock(&self.mark).committed.last;
         is_due.then(|| {
             *stored_at = Some(Instant::now());

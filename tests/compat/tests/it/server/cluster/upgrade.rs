@@ -1,6 +1,6 @@
 //! A cluster is upgraded node by node; what only the new version understands is used when all nodes are new.
 //!
-//! A node is old while its file of faults says so: it acts as the version of the feature level before.
+//! A node is old while its file of faults says so: it acts as the previous release.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,14 +13,13 @@ use std::{fs, thread};
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
 use harness::release::RollingUpgrade;
-use harness::topic::{Publisher, create_topic};
 use harness::{Launch, Scratch, Server, Shell, Signer, Sqs, TOKEN, wait_for};
 use serde_json::json;
 
 use crate::fixtures::stored_text;
 
 /// The log line of an old node that finds an entry of a later feature level.
-const REFUSED: &str = "this version understands 6 at most";
+const REFUSED: &str = "this version understands 26 at most";
 
 /// Returns the log line of a node whose cluster has reached the feature level of this version.
 fn raised_line(server: &Server) -> Result<String> {
@@ -43,7 +42,11 @@ impl Versions {
     }
 
     fn make_old(&self, node: usize) -> Result<()> {
-        Ok(fs::write(self.file(node), "feature_level = 6\n")?)
+        self.set_level(node, 26)
+    }
+
+    fn set_level(&self, node: usize, level: u32) -> Result<()> {
+        Ok(fs::write(self.file(node), format!("feature_level = {level}\n"))?)
     }
 
     fn make_new(&self, node: usize) -> Result<()> {
@@ -80,12 +83,6 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
     for number in 0..3 {
         let is_raised = trio.nodes.iter().any(|node| node.logged(&raised));
         ensure!(!is_raised, "an old node would have to understand it");
-        for node in &trio.nodes {
-            ensure!(
-                Publisher::new(node, "t")?.try_call("CreateTopic")?.is_none(),
-                "or a topic"
-            );
-        }
         trio.nodes[number].stop()?;
         versions.make_new(number)?;
         trio.nodes[number].restart()?;
@@ -95,7 +92,6 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
         let is_raised = trio.nodes.iter().all(|node| node.logged(&raised));
         Ok(is_raised.then_some(()))
     })?;
-    create_topic(&trio.nodes[0], 1)?;
     let mut found = drain(&mut trio.nodes[1].sqs())?;
     found.sort();
     sent.sort();
@@ -115,25 +111,25 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
 }
 
 #[test]
-fn a_half_upgraded_cluster_names_the_feature_level_that_a_topic_needs() -> Result<()> {
+fn a_node_below_the_baseline_is_named_with_the_remedy_while_the_others_serve() -> Result<()> {
     let versions = Versions::all_old()?;
-    versions.make_new(0)?;
-    versions.make_new(1)?;
-    let trio = Trio::form_of(|node, launch| versions.launch(node, launch))?;
+    let mut trio = Trio::form_of(|node, launch| versions.launch(node, launch))?;
     create_queue(&trio)?;
-    for node in &trio.nodes[..2] {
-        // An election in between is refused for another reason.
-        let refusal = wait_for("a refusal for the feature level", LIMIT, || {
-            let (text, code) = Shell::of(node).run("topic create news")?;
-            ensure!(code == 7 && !text.contains("more work"), "{code}: {text}");
-            Ok(text.contains("feature level").then_some(text))
-        })?;
-        ensure!(
-            refusal.contains("topics level 7") && refusal.contains("upgrade the remaining nodes"),
-            "{refusal}"
-        );
-    }
-    Ok(())
+
+    // An empty directory, because a node that reads a later level in its log ends before it meets the others.
+    let old = &mut trio.nodes[2];
+    old.stop()?;
+    fs::remove_dir_all(old.data_dir())?;
+    versions.set_level(2, 23)?;
+    old.restart_unready()?;
+
+    wait_for("the rejection", LIMIT, || {
+        let is_named = |node: &Server| node.logged("feature level too old: stop all old nodes");
+        Ok(trio.nodes[..2].iter().any(is_named).then_some(()))
+    })
+    .with_context(|| trio.logs())?;
+    let input = json!({ "QueueUrl": QUEUE, "MessageBody": "served" });
+    patiently(&mut trio.nodes[0].sqs(), "SendMessage", input).map(drop)
 }
 
 /// A directory that the next version has written to is not opened by this one, in any way that could lose something.

@@ -1,6 +1,5 @@
 //! Bodies and free texts are encrypted at rest: on one node, in a cluster, over Redis, and in backups.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -231,21 +230,15 @@ fn a_webhook_gets_its_password_which_is_in_no_file_even_after_it_has_unsubscribe
 }
 
 #[test]
-fn free_texts_from_below_their_level_still_read_and_a_wrong_key_shows_no_encrypted_one() -> Result<()> {
-    let scratch = Scratch::new("faults")?;
-    let faults = scratch.path().join("old.toml");
-    fs::write(&faults, "feature_level = 21\n")?;
-    let old = sealed(Launch::managed()).argument("--dev");
-    let mut node = Server::start(old.variable("HOLDFAST_FAULTS", &faults.display().to_string()))?;
-    wait_until_logged(
-        &node,
-        "endpoints are not encrypted until all nodes have this version",
-    )?;
+fn free_texts_from_before_encryption_still_read_and_a_wrong_key_shows_no_encrypted_one() -> Result<()> {
+    let plain = sealed(Launch::managed())
+        .argument("--dev")
+        .variable(ENCRYPTION, "off");
+    let mut node = Server::start(plain)?;
     let [earlier, later] = Account::several(&node, 0)?;
     free_texts::furnish(&earlier, &node)?;
     ensure!(count(&node.data_dir(), &marked("stack"))? > 0);
-    fs::write(&faults, "")?;
-    restart_with(&mut node, &[])?;
+    restart_with(&mut node, &[(ENCRYPTION, "seal")])?;
     node.wait_until_ready()?;
     free_texts::furnish(&later, &node)?;
 
@@ -278,16 +271,13 @@ fn free_texts_from_below_their_level_still_read_and_a_wrong_key_shows_no_encrypt
 
 #[test]
 fn bodies_stay_readable_when_encryption_is_turned_on_and_off() -> Result<()> {
-    let scratch = Scratch::new("faults")?;
-    let faults = scratch.path().join("old.toml");
-    fs::write(&faults, "feature_level = 16\n")?;
-    let old = sealed(Launch::managed()).argument("--dev");
-    let mut node = Server::start(old.variable("HOLDFAST_FAULTS", &faults.display().to_string()))?;
-    wait_until_logged(&node, "not encrypted until all nodes have this version")?;
+    let plain = sealed(Launch::managed())
+        .argument("--dev")
+        .variable(ENCRYPTION, "off");
+    let mut node = Server::start(plain)?;
     let account = Account::with_queue(&node, 0)?;
     account.send(&node, &["plain before"])?;
-    fs::write(&faults, "")?;
-    restart_with(&mut node, &[])?;
+    restart_with(&mut node, &[(ENCRYPTION, "seal")])?;
     account.send(&node, &[MARKER])?;
     wait_until_logged(&node, "bodies are encrypted from now on")?;
     restart_with(&mut node, &[(ENCRYPTION, "external")])?;

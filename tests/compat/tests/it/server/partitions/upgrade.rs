@@ -1,21 +1,18 @@
 //! Instances of an earlier release and of this build share one Redis.
 
-use std::fs;
-
-use anyhow::{Context, Result, ensure};
-use harness::cluster::{QUEUE, drain, patiently};
+use anyhow::{Result, ensure};
 use harness::release::RollingUpgrade;
-use harness::{Instances, Redis, RedisCluster, Scratch, Server, Shell, eventually};
+use harness::{Instances, Redis, RedisCluster, Server, eventually};
 use serde_json::json;
 
 use super::account::Account;
 use super::deployment::launch;
 use super::traffic::Traffic;
 
-/// The feature level of the release 9852436, the last without partitions.
-const OLD_FAULTS: &str = "feature_level = 11\n";
-/// The account of unsigned requests.
-const ACCOUNT: &str = "000000000000";
+/// The key of the registry of instances.
+const REGISTRY: &str = "{ssq:leader}:instances";
+/// The id of an instance of 0.3.0, and its line in the registry.
+const OLD_INSTANCE: (&str, &str) = ("4d47413f985fee52", "old-3115 127.0.0.1:9 0.3.0 23 1799093516697");
 
 /// `cargo xtask upgrade` names the binary of a release. Without it, the instances begin with this build too.
 #[test]
@@ -62,65 +59,26 @@ fn a_rolling_upgrade_under_traffic_loses_nothing() -> Result<()> {
     })
 }
 
-/// The old instance is this build with a file of faults that makes it act as the version of that release's feature level.
 #[test]
-fn partitions_are_refused_until_the_last_old_instance_is_gone() -> Result<()> {
+fn an_instance_below_the_baseline_holds_up_the_raise_but_no_later_takeover() -> Result<()> {
     let redis = Redis::start(&[])?;
-    let scratch = Scratch::new("versions")?;
-    let faults = scratch.path().join("old.toml");
-    fs::write(&faults, OLD_FAULTS)?;
-    // Faults need `--dev`.
-    let dev = || launch(&redis.url()).argument("--dev");
-    let mut old = Server::start(dev().variable("HOLDFAST_FAULTS", &faults.display().to_string()))?;
-    patiently(&mut old.sqs(), "CreateQueue", json!({ "QueueName": QUEUE }))?;
-    send(&old, "1 alone")?;
-    let new = Server::start(dev())?;
-    let upgraded = upgrade(&mut old, &new);
-    upgraded.with_context(|| format!("old: {}\nnew: {}", old.log_tail(), new.log_tail()))
-}
+    let (id, line) = OLD_INSTANCE;
+    redis.command(&["HSET", REGISTRY, id, line])?;
 
-fn upgrade(old: &mut Server, new: &Server) -> Result<()> {
-    let shell = Shell::operator(new);
-    let check_refused = || {
-        let reason = "partitions need feature level 15, and not every instance has this version yet";
-        // Around a change of the owner, it can be refused for another reason.
-        eventually(|| shell.fails("partition add", 5, reason))
-    };
-    send(new, "2 through the new one")?;
-    check_refused()?;
-
-    // Only an owner raises the level, and an instance that is silent may come back.
-    old.suspend()?;
+    let mut new = Server::start_unready(launch(&redis.url()))?;
+    new.wait_until_it_listens()?;
     eventually(|| {
         let ready = new.get("/ready")?.json()?;
-        ensure!(ready["role"] == "owner", "{ready}");
+        let reason = ready["reason"].as_str().unwrap_or_default();
+        ensure!(reason.contains("old-3115 runs version 0.3.0"), "{ready}");
+        ensure!(ready["role"] == "follower", "{ready}");
         Ok(())
     })?;
-    send(new, "3 with a new owner")?;
-    check_refused()?;
-    old.resume()?;
-    send(old, "4 through the old one")?;
 
-    ensure!(old.stop()?.success());
-    eventually(|| shell.done("partition add --dry-run"))?;
-    shell.done("partition add")?;
-    let said = shell.done(&["partition", "move", ACCOUNT, "--to", "1"])?;
-    ensure!(said.contains("from partition 0 to 1"), "{said}");
-    let mut found = drain(&mut new.sqs())?;
-    found.sort();
-    // A send that got 503 may have been stored before it was repeated.
-    found.dedup();
-    let sent = [
-        "1 alone",
-        "2 through the new one",
-        "3 with a new owner",
-        "4 through the old one",
-    ];
-    ensure!(found == sent, "{found:?}");
-    Ok(())
-}
+    redis.command(&["HDEL", REGISTRY, id])?;
+    new.wait_until_ready()?;
 
-fn send(instance: &Server, body: &str) -> Result<()> {
-    let input = json!({ "QueueUrl": QUEUE, "MessageBody": body });
-    patiently(&mut instance.sqs(), "SendMessage", input).map(drop)
+    redis.command(&["HSET", REGISTRY, id, line])?;
+    ensure!(new.stop()?.success());
+    new.restart()
 }
