@@ -97,7 +97,7 @@ Each `[[auth.issuers]]` table of the file is an OpenID Connect issuer, for [work
 
 - `name`: what roles and operators call it; 1 to 64 letters, digits, dots, underscores and hyphens.
 - `url`: exactly the claim `iss` of its tokens. It begins with `https://`, or `http://` on this machine.
-- `discovery_url`: where the server fetches the discovery document if it [cannot reach `url`](../operations/operators.md#a-provider-with-an-internal-address). It needs `https://` too, except on this machine.
+- `discovery_url`: where the server fetches the discovery document if it [cannot reach `url`](access-rules.md#a-provider-with-an-internal-address). It needs `https://` too, except on this machine.
 - `audience`: what the tokens of workloads must have in `aud`. It needs `auth.seal_key`, except with `--dev`.
 - `ca_file`: the file of the authorities that are trusted for it, in place of the system's.
 - `bearer_file`: the file of a token with which its discovery document and keys are fetched.

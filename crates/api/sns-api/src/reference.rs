@@ -110,7 +110,7 @@ const TAIL: &str = "
 - A queue needs no policy to get its own account's topics. Its policy must allow the topic only if it
   [lists services](../guides/topics.md#queue-policies).
 - Under `--dev`, ARNs carry the region that the caller signs for, but all regions share one namespace, except under the
-  presets [`localstack` and `elasticmq`](../migrate/localstack.md#regions). An account that has no queues or
+  presets [`localstack` and `elasticmq`](migration-rules.md#regions). An account that has no queues or
   topics stands for the caller's ([names under `--dev`](actions.md#names-under---dev)).
 - Another account's topic is `NotFound` unless its policy allows the action. AWS answers `AuthorizationError`.
 - A message with a character that SQS does not allow, such as NUL, is refused with `InvalidParameter`. Encode binary data.

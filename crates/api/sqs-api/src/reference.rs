@@ -87,7 +87,7 @@ Configurations often carry a region and an account from somewhere else. With `--
 
 - ARNs in answers have the region that the request is signed for, and its partition (`aws-cn` for `cn-north-1`). Without a
   signature they have `server.region`. All regions share one set of queues and topics, except under the
-  presets [`localstack` and `elasticmq`](../migrate/localstack.md#regions).
+  presets [`localstack` and `elasticmq`](migration-rules.md#regions).
 - An account in a URL, an ARN or `QueueOwnerAWSAccountId` means the caller's if it has no queues and no topics, or is no
   12-digit number, as in `your-account-id`. An account that has a queue or a topic stays separate.
 - A policy applies to its queue or topic whichever region and account its ARNs have.
