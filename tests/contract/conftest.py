@@ -1,6 +1,5 @@
 """Runs each scenario once for each subject: with a server of its own, or with a server and a worker that scenarios share."""
 
-import tarfile
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -8,10 +7,11 @@ from pathlib import Path
 import pytest
 from deployment import Deployment
 from holdfast.testing import Server
-from subject import REPOSITORY, SUBJECTS
+from subject import SUBJECTS
 
 BATCH_PROGRAMS = 100
-RELEASES = {"0.2.0": "d88ab19", "0.3.0": "ce73f65"}
+
+pytest.register_assert_rewrite("workflows.handovers")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -71,16 +71,3 @@ def shared(lasting_deployment: Deployment) -> Iterator[Deployment]:
     """A deployment with a worker of release 2. A scenario uses its own ids and files, and leaves no handler blocked."""
     yield lasting_deployment
     lasting_deployment.print_logs()
-
-
-@pytest.fixture(scope="session")
-def released_libraries(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """The folder with the libraries of each release that has steps, by its version."""
-    folders = {}
-    for version, commit in RELEASES.items():
-        folder = tmp_path_factory.mktemp("released")
-        with tarfile.open(REPOSITORY / "tests/releases" / commit / "libraries.tar.gz") as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
-            archive.extractall(folder)
-        folders[version] = str(folder / "clients")
-    return folders

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from holdfast import Client
-from holdfast.testing import Server, ServerError
+from holdfast.testing import Account, Server, ServerError
 from subject import Settings, Subject
 from waiting import wait_for
 
@@ -18,9 +18,9 @@ FINAL_STATES = ("succeeded", "quarantined", "discarded", "cancelled")
 
 
 class Deployment:
-    def __init__(self, subject: str, server: Server, folder: Path) -> None:
+    def __init__(self, subject: str, server: Server, folder: Path, account_id: str | None = None) -> None:
         self.subject, self.server, self.folder = subject, server, folder
-        self._account = account = server.account()
+        self._account = account = Account(server, account_id) if account_id else server.account()
         self.account_id = account.id
         self._workers: list[Subject] = []
         self.client = Client(server.endpoint, access_key_id=account.id, secret_access_key="test")

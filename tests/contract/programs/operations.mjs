@@ -182,7 +182,7 @@ async function limit(work) {
   }
 }
 
-/** Returns the options that are set, because a released library rejects an option that it does not know. */
+/** Returns the options that are set. */
 function given(options) {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 }

@@ -44,9 +44,8 @@ class Declined(Permanent):
 
 
 CLASSES = {"Broken": Broken, "Declined": Declined, "WaitTimedOut": WaitTimedOut, "ChildFailed": Permanent, "any": Exception, None: ()}
-# The released libraries lack these classes.
-NEWER_CLASSES = {name: getattr(holdfast, name, ()) for name in ("Cancelled", "StepInterrupted")}
-CLASSES.update(NEWER_CLASSES)
+INTERRUPTIONS = {"Cancelled": holdfast.Cancelled, "StepInterrupted": holdfast.StepInterrupted}
+CLASSES.update(INTERRUPTIONS)
 
 
 @cache
@@ -339,7 +338,7 @@ def class_of(error: BaseException) -> str:
         return "Declined"
     if isinstance(error, WaitTimedOut):
         return "WaitTimedOut"
-    for name, cls in NEWER_CLASSES.items():
+    for name, cls in INTERRUPTIONS.items():
         if isinstance(error, cls):
             return name
     return "ChildFailed" if isinstance(error, Permanent) and error.code == "child_failed" else "other"

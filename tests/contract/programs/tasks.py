@@ -8,7 +8,6 @@ import os
 import time
 from typing import Any
 
-import holdfast
 from holdfast import Client, Job, Permanent, Snooze, Worker, current_job
 from operations import POLL_SECONDS, AsyncRun, Broken, PlainRun
 
@@ -136,10 +135,9 @@ interpreter = flow_async if SETTINGS["subject"] == "asyncio" else flow
 worker.task(kind="quiet", **{**options, "output": False})(interpreter)
 if "flow" not in SETTINGS["workflows"]:
     worker.task(kind="flow", **options)(interpreter)
-# The released libraries lack these options, and that of 0.2.0 has only tasks.
-flags = ["strict", "cleanup"] if hasattr(holdfast, "Cancelled") else []
+flags = ["strict", "cleanup"]
 for kind in dict.fromkeys([*SETTINGS["workflows"], *flags]):
-    getattr(worker, "workflow", worker.task)(kind=kind, **options, **{flag: True for flag in flags if flag in kind})(interpreter)
+    worker.workflow(kind=kind, **options, **{flag: True for flag in flags if flag in kind})(interpreter)
 worker.on("other", **options)(handler)
 elsewhere = worker.task(kind="remote", queue="elsewhere", **options)(task)
 if SETTINGS["release"] == 2:

@@ -1,7 +1,7 @@
 // The subject `node`.
 
 import { appendFileSync, existsSync } from "node:fs";
-import { Cancelled, Client, Permanent, Snooze, Unsupported, Worker } from "./library.mjs";
+import { Client, Permanent, Snooze, Unsupported, Worker } from "./library.mjs";
 import { Broken, Run, waitFor } from "./operations.mjs";
 
 const settings = JSON.parse(process.env.CONTRACT_SETTINGS);
@@ -63,11 +63,10 @@ worker.task("work", work, options);
 worker.task("mail", mail, options);
 worker.task("quiet", flow, { ...options, output: false });
 if (!settings.workflows.includes("flow")) worker.task("flow", flow, options);
-// The library of 0.2.0 has only tasks, and that of 0.3.0 has no options for workflows.
-const workflowOptions = Cancelled ? ["strict", "cleanup"] : [];
+const workflowOptions = ["strict", "cleanup"];
 for (const kind of new Set([...settings.workflows, ...workflowOptions])) {
   const flags = Object.fromEntries(workflowOptions.filter((option) => kind.includes(option)).map((option) => [option, true]));
-  worker[worker.workflow ? "workflow" : "task"](kind, flow, { ...options, ...flags });
+  worker.workflow(kind, flow, { ...options, ...flags });
 }
 worker.on("other", handle, options);
 const elsewhere = worker.task("remote", work, { ...options, queue: "elsewhere" });

@@ -1,13 +1,19 @@
 """One library continues what another has begun."""
 
+from contextlib import closing
+from pathlib import Path
+
 import pytest
 from deployment import Deployment
+from releases import EARLIER, LATEST, recordings, unpack
+from stored_server import StoredServer
+from subject import REPOSITORY
 
-from workflows.flows import HOUR, REJECTED, child, echo, gather, needs_steps, sleep, step, submit
+from workflows.flows import REJECTED, child, gather, needs_steps, step, submit
+from workflows.handovers import HANDOVERS, KINDS, RECORDED_ACCOUNT, RELEASED_SUBJECTS
 
 pytestmark = [needs_steps, pytest.mark.not_for(**dict.fromkeys(["threads", "processes"], "its records are those of `asyncio`"))]
 
-KINDS = ("flow", "workflow")
 # Rust is last, because it does not have the types of the others.
 LIBRARIES = ("asyncio", "node", "rust")
 
@@ -51,73 +57,39 @@ def test_the_libraries_read_each_others_records(deployment: Deployment) -> None:
     assert deployment.step_runs("saga") == {"ship": 1, "undo-0": 1, "undo-1": 1, "between": 1}
 
 
-@pytest.mark.parametrize("released", ["asyncio", "node"])
-@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
-def test_a_run_begun_under_a_release_finishes_with_the_same_keys(
-    deployment: Deployment, released: str, version: str, released_libraries: dict[str, str]
-) -> None:
-    deployment.client.create_queue("urgent")
-    past = [
-        {"parallel": [step("a"), step("b")]},
-        gather("strict", echo("x"), child(step("pay"))),
-        gather("lenient", echo("y"), REJECTED, allow_failures=True),
-        {"signal": "late", "seconds": 0, "default": "default"},
-    ]
-    results = [["a", "b"], ["x", ["pay"]], ["y", {"error": "rejected"}], "default"]
-    # Where the release leaves each job, and the result of that operation.
-    places = {
-        "sleep": (sleep("here"), None),
-        "signal": ({"signal": "here"}, "value"),
-        "gather": (gather("here", echo("z", queue="urgent")), ["z"]),
-        "step": (step("here", hold="upgraded"), "here"),
-    }
-    jobs = {f"{place}-{kind}": (place, kind) for place in places for kind in KINDS}
-    old = deployment.start("old", subject=released, libraries=released_libraries[version], release=2, concurrency=4)
-    submit(deployment, "whole", *past, sleep("rest"), kind="flow")
-    deployment.wait_until_suspended("whole", "rest")
-    deployment.server.advance(HOUR)
-    assert deployment.output("whole") == [*results, None]
-    for id, (place, kind) in jobs.items():
-        submit(deployment, id, *past, places[place][0], step("last"), kind=kind)
-    for id, (place, _) in jobs.items():
-        if place == "step":
-            deployment.wait_for_step(id, "here")
-        else:
-            deployment.wait_until_suspended(id, "here")
-    old.kill()
-
-    deployment.touch("upgraded")
-    deployment.expire_leases()
-    deployment.server.advance(HOUR)
-    deployment.start("new", queues=["jobs", "urgent"], release=2)
-    for kind in KINDS:
-        deployment.signal(f"signal-{kind}", "here", "value")
-    for id, (place, _) in jobs.items():
-        assert deployment.output(id) == [*results, places[place][1], "last"]
-        assert deployment.step_runs(id) == {"a": 1, "b": 1, "last": 1, **({"here": 2} if place == "step" else {})}
-        assert all(len(set(keys)) == 1 for keys in deployment.step_keys()[id].values())
-    assert sum("pay" in steps for steps in deployment.step_keys().values()) == 1 + len(jobs)
+@pytest.fixture(scope="session")
+def released_libraries(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The folder with the libraries of the latest release."""
+    folder = tmp_path_factory.mktemp("released")
+    unpack(LATEST / "libraries.tar.gz", folder)
+    return str(folder / "clients")
 
 
-@pytest.mark.parametrize("released", ["asyncio", "node"])
-def test_failures_races_and_rounds_of_a_released_workflow_carry_over(
-    deployment: Deployment, released: str, released_libraries: dict[str, str]
-) -> None:
-    # A class exists only in its own language, but Rust goes by the error's code.
-    error = "Declined" if deployment.subject in (released, "rust") else "other"
-    saga = {"try": step("ship", decline=True), "except": "any", "then": step("refund")}
-    race = {"race": [{"signal": "never"}, step("quick")], "then": [None, step("won")]}
-    past = [saga, race, step("open", hold="upgraded")]
-    submit(deployment, "order", {"follow": past, "again": True})
+def released_worker(subject: str, libraries: str) -> dict[str, str]:
+    """Returns the settings of a worker with the latest release's library in the subject's language. No fixture has that of Rust."""
+    return {"subject": subject if subject in RELEASED_SUBJECTS else "asyncio", "libraries": libraries}
 
-    old = deployment.start("old", subject=released, libraries=released_libraries["0.3.0"])
-    deployment.wait_for_step("order", "open")
-    old.kill()
 
-    deployment.touch("upgraded")
-    deployment.expire_leases()
-    deployment.start("new")
-    assert deployment.output("order") == [{"caught": error, "then": "refund"}, [1, "quick", "won"], "open"]
-    assert deployment.step_runs("order") == {"ship": 1, "refund": 1, "quick": 1, "won": 1, "open": 2}
-    assert len(set(deployment.step_keys()["order"]["open"])) == 1
-    assert "path_changed" not in deployment.events("order")
+@pytest.mark.parametrize("name", HANDOVERS)
+def test_a_run_begun_under_the_latest_release_finishes(deployment: Deployment, name: str, released_libraries: str) -> None:
+    released = released_worker(deployment.subject, released_libraries)
+    HANDOVERS[name].begin(deployment, **released)
+    HANDOVERS[name].finish(deployment, released["subject"])
+
+
+@pytest.mark.parametrize("name", HANDOVERS)
+def test_the_latest_release_finishes_a_run(deployment: Deployment, name: str, released_libraries: str) -> None:
+    HANDOVERS[name].begin(deployment)
+    HANDOVERS[name].finish(deployment, deployment.subject, **released_worker(deployment.subject, released_libraries))
+
+
+@pytest.mark.parametrize(
+    ("commit", "name", "begun_by"), [(fixture.name, *recording) for fixture in EARLIER for recording in recordings(fixture)]
+)
+def test_a_run_recorded_under_an_earlier_release_finishes(subject: str, commit: str, name: str, begun_by: str, tmp_path: Path) -> None:
+    unpack(REPOSITORY / "tests/releases" / commit / "workflows.tar.gz", tmp_path, f"{name}/{begun_by}/")
+    folder = tmp_path / name / begun_by
+    recorded_at = (folder / "steps").stat().st_mtime
+
+    with StoredServer(folder, recorded_at) as server, closing(Deployment(subject, server, folder, RECORDED_ACCOUNT)) as deployment:
+        HANDOVERS[name].finish(deployment, begun_by)
