@@ -1,4 +1,4 @@
-//! `cargo xtask upgrade`: rolling upgrades of a Raft cluster and over a Redis Cluster, from the real binary of a release to this build.
+//! `cargo xtask upgrade`: rolling upgrades of a Raft cluster and over a Redis Cluster, from the real binary of the latest release to this build.
 //! The servers have a seal key, so the tests also check that encryption begins once the last server is upgraded.
 //!
 //! The regular test run has no time to build a release, so there the same tests upgrade from this build to itself.

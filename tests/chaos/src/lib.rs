@@ -52,8 +52,6 @@ pub(crate) struct RunContext {
     pub(crate) recorder: Recorder,
     /// Whether the queues belong to several accounts.
     pub(crate) has_accounts: bool,
-    /// The feature level of the program under test, which decides whether clients run workflows, and which.
-    feature_level: u64,
     pub(crate) directory: Directory,
     pub(crate) network: Arc<Network>,
     pub(crate) began: Instant,
@@ -108,7 +106,6 @@ pub fn run(plan: &Plan) -> Result<Outcome> {
     let shared = Arc::new(RunContext {
         recorder: Recorder::default(),
         has_accounts: plan.mode.has_partitions(),
-        feature_level: workflows::feature_level(plan)?,
         directory: Mutex::new([None; NODES]),
         network: Arc::default(),
         began: Instant::now(),
@@ -191,10 +188,7 @@ fn with_clients<T>(shared: &RunContext, plan: &Plan, faults: impl FnOnce() -> T)
             let seed = plan.seed ^ (u64::from(number) << 32);
             scope.spawn(move || jobs::work(shared, process, FEATURE_QUEUES, seed));
         }
-        for process in workflows::WORKERS
-            .into_iter()
-            .filter(|_| workflows::are_supported(shared))
-        {
+        for process in workflows::WORKERS {
             let seed = plan.seed.wrapping_mul(10_000).wrapping_add(process.into());
             scope.spawn(move || workflows::work(shared, process, seed));
         }
@@ -239,9 +233,11 @@ fn judge(
         straggle_micros: micros(STRAGGLE),
         clock_error_micros: micros(CLOCK_ERROR),
     };
-    let of_workflows = workflows::REQUIRED
-        .iter()
-        .filter(|_| workflows::are_supported(shared) && !required.is_empty());
+    let of_workflows = if required.is_empty() {
+        &[][..]
+    } else {
+        &workflows::REQUIRED
+    };
     let report = check(
         &history,
         &required.iter().chain(of_workflows).copied().collect::<Vec<_>>(),
@@ -251,7 +247,6 @@ fn judge(
         .collect();
     Outcome {
         plan: plan.clone(),
-        has_workflows: workflows::are_supported(shared),
         history,
         report,
         error,

@@ -40,7 +40,7 @@ pub struct Plan {
     pub rate: u32,
     /// The Redis server program.
     pub flavor: Flavor,
-    /// The `holdfast` to test, if not that of this build.
+    /// The `holdfast` to test, if not that of this build. Its version must be 0.4.0 or later.
     pub binary: Option<PathBuf>,
     /// In a cluster or with partitions, only the phases whose names contain this are played.
     pub only: String,

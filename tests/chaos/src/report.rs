@@ -17,8 +17,6 @@ use crate::{Mode, Plan};
 pub struct Outcome {
     /// How it went.
     pub plan: Plan,
-    /// Whether clients ran workflows too.
-    pub has_workflows: bool,
     /// What clients saw.
     pub history: History,
     /// What the judge says of it.
@@ -76,9 +74,6 @@ impl fmt::Display for Outcome {
                 + self.history.job_operations.len()
                 + self.history.workflow_operations.len()
         )?;
-        if !self.has_workflows {
-            writeln!(f, "no workflows: the binary's feature level is too low")?;
-        }
         for (name, count) in &self.effects {
             writeln!(f, "{name}: {count}")?;
         }

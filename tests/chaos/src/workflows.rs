@@ -1,10 +1,9 @@
 //! Carries the calls of a workflow workload (`history::workflows`) to the nodes over HTTP, and records their replies.
 
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use harness::Random;
 use history::coverage;
 use history::jobs::{JobState, LEASE_SECONDS, MAX_ATTEMPTS, Workload};
@@ -17,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::clients::text;
 use crate::jobs::{DRAIN_LIMIT, IdleConnection, Request, exchange, put};
-use crate::{NODES, Plan, RunContext};
+use crate::{NODES, RunContext};
 
 /// What a run with workflows must have met.
 pub(crate) const REQUIRED: [(&str, u64); 5] = [
@@ -32,26 +31,6 @@ pub(crate) const WORKERS: [u32; 3] = [2_000, 2_001, 2_002];
 const DRAINER: u32 = 2_003;
 /// The longest pause between two calls of a worker.
 const THINK_MICROS: u64 = 80_000;
-/// The feature level that brought workflows.
-const LEVEL: u64 = 20;
-/// The one that brought failed steps, sets of waits and continuations.
-const ROUNDS_LEVEL: u64 = 23;
-
-/// Whether the program under test has workflows.
-pub(crate) fn are_supported(shared: &RunContext) -> bool {
-    shared.feature_level >= LEVEL
-}
-
-/// Returns the feature level of the program under test: the highest for this build, and 0 for one that knows no `version --json`.
-pub(crate) fn feature_level(plan: &Plan) -> Result<u64> {
-    let Some(binary) = &plan.binary else {
-        return Ok(u64::MAX);
-    };
-    let output = Command::new(binary).args(["version", "--json"]).output();
-    let output = output.with_context(|| format!("cannot run {}", binary.display()))?;
-    let version: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-    Ok(version["feature_level"].as_u64().unwrap_or_default())
-}
 
 /// Limits the serial queue.
 pub(crate) fn configure(shared: &RunContext) -> Result<()> {
@@ -66,7 +45,7 @@ pub(crate) fn configure(shared: &RunContext) -> Result<()> {
 pub(crate) fn work(shared: &RunContext, process: u32, seed: u64) {
     let mut random = Random::new(seed);
     let worker = Worker::new(process, THINK_MICROS, |bound| random.below(bound));
-    let worker = worker.with_rounds(shared.feature_level >= ROUNDS_LEVEL);
+    let worker = worker.with_rounds(true);
     run(shared, process, worker, || shared.is_over());
 }
 
@@ -161,7 +140,6 @@ fn report(id: &str, work: &Work) -> Option<(&'static str, Value)> {
             seen,
         } => {
             let mut step = json!({ "name": name, "output": value });
-            // Older programs refuse fields that they do not know.
             if has_rounds(id) {
                 (step["failed"], step["seen"]) = (json!(is_failure.then_some("declined")), json!(seen));
             }
