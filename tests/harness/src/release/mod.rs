@@ -8,6 +8,7 @@ mod call;
 mod content;
 mod dates;
 mod features;
+mod interruption;
 mod maker;
 mod program;
 mod receiver;
@@ -19,6 +20,7 @@ mod survey;
 mod transcript;
 mod version;
 
+pub use interruption::check_interrupted_upgrade;
 pub use maker::make_fixture;
 pub use program::Program;
 pub use rolling::RollingUpgrade;

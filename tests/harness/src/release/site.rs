@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::fs::{self, File};
 use std::net::{SocketAddr, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -141,12 +142,17 @@ impl Site {
 
     /// Starts three nodes on `node0` to `node2`.
     pub(super) fn serve_cluster(&mut self) -> Result<()> {
+        self.serve_nodes(0..NODE_ADDRESSES.len())
+    }
+
+    /// Starts the cluster's nodes with these numbers, and waits until all running nodes are ready.
+    pub(super) fn serve_nodes(&mut self, numbers: Range<usize>) -> Result<()> {
         self.lock(NODE_ADDRESSES[0])?;
 
         let seeds = NODE_ADDRESSES.join(",");
-        for (number, address) in NODE_ADDRESSES.into_iter().enumerate() {
+        for number in numbers {
             let variables = [
-                ("HOLDFAST_CLUSTER_LISTEN", address),
+                ("HOLDFAST_CLUSTER_LISTEN", NODE_ADDRESSES[number]),
                 ("HOLDFAST_CLUSTER_SEEDS", seeds.as_str()),
                 ("HOLDFAST_CLUSTER_SECRET", CLUSTER_SECRET),
                 // A busy machine must not cause an election in the middle of a transcript.
@@ -159,19 +165,23 @@ impl Site {
 
     /// Starts an instance over this Redis.
     pub(super) fn serve_redis(&mut self, redis: Redis) -> Result<()> {
+        self.start_instance(&redis.url())?;
+        self.redis = Some(redis);
+        self.wait_until_ready()
+    }
+
+    /// Starts an instance over the Redis at `url`, without waiting until the instance is ready.
+    pub(super) fn start_instance(&mut self, url: &str) -> Result<()> {
         self.lock(INSTANCE_ADDRESS)?;
 
-        let url = redis.url();
         let variables = [
-            ("HOLDFAST_REDIS_URL", url.as_str()),
+            ("HOLDFAST_REDIS_URL", url),
             ("HOLDFAST_REDIS_READY", "owner"),
             ("HOLDFAST_FSYNC", "off"),
             ("HOLDFAST_CLUSTER_LISTEN", INSTANCE_ADDRESS),
         ];
 
-        self.start("data", &variables)?;
-        self.redis = Some(redis);
-        self.wait_until_ready()
+        self.start("data", &variables)
     }
 
     /// Waits until an instance has loaded all partitions. An instance reports ready once it has the first partition,
@@ -185,6 +195,10 @@ impl Site {
 
     /// Waits until no other test uses `address`, and locks the address by binding its UDP port.
     fn lock(&mut self, address: &str) -> Result<()> {
+        if self.address_lock.is_some() {
+            return Ok(());
+        }
+
         let bind = || Ok(UdpSocket::bind(address).ok());
         self.address_lock = Some(wait_for(&format!("{address} to be free"), LIMIT, bind)?);
         Ok(())

@@ -346,24 +346,34 @@ pub fn check_store_with(
     seal_key: SealKey,
     alter: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
-    let archive = store.archive(fixture);
     let check = || {
-        let mut site = Site::new(program)?;
-        unpack(&archive, site.home())?;
-        alter(site.home())?;
-
-        let mut transcript = Transcript::read(site.home())?;
-        if store == Store::Cluster {
-            correct_node_counts(fixture, &mut transcript)?;
-        }
-        correct_message_counts(program, fixture, &mut transcript)?;
-        correct_restore_activity(&mut transcript);
-
-        store.prepare(&mut site)?;
-        replay(&site, &transcript.before_start)?;
+        let (mut site, mut transcript) = unpack_store(program, fixture, store, alter)?;
         seal_key.start(&mut site, store, &mut transcript)?;
         store.resume(&site)?;
         replay(&site, &transcript.after_start)
     };
-    check().with_context(|| format!("{} does not open whole", archive.display()))
+    check().with_context(|| format!("{} does not open whole", store.archive(fixture).display()))
+}
+
+/// Unpacks a store into a new site, and replays the verbs that precede the start of its servers.
+pub(super) fn unpack_store(
+    program: &Program,
+    fixture: &Path,
+    store: Store,
+    alter: impl FnOnce(&Path) -> Result<()>,
+) -> Result<(Site, Transcript)> {
+    let mut site = Site::new(program)?;
+    unpack(&store.archive(fixture), site.home())?;
+    alter(site.home())?;
+
+    let mut transcript = Transcript::read(site.home())?;
+    if store == Store::Cluster {
+        correct_node_counts(fixture, &mut transcript)?;
+    }
+    correct_message_counts(program, fixture, &mut transcript)?;
+    correct_restore_activity(&mut transcript);
+
+    store.prepare(&mut site)?;
+    replay(&site, &transcript.before_start)?;
+    Ok((site, transcript))
 }

@@ -5,7 +5,7 @@ use harness::release::{Store, can_bind_stored_addresses};
 use harness::{Flavor, skip};
 
 use super::fixtures;
-use super::stores::open_all;
+use super::stores::{open_all, open_all_interrupted};
 
 /// Runs a test, or skips it on a machine that cannot open a fixture in Redis.
 pub(super) fn over_redis(test: impl FnOnce() -> Result<()>) -> Result<()> {
@@ -19,8 +19,8 @@ pub(super) fn over_redis(test: impl FnOnce() -> Result<()>) -> Result<()> {
 }
 
 #[test]
-fn logs_in_redis_open_whole() -> Result<()> {
-    over_redis(|| open_all(&[Store::Redis]))
+fn logs_in_redis_open_whole_with_a_kill_after_the_raise() -> Result<()> {
+    over_redis(|| open_all_interrupted(Store::Redis))
 }
 
 #[test]

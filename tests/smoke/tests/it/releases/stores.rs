@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use harness::release::{
-    Program, SealKey, Store, Version, can_bind_stored_addresses, check_store, check_store_with,
+    Program, SealKey, Store, Version, can_bind_stored_addresses, check_interrupted_upgrade, check_store,
+    check_store_with,
 };
 
 use super::fixtures;
@@ -17,12 +18,23 @@ pub(super) fn open_all(stores: &[Store]) -> Result<()> {
 
 /// Opens stores like [`open_all`], with a choice of the seal key.
 pub(super) fn open_all_with(stores: &[Store], seal_key: SealKey) -> Result<()> {
+    check_all(stores, |program, fixture, store| {
+        check_store_with(program, fixture, store, seal_key, |_| Ok(()))
+    })
+}
+
+/// Opens a store of every release with a kill between the raise of the feature level and its snapshot.
+pub(super) fn open_all_interrupted(store: Store) -> Result<()> {
+    check_all(&[store], check_interrupted_upgrade)
+}
+
+fn check_all(stores: &[Store], check: impl Fn(&Program, &Path, Store) -> Result<()>) -> Result<()> {
     let program = Program::of_this_build()?;
     let mut failures = Vec::new();
     for fixture in fixtures::all()? {
         let version = Version::read(&fixture)?;
         for &store in stores.iter().filter(|store| store.is_in(&version)) {
-            if let Err(error) = check_store_with(&program, &fixture, store, seal_key, |_| Ok(())) {
+            if let Err(error) = check(&program, &fixture, store) {
                 failures.push(format!("{error:#}"));
             }
         }
@@ -37,16 +49,21 @@ fn data_directories_open_whole() -> Result<()> {
 }
 
 #[test]
+fn upgraded_data_directories_survive_a_kill_after_the_raise() -> Result<()> {
+    open_all_interrupted(Store::Killed)
+}
+
+#[test]
 fn upgraded_data_directories_open_whole() -> Result<()> {
     open_all(&[Store::Upgraded])
 }
 
 #[test]
-fn clusters_open_whole() -> Result<()> {
+fn clusters_open_whole_with_a_node_down_and_a_kill_after_the_raise() -> Result<()> {
     if !can_bind_stored_addresses() {
         return harness::skip(fixtures::NEEDS_ADDRESSES);
     }
-    open_all(&[Store::Cluster])
+    open_all_interrupted(Store::Cluster)
 }
 
 #[test]
