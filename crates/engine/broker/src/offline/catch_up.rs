@@ -23,7 +23,7 @@ pub struct NeededContents {
 impl NeededContents {
     /// Lists the contents of a state that ends at entry `index`, from the bytes of [`Export::state`](crate::Export::state).
     pub fn from_state(index: LogIndex, mut state: &[u8]) -> Result<Self, ReplayError> {
-        let (_, _, partition) = read_state(&mut state)?;
+        let (_, partition) = read_state(&mut state)?;
         let state = partition.snapshot();
 
         let slots = (0..).map(Slot).take(state.slots());

@@ -36,9 +36,6 @@ impl Location {
     }
 }
 
-/// The length value that marks a missing content, in a snapshot that embeds the contents.
-pub(crate) const ABSENT: u32 = u32::MAX;
-
 /// Maximum distance in bytes between the starts of two contents that are fetched with a single read.
 const NEIGHBOUR_BYTES_MAX: u32 = 8 << 10;
 
@@ -407,20 +404,6 @@ impl Contents {
             let slot = Slot(read_u32(input)?);
             let bytes = read_u32(input)?;
             contents.read_pinned(input, slot, bytes)?;
-        }
-        Ok(contents)
-    }
-
-    /// Reads the contents of a version 1 snapshot, which embeds all contents.
-    pub(crate) fn read_version_1(input: &mut dyn Read) -> io::Result<Self> {
-        let mut contents = Self::default();
-
-        for slot in 0..read_u32(input)? {
-            contents.column.push(Location::NONE);
-            let bytes = read_u32(input)?;
-            if bytes != ABSENT {
-                contents.read_pinned(input, Slot(slot), bytes)?;
-            }
         }
         Ok(contents)
     }

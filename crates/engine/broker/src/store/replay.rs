@@ -33,8 +33,6 @@ pub struct RecoveredPartition {
 
 pub(crate) const MAGIC: &[u8; 7] = b"HFOWNER";
 const VERSION: u8 = 2;
-/// The older snapshot version, which embeds all contents.
-const VERSION_WITH_CONTENTS: u8 = 1;
 
 /// Writes a snapshot: the wall time of the last entry, the state, and the locations of the contents.
 pub fn write_snapshot(
@@ -55,22 +53,21 @@ pub(crate) fn write_state(wall: WallTime, state: &PartitionSnapshot, out: &mut d
     state.write(out)
 }
 
-/// Reads the output of [`write_state`]. Returns the format version, the wall time and the state.
-pub(crate) fn read_state(content: &mut dyn Read) -> Result<(u8, WallTime, Partition), ReplayError> {
+/// Reads the output of [`write_state`]. Returns the wall time and the state.
+pub(crate) fn read_state(content: &mut dyn Read) -> Result<(WallTime, Partition), ReplayError> {
     let mut magic = [0; 7];
     let mut version = [0];
     let mut wall = [0; 8];
     content.read_exact(&mut magic)?;
     content.read_exact(&mut version)?;
 
-    let [version] = version;
-    if &magic != MAGIC || ![VERSION, VERSION_WITH_CONTENTS].contains(&version) {
+    if &magic != MAGIC || version != [VERSION] {
         return Err("not the snapshot of an owner of a known version".into());
     }
 
     content.read_exact(&mut wall)?;
     let wall = WallTime::from_millis(u64::from_le_bytes(wall));
-    Ok((version, wall, Partition::restore(content)?))
+    Ok((wall, Partition::restore(content)?))
 }
 
 /// Returns an empty partition, into which a journal replays its snapshot and entries.
@@ -118,14 +115,10 @@ impl RestoreSnapshot for SnapshotRestorer<'_> {
 
 impl Replay for RecoveredPartition {
     fn snapshot(&mut self, index: LogIndex, content: &mut dyn Read) -> Result<(), ReplayError> {
-        let (version, last_wall, partition) = read_state(content)?;
-        let contents = if version == VERSION_WITH_CONTENTS {
-            Contents::read_version_1(content)?
-        } else {
-            Contents::read(content, partition.may_share_contents(), |slot| {
-                partition.content_bytes(slot)
-            })?
-        };
+        let (last_wall, partition) = read_state(content)?;
+        let contents = Contents::read(content, partition.may_share_contents(), |slot| {
+            partition.content_bytes(slot)
+        })?;
 
         if content.read(&mut [0])? != 0 {
             return Err("bytes behind the end of the snapshot".into());

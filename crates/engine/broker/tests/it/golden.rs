@@ -6,16 +6,18 @@ use std::path::PathBuf;
 
 use broker::{ExportIndex, HeldContent, RecoveredPartition, Request, recover, write_snapshot};
 use journal::{Disk, LogLocation, Replay};
-use queue_core::{Command, Partition};
+use queue_core::Command;
 use types::{LogIndex, Slot, WallTime};
 
-use crate::node::{Node, contents_of, text_of};
+use crate::node::{Node, text_of};
 use crate::requests::{create, delete, send, send_delayed, send_fifo};
 
 const WALL: WallTime = WallTime::from_millis(1_700_000_000_123);
 
-/// The newest snapshot: an owner's of version 2 around a state of version 3.
-const NEWEST: &str = "snapshot-2-state-3.bin";
+/// The newest snapshot: an owner's of version 2 around a state of version 5.
+const NEWEST: &str = "snapshot-2-state-5.bin";
+/// Every snapshot that is read. All hold the same state.
+const ALL: [&str; 2] = ["snapshot-2-state-3.bin", NEWEST];
 
 fn fixture(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -36,22 +38,31 @@ fn node() -> Node {
     node
 }
 
-/// Writes the snapshot of the node as it is when every second entry lies on the disk.
-fn written(node: &Node) -> Vec<u8> {
-    let mut recovered = recover();
-    for (index, entry) in (1..).zip(node.log()) {
+/// Replays the log of [`node`] into `recovered`. `is_on_disk` selects the entries that lie on the disk.
+pub(crate) fn replayed(mut recovered: RecoveredPartition, is_on_disk: fn(u32) -> bool) -> RecoveredPartition {
+    for (index, entry) in (1..).zip(node().log()) {
         let place = LogLocation {
             segment: 3,
             offset: 1_000 * index,
         };
-        let place = (index % 2 == 0).then_some(place);
+        let place = is_on_disk(index).then_some(place);
         recovered.apply(LogIndex(index.into()), entry, place).unwrap();
     }
+    recovered
+}
+
+/// Writes a snapshot, which embeds the contents of the entries that are not on the disk.
+pub(crate) fn written(recovered: &RecoveredPartition) -> Vec<u8> {
     let state = recovered.partition.snapshot();
     let contents = recovered.contents.snapshot();
     let mut bytes = Vec::new();
     write_snapshot(WALL, &state, &contents, &mut bytes).unwrap();
     bytes
+}
+
+/// Returns the state of the fixtures: feature level 0, and every second entry on the disk.
+fn golden_state() -> RecoveredPartition {
+    replayed(recover(), |index| index.is_multiple_of(2))
 }
 
 fn read(mut bytes: &[u8]) -> Result<RecoveredPartition, String> {
@@ -63,30 +74,30 @@ fn read(mut bytes: &[u8]) -> Result<RecoveredPartition, String> {
 
 #[test]
 fn the_newest_is_still_written_byte_for_byte() {
-    let node = node();
     let path = fixture(NEWEST);
     if std::env::var_os("UPDATE_FIXTURES").is_some() && !path.exists() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, written(&node)).unwrap();
+        std::fs::write(&path, written(&golden_state())).unwrap();
     }
     let stored = std::fs::read(path).unwrap();
     assert!(
-        stored == written(&node),
+        stored == written(&golden_state()),
         "the bytes have changed: that is a new version"
     );
 }
 
 #[test]
-fn all_that_were_ever_written_are_read() {
-    let recovered = check_read("snapshot-1.bin");
-    let texts = contents_of(&recovered)
-        .into_iter()
-        .map(|(slot, text)| (slot, text_of(&text)));
-    let expected = ["in flight", "waiting", "delayed", "first", "second"].map(str::to_owned);
-    assert_eq!(texts.collect::<Vec<_>>(), (1..).zip(expected).collect::<Vec<_>>());
+fn all_that_a_release_wrote_are_read() {
+    ALL.into_iter().for_each(check_read);
+}
 
-    check_read("snapshot-2-state-2.bin");
-    let recovered = check_read(NEWEST);
+fn check_read(name: &str) {
+    let recovered = read(&std::fs::read(fixture(name)).unwrap()).unwrap();
+    assert_eq!((recovered.index, recovered.last_wall), (LogIndex(9), WALL));
+    recovered.partition.check_invariants();
+    let expected = golden_state().partition;
+    assert_eq!(recovered.partition.state_hash(), expected.state_hash(), "{name}");
+
     let held: Vec<_> = (0..6).map(|slot| recovered.contents.get(Slot(slot), 6)).collect();
     let [
         HeldContent::Nowhere,
@@ -104,29 +115,10 @@ fn all_that_were_ever_written_are_read() {
     assert_eq!(in_flight.crc, crc32c::crc32c(b"in flight"));
 }
 
-fn check_read(name: &str) -> RecoveredPartition {
-    let recovered = read(&std::fs::read(fixture(name)).unwrap()).unwrap();
-    let node = node();
-    assert_eq!((recovered.index, recovered.last_wall), (LogIndex(9), WALL));
-    recovered.partition.check_invariants();
-    let found = &recovered.partition;
-    let expected = node.owner.partition();
-    let counters = |partition: &Partition| {
-        let queues = partition.queues();
-        queues.map(queue_core::Queue::counters).collect::<Vec<_>>()
-    };
-    assert_eq!(counters(found), counters(expected));
-    // Earlier ones do not have the hash of what was applied.
-    if name == NEWEST {
-        assert_eq!(found.state_hash(), expected.state_hash());
-    }
-    recovered
-}
-
 #[test]
 fn the_state_of_any_version_is_sent_in_the_newest() {
     let file = simulator::SimDisk::new(1).create("segment").unwrap();
-    for name in ["snapshot-1.bin", "snapshot-2-state-2.bin", NEWEST] {
+    for name in ALL {
         let stored = std::fs::read(fixture(name)).unwrap();
         let index = ExportIndex::read(&mut &stored[..], &|_| Some(file.clone())).unwrap();
         let export = index.with_state(&mut &stored[..]).unwrap();
@@ -139,7 +131,7 @@ fn the_state_of_any_version_is_sent_in_the_newest() {
 
 #[test]
 fn a_snapshot_that_is_cut_too_long_or_of_another_version_is_refused() {
-    let bytes = written(&node());
+    let bytes = written(&golden_state());
     for length in 0..bytes.len() {
         assert!(read(&bytes[..length]).is_err(), "cut at {length}");
     }

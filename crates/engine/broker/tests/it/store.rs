@@ -11,7 +11,8 @@ use queue_core::{Content, EnqueueEntry};
 use simulator::{Random, SimDisk};
 use types::{LogIndex, MessageId, QueueKey};
 
-use crate::node::text_of;
+use crate::golden::{replayed, written};
+use crate::node::{raised, text_of};
 use crate::requests::{entry, fifo_entry, key};
 use crate::served::{Driver, Settings, TestBroker, until};
 
@@ -23,7 +24,7 @@ by_both_drivers!(
     below_the_reserve_only_sends_are_refused,
     queues_with_tags_leave_room_for_the_neighbours,
     an_account_that_has_its_disk_grows_the_state_in_no_other_way,
-    contents_of_an_earlier_version_are_moved_to_the_disk,
+    contents_that_a_snapshot_embeds_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     a_receive_gets_fewer_messages_if_not_all_fit,
     the_first_answer_of_an_account_leaves_as_much_room_as_it_takes,
@@ -441,8 +442,8 @@ impl Replay for NoReplay {
     }
 }
 
-async fn contents_of_an_earlier_version_are_moved_to_the_disk(driver: Driver) {
-    let stored = include_bytes!("../fixtures/snapshot-1.bin");
+async fn contents_that_a_snapshot_embeds_are_moved_to_the_disk(driver: Driver) {
+    let stored = written(&replayed(raised(), |_| false));
     let disk = SimDisk::new(1);
     let (mut journal, _) = LocalJournal::open(
         std::sync::Arc::new(disk.clone()),
@@ -456,7 +457,7 @@ async fn contents_of_an_earlier_version_are_moved_to_the_disk(driver: Driver) {
             .unwrap();
     }
     journal.wait(&mut Vec::new()).unwrap();
-    journal::conformance::snapshot(&mut journal, LogIndex(9), stored);
+    journal::conformance::snapshot(&mut journal, LogIndex(9), &stored);
     drop(journal);
     let mut disk = disk.kill();
     for _ in 0..3 {
