@@ -16,7 +16,6 @@ Set an option with a flag of `holdfast serve`, an environment variable, or in th
 variables, and variables override the file. The file overrides `cluster.toml` in the data directory, which `holdfast cluster
 init` and `join` write for the options of `[cluster]`. An empty variable counts as not set. The server does not start if two
 variables for the same option have different values, or if the file has a key that is not listed here.
-An option that the first release lacks names the version that added it.
 
 The file is TOML. Each option belongs in the section that its name starts with:
 
