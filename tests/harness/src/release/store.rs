@@ -229,6 +229,24 @@ fn correct_restore_activity(transcript: &mut Transcript) {
     }
 }
 
+/// Corrects the derived fields that 0.5.0 has changed, if `program` is that version or a later one. A subscription whose
+/// queue denies the topic is `blocked`, and the seal status has no `awaits_upgrade`.
+fn correct_derived_fields(program: &Program, transcript: &mut Transcript) -> Result<()> {
+    if Version::of(program)?.feature_level < 27 {
+        return Ok(());
+    }
+
+    transcript.forget(&["awaits_upgrade"]);
+    for step in &mut transcript.after_start {
+        for subscription in list_mut(&mut step.answer, "subscriptions") {
+            if subscription["queue"] == "guarded" && subscription["state"] == "ok" {
+                subscription["state"] = "blocked".into();
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Runs a dispatcher until no row is pending.
 pub(super) fn empty_outbox(site: &Site) -> Result<()> {
     let key = serde_json::from_slice(&fs::read(site.home().join(OUTBOX_KEY_FILE))?)?;
@@ -371,6 +389,7 @@ pub(super) fn unpack_store(
         correct_node_counts(fixture, &mut transcript)?;
     }
     correct_message_counts(program, fixture, &mut transcript)?;
+    correct_derived_fields(program, &mut transcript)?;
     correct_restore_activity(&mut transcript);
 
     store.prepare(&mut site)?;
