@@ -45,12 +45,12 @@ export type AccountChange = {
 export type AccountMatches = {
   /** Account number */
   account: string;
-  /** For cancel and discard: every queue with unfinished children, at any depth, that would be cancelled too; absent if an instance of an earlier version did the count */
+  /** For cancel and discard: every queue with unfinished children, at any depth, that would be cancelled too */
   child_queues?: string[] | null;
   /** Number of matching jobs */
   count: number;
-  /** Every queue that has matches, largest count first; absent if an instance of an earlier version did the count */
-  queues?: QueueMatches[] | null;
+  /** Every queue that has matches, largest count first */
+  queues: QueueMatches[];
   /** The name of the account, if it is managed */
   tenant?: string | null;
   /** Pass this value as `until` with the action, to exclude jobs that have arrived or changed since the count */
@@ -156,11 +156,6 @@ export type AuditNote = {
   target: string;
   /** The name of that account, if the account is managed */
   tenant?: string | null;
-};
-
-export type BackupReceipt = {
-  /** False below feature level 17, which cannot store the report */
-  recorded: boolean;
 };
 
 export type BackupReport = {
@@ -279,7 +274,7 @@ export type ClaimedJob = {
   failed_step?: string | null;
   /** The failed attempts that count against `max_attempts`; unlike `attempt`, it leaves out crashes */
   failures?: number | null;
-  /** The server's feature level. From 18 on, reports can have `error_type`, `stack` and `max_attempts`; from 20 on, a job can have parts */
+  /** The server's feature level, by which a worker recognises a server that is too old for it */
   feature_level?: number;
   group: string | null;
   id: string;
@@ -400,7 +395,7 @@ export type CreatedCredential = {
 export type CreatedCredentials = {
   /** Credentials that the operator created, changed or restored, directly or through other operators. Includes the credentials of earlier operators with the same name */
   credentials: CreatedCredential[];
-  /** Number of operators, keys and roles on the server with no recorded creator, because they predate feature level 23 */
+  /** Number of operators, keys and roles on the server with no recorded creator */
   unknown_creators: number;
 };
 
@@ -689,8 +684,6 @@ export type Finding = {
   error_code?: string | null;
   /** Number of failed deliveries of the blocking message */
   failures?: number | null;
-  /** The feature level that keeps data from being encrypted */
-  feature_level?: number | null;
   /** The file in which the node saved the dropped entries */
   file?: string | null;
   /** Seconds until the oldest message reaches the end of the retention period */
@@ -784,8 +777,8 @@ export type FindingLimit = "queues" | "messages" | "bytes" | "in_flight" | "othe
 
 /** Everything that needs attention */
 export type FindingList = {
-  /** Whether every node and partition was checked. Absent before version 0.2 */
-  complete?: boolean | null;
+  /** Whether every node and partition was checked */
+  complete: boolean;
   /** Seconds until the first disk is full, at the rate of the last hour; null if no disk is filling */
   disk_seconds_left?: number | null;
   /** The findings, most severe first, then oldest first */
@@ -1520,7 +1513,7 @@ export type Key = {
   access_key_id: string;
   account: string;
   created: string;
-  /** The creator of the key, as named in the audit log; null for keys created before feature level 23 */
+  /** The creator of the key, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** Whether the key's secret is stored encrypted */
   encrypted: boolean;
@@ -1529,7 +1522,7 @@ export type Key = {
   expires?: string | null;
   expires_in_seconds?: number | null;
   label?: string | null;
-  /** Time of the key's last authenticated request on any node, to within a minute; null if no use is recorded. Uses before feature level 19 are not recorded */
+  /** Time of the key's last authenticated request on any node, to within a minute; null if no use is recorded */
   last_used?: string | null;
   /** Seconds since `last_used` */
   last_used_seconds?: number | null;
@@ -1821,7 +1814,7 @@ export type NewOperator = {
   /** The claim that a person needs to sign in as this operator, as NAME=VALUE */
   claim?: string | null;
   created: string;
-  /** The creator of the operator, as named in the audit log; null for operators created before feature level 23 */
+  /** The creator of the operator, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** Whether the operator has expired */
   expired: boolean;
@@ -1868,7 +1861,7 @@ export type NewRole = {
   /** The value for AWS_ROLE_ARN */
   arn: string;
   created: string;
-  /** The creator of the role, as named in the audit log; null for roles created before feature level 23 */
+  /** The creator of the role, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** The URL of the data port, which also serves STS */
   endpoint: string;
@@ -1944,7 +1937,7 @@ export type NodeSealKeys = {
   previous_key?: string | null;
   /** Number of access keys that the node cannot decrypt */
   rejected_keys: number;
-  /** Whether the node reports its keys; false for a node that is down, starting or of an older version */
+  /** Whether the node reports its keys; false for a node that is down or starting */
   reports: boolean;
   /** Id of the key with which the node encrypts new secrets */
   seals_with?: string | null;
@@ -2015,7 +2008,7 @@ export type Operator = {
   /** The claim that a person needs to sign in as this operator, as NAME=VALUE */
   claim?: string | null;
   created: string;
-  /** The creator of the operator, as named in the audit log; null for operators created before feature level 23 */
+  /** The creator of the operator, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** Whether the operator has expired */
   expired: boolean;
@@ -2119,7 +2112,7 @@ export type Part = {
   output_bytes?: number | null;
   /** The queue of a child, unless that was purged or deleted before the child had succeeded */
   queue?: string | null;
-  /** The order in which steps, signals and timers were recorded, from 1; none if it was recorded below feature level 23 */
+  /** The order in which steps, signals and timers were recorded, from 1; none if the stored part has no position */
   sequence?: number | null;
   /** The time at which a step's code or a wait began, a child was added, or a signal arrived */
   started: string;
@@ -2648,7 +2641,7 @@ export type RemovedOperator = {
   /** The claim that a person needs to sign in as this operator, as NAME=VALUE */
   claim?: string | null;
   created: string;
-  /** The creator of the operator, as named in the audit log; null for operators created before feature level 23 */
+  /** The creator of the operator, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** Credentials that the operator created, changed or restored, directly or through other operators. Includes the credentials of earlier operators with the same name */
   credentials: CreatedCredential[];
@@ -2664,7 +2657,7 @@ export type RemovedOperator = {
   /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
   reads_bodies: boolean;
   role: Role;
-  /** Number of operators, keys and roles on the server with no recorded creator, because they predate feature level 23 */
+  /** Number of operators, keys and roles on the server with no recorded creator */
   unknown_creators: number;
 };
 
@@ -2870,7 +2863,7 @@ export type RestoredRecord = {
   /** The name that the account has now */
   name: string;
   /** Names of the restored roles. Earlier sessions of these roles are not restored */
-  roles?: string[];
+  roles: string[];
 };
 
 export type ResumeScope = {
@@ -3122,8 +3115,6 @@ export type SealRotation = {
 /** The seal keys of all nodes, and the state of the stored secrets on the responding node */
 export type SealStatus = {
   access_keys: SecretCounts;
-  /** Whether the feature level is too low to encrypt the texts of jobs, schedules and subscriptions */
-  awaits_upgrade?: boolean;
   /** The keys that encrypt message bodies */
   data_keys: SecretCounts;
   /** Time since which new message bodies are encrypted; null if bodies are not encrypted */
@@ -3355,7 +3346,7 @@ export type Subscription = {
   arn?: string | null;
   /** Attributes as for SetSubscriptionAttributes */
   attributes: { [key: string]: string };
-  /** The reason that the subscription's queue rejects every message, although the state is `ok` */
+  /** The reason that a `blocked` subscription's queue rejects every message */
   blocked_by?: BlockedBy | null;
   /** The queue that receives undeliverable messages */
   dead_letter_queue?: string | null;
@@ -3393,7 +3384,7 @@ export type SubscriptionList = {
   /** Missing if the topic has no archive */
   archive?: TopicArchive | null;
   subscriptions: Subscription[];
-  /** Null without a leader, and until all nodes have feature level 19 */
+  /** Null without a leader */
   totals?: PublishTotals | null;
 };
 
@@ -3416,8 +3407,8 @@ export type SubscriptionReplay = {
   waiting: boolean;
 };
 
-/** `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted */
-export type SubscriptionState = "ok" | "pending" | "queue_missing" | "seal_key_missing" | "unsupported";
+/** `blocked` has a queue that rejects every message; `failing` is a webhook whose last request failed; `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted */
+export type SubscriptionState = "ok" | "blocked" | "failing" | "pending" | "queue_missing" | "seal_key_missing" | "unsupported";
 
 /** A suggested replacement for an expiring operator, with the same permissions */
 export type SuccessorOperator = {
@@ -3476,7 +3467,7 @@ export type Topic = {
   subscriptions: number;
   /** The name of the account, if it is managed */
   tenant?: string | null;
-  /** Only with `subscribers`; missing without a leader, and until all nodes have feature level 19 */
+  /** Only with `subscribers`; missing without a leader */
   totals?: PublishTotals | null;
   type: QueueType;
 };
@@ -3590,7 +3581,7 @@ export type WorkloadRole = {
   /** The value for AWS_ROLE_ARN */
   arn: string;
   created: string;
-  /** The creator of the role, as named in the audit log; null for roles created before feature level 23 */
+  /** The creator of the role, as named in the audit log; null if the creator is not recorded */
   created_by?: string | null;
   /** The name of an issuer in `auth.issuers` */
   issuer: string;
