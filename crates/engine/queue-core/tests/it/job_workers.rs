@@ -1,4 +1,4 @@
-//! What feature level 21 changes for workers and submitters, and its stored forms.
+//! The rules of feature level 21 for workers and submitters, and their stored forms.
 
 use job_core::limits::{ERROR_TYPE_BYTES_MAX, STACK_BYTES_MAX};
 use job_core::{ErrorDetail, FailureClass, State, UniqueKey, UniqueUntil};

@@ -1,4 +1,4 @@
-//! What released commits stored still opens. The fixtures are in `tests/releases`.
+//! The stored data of every release still opens. The fixtures are in `tests/releases`.
 
 mod fixtures;
 mod redis;
