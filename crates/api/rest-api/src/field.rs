@@ -109,7 +109,7 @@ mod tests {
 
     use super::*;
     use crate::call::read;
-    use crate::calls::submit_job::Submission;
+    use rest_model::submission::Submission;
 
     #[test]
     fn the_rules_name_the_limits_in_force() {

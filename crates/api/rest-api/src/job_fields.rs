@@ -1,97 +1,19 @@
 //! Job fields that several calls accept or return, and their validation.
 
+use std::borrow::Cow;
+
 use api_core::ApiError;
-use job_core::options::BackoffOptions;
 pub(crate) use job_core::options::{
     METADATA_ENTRIES_MAX, Metadata, RESERVED_PREFIX, check_max_attempts, check_timeout,
 };
-use job_core::{Backoff, Progress, UniqueUntil, limits};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use job_core::{Progress, UniqueUntil, limits};
+use rest_model::job::ProgressJson;
 
 use crate::field::{self, Field};
-use crate::lossy_text::LossyText;
-
-/// The waits between attempts.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, expecting = "an object")]
-#[schemars(inline)]
-pub struct BackoffJson {
-    /// The first wait, up to 7 days; 5 by default
-    first_seconds: Option<u32>,
-    /// The factor by which each wait grows, from 1 to 100; 2 by default
-    factor: Option<f64>,
-    /// The longest wait, up to 7 days; by default 900, or the first if that is longer
-    max_seconds: Option<u32>,
-    /// The largest fraction of a wait that is randomly subtracted, from 0 to 1; 0.5 by default
-    jitter: Option<f64>,
-}
-
-impl BackoffJson {
-    pub(crate) fn check(self) -> Result<Backoff, ApiError> {
-        Ok(BackoffOptions::from(self).check()?)
-    }
-}
-
-impl From<BackoffJson> for BackoffOptions {
-    fn from(json: BackoffJson) -> Self {
-        Self {
-            first_seconds: json.first_seconds,
-            factor: json.factor,
-            max_seconds: json.max_seconds,
-            jitter: json.jitter,
-        }
-    }
-}
-
-impl From<Backoff> for BackoffJson {
-    fn from(backoff: Backoff) -> Self {
-        Self {
-            first_seconds: Some(backoff.first_seconds),
-            factor: Some(f64::from(backoff.factor_thousandths) / 1_000.0),
-            max_seconds: Some(backoff.max_seconds),
-            jitter: Some(f64::from(backoff.jitter_thousandths) / 1_000.0),
-        }
-    }
-}
-
-/// A worker's progress. Each report replaces the previous report.
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, expecting = "an object")]
-#[schemars(inline)]
-pub(crate) struct ProgressJson {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    done: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    total: Option<u64>,
-    /// Up to 256 bytes
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
-    text: Option<LossyText>,
-}
-
-impl ProgressJson {
-    pub(crate) fn check(self) -> Result<Progress, ApiError> {
-        let Self { done, total, text } = self;
-        field::PROGRESS.require(
-            text.as_ref()
-                .is_none_or(|text| text.len() <= limits::PROGRESS_TEXT_BYTES_MAX),
-        )?;
-        let text = text.map(|text| text.0.into());
-        Ok(Progress { done, total, text })
-    }
-}
-
-impl From<Progress> for ProgressJson {
-    fn from(Progress { done, total, text }: Progress) -> Self {
-        let text = text.map(|text| LossyText((*text).into()));
-        Self { done, total, text }
-    }
-}
 
 /// Returns `unique_until` for a response, which omits the default.
-pub(crate) fn shown_unique_until(until: UniqueUntil) -> Option<&'static str> {
-    (until != UniqueUntil::Ended).then(|| until.name())
+pub(crate) fn shown_unique_until(until: UniqueUntil) -> Option<Cow<'static, str>> {
+    (until != UniqueUntil::Ended).then(|| until.name().into())
 }
 
 /// Validates the number of seconds by which a worker postpones a job.
@@ -100,48 +22,12 @@ pub(crate) fn check_wait(field: Field, seconds: u32) -> Result<(), ApiError> {
     Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn checked(json: &str) -> Result<[u32; 4], String> {
-        let backoff = serde_json::from_str::<BackoffJson>(json).unwrap().check();
-        let backoff = backoff.map_err(|error| error.to_string().split(' ').next().unwrap().to_owned())?;
-        assert_eq!(BackoffJson::from(backoff).check(), Ok(backoff));
-        let jitter = backoff.jitter_thousandths.into();
-        Ok([
-            backoff.first_seconds,
-            backoff.factor_thousandths,
-            backoff.max_seconds,
-            jitter,
-        ])
-    }
-
-    #[test]
-    fn what_a_backoff_leaves_out_fits_what_it_says() {
-        assert_eq!(checked("{}"), Ok([5, 2_000, 900, 500]));
-        assert_eq!(
-            checked(r#"{"first_seconds":3600}"#),
-            Ok([3_600, 2_000, 3_600, 500])
-        );
-        assert_eq!(
-            checked(r#"{"max_seconds":2,"factor":1.1,"jitter":0}"#),
-            Ok([2, 1_100, 2, 0])
-        );
-    }
-
-    #[test]
-    fn a_bad_backoff_is_refused_by_its_field() {
-        for (json, name) in [
-            (r#"{"first_seconds":604801}"#, "first_seconds"),
-            (r#"{"first_seconds":10,"max_seconds":9}"#, "max_seconds"),
-            (r#"{"max_seconds":604801}"#, "max_seconds"),
-            (r#"{"factor":0.99}"#, "factor"),
-            (r#"{"factor":100.1}"#, "factor"),
-            (r#"{"jitter":-0.1}"#, "jitter"),
-            (r#"{"jitter":1.1}"#, "jitter"),
-        ] {
-            assert_eq!(checked(json), Err(format!("backoff.{name}")));
-        }
-    }
+/// Validates a worker's progress.
+pub(crate) fn check_progress(ProgressJson { done, total, text }: ProgressJson) -> Result<Progress, ApiError> {
+    field::PROGRESS.require(
+        text.as_ref()
+            .is_none_or(|text| text.len() <= limits::PROGRESS_TEXT_BYTES_MAX),
+    )?;
+    let text = text.map(|text| text.0.into());
+    Ok(Progress { done, total, text })
 }

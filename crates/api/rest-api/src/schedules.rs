@@ -4,13 +4,14 @@
 use api_core::{ApiError, Context};
 use job_core::Word;
 use queue_core::{OverdueTick, Schedule, ScheduleDefinition};
+use rest_model::submission::ScheduleInput;
 use timetable::Warning;
 use types::QueueKey;
 use wire::Protocol;
 
 use crate::RestApi;
 use crate::call::read;
-use crate::calls::schedule_fields::{CheckedSchedule, ScheduleInput, ScheduleView};
+use crate::calls::schedule_fields::{CheckedSchedule, check_input, schedule_view, with_overdue};
 
 /// Validates a schedule, as far as is possible without a running server. Returns the reason for which
 /// [`crate::timing_rejection`] rejects the schedule unless the schedule is already stored, if there is one.
@@ -22,7 +23,7 @@ pub fn check_schedule(key: &QueueKey, name: &str, body: &str) -> Result<Option<S
 fn checked<'a>(key: &QueueKey, name: &str, body: &'a str) -> Result<(Word, CheckedSchedule<'a>), ApiError> {
     let parsed = name.parse::<Word>();
     let name = parsed.map_err(|error| ApiError::invalid_value(name, "name", &error.to_string()))?;
-    let schedule = read::<ScheduleInput<'_>>(body.as_bytes())?.check(key, &name)?;
+    let schedule = check_input(read::<ScheduleInput<'_>>(body.as_bytes())?, key, &name)?;
     Ok((name, schedule))
 }
 
@@ -36,7 +37,7 @@ impl RestApi {
         overdue: Option<&OverdueTick>,
     ) -> serde_json::Value {
         let context = Context::for_operator(&self.core, key.tenant, "", Protocol::Rest, "ShowSchedule");
-        let view = ScheduleView::new(key.name.as_str(), schedule, &context).with_overdue(overdue);
+        let view = with_overdue(schedule_view(key.name.as_str(), schedule, &context), overdue);
         serde_json::to_value(view).expect("plain values always encode")
     }
 

@@ -11,7 +11,8 @@ use admin_model::definitions::SCHEMA;
 use api_core::permissions::keeping_protection;
 use broker::{Broker, KnownTopic};
 use queue_core::{JobLimits, QueueView, Schedule};
-use rest_api::QueueLimits;
+use rest_api::queue_limits;
+use rest_model::limits::QueueLimits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sqs_api::SqsApi;
@@ -365,7 +366,7 @@ pub(crate) fn defined_queue(sqs: &SqsApi, queue: &QueueView) -> DefinedQueue {
         account: key.tenant.to_string(),
         name: key.name.to_string(),
         attributes: settable.map(|(name, value)| (name.to_owned(), value)).collect(),
-        limits: (queue.limits != JobLimits::default()).then(|| queue.limits.into()),
+        limits: (queue.limits != JobLimits::default()).then(|| queue_limits(queue.limits)),
         // An import must not mark a queue as unread again.
         tags: queue
             .tags()

@@ -6,6 +6,8 @@ use broker::{PartPage, PartQuery};
 use job_core::limits::PARTS_PER_CALL_MAX;
 use job_core::{PartSearch, PartType};
 use queue_core::{NewPart, Part, PartValue, RunReport, WorkflowCall, WorkflowStep};
+use rest_model::parts::PartView;
+use rest_model::submission::Submission;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -13,7 +15,6 @@ use types::{QueueKey, limits};
 use wire::Text;
 
 use super::run_report::{self, PathChangeInput, RetryInput};
-use super::submit_job::Submission;
 use super::submit_jobs::JOB_WORK_BYTES;
 use super::succeed_job::{Relation, check_output, follow_up, present, too_large};
 use super::{
@@ -21,7 +22,7 @@ use super::{
     open_lease, parse_field, queue, queue_for, refused, workflows,
 };
 use crate::call::read;
-use crate::part_view::PartView;
+use crate::part_view::part_view;
 
 pub(crate) struct AddParts;
 
@@ -313,7 +314,7 @@ fn view<'a>(
     page: Option<&'a PartPage>,
 ) -> Result<PartView<'a>, ApiError> {
     let Some(page) = page else {
-        let mut view = PartView::new(part);
+        let mut view = part_view(part);
         view.output = sent;
         return Ok(view);
     };

@@ -1,33 +1,29 @@
 //! Cancels a job that has not yet succeeded.
 
 use queue_core::JobStep;
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::job::CancelInput;
+use rest_model::routes;
 
 use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, queue, send_job_step, show};
 
 /// The call that cancels a job.
 pub(crate) struct CancelJob;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body {
-    /// Ends the job without waiting for its worker or its cleanup
-    #[serde(default)]
-    force: bool,
-}
-
 impl Call for CancelJob {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/jobs/{queue}/{id}/cancel";
+    const METHOD: &'static str = routes::CancelJob::METHOD_NAME;
+    const PATH: &'static str = routes::CancelJob::TEMPLATE;
     const SUMMARY: &'static str = "Cancels the job. A running job ends when its worker stops or its lease expires. A workflow with \
          `cleanup` becomes `cancelling`, and ends when its handler has cleaned up. With `force`, any job ends at once.";
     const TAKES: &'static str = "`force`";
     const ACCESS: Access = Access::Owner;
-    const SHAPE: Option<Shape> = Shape::new::<Body, JobView<'_>>(&[200]);
-    type Body<'a> = Body;
+    const SHAPE: Option<Shape> = Shape::new::<CancelInput, JobView<'_>>(&[200]);
+    type Body<'a> = CancelInput;
 
-    async fn run<'a>(context: &'a Context<'a>, path: CallParams<'a>, body: Body) -> Result<Reply, ApiError> {
+    async fn run<'a>(
+        context: &'a Context<'a>,
+        path: CallParams<'a>,
+        body: CancelInput,
+    ) -> Result<Reply, ApiError> {
         let step = JobStep::Cancel {
             is_forced: body.force,
         };

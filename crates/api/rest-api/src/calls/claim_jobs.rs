@@ -10,11 +10,11 @@ use types::{QueueKey, limits};
 use wire::Text;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobView, MessageView, Reply, Shape, Time, bad_field,
-    check_seconds, parse_field, queue,
+    Access, ApiError, Call, CallParams, Context, MessageView, Reply, Shape, Time, bad_field, check_seconds,
+    parse_field, queue,
 };
 use crate::part_view::ClaimedStep;
-use crate::view::{ClaimView, metadata_of};
+use crate::view::{ClaimView, claimed_job, metadata_of};
 
 /// The call that leases jobs to a worker.
 pub(crate) struct ClaimJobs;
@@ -135,7 +135,7 @@ fn claimed<'a>(
     };
 
     Some(ClaimView {
-        job: job.map(|job| JobView::claimed(queue, job)),
+        job: job.map(|job| claimed_job(queue, job)),
         message: job.is_none().then(plain),
         payload: content.body.into(),
         lease: context.broker.seal(key.tenant, &delivery.handle),

@@ -1,15 +1,17 @@
 //! Deletes a schedule.
 
 use queue_core::ScheduleStep;
+use rest_model::routes;
+use rest_model::schedule::ScheduleView;
 
-use super::schedule_fields::{ScheduleView, change};
+use super::schedule_fields::change;
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, Reply, Shape};
 
 pub(crate) struct DeleteSchedule;
 
 impl Call for DeleteSchedule {
-    const METHOD: &'static str = "DELETE";
-    const PATH: &'static str = "/schedules/{queue}/{name}";
+    const METHOD: &'static str = routes::DeleteSchedule::METHOD_NAME;
+    const PATH: &'static str = routes::DeleteSchedule::TEMPLATE;
     const SUMMARY: &'static str =
         "Deletes the schedule, and shows it as it was. Its jobs stay. A repeated call gets 404.";
     const TAKES: &'static str = "";

@@ -2,6 +2,8 @@
 
 use job_core::{ErrorDetail, Failure, FailureClass, PartName};
 use queue_core::WorkStep;
+use rest_model::backoff::BackoffJson;
+use rest_model::lossy_text::LossyText;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use wire::Text;
@@ -10,8 +12,7 @@ use super::{
     Access, ApiError, Call, CallParams, Context, Reply, Shape, WORKER, WorkedView, parse_field, work,
 };
 use crate::field;
-use crate::job_fields::{BackoffJson, check_max_attempts, check_wait};
-use crate::lossy_text::LossyText;
+use crate::job_fields::{check_max_attempts, check_wait};
 
 /// The call that reports a failed attempt.
 pub(crate) struct FailJob;

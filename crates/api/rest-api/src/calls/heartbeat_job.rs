@@ -3,6 +3,7 @@
 use job_core::limits::TIMEOUT_SECONDS;
 use job_core::{Checkpoint, StepReport};
 use queue_core::WorkStep;
+use rest_model::job::ProgressJson;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use wire::Text;
@@ -12,7 +13,7 @@ use super::{
     invalid, parse_field, send_work_step,
 };
 use crate::field;
-use crate::job_fields::{ProgressJson, check_max_attempts, check_timeout};
+use crate::job_fields::{check_max_attempts, check_progress, check_timeout};
 
 /// The call that extends the lease on a job.
 pub(crate) struct HeartbeatJob;
@@ -85,7 +86,7 @@ impl<'a> Body<'a> {
             steps: self.step_report()?,
             seconds: self.lease_seconds,
             checkpoint: self.checkpoint.map(|text| Checkpoint(text.into())),
-            progress: self.progress.map(ProgressJson::check).transpose()?,
+            progress: self.progress.map(check_progress).transpose()?,
             timeout_seconds: self.timeout_seconds,
             max_attempts: self.max_attempts,
         };

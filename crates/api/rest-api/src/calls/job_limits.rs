@@ -2,82 +2,50 @@
 
 use job_core::limits::{LIMITED_JOBS, RATE_SECONDS};
 use queue_core::{JobLimits, Rate};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::limits::{LimitsView, QueueLimits, RateLimit};
+use rest_model::routes;
 use types::QueueKey;
 
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, queue};
 use crate::field;
 
-/// Limits on what a queue delivers. They hold across all workers and nodes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct QueueLimits {
-    /// Maximum number of jobs that run at once
-    concurrency: Option<u32>,
-    /// Maximum number of jobs of one group that run at once
-    concurrency_per_group: Option<u32>,
-    rate: Option<RateLimit>,
+/// Validates the limits. The error names the limit that is out of range.
+pub fn check_limits(limits: QueueLimits) -> Result<JobLimits, ApiError> {
+    let fits = |jobs: Option<u32>| jobs.is_none_or(|jobs| LIMITED_JOBS.contains(&jobs));
+    field::CONCURRENCY.require(fits(limits.concurrency))?;
+    field::CONCURRENCY_PER_GROUP.require(fits(limits.concurrency_per_group))?;
+    field::RATE_JOBS.require(fits(limits.rate.map(|rate| rate.jobs)))?;
+    field::RATE_SECONDS.require(
+        limits
+            .rate
+            .is_none_or(|rate| RATE_SECONDS.contains(&rate.per_seconds)),
+    )?;
+
+    Ok(JobLimits {
+        concurrency: limits.concurrency,
+        concurrency_per_group: limits.concurrency_per_group,
+        rate: limits
+            .rate
+            .map(|RateLimit { jobs, per_seconds }| Rate { jobs, per_seconds }),
+    })
 }
 
-/// A rate limit: at most `jobs` jobs start in any window of `per_seconds` seconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(rename = "QueueRate")]
-struct RateLimit {
-    jobs: u32,
-    per_seconds: u32,
-}
-
-impl QueueLimits {
-    /// Validates the limits. The error names the limit that is out of range.
-    pub fn check(self) -> Result<JobLimits, ApiError> {
-        let fits = |jobs: Option<u32>| jobs.is_none_or(|jobs| LIMITED_JOBS.contains(&jobs));
-        field::CONCURRENCY.require(fits(self.concurrency))?;
-        field::CONCURRENCY_PER_GROUP.require(fits(self.concurrency_per_group))?;
-        field::RATE_JOBS.require(fits(self.rate.map(|rate| rate.jobs)))?;
-        field::RATE_SECONDS.require(
-            self.rate
-                .is_none_or(|rate| RATE_SECONDS.contains(&rate.per_seconds)),
-        )?;
-
-        Ok(JobLimits {
-            concurrency: self.concurrency,
-            concurrency_per_group: self.concurrency_per_group,
-            rate: self
-                .rate
-                .map(|RateLimit { jobs, per_seconds }| Rate { jobs, per_seconds }),
-        })
+/// Converts stored limits into their document.
+pub fn queue_limits(limits: JobLimits) -> QueueLimits {
+    QueueLimits {
+        concurrency: limits.concurrency,
+        concurrency_per_group: limits.concurrency_per_group,
+        rate: limits
+            .rate
+            .map(|Rate { jobs, per_seconds }| RateLimit { jobs, per_seconds }),
     }
-}
-
-impl From<JobLimits> for QueueLimits {
-    fn from(limits: JobLimits) -> Self {
-        Self {
-            concurrency: limits.concurrency,
-            concurrency_per_group: limits.concurrency_per_group,
-            rate: limits
-                .rate
-                .map(|Rate { jobs, per_seconds }| RateLimit { jobs, per_seconds }),
-        }
-    }
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "LimitsOfQueue")]
-struct LimitsView<'a> {
-    queue: &'a str,
-    #[serde(flatten)]
-    limits: QueueLimits,
-    /// Jobs and plain messages that are under a lease now
-    running: u64,
 }
 
 pub(crate) struct SetLimits;
 
 impl Call for SetLimits {
-    const METHOD: &'static str = "PUT";
-    const PATH: &'static str = "/limits/{queue}";
+    const METHOD: &'static str = routes::SetLimits::METHOD_NAME;
+    const PATH: &'static str = routes::SetLimits::TEMPLATE;
     const SUMMARY: &'static str = "Replaces the limits of the queue; one that is left out is removed. They bind claims and \
          ReceiveMessage alike, and stop no job that runs.";
     const TAKES: &'static str = "`concurrency`, `concurrency_per_group`, `rate` (`jobs`, `per_seconds`)";
@@ -91,7 +59,10 @@ impl Call for SetLimits {
         body: QueueLimits,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
-        context.broker.set_limits(key.clone(), body.check()?).await?;
+        context
+            .broker
+            .set_limits(key.clone(), check_limits(body)?)
+            .await?;
         show(context, key).await
     }
 }
@@ -99,8 +70,8 @@ impl Call for SetLimits {
 pub(crate) struct ShowLimits;
 
 impl Call for ShowLimits {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/limits/{queue}";
+    const METHOD: &'static str = routes::ShowLimits::METHOD_NAME;
+    const PATH: &'static str = routes::ShowLimits::TEMPLATE;
     const SUMMARY: &'static str = "Shows the limits of the queue, and how many jobs are `running`.";
     const TAKES: &'static str = "";
     const ACCESS: Access = READER;
@@ -119,8 +90,8 @@ impl Call for ShowLimits {
 pub(crate) struct RemoveLimits;
 
 impl Call for RemoveLimits {
-    const METHOD: &'static str = "DELETE";
-    const PATH: &'static str = "/limits/{queue}";
+    const METHOD: &'static str = routes::RemoveLimits::METHOD_NAME;
+    const PATH: &'static str = routes::RemoveLimits::TEMPLATE;
     const SUMMARY: &'static str = "Removes all limits of the queue.";
     const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
@@ -139,8 +110,8 @@ impl Call for RemoveLimits {
 async fn show(context: &Context<'_>, key: QueueKey) -> Result<Reply, ApiError> {
     let status = context.broker.limits(key.clone()).await?;
     Ok(context.reply(&LimitsView {
-        queue: key.name.as_str(),
-        limits: status.limits.into(),
+        queue: key.name.as_str().into(),
+        limits: queue_limits(status.limits),
         running: status.running,
     }))
 }

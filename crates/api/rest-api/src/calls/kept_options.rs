@@ -2,9 +2,9 @@
 
 use job_core::{Job, JobId};
 use queue_core::Content;
+use rest_model::submission::Submission;
 use types::QueueKey;
 
-use super::submit_job::Submission;
 use super::{ApiError, Context, JobRefusal, refused};
 use crate::job_fields::{METADATA_ENTRIES_MAX, Metadata};
 use crate::view::metadata_of;

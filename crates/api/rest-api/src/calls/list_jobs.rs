@@ -1,58 +1,30 @@
 //! Lists the jobs of a queue.
 
-use std::collections::BTreeMap;
-
 use job_core::{Search, State};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::job::{JobPage, JobsQuery};
+use rest_model::routes;
 use types::WallTime;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, EmptyBody, JobView, READER, Reply, Shape, Time, filter,
-    invalid, queue,
+    Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, Time, filter, invalid,
+    queue,
 };
+use crate::view::listed_job;
 
 pub(crate) struct ListJobs;
 
 /// Maximum number of jobs on one page.
 const JOBS_MAX: usize = 100;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Query {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "crate::view::states")]
-    state: Option<String>,
-    kind: Option<String>,
-    code: Option<String>,
-    payload_version: Option<u32>,
-    #[serde(default)]
-    prefix: String,
-    #[serde(default)]
-    after: String,
-    max: Option<usize>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "JobPage")]
-struct Page<'a> {
-    jobs: Vec<JobView<'a>>,
-    /// The jobs of the whole queue, by state
-    counts: BTreeMap<&'static str, u64>,
-    /// `after` of the next page, if there is one
-    next: Option<&'a str>,
-    remembers_since: Time,
-}
-
 impl Call for ListJobs {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/jobs/{queue}";
+    const METHOD: &'static str = routes::ListJobs::METHOD_NAME;
+    const PATH: &'static str = routes::ListJobs::TEMPLATE;
     const SUMMARY: &'static str = "Lists `jobs` by id, with `counts` by state for the whole queue. Pass `next` as `after` for the next page. \
          Jobs that ended before `remembers_since` are forgotten.";
     const TAKES: &'static str =
         "`?state`, `kind`, `code`, `payload_version`, `prefix` (of the id), `after`, `max` (1 to 100)";
     const ACCESS: Access = READER;
-    const SHAPE: Option<Shape> = Shape::new::<Query, Page<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<JobsQuery, JobPage<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -61,7 +33,7 @@ impl Call for ListJobs {
         _: EmptyBody,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
-        let query: Query = path.query()?;
+        let query: JobsQuery = path.query()?;
         let max = query.max.unwrap_or(JOBS_MAX);
         if !(1..=JOBS_MAX).contains(&max) {
             return Err(invalid("max must be from 1 to 100."));
@@ -87,20 +59,18 @@ impl Call for ListJobs {
         let page = snapshots.read(context.broker, key.tenant, |snapshot| {
             let mut jobs = snapshot.list(summary.home, &search, max + 1);
             context.broker.decrypt_texts(&mut jobs)?;
-            Ok(context.reply(&Page {
+            Ok(context.reply(&JobPage {
                 jobs: jobs
                     .iter()
                     .take(max)
-                    .map(|job| {
-                        JobView::listed(path.queue, job, snapshot.is_held_back(summary.home, job), now)
-                    })
+                    .map(|job| listed_job(path.queue, job, snapshot.is_held_back(summary.home, job), now))
                     .collect(),
                 counts: State::ALL
-                    .map(State::name)
+                    .map(|state| state.name().into())
                     .into_iter()
                     .zip(summary.counts)
                     .collect(),
-                next: (jobs.len() > max).then(|| &*jobs[max - 1].spec.id),
+                next: (jobs.len() > max).then(|| (&*jobs[max - 1].spec.id).into()),
                 remembers_since: Time(WallTime::from_millis(since)),
             }))
         });

@@ -6,51 +6,25 @@ use broker::{PartPage, PartQuery};
 use job_core::limits::PARTS_PER_PAGE_MAX;
 use job_core::{PartKey, PartSearch, PartType};
 use queue_core::Part;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::parts::{ListedParts, PartView, PartsQuery};
+use rest_model::routes;
 
 use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, invalid, parse_field,
     queue, queue_for, refused,
 };
-use crate::part_view::PartView;
+use crate::part_view::{explain_error, part_view, reveal_error};
 
 pub(crate) struct ListParts;
 
-#[derive(Debug, Default, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-struct Query {
-    /// The `next` of the page before
-    after: Option<String>,
-    /// From 1 to 1000; 100 if it is not given
-    max: Option<usize>,
-    /// Adds the outputs
-    output: bool,
-    #[serde(rename = "type")]
-    #[schemars(extend("enum" = ["step", "child", "signal", "timer", "message", null]))]
-    kind: Option<String>,
-    /// Only names that begin with this; needs `type`
-    prefix: Option<String>,
-    /// Only steps, signals, timers and messages with a larger `sequence`
-    since: Option<u32>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Parts")]
-struct ListedParts<'a> {
-    parts: Vec<PartView<'a>>,
-    /// The `after` of the next page; null on the last
-    next: Option<String>,
-}
-
 impl Call for ListParts {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/jobs/{queue}/{id}/parts";
+    const METHOD: &'static str = routes::ListParts::METHOD_NAME;
+    const PATH: &'static str = routes::ListParts::TEMPLATE;
     const SUMMARY: &'static str = "Lists the steps, children, signals, timers and read messages of the job, by type and name. A page ends early after 1 MiB \
          of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
     const TAKES: &'static str = "`?after`, `max` (up to 1000), `output=true`, `type`, `prefix`, `since`";
     const ACCESS: Access = READER;
-    const SHAPE: Option<Shape> = Shape::new::<Query, ListedParts<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<PartsQuery, ListedParts<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -59,7 +33,7 @@ impl Call for ListParts {
         _: EmptyBody,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
-        let query: Query = path.options()?;
+        let query: PartsQuery = path.options()?;
         let max = query.max.unwrap_or(100);
         if !(1..=PARTS_PER_PAGE_MAX).contains(&max) {
             return Err(invalid("max must be from 1 to 1000. Example: ?max=500"));
@@ -73,7 +47,7 @@ impl Call for ListParts {
         let asked = PartQuery {
             key: key.clone(),
             id: parse_field("id", path.id)?,
-            search: query.search()?,
+            search: search(&query)?,
             max,
             with_outputs: query.output,
         };
@@ -110,57 +84,21 @@ impl Call for ListParts {
 /// Estimated cost of serialising one workflow part (step, child, signal or timer), expressed in response bytes.
 const PART_WORK_BYTES: usize = 256;
 
-impl Query {
-    fn search(&self) -> Result<PartSearch, ApiError> {
-        let type_named = |name: &str| PartType::ALL.into_iter().find(|kind| kind.name() == name);
-        let only = match (self.kind.as_deref(), self.prefix.as_deref()) {
-            (None, None) => None,
-            (None, Some(_)) => {
-                return Err(invalid(
-                    "prefix needs a type. Example: ?type=child&prefix=resize.",
-                ));
-            }
-            (Some(name), prefix) => {
-                let kind = type_named(name)
-                    .ok_or_else(|| invalid("type must be step, child, signal, timer or message."))?;
-                Some((kind, prefix.unwrap_or_default().into()))
-            }
-        };
-
-        let key_of = |cursor: &str| {
-            let (kind, name) = cursor.split_once('.')?;
-            let kind = type_named(kind)?;
-            let name = name.parse().ok()?;
-            Some(PartKey { kind, name })
-        };
-        let after = self.after.as_deref();
-        let after = after.map(|cursor| {
-            key_of(cursor).ok_or_else(|| invalid("after must be the next of an earlier page."))
-        });
-
-        Ok(PartSearch {
-            only,
-            after: after.transpose()?,
-            since: self.since,
-        })
-    }
-}
-
 fn show(context: &Context<'_>, page: &PartPage, with_outputs: bool) -> Result<Reply, ApiError> {
     let mut parts = Vec::with_capacity(page.parts.len());
     for part in &page.parts {
         let mut view = if with_outputs {
             with_output(page, part)?
         } else {
-            PartView::new(part)
+            part_view(part)
         };
 
-        view.explain_error(part);
+        explain_error(&mut view, part);
         if part.error.is_some()
             && let Some((queue, _)) = &part.child
             && queue_for(context, queue.as_str(), READER).is_ok()
         {
-            view.reveal_error(part);
+            reveal_error(&mut view, part);
         }
         parts.push(view);
     }
@@ -173,7 +111,7 @@ fn show(context: &Context<'_>, page: &PartPage, with_outputs: bool) -> Result<Re
 /// Builds the response for a workflow part, including the output stored in the page. A damaged output fails the call,
 /// because the client would otherwise mistake the output for `null`. The log records the location of the damage.
 pub(super) fn with_output<'a>(page: &'a PartPage, part: &'a Part) -> Result<PartView<'a>, ApiError> {
-    let mut view = PartView::new(part);
+    let mut view = part_view(part);
     if part.output.is_some() {
         let output = page
             .output(part)
@@ -181,4 +119,37 @@ pub(super) fn with_output<'a>(page: &'a PartPage, part: &'a Part) -> Result<Part
         view.output = Some(output.ok_or(ApiError::Internal)?);
     }
     Ok(view)
+}
+
+fn search(query: &PartsQuery) -> Result<PartSearch, ApiError> {
+    let type_named = |name: &str| PartType::ALL.into_iter().find(|kind| kind.name() == name);
+    let only = match (query.kind.as_deref(), query.prefix.as_deref()) {
+        (None, None) => None,
+        (None, Some(_)) => {
+            return Err(invalid(
+                "prefix needs a type. Example: ?type=child&prefix=resize.",
+            ));
+        }
+        (Some(name), prefix) => {
+            let kind = type_named(name)
+                .ok_or_else(|| invalid("type must be step, child, signal, timer or message."))?;
+            Some((kind, prefix.unwrap_or_default().into()))
+        }
+    };
+
+    let key_of = |cursor: &str| {
+        let (kind, name) = cursor.split_once('.')?;
+        let kind = type_named(kind)?;
+        let name = name.parse().ok()?;
+        Some(PartKey { kind, name })
+    };
+    let after = query.after.as_deref();
+    let after = after
+        .map(|cursor| key_of(cursor).ok_or_else(|| invalid("after must be the next of an earlier page.")));
+
+    Ok(PartSearch {
+        only,
+        after: after.transpose()?,
+        since: query.since,
+    })
 }

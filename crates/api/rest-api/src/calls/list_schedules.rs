@@ -1,9 +1,9 @@
 //! Lists the schedules of a queue.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::routes;
+use rest_model::schedule::{SchedulePage, SchedulesQuery};
 
-use super::schedule_fields::ScheduleView;
+use super::schedule_fields::{schedule_view, with_overdue};
 use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, parse_field, queue,
 };
@@ -14,30 +14,13 @@ pub(crate) struct ListSchedules;
 /// Maximum number of schedules on one page.
 const PAGE_MAX: usize = 100;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Query {
-    /// The `next` of the page before
-    after: Option<String>,
-    /// From 1 to 100
-    max: Option<usize>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "SchedulePage")]
-struct Page<'a> {
-    schedules: Vec<ScheduleView<'a>>,
-    /// The `after` of the next page, if there is one
-    next: Option<&'a str>,
-}
-
 impl Call for ListSchedules {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/schedules/{queue}";
+    const METHOD: &'static str = routes::ListSchedules::METHOD_NAME;
+    const PATH: &'static str = routes::ListSchedules::TEMPLATE;
     const SUMMARY: &'static str = "Lists `schedules` by name. Pass `next` as `after` for the next page.";
     const TAKES: &'static str = "`?after`, `max` (1 to 100)";
     const ACCESS: Access = READER;
-    const SHAPE: Option<Shape> = Shape::new::<Query, Page<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<SchedulesQuery, SchedulePage<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -46,7 +29,7 @@ impl Call for ListSchedules {
         _: EmptyBody,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
-        let query: Query = path.options()?;
+        let query: SchedulesQuery = path.options()?;
         let max = query.max.unwrap_or(PAGE_MAX);
         if !(1..=PAGE_MAX).contains(&max) {
             return Err(bad_field("max", "from 1 to 100", "10"));
@@ -63,16 +46,16 @@ impl Call for ListSchedules {
 
         let views = page.schedules.iter().map(|schedule| {
             let tick = overdue.iter().find(|tick| tick.name == schedule.name);
-            ScheduleView::new(path.queue, schedule, context).with_overdue(tick)
+            with_overdue(schedule_view(path.queue, schedule, context), tick)
         });
         let last = if page.has_more {
             page.schedules.last()
         } else {
             None
         };
-        Ok(context.reply(&Page {
+        Ok(context.reply(&SchedulePage {
             schedules: views.collect(),
-            next: last.map(|last| &*last.name),
+            next: last.map(|last| (&*last.name).into()),
         }))
     }
 }

@@ -45,15 +45,16 @@ use broker::BrokerError;
 use job_core::limits::STEP_STATES_MAX;
 use job_core::{EventRefusal, Filter, Job, JobId, ResultRef, State};
 use queue_core::{Handle, JobAnswer, JobCall, JobStep, QueueError, WorkStep};
+use rest_model::job::JobView;
+use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
 
-use super::view::{JobView, MessageView, WorkedView};
+use super::view::{MessageView, WorkedView, job_view};
 use crate::call::{Call, CallParams};
 use crate::field::bad_field;
 use crate::shape::Shape;
-use crate::time::Time;
 
 /// A call without a body.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -278,7 +279,7 @@ fn refused(error: BrokerError) -> ApiError {
 fn show(context: &Context<'_>, key: &QueueKey, id: &str, answer: &JobAnswer) -> Result<Reply, ApiError> {
     let queue = key.name.as_str();
     Ok(context.reply(&match &answer.job {
-        Some(job) => WorkedView::Job(Box::new(JobView::new(queue, job))),
+        Some(job) => WorkedView::Job(Box::new(job_view(queue, job))),
         None => WorkedView::Message(MessageView::new(id, queue)),
     }))
 }

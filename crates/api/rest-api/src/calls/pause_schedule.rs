@@ -1,15 +1,17 @@
 //! Pauses a schedule.
 
 use queue_core::ScheduleStep;
+use rest_model::routes;
+use rest_model::schedule::ScheduleView;
 
-use super::schedule_fields::{ScheduleView, change};
+use super::schedule_fields::change;
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, Reply, Shape};
 
 pub(crate) struct PauseSchedule;
 
 impl Call for PauseSchedule {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/schedules/{queue}/{name}/pause";
+    const METHOD: &'static str = routes::PauseSchedule::METHOD_NAME;
+    const PATH: &'static str = routes::PauseSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Pauses the schedule. Jobs that it has submitted go on.";
     const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;

@@ -5,15 +5,18 @@ use std::sync::Arc;
 use broker::BrokerError;
 use http::StatusCode;
 use queue_core::{QueueError, ScheduleStep};
+use rest_model::routes;
+use rest_model::schedule::ScheduleView;
+use rest_model::submission::ScheduleInput;
 
-use super::schedule_fields::{ScheduleInput, ScheduleView, named, timing_rejection};
+use super::schedule_fields::{check_input, named, schedule_view, timing_rejection, with_overdue};
 use super::{Access, ApiError, Call, CallParams, Context, Reply, Shape, invalid};
 
 pub(crate) struct PutSchedule;
 
 impl Call for PutSchedule {
-    const METHOD: &'static str = "PUT";
-    const PATH: &'static str = "/schedules/{queue}/{name}";
+    const METHOD: &'static str = routes::PutSchedule::METHOD_NAME;
+    const PATH: &'static str = routes::PutSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Creates a [schedule](../guides/schedules.md) (201), or replaces its definition (200). The same definition \
          again changes nothing, and leaves a pause in place.";
     const TAKES: &'static str = "`cron` or `every_seconds`, `timezone`, `missed` (latest, all or none), `overlap` (allow or skip), `paused`, \
@@ -30,7 +33,7 @@ impl Call for PutSchedule {
         body: ScheduleInput<'a>,
     ) -> Result<Reply, ApiError> {
         let (key, name) = named(context, path)?;
-        let definition = body.check(&key, &name)?.into_definition(context, &key)?;
+        let definition = check_input(body, &key, &name)?.into_definition(context, &key)?;
         if let Some(reason) = timing_rejection(context.broker, &key, &name, &definition.timing).await? {
             return Err(invalid(&reason));
         }
@@ -45,7 +48,10 @@ impl Call for PutSchedule {
         // The change has taken effect, so a failed read must not fail the call.
         let overdue = context.broker.overdue_tick(key, name).await.unwrap_or_default();
 
-        let view = ScheduleView::new(path.queue, &answer.schedule, context).with_overdue(overdue.as_ref());
+        let view = with_overdue(
+            schedule_view(path.queue, &answer.schedule, context),
+            overdue.as_ref(),
+        );
         Ok(Reply {
             status: if answer.is_new {
                 StatusCode::CREATED

@@ -3,64 +3,21 @@
 use broker::PartQuery;
 use job_core::{Carryover, Family, Job, PartSearch, PartType, Spec, SubmissionSource};
 use queue_core::{Content, JobStep, QueueError};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use rest_model::replay::{PartCounts, ReplayInput, ReplayedJob};
+use rest_model::routes;
+use rest_model::submission::Submission;
 use types::QueueKey;
 use wire::Text;
 
-use super::submit_job::{Submission, outcome};
+use super::submit_job::{job_entry, outcome};
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobRefusal, JobView, Reply, Shape, invalid, parse_field,
-    queue, refused, send_job_step,
+    Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, Shape, invalid, parse_field, queue,
+    refused, send_job_step,
 };
 use crate::job_fields::{METADATA_ENTRIES_MAX, Metadata};
-use crate::view::metadata_of;
+use crate::view::{job_view, metadata_of};
 
 pub(crate) struct ReplayJob;
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body<'a> {
-    #[serde(borrow)]
-    #[schemars(with = "Option<serde_json::Value>")]
-    payload: Option<&'a RawValue>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    body: Option<Text<'a>>,
-    payload_version: Option<u32>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    group: Option<Text<'a>>,
-    /// Drops its steps, signals and children, and cancels the open children
-    fresh: Option<bool>,
-    /// Rejects the replay as `too_late` if the job is a child that its parent no longer wants; bulk replays skip such
-    /// children
-    if_wanted: Option<bool>,
-    /// Keeps its parts and their idempotency keys although the payload differs
-    keep_steps: Option<bool>,
-}
-
-/// A job that runs again
-#[derive(Serialize, JsonSchema)]
-struct ReplayedJob<'a> {
-    #[serde(flatten)]
-    job: JobView<'a>,
-    /// Present if the replay has dropped parts
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dropped: Option<PartCounts>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct PartCounts {
-    steps: usize,
-    signals: u32,
-    children: u32,
-    /// Messages that the job had received, which must be sent again; present if there are any
-    #[serde(skip_serializing_if = "Option::is_none")]
-    messages: Option<u32>,
-}
 
 /// The parts of a job before a replay that may drop them.
 struct PartsBefore {
@@ -81,8 +38,8 @@ impl PartsBefore {
 }
 
 impl Call for ReplayJob {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/jobs/{queue}/{id}/replay";
+    const METHOD: &'static str = routes::ReplayJob::METHOD_NAME;
+    const PATH: &'static str = routes::ReplayJob::TEMPLATE;
     const SUMMARY: &'static str = "Returns a quarantined job to its queue, with all its attempts. With a new payload, a cancelled or \
          discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
          goes to the end of its message group. The metadata stays, unless the job had ended. The job keeps its parts, unless `fresh` is true, \
@@ -90,13 +47,13 @@ impl Call for ReplayJob {
     const TAKES: &'static str = "nothing, or `payload` or `body` with `payload_version` and `group`; `fresh`, `keep_steps` or `if_wanted`";
     const ACCESS: Access = Access::Owner;
     const BODY_BYTES_MAX: usize = usize::MAX;
-    const SHAPE: Option<Shape> = Shape::new::<Body<'_>, ReplayedJob<'_>>(&[200]);
-    type Body<'a> = Body<'a>;
+    const SHAPE: Option<Shape> = Shape::new::<ReplayInput<'_>, ReplayedJob<'_>>(&[200]);
+    type Body<'a> = ReplayInput<'a>;
 
     async fn run<'a>(
         context: &'a Context<'a>,
         path: CallParams<'a>,
-        body: Body<'a>,
+        body: ReplayInput<'a>,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         let is_fresh = body.fresh == Some(true);
@@ -138,7 +95,7 @@ impl Call for ReplayJob {
         };
 
         Ok(context.reply(&ReplayedJob {
-            job: JobView::new(key.name.as_str(), &job),
+            job: job_view(key.name.as_str(), &job),
             dropped: parts.and_then(|parts| parts.dropped_by(&job)),
         }))
     }
@@ -195,7 +152,7 @@ async fn replay_with_payload(
     context: &Context<'_>,
     key: &QueueKey,
     spec: Spec,
-    body: Body<'_>,
+    body: ReplayInput<'_>,
 ) -> Result<Job, ApiError> {
     let mut group = body.group;
     let mut metadata = None;
@@ -219,7 +176,7 @@ async fn replay_with_payload(
         metadata,
         ..Submission::default()
     };
-    let mut entry = submission.into_entry(context, key, &spec.id, SubmissionSource::Replay)?;
+    let mut entry = job_entry(submission, context, key, &spec.id, SubmissionSource::Replay)?;
 
     let extras = &mut entry.job.as_mut().ok_or(ApiError::Internal)?.extras;
     extras.is_fresh = body.fresh == Some(true);

@@ -61,7 +61,7 @@ struct ReportResult {
     status: u16,
     /// After any step but a heartbeat
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "crate::view::states")]
+    #[schemars(schema_with = "rest_model::job::states")]
     state: Option<&'static str>,
     #[serde(flatten)]
     kept: Option<KeptLease>,

@@ -1,15 +1,17 @@
 //! Resumes a schedule.
 
 use queue_core::ScheduleStep;
+use rest_model::routes;
+use rest_model::schedule::ScheduleView;
 
-use super::schedule_fields::{ScheduleView, change};
+use super::schedule_fields::change;
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, Reply, Shape};
 
 pub(crate) struct ResumeSchedule;
 
 impl Call for ResumeSchedule {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/schedules/{queue}/{name}/resume";
+    const METHOD: &'static str = routes::ResumeSchedule::METHOD_NAME;
+    const PATH: &'static str = routes::ResumeSchedule::TEMPLATE;
     const SUMMARY: &'static str =
         "Resumes the schedule from now on. Ticks that fell into the pause do not run.";
     const TAKES: &'static str = "";

@@ -1,6 +1,7 @@
 //! Makes a delayed job due immediately.
 
 use queue_core::JobStep;
+use rest_model::routes;
 
 use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, JobView, Reply, Shape, queue, send_job_step, show,
@@ -9,8 +10,8 @@ use super::{
 pub(crate) struct RunJob;
 
 impl Call for RunJob {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/jobs/{queue}/{id}/run";
+    const METHOD: &'static str = routes::RunJob::METHOD_NAME;
+    const PATH: &'static str = routes::RunJob::TEMPLATE;
     const SUMMARY: &'static str = "Makes a job due now that is delayed or waits for its next attempt. A queued or running job stays as it is.";
     const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;

@@ -4,13 +4,13 @@
 use job_core::limits::{MAX_ATTEMPTS, PARTS_PER_CALL_MAX};
 use job_core::{ErrorDetail, Failure, FailureClass, PathChange, StepRetry};
 use queue_core::RunReport;
+use rest_model::lossy_text::LossyText;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{ApiError, bad_field, parse_field};
 use crate::field;
 use crate::job_fields::check_wait;
-use crate::lossy_text::LossyText;
 
 /// A failed attempt of a step that will run again
 #[derive(Deserialize, JsonSchema)]

@@ -1,33 +1,31 @@
 //! Submits the job of a schedule now.
 
 use job_core::SubmissionSource;
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::routes;
+use rest_model::schedule::RunInput;
 
 use super::schedule_fields::named;
 use super::submit_job::outcome;
 use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, parse_field};
+use crate::view::job_view;
 
 pub(crate) struct RunSchedule;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body {
-    /// The id of the job; with one, the call can be repeated
-    id: Option<String>,
-}
-
 impl Call for RunSchedule {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/schedules/{queue}/{name}/run";
+    const METHOD: &'static str = routes::RunSchedule::METHOD_NAME;
+    const PATH: &'static str = routes::RunSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Submits the schedule's job now, even while the schedule is paused or its last job runs: 201 with the job, \
          or 200 as for a repeated submission. The next tick stays as it is.";
     const TAKES: &'static str = "`id`";
     const ACCESS: Access = Access::Owner;
-    const SHAPE: Option<Shape> = Shape::new::<Body, JobView<'_>>(&[201, 200]);
-    type Body<'a> = Body;
+    const SHAPE: Option<Shape> = Shape::new::<RunInput, JobView<'_>>(&[201, 200]);
+    type Body<'a> = RunInput;
 
-    async fn run<'a>(context: &'a Context<'a>, path: CallParams<'a>, body: Body) -> Result<Reply, ApiError> {
+    async fn run<'a>(
+        context: &'a Context<'a>,
+        path: CallParams<'a>,
+        body: RunInput,
+    ) -> Result<Reply, ApiError> {
         let (key, name) = named(context, path)?;
         let id = body
             .id
@@ -41,7 +39,7 @@ impl Call for RunSchedule {
         let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
         Ok(Reply {
             status,
-            ..context.reply(&JobView::new(path.queue, &job))
+            ..context.reply(&job_view(path.queue, &job))
         })
     }
 }

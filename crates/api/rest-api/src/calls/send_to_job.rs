@@ -4,10 +4,9 @@ use api_core::message::value_digest;
 use http::StatusCode;
 use job_core::{PartName, SendId};
 use queue_core::{PartValue, WorkflowCall, WorkflowStep};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::parts::{InboxInput, InboxReceipt};
+use rest_model::routes;
 use serde_json::value::RawValue;
-use wire::Text;
 
 use super::succeed_job::check_output;
 use super::{
@@ -19,41 +18,21 @@ const ID_BYTES_MAX: usize = 128;
 
 pub(crate) struct SendToJob;
 
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body<'a> {
-    /// The value of the message: any JSON of up to 1 MiB
-    #[serde(borrow)]
-    #[schemars(with = "Option<serde_json::Value>")]
-    output: Option<&'a RawValue>,
-    /// 1 to 128 printable ASCII characters; with an id, the call can be repeated
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    id: Option<Text<'a>>,
-}
-
-/// A message that a job's inbox has accepted
-#[derive(Serialize, JsonSchema)]
-struct InboxReceipt<'a> {
-    channel: &'a str,
-    id: Option<&'a str>,
-}
-
 impl Call for SendToJob {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/jobs/{queue}/{id}/inbox/{channel}";
+    const METHOD: &'static str = routes::SendToJob::METHOD_NAME;
+    const PATH: &'static str = routes::SendToJob::TEMPLATE;
     const SUMMARY: &'static str = "Sends a message to the job: 201, or 200 if its `id` was sent before with the same value. Each wait for a \
          `message` takes the oldest unread one of its channel. If the inbox is full, the response is 409 `inbox_full`.";
     const TAKES: &'static str = "`output` (any JSON, up to 1 MiB), `id` (the job remembers its last 256)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
-    const SHAPE: Option<Shape> = Shape::new::<Body<'_>, InboxReceipt<'_>>(&[201, 200]);
-    type Body<'a> = Body<'a>;
+    const SHAPE: Option<Shape> = Shape::new::<InboxInput<&RawValue>, InboxReceipt<'_>>(&[201, 200]);
+    type Body<'a> = InboxInput<&'a RawValue>;
 
     async fn run<'a>(
         context: &'a Context<'a>,
         path: CallParams<'a>,
-        body: Body<'a>,
+        body: InboxInput<&'a RawValue>,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         let channel: PartName = parse_field("channel", &path.part_name())?;
@@ -77,8 +56,8 @@ impl Call for SendToJob {
                 StatusCode::OK
             },
             ..context.reply(&InboxReceipt {
-                channel: &channel,
-                id,
+                channel: (&*channel).into(),
+                id: id.map(Into::into),
             })
         })
     }

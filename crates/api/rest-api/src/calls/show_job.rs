@@ -5,8 +5,8 @@ use std::time::Duration;
 use broker::JobContent;
 use job_core::{Job, JobId};
 use queue_core::Content;
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::routes;
+use rest_model::timeline::{JobQuery, TimelineView};
 use serde_json::value::RawValue;
 use types::{QueueKey, limits};
 
@@ -15,32 +15,19 @@ use super::{
     parse_field, queue, refused, with_access,
 };
 use crate::plain;
-use crate::view::TimelineView;
+use crate::view::{reveal_error, timeline_view};
 
 pub(crate) struct ShowJob;
 
-#[derive(Debug, Default, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-struct Query {
-    /// Adds the payload, the type and stack trace of the last error, and earlier errors. They are kept until the job ends
-    payload: bool,
-    /// Adds the output, if the job has one
-    output: bool,
-    /// Returns the output as plain JSON, without the types that a library has recorded in a `$holdfast` wrapper
-    plain: bool,
-    /// Seconds to wait until the job has ended or is quarantined, up to 20
-    wait: u32,
-}
-
 impl Call for ShowJob {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/jobs/{queue}/{id}";
+    const METHOD: &'static str = routes::ShowJob::METHOD_NAME;
+    const PATH: &'static str = routes::ShowJob::TEMPLATE;
     const SUMMARY: &'static str = "Shows the job with its `timeline`: the first 8 and the last 56 events. With `wait` it answers when the \
          job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, `earlier_errors`, and `error_type` and `stack` in \
          `error`; they are kept until the job ends. `plain=true` unwraps an output that a library has wrapped with its types.";
     const TAKES: &'static str = "`?payload=true`, `output=true`, `plain=true`, `wait` (seconds, up to 20)";
     const ACCESS: Access = READER;
-    const SHAPE: Option<Shape> = Shape::new::<Query, TimelineView<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<JobQuery, TimelineView<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -50,7 +37,7 @@ impl Call for ShowJob {
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         let id: JobId = parse_field("id", path.id)?;
-        let query: Query = path.query()?;
+        let query: JobQuery = path.query()?;
         if !limits::WAIT_SECONDS.contains(&query.wait) {
             return Err(invalid("wait must be from 0 to 20 seconds. Example: ?wait=20"));
         }
@@ -134,7 +121,7 @@ async fn read_output(context: &Context<'_>, key: &QueueKey, id: &JobId) -> Resul
 fn show(
     context: &Context<'_>,
     path: CallParams<'_>,
-    query: &Query,
+    query: &JobQuery,
     job: &Job,
     content: Option<&JobContent>,
     output: Option<&JobContent>,
@@ -150,9 +137,9 @@ fn show(
     };
     let payload = content.map(|content| content.body.into());
 
-    let mut view = TimelineView::new(path.queue, job, payload, context.broker.wall_now());
+    let mut view = timeline_view(path.queue, job, payload, context.broker.wall_now());
     if query.payload {
-        view.reveal_error(job);
+        reveal_error(&mut view, job);
     }
     view.output = unwrapped.as_deref().or(output);
     Ok(context.reply(&view))

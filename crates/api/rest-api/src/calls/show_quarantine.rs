@@ -1,7 +1,7 @@
 //! Shows a queue's quarantined jobs, grouped by error code, kind and payload version.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use rest_model::replay::{Group, Groups, QuarantineQuery};
+use rest_model::routes;
 
 use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, Time, filter, queue,
@@ -9,45 +9,14 @@ use super::{
 
 pub(crate) struct ShowQuarantine;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Query {
-    code: Option<String>,
-    kind: Option<String>,
-    payload_version: Option<u32>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "QueueQuarantine")]
-struct Groups<'a> {
-    groups: Vec<Group<'a>>,
-    count: u64,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct Group<'a> {
-    /// The code of their last error
-    error_code: Option<&'a str>,
-    /// `max_attempts` if all jobs of the group have used up their attempts; otherwise `error_code`
-    code: Option<&'a str>,
-    kind: Option<&'a str>,
-    payload_version: u32,
-    count: u64,
-    first: Time,
-    last: Time,
-    /// The id of one job of the group
-    id: &'a str,
-}
-
 impl Call for ShowQuarantine {
-    const METHOD: &'static str = "GET";
-    const PATH: &'static str = "/quarantine/{queue}";
+    const METHOD: &'static str = routes::ShowQuarantine::METHOD_NAME;
+    const PATH: &'static str = routes::ShowQuarantine::TEMPLATE;
     const SUMMARY: &'static str = "Counts the quarantined jobs, and shows up to 1,000 `groups` by `error_code`, `kind` and `payload_version`, the \
          largest first. Each has its `count`, the times `first` and `last`, and the `id` of one job.";
     const TAKES: &'static str = "`?code`, `kind`, `payload_version`";
     const ACCESS: Access = READER;
-    const SHAPE: Option<Shape> = Shape::new::<Query, Groups<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<QuarantineQuery, Groups<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -56,7 +25,7 @@ impl Call for ShowQuarantine {
         _: EmptyBody,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
-        let query: Query = path.query()?;
+        let query: QuarantineQuery = path.query()?;
         let filter = filter(
             query.code.as_deref(),
             query.kind.as_deref(),
@@ -68,14 +37,14 @@ impl Call for ShowQuarantine {
         let reply = snapshots.read(context.broker, key.tenant, |snapshot| {
             let quarantine = snapshot.quarantine(home, &filter);
             let groups = quarantine.groups.iter().map(|group| Group {
-                error_code: group.error_code,
-                code: group.code,
-                kind: group.kind,
+                error_code: group.error_code.map(Into::into),
+                code: group.code.map(Into::into),
+                kind: group.kind.map(Into::into),
                 payload_version: group.payload_version,
                 count: group.count,
                 first: Time(group.first),
                 last: Time(group.last),
-                id: group.id,
+                id: group.id.into(),
             });
             context.reply(&Groups {
                 groups: groups.collect(),

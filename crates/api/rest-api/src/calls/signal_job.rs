@@ -3,40 +3,31 @@
 use api_core::message::value_digest;
 use http::StatusCode;
 use queue_core::{PartValue, WorkflowCall, WorkflowStep};
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::parts::{PartView, SignalInput};
+use rest_model::routes;
 use serde_json::value::RawValue;
 
 use super::succeed_job::check_output;
 use super::{Access, ApiError, Call, CallParams, Context, Reply, Shape, parse_field, queue, workflows};
-use crate::part_view::PartView;
+use crate::part_view::part_view;
 
 pub(crate) struct SignalJob;
 
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body<'a> {
-    /// The value of the signal: any JSON of up to 1 MiB
-    #[serde(borrow)]
-    #[schemars(with = "Option<serde_json::Value>")]
-    output: Option<&'a RawValue>,
-}
-
 impl Call for SignalJob {
-    const METHOD: &'static str = "PUT";
-    const PATH: &'static str = "/jobs/{queue}/{id}/signals/{signal}";
+    const METHOD: &'static str = routes::SignalJob::METHOD_NAME;
+    const PATH: &'static str = routes::SignalJob::TEMPLATE;
     const SUMMARY: &'static str = "Sends a signal to the job: 201, or 200 if it was sent before with the same value. It ends a wait for it, \
          or is kept for a later one. After that wait has timed out, the answer is 409 `too_late`.";
     const TAKES: &'static str = "`output` (any JSON, up to 1 MiB)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
-    const SHAPE: Option<Shape> = Shape::new::<Body<'_>, PartView<'_>>(&[201, 200]);
-    type Body<'a> = Body<'a>;
+    const SHAPE: Option<Shape> = Shape::new::<SignalInput<&RawValue>, PartView<'_>>(&[201, 200]);
+    type Body<'a> = SignalInput<&'a RawValue>;
 
     async fn run<'a>(
         context: &'a Context<'a>,
         path: CallParams<'a>,
-        body: Body<'a>,
+        body: SignalInput<&'a RawValue>,
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         let output = body.output.unwrap_or(RawValue::NULL);
@@ -55,7 +46,7 @@ impl Call for SignalJob {
             } else {
                 StatusCode::OK
             },
-            ..context.reply(&PartView::new(part))
+            ..context.reply(&part_view(part))
         })
     }
 }

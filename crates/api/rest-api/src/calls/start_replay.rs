@@ -1,34 +1,18 @@
 //! Starts a bulk replay of quarantined jobs.
 
 use job_core::{JobsSnapshot, ReplayPlan};
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::replay::{BulkReplay, BulkReplayInput};
+use rest_model::routes;
 
-use super::show_replay::{Progress, latest};
+use super::show_replay::latest;
 use super::submit_job::time;
 use super::{Access, ApiError, Call, CallParams, Context, Reply, Shape, filter, invalid, queue, refused};
 
 pub(crate) struct StartReplay;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Body {
-    /// The code of the last error, or `max_attempts` for all jobs that have used up their attempts
-    code: Option<String>,
-    kind: Option<String>,
-    payload_version: Option<u32>,
-    /// Jobs per second
-    rate: Option<u32>,
-    /// Number of jobs that must end before the others start
-    canary: Option<u64>,
-    max: Option<u64>,
-    /// Jobs that were quarantined after this time stay
-    until: Option<String>,
-}
-
 impl Call for StartReplay {
-    const METHOD: &'static str = "POST";
-    const PATH: &'static str = "/quarantine/{queue}/replay";
+    const METHOD: &'static str = routes::StartReplay::METHOD_NAME;
+    const PATH: &'static str = routes::StartReplay::TEMPLATE;
     const SUMMARY: &'static str = "Replays the quarantined jobs that match, oldest first, and continues after a restart. The first `canary` \
          jobs must end before the others start; if one of them is quarantined again, the replay stops. With \
          `until`, such as `last` of a group, jobs that were quarantined later stay. Children whose parent no longer \
@@ -36,10 +20,14 @@ impl Call for StartReplay {
     const TAKES: &'static str =
         "`code`, `kind`, `payload_version`, `rate` (jobs a second), `canary`, `max`, `until`";
     const ACCESS: Access = Access::Owner;
-    const SHAPE: Option<Shape> = Shape::new::<Body, Progress<'_>>(&[200]);
-    type Body<'a> = Body;
+    const SHAPE: Option<Shape> = Shape::new::<BulkReplayInput, BulkReplay<'_>>(&[200]);
+    type Body<'a> = BulkReplayInput;
 
-    async fn run<'a>(context: &'a Context<'a>, path: CallParams<'a>, body: Body) -> Result<Reply, ApiError> {
+    async fn run<'a>(
+        context: &'a Context<'a>,
+        path: CallParams<'a>,
+        body: BulkReplayInput,
+    ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         if body.rate == Some(0) || body.max == Some(0) {
             return Err(invalid("rate and max must be at least 1."));

@@ -1,17 +1,20 @@
 //! Cancels a bulk replay.
 
-use super::show_replay::{Progress, latest};
+use rest_model::replay::BulkReplay;
+use rest_model::routes;
+
+use super::show_replay::latest;
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, Reply, Shape, queue};
 
 pub(crate) struct StopReplay;
 
 impl Call for StopReplay {
-    const METHOD: &'static str = "DELETE";
-    const PATH: &'static str = "/quarantine/{queue}/replay";
+    const METHOD: &'static str = routes::StopReplay::METHOD_NAME;
+    const PATH: &'static str = routes::StopReplay::TEMPLATE;
     const SUMMARY: &'static str = "Cancels the replay. Jobs that were already replayed stay in the queue.";
     const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
-    const SHAPE: Option<Shape> = Shape::new::<EmptyBody, Progress<'_>>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<EmptyBody, BulkReplay<'_>>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(

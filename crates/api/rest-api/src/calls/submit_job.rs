@@ -8,8 +8,8 @@ use http::StatusCode;
 use job_core::options::{CheckedOptions, Options, RUN_AT};
 use job_core::{Job, NewJob, SubmissionSource, UniqueKey};
 use queue_core::{EnqueueEntry, QueueError};
-use schemars::JsonSchema;
-use serde::Deserialize;
+use rest_model::routes;
+use rest_model::submission::Submission;
 use serde_json::value::RawValue;
 use types::{QueueKey, WallTime, limits};
 use wire::{Pairs, Text};
@@ -18,75 +18,14 @@ use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, JobView, Reply, Shape, invalid, parse_field,
     queue, refusal_of,
 };
-use crate::job_fields::{BackoffJson, Metadata};
+use crate::view::job_view;
 
 /// The call that submits one job.
 pub(crate) struct SubmitJob;
 
-/// A job as its sender describes it.
-#[derive(Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Submission<'a> {
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) id: Option<Text<'a>>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) kind: Option<Text<'a>>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<serde_json::Value>")]
-    pub(super) payload: Option<&'a RawValue>,
-    /// Any text, instead of `payload`
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) body: Option<Text<'a>>,
-    pub(super) payload_version: Option<u32>,
-    /// From 1 to 1000
-    pub(super) max_attempts: Option<u16>,
-    /// RFC 3339, up to 400 days ahead; instead of `delay_seconds`
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) run_at: Option<Text<'a>>,
-    /// Up to 400 days
-    pub(super) delay_seconds: Option<u32>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) group: Option<Text<'a>>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) source: Option<Text<'a>>,
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) created: Option<Text<'a>>,
-    /// The queue of a follow-up; in other calls it must be the queue in the path
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) queue: Option<Text<'a>>,
-    /// The longest time for one attempt, from 1 second to 30 days
-    pub(super) timeout_seconds: Option<u32>,
-    pub(super) backoff: Option<BackoffJson>,
-    /// Up to 256 bytes. While another job of the queue holds this key, a submission returns that job
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) unique_key: Option<Text<'a>>,
-    /// The moment at which the job frees its `unique_key`: at its end (the default), at its first delivery, or also
-    /// when it is quarantined
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>", extend("enum" = ["ended", "started", "failed", null]))]
-    pub(super) unique_until: Option<Text<'a>>,
-    /// Up to 7 texts for the handler
-    pub(super) metadata: Option<Metadata>,
-    /// Only for a follow-up or a child: 32 hexadecimal digits, which stand for its queue and id in idempotency keys
-    #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
-    pub(super) key: Option<Text<'a>>,
-    /// Only for a child: tells the child's worker to store the output
-    pub(super) returns: Option<bool>,
-}
-
 impl Call for SubmitJob {
-    const METHOD: &'static str = "PUT";
-    const PATH: &'static str = "/jobs/{queue}/{id}";
+    const METHOD: &'static str = routes::SubmitJob::METHOD_NAME;
+    const PATH: &'static str = routes::SubmitJob::TEMPLATE;
     const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing. If another job \
          holds the `unique_key`, the answer is 200 with that job and its `id`.";
     const TAKES: &'static str =
@@ -105,15 +44,15 @@ impl Call for SubmitJob {
         if body.id.as_ref().is_some_and(|id| id.as_str() != path.id) {
             return Err(invalid("The id in the body is not the one in the path."));
         }
-        body.check_queue(&key)?;
+        check_queue(&body, &key)?;
 
-        let entry = body.into_entry(context, &key, path.id, SubmissionSource::Call)?;
+        let entry = job_entry(body, context, &key, path.id, SubmissionSource::Call)?;
         let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
 
         let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
         Ok(Reply {
             status,
-            ..context.reply(&JobView::new(key.name.as_str(), &job))
+            ..context.reply(&job_view(key.name.as_str(), &job))
         })
     }
 }
@@ -134,133 +73,131 @@ pub(super) fn outcome(SubmitOutcome { result, job }: SubmitOutcome) -> Result<(S
     Err(ApiError::Job(refusal, job.map(|job| job.state)))
 }
 
-impl Submission<'_> {
-    /// Rejects a job whose `queue` field differs from the queue in the path.
-    pub(super) fn check_queue(&self, key: &QueueKey) -> Result<(), ApiError> {
-        if self
-            .queue
-            .as_deref()
-            .is_none_or(|queue| queue == key.name.as_str())
-        {
-            Ok(())
-        } else {
-            Err(invalid("The queue in the body is not the one in the path."))
-        }
-    }
-
-    /// Validates the job's options. Returns the validated options and the parsed `run_at`.
-    pub(super) fn check(
-        &self,
-        key: &QueueKey,
-        id: &str,
-        now: WallTime,
-    ) -> Result<(CheckedOptions, Option<WallTime>), ApiError> {
-        // Reject `key` and `returns`, which are valid only for follow-up and child jobs. The code for those jobs
-        // removes both fields before calling this check.
-        if self.key.is_some() || self.returns.is_some() {
-            return Err(invalid(
-                "Only a follow-up or a child can have a key, and only a child can have returns.",
-            ));
-        }
-
-        let run_at = self.run_at.as_deref();
-        let run_at = run_at.map(|text| time("run_at", text).map_err(|_| RUN_AT.refusal()));
-        let options = Options {
-            id,
-            kind: self.kind.as_deref(),
-            max_attempts: self.max_attempts,
-            run_at: run_at.transpose()?,
-            delay_seconds: self.delay_seconds,
-            timeout_seconds: self.timeout_seconds,
-            backoff: self.backoff.map(Into::into),
-            unique_key: self.unique_key.as_deref(),
-            unique_until: self.unique_until.as_deref(),
-            metadata: self.metadata.as_ref(),
-            group: self.group.as_deref(),
-        };
-        Ok((options.check(&key.name, now)?, options.run_at))
-    }
-
-    /// Builds the entry for the message that carries the job. The message is the same as if an SQS client had submitted
-    /// the job.
-    pub(super) fn into_entry(
-        self,
-        context: &Context<'_>,
-        key: &QueueKey,
-        id: &str,
-        via: SubmissionSource,
-    ) -> Result<EnqueueEntry, ApiError> {
-        let payload = match (self.payload, &self.body) {
-            (Some(payload), None) => message_body(payload),
-            (None, Some(body)) => body.as_str().into(),
-            (None, None) => "null".into(),
-            (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
-        };
-
-        // Read the clock only if the job has a `run_at`, which most jobs do not.
-        let now = self.run_at.as_ref().map(|_| context.broker.wall_now());
-        let (checked, run_at) = self.check(key, id, now.unwrap_or_default())?;
-
-        let version = self.payload_version.map(|version| version.to_string());
-        let texts = [
-            (JOB_ID, Some(id)),
-            (JOB_KIND, self.kind.as_deref()),
-            (PAYLOAD_VERSION, version.as_deref()),
-        ];
-        let own = texts.into_iter().filter_map(|(name, text)| Some((name, text?)));
-        let metadata = self
-            .metadata
-            .iter()
-            .flatten()
-            .map(|(name, text)| (&**name, &**text));
-        let attributes = own
-            .chain(metadata)
-            .map(|(name, text)| (Text::from(name), string(text)));
-
-        let draft = Draft {
-            body: Some(Text::from(&*payload)),
-            attributes: Pairs(attributes.collect()),
-            group: self.group.as_deref().map(Text::from),
-            ..Draft::default()
-        };
-        if draft.size() > u64::from(*limits::MESSAGE_BYTES.end()) {
-            return Err(ApiError::RequestTooLarge);
-        }
-
-        let (mut entry, _) = draft.check(&key.name)?.into_entry(context, key);
-        entry.delay_seconds = checked.delay_seconds;
-        let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
-        job.spec.run_at = run_at;
-        job.via = via;
-        self.describe(context, checked, job)?;
-        Ok(entry)
-    }
-
-    /// Sets the job fields that are not encoded in the message's attributes.
-    fn describe(
-        &self,
-        context: &Context<'_>,
-        checked: CheckedOptions,
-        job: &mut NewJob,
-    ) -> Result<(), ApiError> {
-        job.max_attempts = self.max_attempts;
-        job.extras.timeout_seconds = self.timeout_seconds;
-        job.extras.backoff = checked.backoff;
-        job.extras.unique_key = self.unique_key.as_deref().map(|key| UniqueKey(key.into()));
-        job.extras.unique_until = checked.unique_until;
-
-        job.source = self
-            .source
-            .as_deref()
-            .map(|text| parse_field("source", text))
-            .transpose()?;
-        let created = self.created.as_deref().map(|text| time("created", text));
-        // The timeline starts at `created`, so the time must not be in the future.
-        job.created = created
-            .transpose()?
-            .map(|created| created.min(context.broker.wall_now()));
+/// Rejects a job whose `queue` field differs from the queue in the path.
+pub(super) fn check_queue(submission: &Submission<'_>, key: &QueueKey) -> Result<(), ApiError> {
+    if submission
+        .queue
+        .as_deref()
+        .is_none_or(|queue| queue == key.name.as_str())
+    {
         Ok(())
+    } else {
+        Err(invalid("The queue in the body is not the one in the path."))
     }
+}
+
+/// Validates the job's options. Returns the validated options and the parsed `run_at`.
+pub(super) fn check_options(
+    submission: &Submission<'_>,
+    key: &QueueKey,
+    id: &str,
+    now: WallTime,
+) -> Result<(CheckedOptions, Option<WallTime>), ApiError> {
+    // Reject `key` and `returns`, which are valid only for follow-up and child jobs. The code for those jobs
+    // removes both fields before calling this check.
+    if submission.key.is_some() || submission.returns.is_some() {
+        return Err(invalid(
+            "Only a follow-up or a child can have a key, and only a child can have returns.",
+        ));
+    }
+
+    let run_at = submission.run_at.as_deref();
+    let run_at = run_at.map(|text| time("run_at", text).map_err(|_| RUN_AT.refusal()));
+    let options = Options {
+        id,
+        kind: submission.kind.as_deref(),
+        max_attempts: submission.max_attempts,
+        run_at: run_at.transpose()?,
+        delay_seconds: submission.delay_seconds,
+        timeout_seconds: submission.timeout_seconds,
+        backoff: submission.backoff.map(Into::into),
+        unique_key: submission.unique_key.as_deref(),
+        unique_until: submission.unique_until.as_deref(),
+        metadata: submission.metadata.as_ref(),
+        group: submission.group.as_deref(),
+    };
+    Ok((options.check(&key.name, now)?, options.run_at))
+}
+
+/// Builds the entry for the message that carries the job. The message is the same as if an SQS client had submitted
+/// the job.
+pub(super) fn job_entry(
+    submission: Submission<'_>,
+    context: &Context<'_>,
+    key: &QueueKey,
+    id: &str,
+    via: SubmissionSource,
+) -> Result<EnqueueEntry, ApiError> {
+    let payload = match (submission.payload, &submission.body) {
+        (Some(payload), None) => message_body(payload),
+        (None, Some(body)) => body.as_str().into(),
+        (None, None) => "null".into(),
+        (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
+    };
+
+    // Read the clock only if the job has a `run_at`, which most jobs do not.
+    let now = submission.run_at.as_ref().map(|_| context.broker.wall_now());
+    let (checked, run_at) = check_options(&submission, key, id, now.unwrap_or_default())?;
+
+    let version = submission.payload_version.map(|version| version.to_string());
+    let texts = [
+        (JOB_ID, Some(id)),
+        (JOB_KIND, submission.kind.as_deref()),
+        (PAYLOAD_VERSION, version.as_deref()),
+    ];
+    let own = texts.into_iter().filter_map(|(name, text)| Some((name, text?)));
+    let metadata = submission
+        .metadata
+        .iter()
+        .flatten()
+        .map(|(name, text)| (&**name, &**text));
+    let attributes = own
+        .chain(metadata)
+        .map(|(name, text)| (Text::from(name), string(text)));
+
+    let draft = Draft {
+        body: Some(Text::from(&*payload)),
+        attributes: Pairs(attributes.collect()),
+        group: submission.group.as_deref().map(Text::from),
+        ..Draft::default()
+    };
+    if draft.size() > u64::from(*limits::MESSAGE_BYTES.end()) {
+        return Err(ApiError::RequestTooLarge);
+    }
+
+    let (mut entry, _) = draft.check(&key.name)?.into_entry(context, key);
+    entry.delay_seconds = checked.delay_seconds;
+    let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
+    job.spec.run_at = run_at;
+    job.via = via;
+    describe(&submission, context, checked, job)?;
+    Ok(entry)
+}
+
+/// Sets the job fields that are not encoded in the message's attributes.
+fn describe(
+    submission: &Submission<'_>,
+    context: &Context<'_>,
+    checked: CheckedOptions,
+    job: &mut NewJob,
+) -> Result<(), ApiError> {
+    job.max_attempts = submission.max_attempts;
+    job.extras.timeout_seconds = submission.timeout_seconds;
+    job.extras.backoff = checked.backoff;
+    job.extras.unique_key = submission.unique_key.as_deref().map(|key| UniqueKey(key.into()));
+    job.extras.unique_until = checked.unique_until;
+
+    job.source = submission
+        .source
+        .as_deref()
+        .map(|text| parse_field("source", text))
+        .transpose()?;
+    let created = submission.created.as_deref().map(|text| time("created", text));
+    // The timeline starts at `created`, so the time must not be in the future.
+    job.created = created
+        .transpose()?
+        .map(|created| created.min(context.broker.wall_now()));
+    Ok(())
 }
 
 /// Converts a JSON payload into a message body. Escapes the two characters that JSON allows and SQS does not.

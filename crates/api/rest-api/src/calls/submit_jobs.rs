@@ -3,15 +3,17 @@
 use http::StatusCode;
 use job_core::{Job, SubmissionSource};
 use queue_core::{COMMAND_BYTES_MAX, EncryptedHead, EnqueueEntry};
+use rest_model::submission::Submission;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use types::{QueueKey, limits};
 
-use super::submit_job::{Submission, outcome};
+use super::submit_job::{check_queue, job_entry, outcome};
 use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, bad_field, invalid, queue};
 use crate::call::read;
 use crate::refusal::{ErrorView, status_of};
+use crate::view::job_view;
 
 pub(crate) struct SubmitJobs;
 
@@ -53,7 +55,7 @@ struct OneResult<'a> {
 impl<'a> OneResult<'a> {
     fn new(queue: &'a str, outcome: &'a Result<(StatusCode, Job), ApiError>) -> Self {
         let (status, job, error) = match outcome {
-            Ok((status, job)) => (*status, Some(JobView::new(queue, job)), None),
+            Ok((status, job)) => (*status, Some(job_view(queue, job)), None),
             Err(error) => (
                 status_of(error.code()),
                 None,
@@ -144,8 +146,8 @@ async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> R
 fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<EnqueueEntry, ApiError> {
     let mut job: Submission<'_> = read(job.get().as_bytes())?;
     let id = job.id.take().ok_or_else(|| invalid("Each job needs an id."))?;
-    job.check_queue(key)?;
-    job.into_entry(context, key, &id, SubmissionSource::Call)
+    check_queue(&job, key)?;
+    job_entry(job, context, key, &id, SubmissionSource::Call)
 }
 
 /// Returns how many of the leading entries fit into one command, at least 1. All entries fit unless the call is near

@@ -6,6 +6,8 @@ use broker::BrokerError;
 use job_core::limits::{FOLLOW_UPS_MAX, OTHER_PARTS_MAX, OUTPUT_BYTES_MAX};
 use job_core::{Carryover, Lineage, SubmissionSource};
 use queue_core::{FollowUp, FollowUpError, JobAnswer, QueueError, Success, WorkStep};
+use rest_model::portable::is_portable;
+use rest_model::submission::Submission;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -13,14 +15,13 @@ use types::{QueueKey, QueueName, limits};
 use wire::Text;
 
 use super::kept_options::KeptOptions;
-use super::submit_job::Submission;
+use super::submit_job::job_entry;
 use super::submit_jobs::JOB_WORK_BYTES;
 use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, ResultInput, Shape, WorkedView,
     bad_field, invalid, open_lease, parse_field, queue, queue_for, refusal_of, refused, send_work_step, show,
 };
 use crate::call::read;
-use crate::portable::is_portable;
 
 /// The call that marks a job as succeeded.
 pub(crate) struct SucceedJob;
@@ -267,9 +268,7 @@ pub(super) fn follow_up(
     let given_key = job.key.take().as_deref().map(parse_key).transpose()?;
     let lineage = Lineage::from_submission(given_key, job.returns.take_if(|_| is_child) == Some(true));
 
-    let mut entry = job
-        .into_entry(context, &key, &id, SubmissionSource::Call)
-        .map_err(named)?;
+    let mut entry = job_entry(job, context, &key, &id, SubmissionSource::Call).map_err(named)?;
     let new_job = entry.job.as_mut().ok_or(ApiError::Internal)?;
     new_job.extras.lineage = lineage;
     if let Some(kept) = kept {

@@ -3,6 +3,7 @@
 use api_core::topic_policy::GET_ATTRIBUTES;
 use api_core::{Access, ApiError, Context, Reply};
 use queue_core::{ArchiveView, ReplayView, Topic, TopicReplayStatus};
+use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{ARCHIVE_SECONDS, configure_archive, describe_failure};
@@ -14,7 +15,6 @@ use super::topic::{check_policy, check_scope};
 use crate::call::{Call, CallParams};
 use crate::calls::{EmptyBody, invalid};
 use crate::shape::Shape;
-use crate::time::Time;
 
 /// The action that a topic policy must not deny for a change of the archive.
 const SET_ATTRIBUTES: &str = "sns:SetTopicAttributes";

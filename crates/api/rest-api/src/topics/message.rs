@@ -8,6 +8,7 @@ use api_core::message::{AttributeInput, Draft, are_allowed};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue_core::Content;
 use queue_core::content::AttributeValue;
+use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::Serialize;
 use topics::REPLAYED;
@@ -15,7 +16,6 @@ use types::{MessageId, WallTime};
 use wire::{Pairs, Text};
 
 use crate::calls::invalid;
-use crate::time::Time;
 
 const HEADER_PREFIX: &str = "x-mq-";
 /// Attribute that marks a body as base64, used for a payload that SQS cannot carry as text.

@@ -6,6 +6,7 @@ use api_core::topic_policy::SUBSCRIBE;
 use api_core::{Access, ApiError, Context, Reply, queue_url};
 use broker::{BrokerError, KnownTopic};
 use queue_core::{ArchiveStep, ReplayRequest, ReplayView, Subscription, TopicError, TopicStep};
+use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{parse_replay_end, parse_replay_start};
@@ -17,7 +18,6 @@ use super::topic::{check_policy, check_scope, check_subscribe};
 use crate::call::{Call, CallParams};
 use crate::calls::{EmptyBody, invalid};
 use crate::shape::Shape;
-use crate::time::Time;
 
 pub(crate) struct ReplayTopic;
 

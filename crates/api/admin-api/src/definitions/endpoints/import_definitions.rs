@@ -710,7 +710,7 @@ impl Import {
                 continue;
             };
 
-            let done = match limits.check() {
+            let done = match rest_api::check_limits(limits) {
                 Ok(_) if self.is_dry => Ok(()),
                 Ok(limits) => {
                     let set = broker.set_limits(key.clone(), limits).await;

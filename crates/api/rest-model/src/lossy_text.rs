@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// A JSON string in which each lone surrogate is replaced with U+FFFD. A message that was truncated in the middle of an
 /// emoji must not make the report fail.
-#[derive(Serialize)]
-pub(crate) struct LossyText(pub(crate) Box<str>);
+#[derive(Debug, Serialize)]
+pub struct LossyText(pub Box<str>);
 
 impl Deref for LossyText {
     type Target = str;
@@ -33,6 +33,10 @@ impl Visitor<'_> for Wtf8Visitor {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a string")
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<LossyText, E> {
+        Ok(LossyText(text.into()))
     }
 
     fn visit_bytes<E>(self, bytes: &[u8]) -> Result<LossyText, E> {

@@ -1,57 +1,65 @@
 //! Summary of a job's worker, current wait and failed step. All lists and pages show the summary in the same form.
 
+use std::borrow::Cow;
+
 use job_core::{Job, State, WaitReason};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use types::WallTime;
 
 use crate::time::Time;
 
 /// The fields that explain where a job is running, or why it is not. These fields never quote the payload.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
 pub struct SummaryJson {
     #[serde(skip_serializing_if = "Option::is_none")]
-    running: Option<RunningJson>,
+    pub running: Option<RunningJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    wait: Option<WaitJson>,
+    pub wait: Option<WaitJson>,
     /// The step in which the last error occurred, until the job ends; only in lists, and when one job is shown
     #[serde(skip_serializing_if = "Option::is_none")]
-    failed_step: Option<String>,
+    pub failed_step: Option<String>,
 }
 
 /// The attempt that is running now; only in lists, and when one job is shown
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
 #[schemars(rename = "RunningAttempt")]
-struct RunningJson {
+pub struct RunningJson {
     /// Null if the worker sent no name
-    worker: Option<String>,
+    pub worker: Option<String>,
     /// The time at which the worker received the job
-    since: Time,
+    pub since: Time,
 }
 
 /// The reason why a job is not running now; only in lists, and when one job is shown
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
 #[schemars(rename = "CurrentWait")]
-struct WaitJson {
+pub struct WaitJson {
     /// `limit` and `paused` appear only in the admin API's own lists and pages
     #[schemars(extend("enum" = WaitReason::ALL.map(WaitReason::name)))]
-    reason: &'static str,
+    pub reason: Cow<'static, str>,
     /// The time at which the job is due, or at which its wait times out
     #[serde(skip_serializing_if = "Option::is_none")]
-    until: Option<Time>,
+    pub until: Option<Time>,
     /// The name of the signal, the channel, the sleep, the gather, or the step that is retried
     #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
+    pub name: Option<String>,
     /// Number of children that are queued, running or waiting; not in the list of one queue
     #[serde(skip_serializing_if = "Option::is_none")]
-    children: Option<u32>,
+    pub children: Option<u32>,
     /// Number of further waits
     #[serde(skip_serializing_if = "Option::is_none")]
-    others: Option<usize>,
+    pub others: Option<usize>,
     /// True if the job is snoozed while its kind keeps failing, as a worker's circuit breaker does; only in lists, and
     /// in the admin API's own pages
     #[serde(skip_serializing_if = "Option::is_none")]
-    held_back: Option<bool>,
+    pub held_back: Option<bool>,
 }
 
 impl SummaryJson {
@@ -59,7 +67,7 @@ impl SummaryJson {
     /// a pause or a limit.
     pub fn new(job: &Job, hold: Option<WaitReason>, now: WallTime) -> Self {
         let wait = job.current_wait(hold, now).map(|wait| WaitJson {
-            reason: wait.reason.name(),
+            reason: wait.reason.name().into(),
             until: wait.until.map(Time),
             name: wait.name.map(ToString::to_string),
             children: if wait.reason == WaitReason::Children {

@@ -6,11 +6,11 @@ use serde_json::value::RawValue;
 /// Maximum nesting depth of arrays and objects.
 const DEPTH_MAX: usize = 127;
 
-/// Returns whether the nesting is at most [`DEPTH_MAX`] deep and each number is within the range of a double.
+/// Returns whether the nesting is at most 127 levels deep and each number is within the range of a double.
 ///
 /// Any string passes, because JavaScript and Python write and read lone surrogates. serde's parser rejects lone
 /// surrogates, so this check does not use serde.
-pub(super) fn is_portable(json: &RawValue) -> bool {
+pub fn is_portable(json: &RawValue) -> bool {
     let text = json.get();
     let bytes = json.get().as_bytes();
     let mut at = 0;
