@@ -108,9 +108,7 @@ pub fn states(_: &mut SchemaGenerator) -> Schema {
 #[schemars(!default)]
 #[schemars(inline)]
 pub struct ResultView<'a> {
-    // Null for an operator who may not read bodies.
-    #[schemars(with = "String")]
-    pub key: Option<Cow<'a, str>>,
+    pub key: Cow<'a, str>,
     #[schemars(extend("enum" = ["reserved", "saved"]))]
     pub state: Cow<'static, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -124,7 +122,7 @@ impl<'a> ResultView<'a> {
     pub fn new(result: &'a ResultRef, state: State) -> Self {
         let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
         Self {
-            key: Some((&*result.key).into()),
+            key: (&*result.key).into(),
             state: if result.saved.is_some() || state == State::Succeeded {
                 "saved".into()
             } else {

@@ -79,6 +79,13 @@ pub struct QueuePath {
     pub queue: String,
 }
 
+impl QueuePath {
+    /// Creates the path parameters from a queue name.
+    pub fn new(queue: impl Into<String>) -> Self {
+        Self { queue: queue.into() }
+    }
+}
+
 /// Path parameters that identify a job.
 #[derive(Debug, Clone, Serialize)]
 pub struct JobPath {

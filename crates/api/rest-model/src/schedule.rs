@@ -64,9 +64,7 @@ pub struct Settings<'a> {
     /// `started` or `failed`; absent for `ended`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unique_until: Option<Cow<'static, str>>,
-    // Null for an operator who may not read bodies.
-    #[schemars(with = "BTreeMap<String, String>")]
-    pub metadata: Option<BTreeMap<Cow<'a, str>, Cow<'a, str>>>,
+    pub metadata: BTreeMap<Cow<'a, str>, Cow<'a, str>>,
 }
 
 /// Present if a stored schedule probably does not tick as its author expects. A new schedule with such times is rejected.

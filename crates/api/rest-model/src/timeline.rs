@@ -69,9 +69,7 @@ pub struct EarlierErrorJson {
     pub attempt: u64,
     pub at: Time,
     pub code: Box<str>,
-    // Null for an operator who may not read bodies.
-    #[schemars(with = "String")]
-    pub message: Option<Box<str>>,
+    pub message: Box<str>,
 }
 
 impl EarlierErrorJson {
@@ -83,7 +81,7 @@ impl EarlierErrorJson {
                 attempt: error.attempt,
                 at: Time(error.at),
                 code: error.code,
-                message: Some((*error.message).into()),
+                message: (*error.message).into(),
             })
             .collect()
     }

@@ -7,22 +7,10 @@ use job_core::{Job, State, WaitReason};
 use queue_core::Tenants;
 use rest_model::summary::SummaryJson;
 use rest_model::workflow::WorkflowJson;
-use schemars::JsonSchema;
-use serde::Serialize;
 use topics::timestamp;
 use types::{QueueKey, WallTime};
 
 use crate::accounts::account::name_of;
-
-// The fields that the jobs API defines. This is not a doc comment, because a doc comment would become the row's
-// description in the OpenAPI document.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct JobStatus {
-    #[serde(flatten)]
-    workflow: Option<WorkflowJson>,
-    #[serde(flatten)]
-    summary: SummaryJson,
-}
 
 pub(crate) fn job_row(
     queue: &QueueKey,
@@ -31,7 +19,7 @@ pub(crate) fn job_row(
     is_held_back: bool,
     tenants: &Tenants,
     now: WallTime,
-) -> JobRow<JobStatus> {
+) -> JobRow {
     let [created, changed] = first_and_last(job);
     JobRow {
         account: queue.tenant.to_string(),
@@ -48,16 +36,14 @@ pub(crate) fn job_row(
         created: timestamp(created),
         age_seconds: seconds_between(created, now),
         changed_seconds_ago: seconds_between(changed, now),
-        status: JobStatus {
-            workflow: WorkflowJson::from_job(job),
-            summary: SummaryJson::new(job, hold, now).with_held_back(is_held_back),
-        },
+        workflow: WorkflowJson::from_job(job),
+        summary: SummaryJson::new(job, hold, now).with_held_back(is_held_back),
     }
 }
 
 /// Reduces a row to the fields that a list shows.
-pub(crate) fn listed_job(mut row: JobRow<JobStatus>, revealed: Option<JobExcerpt>) -> ListedJob<JobStatus> {
-    row.status.workflow = row.status.workflow.map(WorkflowJson::listed);
+pub(crate) fn listed_job(mut row: JobRow, revealed: Option<JobExcerpt>) -> ListedJob {
+    row.workflow = row.workflow.map(WorkflowJson::listed);
     ListedJob { row, revealed }
 }
 

@@ -1,11 +1,7 @@
 //! The list of the jobs of all queues.
-//!
-//! A row shares some fields with the jobs API of the data port: the reason that the job waits, where the job has
-//! failed, and the job's position in a workflow. The jobs API defines those fields, so the server and the command line
-//! each supply their own type as the parameter `Status`.
 
-use std::marker::PhantomData;
-
+use rest_model::summary::SummaryJson;
+use rest_model::workflow::WorkflowJson;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,15 +11,15 @@ use crate::route::{Method, Nothing, Route};
 
 /// Lists the jobs of all queues, newest first.
 #[derive(Debug)]
-pub struct ListJobs<Status>(PhantomData<Status>);
+pub struct ListJobs;
 
-impl<Status: 'static> Route for ListJobs<Status> {
+impl Route for ListJobs {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/jobs";
     type Path = Nothing;
     type Query = JobsQuery;
     type Body = Nothing;
-    type Reply = JobList<Status>;
+    type Reply = JobList;
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -79,10 +75,8 @@ impl JobSort {
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(bound = "")]
-#[schemars(bound = "Status: JsonSchema")]
-pub struct JobList<Status> {
-    pub jobs: Vec<EncodedJson<ListedJob<Status>>>,
+pub struct JobList {
+    pub jobs: Vec<EncodedJson<ListedJob>>,
     /// `after` for the next page; null on the last page
     pub next: Option<String>,
     /// With `input`: how many inputs were read. A page reads up to 2,000 in each partition, so even an empty page can have a `next`
@@ -113,16 +107,16 @@ pub struct JobCounts {
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "JobRow")]
-pub struct ListedJob<Status> {
+pub struct ListedJob {
     #[serde(flatten)]
-    pub row: JobRow<Status>,
+    pub row: JobRow,
     /// Only with `reveal`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revealed: Option<JobExcerpt>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct JobRow<Status> {
+pub struct JobRow {
     pub account: String,
     /// The name of the account, if it is managed
     pub tenant: Option<String>,
@@ -142,7 +136,9 @@ pub struct JobRow<Status> {
     /// Seconds since the job's last event
     pub changed_seconds_ago: f64,
     #[serde(flatten)]
-    pub status: Status,
+    pub workflow: Option<WorkflowJson>,
+    #[serde(flatten)]
+    pub summary: SummaryJson,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -187,12 +187,10 @@ fn settings(definition: &ScheduleDefinition, paused: bool) -> Settings<'_> {
         backoff: job.extras.backoff.map(BackoffJson::from),
         unique_key: job.extras.unique_key.as_ref().map(|key| (&*key.0).into()),
         unique_until: shown_unique_until(job.extras.unique_until),
-        metadata: Some(
-            attributes
-                .filter(|(name, _)| !name.starts_with(RESERVED_PREFIX))
-                .map(|(name, text)| (name.into(), text.into()))
-                .collect(),
-        ),
+        metadata: attributes
+            .filter(|(name, _)| !name.starts_with(RESERVED_PREFIX))
+            .map(|(name, text)| (name.into(), text.into()))
+            .collect(),
     }
 }
 

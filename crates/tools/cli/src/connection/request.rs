@@ -1,4 +1,4 @@
-//! Requests for the routes that `admin-model` declares, and their typed responses.
+//! Requests for the routes that `admin-model` and `rest-model` declare, and their typed responses.
 
 use std::ops::Deref;
 
@@ -7,7 +7,7 @@ use admin_model::route::{self, Route};
 use client::Method;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::invocation::failure::{Failure, Kind};
 
@@ -25,6 +25,11 @@ impl<R> ClientRoute for R where
 {
 }
 
+/// A route of the jobs API. The server applies the defaults of its query.
+pub(crate) trait JobsRoute: ClientRoute<Query: Default> {}
+
+impl<R> JobsRoute for R where R: ClientRoute<Query: Default> {}
+
 /// An encoded request.
 #[derive(Debug)]
 pub(crate) struct Request {
@@ -39,6 +44,18 @@ impl Request {
         let query = serde_urlencoded::to_string(query).expect("a query is a struct of texts and numbers");
         let body = serde_json::to_value(body).expect("a body has only texts as keys");
         Self::from_parts(&R::METHOD, R::PATH, &path, &query, body)
+    }
+
+    /// Builds a request of the jobs API, without the parameters and fields that are not set.
+    pub(crate) fn for_jobs<R: JobsRoute>(path: &R::Path, query: &R::Query, body: &R::Body) -> Self {
+        let query = changed_parameters(&json!(query), &json!(R::Query::default()));
+        Self::from_parts(
+            &R::METHOD,
+            R::PATH,
+            &json!(path),
+            &query,
+            without_nulls(json!(body)),
+        )
     }
 
     /// Builds the request. This function is not generic, so that it is compiled only once for all routes.
@@ -64,6 +81,26 @@ impl Request {
     }
 }
 
+/// Encodes the fields of `query` that differ from `defaults` as a query string.
+fn changed_parameters(query: &Value, defaults: &Value) -> String {
+    let mut pairs = Vec::new();
+    for (name, value) in query.as_object().into_iter().flatten() {
+        if *value != defaults[name] {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            pairs.push(format!("{name}={}", part(&text)));
+        }
+    }
+    pairs.join("&")
+}
+
+/// Removes the null fields of a JSON object.
+pub(crate) fn without_nulls(mut input: Value) -> Value {
+    if let Some(fields) = input.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    input
+}
+
 /// A response, which derefs to its typed form.
 #[derive(Debug)]
 pub(crate) struct Answer<T> {
@@ -85,6 +122,23 @@ impl<T: DeserializeOwned + Default> Answer<T> {
         let reply = T::deserialize(&document).unwrap_or_default();
         Self { reply, document }
     }
+}
+
+impl<T> Answer<T> {
+    /// Returns the raw rows of the list in the field `name`, so that several pages can be joined for output.
+    pub(crate) fn raw_rows(&self, name: &str) -> Vec<Value> {
+        self.document[name].as_array().cloned().unwrap_or_default()
+    }
+}
+
+/// Decodes the rows of a list. Each row keeps its raw JSON.
+pub(crate) fn read_rows<T: DeserializeOwned>(rows: Vec<Value>) -> Result<Vec<Answer<T>>, Failure> {
+    rows.into_iter().map(Answer::read).collect()
+}
+
+/// Returns the raw JSON of each row.
+pub(crate) fn documents<T>(rows: &[Answer<T>]) -> Vec<&Value> {
+    rows.iter().map(|row| &row.document).collect()
 }
 
 impl<T> Deref for Answer<T> {

@@ -30,7 +30,7 @@ use crate::connection::ports;
 use crate::connection::probe;
 use crate::connection::queue_page::QueuePage;
 use crate::connection::refusal::{failure_of, session_hint};
-use crate::connection::request::Answer;
+use crate::connection::request::{Answer, JobsRoute, Request};
 use crate::display::output::name_list;
 use crate::display::suggestion::suggestion;
 use crate::display::terminal::escape;
@@ -383,6 +383,36 @@ impl Session {
         path: &str,
     ) -> Result<Answer<T>, Failure> {
         Answer::read(self.rest(method, path)?)
+    }
+
+    /// Calls a route of the jobs API through [`Session::rest`].
+    pub(crate) fn rest_send<R: JobsRoute>(
+        &mut self,
+        path: &R::Path,
+        query: &R::Query,
+        body: &R::Body,
+    ) -> Result<Answer<R::Reply>, Failure> {
+        let Request { method, target } = Request::for_jobs::<R>(path, query, body);
+        self.rest_as(method, &target)
+    }
+
+    /// Works like [`Session::rest_send`], for a body in which null is a value instead of a field that is not set.
+    pub(crate) fn rest_send_with_nulls<R: JobsRoute<Query = Nothing>>(
+        &mut self,
+        path: &R::Path,
+        body: &R::Body,
+    ) -> Result<Answer<R::Reply>, Failure> {
+        let Request { method, target } = Request::new::<R>(path, &Nothing {}, body);
+        self.rest_as(method, &target)
+    }
+
+    /// Calls a route of the jobs API that has no body.
+    pub(crate) fn rest_fetch<R: JobsRoute<Body = Nothing>>(
+        &mut self,
+        path: &R::Path,
+        query: &R::Query,
+    ) -> Result<Answer<R::Reply>, Failure> {
+        self.rest_send::<R>(path, query, &Nothing {})
     }
 
     fn exchange_rest(&mut self, method: Method, path: &str) -> Result<Value, Failure> {

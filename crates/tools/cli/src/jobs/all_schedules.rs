@@ -14,7 +14,7 @@ use crate::display::table::Table;
 use crate::display::terminal::blank;
 use crate::display::time::exact;
 use crate::invocation::failure::{Failure, Kind};
-use crate::queues::schedules::{SchedulePage, fetch_for_queue};
+use crate::queues::schedules::fetch_for_queue;
 
 /// The server's maximum number of schedules per response.
 const PAGE: usize = 100;
@@ -74,7 +74,7 @@ fn across_accounts(
     loop {
         let page = operator.fetch::<ListAllSchedules>(&Nothing {}, &query)?;
         outage::carry_over(&page.document, &mut document);
-        schedules.extend(Answer::<SchedulePage>::read(page.document)?.reply.schedules);
+        schedules.extend(page.raw_rows("schedules"));
         rows.extend(page.reply.schedules);
 
         query.after = page.reply.next;

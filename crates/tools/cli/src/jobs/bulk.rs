@@ -14,11 +14,10 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::answers::documents;
 use super::filter::{Filter, account, operator_options};
 use super::printed::Output;
 use crate::connection::operator::Operator;
-use crate::connection::request::Answer;
+use crate::connection::request::{Answer, documents};
 use crate::connection::session::{Session, SessionOptions, confirm};
 use crate::display::output::{complain, counted};
 use crate::invocation::dry_run;

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 use holdfast_worker::Backoff;
-use serde_json::{Value, json};
+use rest_model::backoff::BackoffJson;
+use rest_model::submission::Submission;
+use serde_json::Value;
 
 use crate::display::time::seconds;
 use crate::invocation::failure::{Failure, Kind};
@@ -71,21 +73,21 @@ pub(super) struct Attempts {
 }
 
 impl JobFields {
-    /// Returns the job's fields for a request body. Options that were not set are null.
-    pub(super) fn input(&self) -> Result<Value, Failure> {
-        let metadata: Value = self.metadata.iter().cloned().collect();
-        Ok(json!({
-            "kind": self.kind,
-            "body": self.content.read()?,
-            "group": self.content.group,
-            "payload_version": self.payload_version,
-            "max_attempts": self.max_attempts,
-            "timeout_seconds": self.attempts.timeout,
-            "backoff": self.attempts.backoff(),
-            "unique_key": self.unique_key,
-            "unique_until": self.unique_until,
-            "metadata": (!self.metadata.is_empty()).then_some(metadata),
-        }))
+    /// Returns the job that the options describe.
+    pub(super) fn submission(&self) -> Result<Submission<'static>, Failure> {
+        Ok(Submission {
+            kind: self.kind.clone().map(Into::into),
+            body: self.content.read()?.map(Into::into),
+            group: self.content.group.clone().map(Into::into),
+            payload_version: self.payload_version,
+            max_attempts: self.max_attempts,
+            timeout_seconds: self.attempts.timeout.map(saturated),
+            backoff: self.attempts.requested_backoff(),
+            unique_key: self.unique_key.clone().map(Into::into),
+            unique_until: self.unique_until.clone().map(Into::into),
+            metadata: (!self.metadata.is_empty()).then(|| self.metadata.iter().cloned().collect()),
+            ..Submission::default()
+        })
     }
 }
 
@@ -119,7 +121,18 @@ impl Content {
 }
 
 impl Attempts {
-    /// Returns the backoff policy if any backoff option was set.
+    /// Returns the backoff of a submission if any backoff option was set.
+    fn requested_backoff(&self) -> Option<BackoffJson> {
+        let backoff = BackoffJson {
+            first_seconds: self.backoff.map(saturated),
+            factor: self.backoff_factor,
+            max_seconds: self.backoff_max.map(saturated),
+            jitter: self.backoff_jitter,
+        };
+        (backoff != BackoffJson::default()).then_some(backoff)
+    }
+
+    /// Returns the backoff of a worker's handler if any backoff option was set.
     pub(super) fn backoff(&self) -> Option<Backoff> {
         let mut backoff = Backoff::default();
         if let Some(seconds) = self.backoff {
@@ -139,6 +152,11 @@ impl Attempts {
     }
 }
 
+/// Converts a number for a request. The server rejects a number that is too large, and states the limit.
+pub(super) fn saturated(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
 /// Parses a `NAME=VALUE` argument.
 pub(super) fn entry(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("must be a name, = and a value")?;
@@ -148,14 +166,6 @@ pub(super) fn entry(text: &str) -> Result<(String, String), &'static str> {
 fn number(text: &str) -> Result<f64, &'static str> {
     let number = text.trim().parse().ok().filter(|number: &f64| number.is_finite());
     number.ok_or("must be a number, such as 1.5")
-}
-
-/// Removes the null fields of a JSON object.
-pub(super) fn given(mut input: Value) -> Value {
-    if let Some(fields) = input.as_object_mut() {
-        fields.retain(|_, value| !value.is_null());
-    }
-    input
 }
 
 /// Merges `fields` into `document`. Objects are merged recursively, and any other value is replaced.

@@ -3,11 +3,10 @@
 use admin_model::jobs::JobCriteria;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser as NonEmpty;
-use serde_json::Value;
 
-use super::printed::{STATES, unquoted};
+use super::printed::STATES;
 use super::summary::WAIT_REASONS;
-use crate::connection::operator::{OperatorOptions, part};
+use crate::connection::operator::OperatorOptions;
 use crate::connection::session::{Session, SessionOptions, account_of};
 use crate::invocation::failure::{Failure, Kind};
 
@@ -97,18 +96,4 @@ pub(super) fn account(
 /// Returns whether the access key determines the account.
 pub(super) fn uses_key(session: &Session) -> bool {
     session.access.has_key && session.tenant().is_none()
-}
-
-/// Encodes the non-null fields as a query string for the jobs API.
-pub(super) fn query(fields: &Value) -> String {
-    let given = fields
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, value)| !value.is_null());
-    let separators = std::iter::once('?').chain(std::iter::repeat('&'));
-    given
-        .zip(separators)
-        .map(|((name, value), separator)| format!("{separator}{name}={}", part(&unquoted(value))))
-        .collect()
 }

@@ -1,13 +1,13 @@
 //! `holdfast jobs limits`: shows and changes how many jobs of a queue may run.
 
 use clap::Args;
-use client::Method;
-use holdfast_worker::LimitsInfo;
-use serde_json::{Value, json};
+use rest_model::limits::{LimitsView, QueueLimits, RateLimit};
+use rest_model::route::Nothing;
+use rest_model::routes::{QueuePath, RemoveLimits, SetLimits, ShowLimits};
+use serde_json::json;
 
-use super::fields::{given, merge};
+use super::fields::{merge, saturated};
 use super::printed::Output;
-use crate::connection::operator::part;
 use crate::connection::session::Session;
 use crate::display::time::seconds;
 use crate::invocation::failure::Failure;
@@ -29,43 +29,48 @@ pub(super) struct Limits {
     queue: String,
     /// Maximum number of running jobs.
     #[arg(long, value_name = "N", value_parser = count)]
-    concurrency: Option<Value>,
+    concurrency: Option<Change<u32>>,
     /// Maximum number of running jobs per group.
     #[arg(long, value_name = "N", value_parser = count)]
-    concurrency_per_group: Option<Value>,
+    concurrency_per_group: Option<Change<u32>>,
     /// Rate limit for starting jobs, such as 100/m or 5/10s.
     #[arg(long, value_name = "N/PERIOD", value_parser = rate)]
-    rate: Option<Value>,
+    rate: Option<Change<RateLimit>>,
     /// Removes all limits.
     #[arg(long, conflicts_with_all = ["concurrency", "concurrency_per_group", "rate"])]
     clear: bool,
 }
 
+/// The new value of a limit, or `None` to remove the limit.
+#[derive(Debug, Clone, Copy)]
+struct Change<T>(Option<T>);
+
 impl Limits {
     pub(super) fn call(&self, session: &mut Session) -> Result<Output, Failure> {
         let queue = session.own_queue(&self.queue)?;
-        let path = format!("/limits/{}", part(&queue));
+        let path = QueuePath::new(&queue);
 
         if self.clear {
-            session.rest(Method::Delete, &path)?;
+            session.rest_fetch::<RemoveLimits>(&path, &Nothing {})?;
         } else if self.concurrency.is_some() || self.concurrency_per_group.is_some() || self.rate.is_some() {
-            let present = session.rest_as::<LimitsInfo>(Method::Get, &path)?.limits;
-            let or_present = |change: &Option<Value>, present| change.clone().unwrap_or(present);
-            let wanted = json!({
-                "concurrency": or_present(&self.concurrency, json!(present.concurrency)),
-                "concurrency_per_group": or_present(&self.concurrency_per_group, json!(present.concurrency_per_group)),
-                "rate": or_present(&self.rate, json!(present.rate)),
-            });
-            session.rest(Method::Put(given(wanted)), &path)?;
+            let present = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?.limits;
+            let wanted = QueueLimits {
+                concurrency: self.concurrency.map_or(present.concurrency, |change| change.0),
+                concurrency_per_group: self
+                    .concurrency_per_group
+                    .map_or(present.concurrency_per_group, |change| change.0),
+                rate: self.rate.map_or(present.rate, |change| change.0),
+            };
+            session.rest_send::<SetLimits>(&path, &Nothing {}, &wanted)?;
         }
 
-        let mut limits = session.rest_as(Method::Get, &path)?;
+        let mut limits = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?;
         merge(&mut limits.document, json!({ "queue": queue }));
         Ok(Output::from_response("jobs.limits", limits, printed))
     }
 }
 
-fn printed(LimitsInfo { limits, running, .. }: &LimitsInfo) -> String {
+fn printed(LimitsView { limits, running, .. }: &LimitsView<'_>) -> String {
     let count = |limit: Option<u32>| limit.map(|count| count.to_string());
     let rate = limits
         .rate
@@ -81,17 +86,17 @@ fn printed(LimitsInfo { limits, running, .. }: &LimitsInfo) -> String {
         .concat()
 }
 
-fn count(text: &str) -> Result<Value, &'static str> {
+fn count(text: &str) -> Result<Change<u32>, &'static str> {
     match text {
-        NONE => Ok(Value::Null),
+        NONE => Ok(Change(None)),
         _ => text
             .parse::<u32>()
-            .map(Value::from)
+            .map(|count| Change(Some(count)))
             .or(Err("must be a number or none")),
     }
 }
 
-fn rate(text: &str) -> Result<Value, &'static str> {
+fn rate(text: &str) -> Result<Change<RateLimit>, &'static str> {
     let read = || {
         let (jobs, period) = text.split_once('/')?;
         let one = if period.starts_with(char::is_alphabetic) {
@@ -100,11 +105,14 @@ fn rate(text: &str) -> Result<Value, &'static str> {
             ""
         };
         let per_seconds = seconds(&format!("{one}{period}")).ok()?;
-        Some(json!({ "jobs": jobs.parse::<u32>().ok()?, "per_seconds": per_seconds }))
+        Some(Change(Some(RateLimit {
+            jobs: jobs.parse().ok()?,
+            per_seconds: saturated(per_seconds),
+        })))
     };
 
     match text {
-        NONE => Ok(Value::Null),
+        NONE => Ok(Change(None)),
         _ => read().ok_or("must be a number and a period, such as 100/m or 5/10s, or none"),
     }
 }
@@ -117,7 +125,7 @@ mod tests {
     fn a_rate_has_a_period() {
         for (text, jobs, per_seconds) in [("100/m", 100, 60), ("5/10s", 5, 10), ("1/d", 1, 86_400)] {
             assert_eq!(
-                rate(text),
+                rate(text).map(|change| json!(change.0)),
                 Ok(json!({ "jobs": jobs, "per_seconds": per_seconds }))
             );
         }

@@ -5,21 +5,22 @@ use std::cmp::Reverse;
 use std::num::NonZeroUsize;
 
 use admin_model::jobs::{
-    JobCounts, JobCriteria, JobSort, JobsQuery, ListJobs, ListQuarantine, ListedJob, QuarantineGroup,
-    QuarantineQuery,
+    JobCriteria, JobSort, JobsQuery, ListJobs, ListQuarantine, ListedJob, QuarantineGroup, QuarantineQuery,
 };
 use admin_model::route::Nothing;
 use clap::Args;
-use client::Method;
-use serde::Deserialize;
+use rest_model::job::JobPage;
+use rest_model::replay::Group;
+use rest_model::routes::{self, Job, QueuePath, ShowQuarantine};
+use rest_model::time::Time;
 use serde_json::{Value, json};
 
-use super::answers::{Group, Job, JobStatus, Quarantine, documents, read_rows};
 use super::fields::merge;
-use super::filter::{Filter, account, operator_options, query, uses_key};
+use super::filter::{Filter, account, operator_options, uses_key};
+use super::name::HasName;
 use super::printed::{self, GroupRow, JobRow, Output};
-use crate::connection::operator::{Operator, part};
-use crate::connection::request::{Answer, decode_rows};
+use crate::connection::operator::Operator;
+use crate::connection::request::{Answer, decode_rows, read_rows};
 use crate::connection::session::{Session, SessionOptions, account_of, name_of};
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
@@ -51,15 +52,6 @@ pub(super) struct List {
     limit: NonZeroUsize,
 }
 
-/// A page of the jobs of one queue.
-#[derive(Deserialize)]
-struct JobPage {
-    jobs: Vec<Value>,
-    next: Option<String>,
-    counts: JobCounts,
-    remembers_since: String,
-}
-
 impl List {
     pub(super) fn call(&self, session: &mut Session, common: &SessionOptions) -> Result<Output, Failure> {
         let continues_by_running_time = self
@@ -86,14 +78,9 @@ impl List {
         match (&self.queue, self.filter.needs_operator() || self.show_inputs) {
             (Some(queue), false) => {
                 let queue = session.own_queue(queue)?;
-                let Answer {
-                    reply: page,
-                    mut document,
-                } = self.fetch_for_queue(session, &queue, self.after.as_deref(), self.limit.get())?;
-                let jobs = read_rows(page.jobs)?;
-                merge(&mut document, json!({ "jobs": documents(&jobs) }));
-                let text = printed::list(&jobs, page.next.as_deref(), &page.counts, &page.remembers_since);
-                Ok(Output::new("jobs.list", text, document))
+                let page = self.fetch_for_queue(session, &queue, self.after.as_deref(), self.limit.get())?;
+                let text = printed::list(&read_rows::<Job>(page.raw_rows("jobs"))?, &page);
+                Ok(Output::new("jobs.list", text, page.document))
             }
             (None, false) if uses_key(session) => self.list_with_key(session),
             _ => self.list_as_operator(session, common, None),
@@ -101,36 +88,36 @@ impl List {
     }
 
     /// Fetches up to `limit` jobs of one queue, across several pages if needed. Returns the last page's response, with
-    /// `reply.jobs` extended to the jobs of all pages.
+    /// the jobs of all pages in its `document`.
     fn fetch_for_queue(
         &self,
         session: &mut Session,
         queue: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> Result<Answer<JobPage>, Failure> {
+    ) -> Result<Answer<JobPage<'static>>, Failure> {
         let mut jobs = Vec::new();
-        let mut after = after.map(str::to_owned);
+        let mut query = rest_model::job::JobsQuery {
+            state: self.filter.state.clone(),
+            kind: self.filter.kind.clone(),
+            code: self.filter.code.clone(),
+            payload_version: self.filter.payload_version,
+            prefix: self.prefix.clone().unwrap_or_default(),
+            after: after.unwrap_or_default().to_owned(),
+            max: None,
+        };
         loop {
-            let search = json!({
-                "state": self.filter.state,
-                "kind": self.filter.kind,
-                "code": self.filter.code,
-                "payload_version": self.filter.payload_version,
-                "prefix": self.prefix,
-                "after": after,
-                "max": PAGE.min(limit - jobs.len()),
-            });
+            query.max = Some(PAGE.min(limit - jobs.len()));
+            let mut page = session.rest_fetch::<routes::ListJobs>(&QueuePath::new(queue), &query)?;
+            jobs.extend(page.raw_rows("jobs"));
 
-            let path = format!("/jobs/{}{}", part(queue), query(&search));
-            let mut page = session.rest_as::<JobPage>(Method::Get, &path)?;
-            jobs.append(&mut page.reply.jobs);
-
-            if page.next.is_none() || jobs.len() >= limit {
-                page.reply.jobs = jobs;
-                return Ok(page);
+            match &page.reply.next {
+                Some(next) if jobs.len() < limit => query.after = next.to_string(),
+                Some(_) | None => {
+                    merge(&mut page.document, json!({ "jobs": jobs }));
+                    return Ok(page);
+                }
             }
-            after = page.reply.next;
         }
     }
 
@@ -166,7 +153,7 @@ impl List {
             );
             let Some(page) = if_visible(page)? else { continue };
 
-            for Answer { reply: job, document } in read_rows(page.reply.jobs)? {
+            for Answer { reply: job, document } in read_rows(page.raw_rows("jobs"))? {
                 jobs.push(with_queue(document, url));
                 rows.push(JobRow {
                     account: account_of(url).to_owned(),
@@ -206,7 +193,7 @@ impl List {
         let mut searched = 0;
         let mut last = loop {
             search.max = Some(PAGE.min(self.limit.get() - jobs.len()));
-            let page = operator.fetch::<ListJobs<JobStatus>>(&Nothing {}, &search)?;
+            let page = operator.fetch::<ListJobs>(&Nothing {}, &search)?;
             for (job, encoded) in decode_rows(&page.jobs)?.into_iter().zip(&page.jobs) {
                 if job.row.id.starts_with(self.prefix.as_deref().unwrap_or_default()) {
                     jobs.push(json!(encoded));
@@ -259,17 +246,18 @@ impl List {
     }
 }
 
-fn job_row(ListedJob { row, revealed }: ListedJob<JobStatus>) -> JobRow {
+fn job_row(ListedJob { row, revealed }: ListedJob) -> JobRow {
     let job = Job {
-        id: row.id,
-        queue: row.queue,
-        state: row.state.to_string(),
-        kind: row.kind,
+        id: row.id.into(),
+        queue: row.queue.into(),
+        state: row.state.to_string().into(),
+        kind: row.kind.map(Into::into),
         attempt: row.attempt,
         max_attempts: row.max_attempts,
-        created: Some(row.created),
-        error_code: row.error_code,
-        status: row.status,
+        created: parse_time(row.created),
+        error_code: row.error_code.map(Into::into),
+        workflow: row.workflow,
+        summary: Some(row.summary),
         ..Job::default()
     };
     JobRow {
@@ -277,6 +265,11 @@ fn job_row(ListedJob { row, revealed }: ListedJob<JobStatus>) -> JobRow {
         job,
         revealed,
     }
+}
+
+/// Parses a time of the admin API.
+fn parse_time(text: String) -> Option<Time> {
+    serde_json::from_value(Value::String(text)).ok()
 }
 
 /// Lists the groups of quarantined jobs in all queues, largest group first.
@@ -298,7 +291,7 @@ pub(super) fn quarantine(session: &mut Session, common: &SessionOptions) -> Resu
         kind: group.kind,
         payload_version: group.payload_version,
         count: group.count,
-        since: group.since,
+        since: parse_time(group.since),
     };
 
     let rows: Vec<_> = decode_rows(&answer.groups)?.into_iter().map(row).collect();
@@ -310,8 +303,9 @@ fn quarantine_with_key(session: &mut Session) -> Result<Output, Failure> {
     let mut groups = Vec::new();
     let mut count = 0;
     for url in session.queue_urls("")? {
-        let path = format!("/quarantine/{}", part(name_of(&url)));
-        let Some(page) = if_visible(session.rest_as::<Quarantine>(Method::Get, &path))? else {
+        let path = QueuePath::new(name_of(&url));
+        let page = session.rest_fetch::<ShowQuarantine>(&path, &Default::default());
+        let Some(page) = if_visible(page)? else {
             continue;
         };
 
@@ -319,7 +313,7 @@ fn quarantine_with_key(session: &mut Session) -> Result<Output, Failure> {
         for Answer {
             reply: group,
             mut document,
-        } in read_rows::<Group>(page.reply.groups)?
+        } in read_rows::<Group<'_>>(page.raw_rows("groups"))?
         {
             // Copy `first` and `code` to `since` and `reason`, so that the JSON has the same field names as the admin
             // API's response.
@@ -331,11 +325,11 @@ fn quarantine_with_key(session: &mut Session) -> Result<Output, Failure> {
             let row = GroupRow {
                 account: account_of(&url).to_owned(),
                 queue: name_of(&url).to_owned(),
-                error_code: group.error_code,
-                kind: group.kind,
+                error_code: group.error_code.map(String::from),
+                kind: group.kind.map(String::from),
                 payload_version: group.payload_version,
                 count: group.count,
-                since: group.first,
+                since: Some(group.first),
             };
             groups.push((row, with_queue(document, &url)));
         }

@@ -1,12 +1,12 @@
 //! `holdfast jobs`: submits, inspects, replays and runs background jobs.
 
 pub(crate) mod all_schedules;
-mod answers;
 mod bulk;
 mod fields;
 mod filter;
 mod limits;
 mod list;
+mod name;
 mod parts;
 mod printed;
 mod process_group;

@@ -1,18 +1,21 @@
 //! Lists a workflow's parts (steps, children, signals and timers) for `jobs show`, and replays a workflow's quarantined
 //! children.
 
-use client::Method;
 use jiff::Timestamp;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use rest_model::job::JobsQuery;
+use rest_model::parts::PartsQuery;
+use rest_model::replay::{ReplayInput, ReplayedJob};
+use rest_model::route::Nothing;
+use rest_model::routes::{Job, JobWithTimeline, ListJobs, ListParts, Part, QueuePath, ReplayJob, ShowJob};
+use rest_model::timeline::JobQuery;
+use rest_model::workflow::UnfinishedStep;
+use serde_json::json;
 
-use super::answers::{Job, JobName, Part, UnfinishedStep, documents, read_rows};
 use super::fields::merge;
-use super::filter::query;
+use super::name::{HasName, JobName};
 use super::printed::{self, Output, ago, tenant_option, time};
 use super::summary;
-use crate::connection::operator::part;
-use crate::connection::request::Answer;
+use crate::connection::request::{Answer, Request, documents, read_rows};
 use crate::connection::session::Session;
 use crate::display::output::{counted, or_dash};
 use crate::display::progress::Progress;
@@ -28,43 +31,43 @@ use crate::invocation::hints::with_account;
 const SHOWN_MAX: usize = 20;
 const PAGE: usize = 1_000;
 
-#[derive(Deserialize)]
-struct PartPage {
-    parts: Vec<Value>,
-    next: Option<String>,
-}
-
 /// Shows a job with its first `SHOWN_MAX` workflow parts and all failed steps, or with all parts if `wants_all` is set.
 /// The JSON output has the parts in `listed_parts`.
-pub(super) fn show(session: &mut Session, mut job: Answer<Job>, wants_all: bool) -> Result<Output, Failure> {
+pub(super) fn show(
+    session: &mut Session,
+    mut job: Answer<JobWithTimeline>,
+    wants_all: bool,
+) -> Result<Output, Failure> {
     let mut parts = Vec::new();
-    if job.parts > 0 {
+    if job.workflow().parts > Some(0) {
         let max = if wants_all { usize::MAX } else { SHOWN_MAX };
         parts = list(session, &job.name(), None, max)?;
         // The server lists steps first, so unshown steps can exist only if the last part shown is a step.
-        if !wants_all
-            && parts
-                .get(SHOWN_MAX - 1)
-                .is_some_and(|last| last.part_type == "step")
-        {
+        if !wants_all && parts.get(SHOWN_MAX - 1).is_some_and(|last| last.kind == "step") {
             let others = list(session, &job.name(), Some("step"), usize::MAX)?
                 .into_iter()
                 .skip(SHOWN_MAX);
-            let failed_step = job.status.failed_step.as_ref();
-            parts.extend(others.filter(|step| step.state == "failed" || Some(&step.name) == failed_step));
+            let failed_step = job.summary().failed_step.as_deref();
+            parts.extend(others.filter(|step| step.state == "failed" || Some(&*step.name) == failed_step));
         }
         merge(&mut job.document, json!({ "listed_parts": documents(&parts) }));
     }
 
     if job
-        .status
+        .summary()
         .wait
         .as_ref()
         .is_some_and(|wait| wait.reason == "snoozed")
     {
         let is_held_back = is_listed_as_held_back(session, &job);
-        if let Some(wait) = &mut job.reply.status.wait {
-            wait.held_back = is_held_back;
+        if let Some(wait) = job
+            .reply
+            .job
+            .summary
+            .as_mut()
+            .and_then(|summary| summary.wait.as_mut())
+        {
+            wait.held_back = Some(is_held_back);
         }
     }
 
@@ -77,23 +80,32 @@ pub(super) fn show(session: &mut Session, mut job: Answer<Job>, wants_all: bool)
 /// cannot be read, the job is shown as snoozed.
 fn is_listed_as_held_back(session: &mut Session, job: &Job) -> bool {
     // Of all ids with this prefix, the exact id sorts first.
-    let search = query(&json!({ "prefix": job.id, "max": 1 }));
-    let path = format!("/jobs/{}{search}", part(&job.queue));
-    session
-        .rest(Method::Get, &path)
-        .is_ok_and(|page| page["jobs"][0]["wait"]["held_back"] == true)
+    let query = JobsQuery {
+        prefix: job.id.to_string(),
+        max: Some(1),
+        ..JobsQuery::default()
+    };
+    let Ok(page) = session.rest_fetch::<ListJobs>(&QueuePath::new(&*job.queue), &query) else {
+        return false;
+    };
+
+    let wait = page
+        .jobs
+        .first()
+        .and_then(|listed| listed.summary().wait.as_ref());
+    wait.is_some_and(|wait| wait.held_back == Some(true))
 }
 
 /// Formats a job followed by a table of its workflow `parts`, sorted by start time.
-fn with_table(job: &Answer<Job>, mut parts: Vec<Part>, tenant: &str) -> String {
+fn with_table(job: &Answer<JobWithTimeline>, mut parts: Vec<Part>, tenant: &str) -> String {
     let unrecorded = unrecorded_step(job, &parts);
-    if parts.is_empty() && unrecorded.is_none() && job.unfinished_steps.is_empty() {
+    if parts.is_empty() && unrecorded.is_none() && unfinished_steps(job).is_empty() {
         return printed::job(job, tenant);
     }
 
     // Children added by one call have the same start time. Sorting them by name length puts `a.9` before `a.10`.
-    parts.sort_by_cached_key(|part| (time(part.started.as_deref()), part.name.len()));
-    let unfinished = job.unfinished_steps.iter().map(|step| unfinished_row(job, step));
+    parts.sort_by_cached_key(|part| (part.started, part.name.len()));
+    let unfinished = unfinished_steps(job).iter().map(|step| unfinished_row(job, step));
     let rows: Vec<_> = parts
         .iter()
         .map(row)
@@ -103,7 +115,7 @@ fn with_table(job: &Answer<Job>, mut parts: Vec<Part>, tenant: &str) -> String {
     let header = ["PART", "TYPE", "STATE", "STARTED", "TOOK", "JOB", "ERROR"];
     let table = Table::new(header, &rows).optional(&["TOOK", "STARTED"]).text();
 
-    let more = match job.parts.saturating_sub(parts.len() as u64) {
+    let more = match u64::from(job.workflow().parts.unwrap_or(0)).saturating_sub(parts.len() as u64) {
         0 => String::new(),
         more => {
             let name = job.name().to_string();
@@ -115,21 +127,23 @@ fn with_table(job: &Answer<Job>, mut parts: Vec<Part>, tenant: &str) -> String {
     format!("{}\n{table}{more}", printed::job(job, tenant))
 }
 
+fn unfinished_steps(job: &Job) -> &[UnfinishedStep] {
+    job.workflow().unfinished_steps.as_deref().unwrap_or_default()
+}
+
 /// Returns a table row for the step in which the job failed, unless that step is in `parts` or unfinished. A retryable
 /// step failure is not recorded as a part.
 fn unrecorded_step(job: &Job, parts: &[Part]) -> Option<[String; 7]> {
-    let name = job.status.failed_step.as_deref()?;
-    let is_listed = parts
-        .iter()
-        .any(|part| part.part_type == "step" && part.name == name)
-        || job.unfinished_steps.iter().any(|step| step.name == name);
+    let name = job.summary().failed_step.as_deref()?;
+    let is_listed = parts.iter().any(|part| part.kind == "step" && part.name == name)
+        || unfinished_steps(job).iter().any(|step| step.name == name);
     (!is_listed).then(|| [name, "step", "failed", "-", "-", "-", summary::error_code(job)].map(str::to_owned))
 }
 
 /// Returns a table row for a step that has begun and has no outcome yet.
 fn unfinished_row(job: &Job, step: &UnfinishedStep) -> [String; 7] {
-    let seconds_left = time(step.retry_at.as_deref()).as_second() - Timestamp::now().as_second();
-    let state = match job.state.as_str() {
+    let seconds_left = time(step.retry_at).as_second() - Timestamp::now().as_second();
+    let state = match &*job.state {
         "running" if step.running => "running".to_owned(),
         "quarantined" => "unfinished".to_owned(),
         _ if seconds_left > 0 => format!("retry in {}", age(seconds_left.unsigned_abs())),
@@ -137,7 +151,7 @@ fn unfinished_row(job: &Job, step: &UnfinishedStep) -> [String; 7] {
         _ => "unfinished".to_owned(),
     };
 
-    let is_last_error = job.status.failed_step.as_ref() == Some(&step.name);
+    let is_last_error = job.summary().failed_step.as_ref() == Some(&step.name);
     let error = match (is_last_error, step.attempts) {
         (false, 0) => "-".to_owned(),
         (true, 0) => summary::error_code(job).to_owned(),
@@ -153,8 +167,8 @@ fn unfinished_row(job: &Job, step: &UnfinishedStep) -> [String; 7] {
 }
 
 fn row(part: &Part) -> [String; 7] {
-    let started = part.started.as_deref();
-    let ended = part.ended.as_deref();
+    let started = Some(part.started);
+    let ended = part.ended;
     let took = match time(ended).as_millisecond() - time(started).as_millisecond() {
         _ if ended.is_none() => "-".to_owned(),
         millis @ ..1_000 => format!("{}ms", millis.max(0)),
@@ -162,11 +176,11 @@ fn row(part: &Part) -> [String; 7] {
     };
     [
         blank(&part.name),
-        blank(&part.part_type),
+        blank(&part.kind),
         blank(&part.state),
         ago(started),
         took,
-        or_dash(part.id.as_ref().map(|_| part.job())),
+        or_dash(part.id.as_ref().map(|_| JobName::from_child(part))),
         summary::part_failure(part),
     ]
 }
@@ -176,7 +190,12 @@ fn row(part: &Part) -> [String; 7] {
 pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -> Result<Output, Failure> {
     let name = job.name();
     let is_quarantined = job.state == "quarantined";
-    let children = match job.children.as_ref().map(|children| children.quarantined) {
+    let children = match job
+        .workflow()
+        .children
+        .as_ref()
+        .map(|children| children.quarantined)
+    {
         Some(1..) => quarantined_below(session, &name)?,
         Some(0) | None => Vec::new(),
     };
@@ -194,7 +213,8 @@ pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -
     };
 
     if dry_run::is_dry_run() {
-        session.rehearse_rest(&Method::Post(json!({})), &format!("{}/replay", first.path()))?;
+        let request = Request::for_jobs::<ReplayJob>(&first.path(), &Nothing {}, &ReplayInput::default());
+        session.rehearse_rest(&request.method, &request.target)?;
     }
     dry_run::stop_before(|| {
         let then = if is_quarantined {
@@ -210,10 +230,10 @@ pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -
 
     let (replayed, skipped) = replay_each(session, &children, as_json)?;
     if is_quarantined {
-        replay(session, &name, json!({})).map_err(|failure| after(replayed, failure))?;
+        replay(session, &name, &ReplayInput::default()).map_err(|failure| after(replayed, failure))?;
     }
 
-    let mut job = session.rest_as::<Job>(Method::Get, &name.path())?;
+    let mut job = session.rest_fetch::<ShowJob>(&name.path(), &JobQuery::default())?;
     merge(
         &mut job.document,
         json!({ "replayed_children": replayed, "skipped_children": skipped }),
@@ -229,7 +249,7 @@ pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -
 }
 
 /// Formats the state of a replayed job, and the numbers of steps, signals, children and messages that the replay dropped.
-pub(super) fn with_dropped(job: &Job) -> String {
+pub(super) fn with_dropped(job: &ReplayedJob<'static>) -> String {
     let Some(dropped) = &job.dropped else {
         return printed::state(job);
     };
@@ -261,9 +281,9 @@ fn quarantined_below(session: &mut Session, job: &JobName) -> Result<Vec<JobName
                 .as_ref()
                 .is_some_and(|error| error.code == "child_failed")
             {
-                found.extend(quarantined_below(session, &child.job())?);
+                found.extend(quarantined_below(session, &JobName::from_child(&child))?);
             }
-            found.push(child.job());
+            found.push(JobName::from_child(&child));
         }
     }
     Ok(found)
@@ -273,10 +293,14 @@ fn quarantined_below(session: &mut Session, job: &JobName) -> Result<Vec<JobName
 /// or no longer waits for them.
 fn replay_each(session: &mut Session, children: &[JobName], as_json: bool) -> Result<(u64, u64), Failure> {
     let progress = Progress::new("replaying", children.len() as u64, as_json).quiet_in_logs();
+    let input = ReplayInput {
+        if_wanted: Some(true),
+        ..ReplayInput::default()
+    };
     let mut replayed = 0;
     let mut skipped = 0;
     for child in children {
-        match replay(session, child, json!({ "if_wanted": true })) {
+        match replay(session, child, &input) {
             Ok(is_replayed) => replayed += u64::from(is_replayed),
             Err(failure) if failure.code() == "too_late" => skipped += 1,
             Err(failure) => return Err(after(replayed, failure)),
@@ -287,8 +311,8 @@ fn replay_each(session: &mut Session, children: &[JobName], as_json: bool) -> Re
 }
 
 /// Replays one job. Returns `false` if another client has replayed or discarded the job in the meantime.
-fn replay(session: &mut Session, job: &JobName, input: Value) -> Result<bool, Failure> {
-    match session.rest(Method::Post(input), &format!("{}/replay", job.path())) {
+fn replay(session: &mut Session, job: &JobName, input: &ReplayInput<'static>) -> Result<bool, Failure> {
+    match session.rest_send::<ReplayJob>(&job.path(), &Nothing {}, input) {
         Err(failure) if ["not_quarantined", "job_ended"].contains(&failure.code()) => Ok(false),
         answer => answer.map(|_| true),
     }
@@ -309,14 +333,17 @@ fn list(
     max: usize,
 ) -> Result<Vec<Answer<Part>>, Failure> {
     let mut parts = Vec::new();
-    let mut after = None;
+    let mut query = PartsQuery {
+        kind: part_type.map(str::to_owned),
+        ..PartsQuery::default()
+    };
     loop {
-        let wanted = json!({ "after": after, "max": (max - parts.len()).min(PAGE), "type": part_type });
-        let path = format!("{}/parts{}", job.path(), query(&wanted));
-        let page = session.rest_as::<PartPage>(Method::Get, &path)?.reply;
-        parts.extend(page.parts);
-        after = page.next;
-        if after.is_none() || parts.len() >= max {
+        query.max = Some((max - parts.len()).min(PAGE));
+        let page = session.rest_fetch::<ListParts>(&job.path(), &query)?;
+        parts.extend(page.raw_rows("parts"));
+
+        query.after = page.reply.next;
+        if query.after.is_none() || parts.len() >= max {
             return read_rows(parts);
         }
     }

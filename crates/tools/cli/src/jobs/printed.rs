@@ -2,13 +2,19 @@
 
 use std::fmt::Display;
 
-use admin_model::jobs::{JobCounts, JobExcerpt};
-use holdfast_worker::JobProgress;
+use admin_model::jobs::JobExcerpt;
 use jiff::Timestamp;
+use rest_model::backoff::BackoffJson;
+use rest_model::job::{JobPage, ProgressJson};
+use rest_model::replay::{BulkReplay, Group};
+use rest_model::routes::{Job, JobWithTimeline};
+use rest_model::time::Time;
+use rest_model::timeline::EventView;
+use rest_model::workflow::ChildCounts;
 use serde_json::{Value, json};
 
-use super::answers::{Backoff, BulkReplay, Event, Group, Job};
 use super::fields::merge;
+use super::name::HasName;
 use super::summary::{self, error_code};
 use super::waits;
 use crate::connection::operator::with_schema;
@@ -61,7 +67,7 @@ pub(super) struct GroupRow {
     pub(super) kind: Option<String>,
     pub(super) payload_version: u32,
     pub(super) count: u64,
-    pub(super) since: String,
+    pub(super) since: Option<Time>,
 }
 
 impl Output {
@@ -113,7 +119,7 @@ pub(super) fn holds_key(job: &Job) -> String {
     )
 }
 
-pub(super) fn ended(job: &Answer<Job>) -> String {
+pub(super) fn ended(job: &Answer<JobWithTimeline>) -> String {
     let document = &job.document;
     match verbatim::field(document, "output").or_else(|| document.get("output").map(Value::to_string)) {
         Some(output) => format!("{}{output}\n", state(job)),
@@ -122,7 +128,7 @@ pub(super) fn ended(job: &Answer<Job>) -> String {
 }
 
 pub(super) fn cancelled(job: &Job, tenant: &str) -> String {
-    if job.status.cancelling {
+    if job.workflow().cancelling == Some(true) {
         let name = job.name().to_string();
         let force = format!("holdfast jobs cancel {}{tenant} --force", quote(&name));
         let replay = format!("holdfast jobs replay {}{tenant}", quote(&name));
@@ -146,7 +152,7 @@ pub(super) fn cancelled(job: &Job, tenant: &str) -> String {
 }
 
 /// Formats the details of a job. `tenant` is the `--tenant` option for suggested commands, from [`tenant_option`].
-pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
+pub(super) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> String {
     let error = job.error.as_ref();
     let result = job.result.as_ref();
     let reason = error
@@ -154,8 +160,8 @@ pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
         .filter(|code| *code != error_code(job));
 
     let mut lines = vec![
-        ("id", job.id.clone()),
-        ("queue", job.queue.clone()),
+        ("id", job.id.to_string()),
+        ("queue", job.queue.to_string()),
         ("state", summary::state(job)),
         ("worker", worker_cell(job)),
         ("running for", running_cell(job)),
@@ -177,12 +183,9 @@ pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
     lines.extend([
         ("replays", job.epoch.to_string()),
         ("blocked submits", or_dash(job.blocked_submissions)),
-        ("result", or_dash(result.and_then(|result| result.key.as_ref()))),
-        (
-            "result state",
-            or_dash(result.and_then(|result| result.state.as_ref())),
-        ),
-        ("failed step", or_dash(job.status.failed_step.as_ref())),
+        ("result", or_dash(result.map(|result| &result.key))),
+        ("result state", or_dash(result.map(|result| &result.state))),
+        ("failed step", or_dash(job.summary().failed_step.as_ref())),
         ("error code", error_code(job).to_owned()),
         ("reason", or_dash(reason)),
         (
@@ -191,7 +194,7 @@ pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
         ),
         ("error", or_dash(error.and_then(|error| error.message.as_ref()))),
         ("payload", user_json(&job.document, "payload")),
-        ("body", or_dash(job.body.as_ref())),
+        ("body", user_json(&job.document, "body")),
         ("output bytes", or_dash(job.output_bytes)),
         ("output", user_json(&job.document, "output")),
     ]);
@@ -200,16 +203,15 @@ pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
     lines.extend(labelled_once("stack", stack.trim().lines().map(str::to_owned)));
 
     let earlier = job.earlier_errors.iter().map(|error| {
-        let message = or_dash(error.message.as_ref());
         format!(
-            "attempt {}  {}  {}: {message}",
-            error.attempt, error.at, error.code
+            "attempt {}  {}  {}: {}",
+            error.attempt, error.at, error.code, error.message
         )
     });
     lines.extend(labelled_once("earlier errors", earlier));
 
-    let is_revealed = job.document.get("payload").is_some() || job.body.is_some();
-    let has_ended = matches!(job.state.as_str(), "succeeded" | "cancelled" | "discarded");
+    let is_revealed = job.document.get("payload").is_some() || job.document["body"].is_string();
+    let has_ended = matches!(&*job.state, "succeeded" | "cancelled" | "discarded");
     if error.is_some() && !is_revealed && !has_ended {
         let name = job.name().to_string();
         let command = format!("holdfast jobs show {}{tenant} --payload", quote(&name));
@@ -220,45 +222,48 @@ pub(super) fn job(job: &Answer<Job>, tenant: &str) -> String {
 }
 
 fn workflow(job: &Job) -> Vec<(&'static str, String)> {
-    let parent = job
+    let workflow = job.workflow();
+    let parent = workflow
         .parent
         .as_ref()
         .map(|parent| format!("{}/{}", parent.queue, parent.id));
 
     let mut lines = vec![("parent", or_dash(parent))];
-    let mut awaited: Vec<_> = waits::lines(&job.status).collect();
+    let mut awaited: Vec<_> = waits::lines(workflow).collect();
     if awaited.is_empty() {
         awaited.extend(summary::wait(job, Timestamp::now()));
     }
     lines.extend(labelled_once("waiting for", awaited));
 
-    lines.push(("unread messages", or_dash(job.unread)));
-    lines.push(("cleanup", or_dash(job.cleanup.then_some("on cancel"))));
-    lines.push(("children", or_dash(job.children.as_ref().map(by_state))));
-    lines.push(("parts forgotten", or_dash(job.parts_forgotten)));
+    lines.push(("unread messages", or_dash(workflow.unread)));
+    lines.push((
+        "cleanup",
+        or_dash((workflow.cleanup == Some(true)).then_some("on cancel")),
+    ));
+    lines.push((
+        "children",
+        or_dash(workflow.children.as_ref().map(children_by_state)),
+    ));
+    lines.push(("parts forgotten", or_dash(workflow.parts_forgotten)));
     lines.push(("continuations", or_dash(job.continuations)));
     lines
 }
 
-fn by_state(counts: &JobCounts) -> String {
-    let JobCounts {
-        queued,
-        running,
-        waiting,
-        quarantined,
-        succeeded,
-        cancelled,
-        discarded,
-    } = *counts;
+fn children_by_state(children: &ChildCounts) -> String {
     let counts = [
-        queued,
-        running,
-        waiting,
-        quarantined,
-        succeeded,
-        cancelled,
-        discarded,
+        children.queued,
+        children.running,
+        children.waiting,
+        children.quarantined,
+        children.succeeded,
+        children.cancelled,
+        children.discarded,
     ];
+    by_state(counts.map(u64::from))
+}
+
+/// Formats numbers of jobs, which are in the order of [`STATES`].
+fn by_state(counts: [u64; STATES.len()]) -> String {
     let states = counts.into_iter().zip(STATES).filter(|(count, _)| *count != 0);
     let states: Vec<_> = states.map(|(count, state)| format!("{count} {state}")).collect();
     states.join(", ")
@@ -282,34 +287,24 @@ pub(super) fn labelled_once(
     std::iter::once(label).chain(std::iter::repeat("")).zip(lines)
 }
 
-pub(super) fn backoff(backoff: &Backoff) -> String {
-    let Backoff {
-        first_seconds,
-        factor,
-        max_seconds,
-        jitter,
-    } = backoff;
-    let [first, factor, max, jitter] =
-        [first_seconds, factor, max_seconds, jitter].map(|number| or_dash(number.as_ref()));
+pub(super) fn backoff(backoff: &BackoffJson) -> String {
+    let [first, max] = [backoff.first_seconds, backoff.max_seconds].map(or_dash);
+    // Print fractions as the server writes them, such as `2.0`.
+    let [factor, jitter] = [backoff.factor, backoff.jitter].map(|number| or_dash(number.map(Value::from)));
     format!("{first}s to {max}s, factor {factor}, jitter {jitter}")
 }
 
-fn job_progress(progress: &JobProgress) -> String {
+fn job_progress(progress: &ProgressJson) -> String {
     let parts = [
         progress.done.map(|done| done.to_string()),
         progress.total.map(|total| format!("of {total}")),
-        progress.text.clone(),
+        progress.text.as_deref().map(str::to_owned),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// Formats the jobs of one queue as a table, followed by the job counts of the whole queue.
-pub(super) fn list(
-    jobs: &[Answer<Job>],
-    next: Option<&str>,
-    counts: &JobCounts,
-    remembers_since: &str,
-) -> String {
+pub(super) fn list(jobs: &[Answer<Job>], page: &JobPage<'_>) -> String {
     let row = |job: &Answer<Job>| {
         [
             blank(&job.id),
@@ -317,7 +312,7 @@ pub(super) fn list(
             cell(job.kind.as_ref()),
             job.payload_version.to_string(),
             attempt(job),
-            ago(job.created.as_deref()),
+            ago(job.created),
             summary::failure(job),
             worker_cell(job),
             running_cell(job),
@@ -328,7 +323,7 @@ pub(super) fn list(
         .into_iter()
         .map(row)
         .collect();
-    let has_running = jobs.iter().any(|job| job.status.running.is_some());
+    let has_running = jobs.iter().any(|job| job.summary().running.is_some());
 
     let mut printed = if rows.is_empty() {
         "no jobs found\n".to_owned()
@@ -354,15 +349,19 @@ pub(super) fn list(
             .text()
     };
 
-    if let Some(next) = next {
+    if let Some(next) = page.next.as_deref() {
         printed += &format!("more: {}\n", option("after", next));
     }
-    let counts = by_state(counts);
+    let counts = by_state(STATES.map(|state| page.counts.get(state).copied().unwrap_or(0)));
     if !counts.is_empty() {
         printed += &format!("total: {counts}\n");
     }
 
-    printed + &format!("ended jobs are remembered for {}\n", age(Some(remembers_since)))
+    printed
+        + &format!(
+            "ended jobs are remembered for {}\n",
+            age(Some(page.remembers_since))
+        )
 }
 
 pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usize>) -> String {
@@ -372,7 +371,7 @@ pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usi
             blank(&summary::state(job)),
             cell(job.kind.as_ref()),
             attempt(job),
-            ago(job.created.as_deref()),
+            ago(job.created),
             summary::failure(job),
             blank(account),
             worker_cell(job),
@@ -384,7 +383,7 @@ pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usi
         .into_iter()
         .map(row)
         .collect();
-    let has_running = jobs.iter().any(|row| row.job.status.running.is_some());
+    let has_running = jobs.iter().any(|row| row.job.summary().running.is_some());
 
     let header = [
         "JOB",
@@ -461,8 +460,8 @@ fn with_inputs(jobs: &[JobRow]) -> String {
 /// keeps its order.
 fn longest_running_first<T>(rows: &[T], job_of: fn(&T) -> &Job) -> Vec<&T> {
     let started = |row: &T| {
-        let running = job_of(row).status.running.as_ref()?;
-        Some(time(Some(&running.since)))
+        let running = job_of(row).summary().running.as_ref()?;
+        Some(time(Some(running.since)))
     };
 
     let mut sorted: Vec<_> = rows.iter().collect();
@@ -473,13 +472,13 @@ fn longest_running_first<T>(rows: &[T], job_of: fn(&T) -> &Job) -> Vec<&T> {
 }
 
 fn worker_cell(job: &Job) -> String {
-    let running = job.status.running.as_ref();
+    let running = job.summary().running.as_ref();
     cell(running.and_then(|running| running.worker.as_ref()))
 }
 
 fn running_cell(job: &Job) -> String {
-    let running = job.status.running.as_ref();
-    or_dash(running.map(|running| age(Some(&running.since))))
+    let running = job.summary().running.as_ref();
+    or_dash(running.map(|running| age(Some(running.since))))
 }
 
 fn wait_cell(job: &Job) -> String {
@@ -510,7 +509,7 @@ pub(super) fn quarantine_all(groups: &[GroupRow], count: u64, uses_key: bool) ->
             cell(group.kind.as_ref()),
             group.payload_version.to_string(),
             group.count.to_string(),
-            ago(Some(&group.since)),
+            ago(group.since),
             blank(&group.account),
         ]
     };
@@ -533,7 +532,7 @@ pub(super) fn quarantine_all(groups: &[GroupRow], count: u64, uses_key: bool) ->
     format!("{table}total: {total}\n{}", replay_hint(queue, &tenant, code))
 }
 
-pub(super) fn timeline(job: &Job) -> String {
+pub(super) fn timeline(job: &JobWithTimeline) -> String {
     let mut head = format!(
         "{}  kind={} v{}  attempt {}",
         blank(&job.state),
@@ -542,14 +541,14 @@ pub(super) fn timeline(job: &Job) -> String {
         attempt(job)
     );
     if let Some(result) = &job.result {
-        head += &format!("  result={}", cell(result.key.as_ref()));
+        head += &format!("  result={}", blank(&result.key));
     }
 
     let mut lines = vec![head];
     let mut before = None::<Timestamp>;
     let day = |time: Timestamp| time.strftime("%F").to_string();
-    for event in job.timeline.iter().filter(|event| event.name != "ack_sent") {
-        let at = time(Some(&event.at));
+    for event in job.timeline.iter().filter(|event| event.event != "ack_sent") {
+        let at = time(Some(event.at));
         if before.map(day) != Some(day(at)) {
             lines.push(format!("{} UTC", day(at)));
         }
@@ -557,10 +556,10 @@ pub(super) fn timeline(job: &Job) -> String {
         let gap = before
             .replace(at)
             .map(|before| gap(at.as_millisecond() - before.as_millisecond()));
-        let (name, details) = if event.name == "succeeded" {
+        let (name, details) = if event.event == "succeeded" {
             ("succeeded, ack_sent".to_owned(), "one commit".to_owned())
         } else {
-            (blank(&event.name), details(event))
+            (blank(&event.event), details(event))
         };
         lines.push(format!(
             "{} {:>9}   {name:<21}{details}",
@@ -576,7 +575,7 @@ pub(super) fn timeline(job: &Job) -> String {
         ));
     }
     if job.repetitions != 0 {
-        let last = time(job.last_repetition.as_deref()).strftime("%F %T");
+        let last = time(job.last_repetition).strftime("%F %T");
         lines.push(format!(
             "repeated {}, last {last}: duplicate_suppressed",
             counted(job.repetitions, "time")
@@ -592,9 +591,9 @@ pub(super) fn timeline(job: &Job) -> String {
         .collect()
 }
 
-fn details(event: &Event) -> String {
+fn details(event: &EventView<'_>) -> String {
     let seconds = || exact(event.seconds.unwrap_or(0));
-    match (event.name.as_str(), event.code.as_deref()) {
+    match (&*event.event, event.code.as_deref()) {
         ("retry_scheduled", Some("step")) => format!("of a step, in {}", seconds()),
         ("wait_started", Some("time")) => format!("sleeps for {}", seconds()),
         ("wait_started", Some("signal")) => format!("for a signal, at most {}", seconds()),
@@ -612,7 +611,7 @@ fn details(event: &Event) -> String {
     }
 }
 
-fn fields_of(event: &Event) -> String {
+fn fields_of(event: &EventView<'_>) -> String {
     let fields = [
         event.attempt.map(|attempt| format!("attempt {attempt}")),
         event.seconds.map(|seconds| format!("in {seconds} s")),
@@ -620,9 +619,9 @@ fn fields_of(event: &Event) -> String {
         event.number.map(|number| format!("number {number}")),
         event.skipped.as_ref().map(|name| format!("skipped {name}")),
         event.added.as_ref().map(|name| format!("added {name}")),
-        event.source.clone(),
-        event.worker.clone(),
-        event.code.clone(),
+        event.source.as_deref().map(str::to_owned),
+        event.worker.as_deref().map(str::to_owned),
+        event.code.as_deref().map(str::to_owned),
     ];
     blank(&fields.into_iter().flatten().collect::<Vec<_>>().join("  "))
 }
@@ -632,18 +631,18 @@ fn fields_of(event: &Event) -> String {
 pub(super) fn quarantine(
     queue: &str,
     tenant: &str,
-    groups: &[Answer<Group>],
+    groups: &[Group<'_>],
     source: Option<&str>,
-    latest: Option<&BulkReplay>,
+    latest: Option<&BulkReplay<'_>>,
 ) -> String {
-    let row = |group: &Answer<Group>| {
+    let row = |group: &Group<'_>| {
         [
             cell(group.error_code.as_ref()),
             cell(group.kind.as_ref()),
             group.payload_version.to_string(),
             group.count.to_string(),
-            ago(Some(&group.first)),
-            ago(Some(&group.last)),
+            ago(Some(group.first)),
+            ago(Some(group.last)),
             blank(&group.id),
         ]
     };
@@ -674,7 +673,7 @@ pub(super) fn quarantine(
     printed
 }
 
-pub(super) fn replay(queue: &str, tenant: &str, replay: &BulkReplay) -> String {
+pub(super) fn replay(queue: &str, tenant: &str, replay: &BulkReplay<'_>) -> String {
     if replay.status == "cancelled" {
         return progress(replay);
     }
@@ -692,7 +691,7 @@ pub(super) fn tenant_option(session: &Session) -> String {
         .map_or_else(String::new, |tenant| format!(" {}", option("tenant", &tenant)))
 }
 
-fn progress(replay: &BulkReplay) -> String {
+fn progress(replay: &BulkReplay<'_>) -> String {
     let why = if replay.status == "stopped" {
         " by a failed canary"
     } else {
@@ -737,19 +736,19 @@ pub(super) fn user_json(document: &Value, name: &str) -> String {
 }
 
 /// Returns a string without quotes, and any other value as JSON.
-pub(super) fn unquoted(value: &Value) -> String {
+fn unquoted(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-pub(super) fn time(value: Option<&str>) -> Timestamp {
-    value.and_then(|text| text.parse().ok()).unwrap_or_default()
+pub(super) fn time(value: Option<Time>) -> Timestamp {
+    value.map(Time::timestamp).unwrap_or_default()
 }
 
-pub(super) fn ago(value: Option<&str>) -> String {
+pub(super) fn ago(value: Option<Time>) -> String {
     age(value) + " ago"
 }
 
-fn age(value: Option<&str>) -> String {
+fn age(value: Option<Time>) -> String {
     let seconds = Timestamp::now().as_second() - time(value).as_second();
     crate::display::time::age(u64::try_from(seconds).unwrap_or(0))
 }

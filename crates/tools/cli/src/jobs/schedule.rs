@@ -3,20 +3,25 @@
 use std::process::ExitCode;
 
 use admin_model::route::Nothing;
-use admin_model::schedules::{EditSchedule, ScheduleEdit, SchedulePath};
+use admin_model::schedules::{EditSchedule, OverdueRun, ScheduleEdit, SchedulePath};
 use clap::{ArgGroup, ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
-use client::Method;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use rest_model::routes::{
+    self, DeleteSchedule, PauseSchedule, PutSchedule, ResumeSchedule, RunSchedule, Schedule, ShowJob,
+    ShowSchedule,
+};
+use rest_model::schedule::{RunInput, ScheduleQuery};
+use rest_model::submission::ScheduleInput;
+use rest_model::timeline::JobQuery;
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 
 use super::all_schedules::{self, next_cell, next_runs, overdue_note, overdue_reason};
-use super::answers::{Job, JobName, Schedule, documents, read_rows};
-use super::fields::{JobFields, given, merge, random_id};
+use super::fields::{JobFields, merge, random_id, saturated};
 use super::filter::operator_options;
+use super::name::JobName;
 use super::printed::{Output, backoff, cell, labelled, labelled_once, state, user_json};
-use crate::connection::operator::{Operator, part};
-use crate::connection::request::Answer;
+use crate::connection::operator::Operator;
+use crate::connection::request::{Answer, JobsRoute, documents, read_rows, without_nulls};
 use crate::connection::session::{Session, SessionOptions, confirm};
 use crate::display::output::{complain, or_dash};
 use crate::display::table::Table;
@@ -180,18 +185,17 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 
 impl Verb {
     fn perform(&self, session: &mut Session, common: &SessionOptions) -> Result<Output, Failure> {
-        let post = || Method::Post(json!({}));
         let (schema, schedule, print): (_, _, fn(&Answer<Schedule>) -> String) = match self {
             Self::Set(set) => ("schedule.set", set.call(session)?, details),
             Self::Show { schedule, payload } => ("schedule.show", schedule.show(session, *payload)?, details),
             Self::Pause(schedule) => (
                 "schedule.pause",
-                schedule.call(session, post(), "/pause")?,
+                schedule.call::<PauseSchedule>(session, &Nothing {}, &Nothing {})?,
                 status,
             ),
             Self::Resume(schedule) => (
                 "schedule.resume",
-                schedule.call(session, post(), "/resume")?,
+                schedule.call::<ResumeSchedule>(session, &Nothing {}, &Nothing {})?,
                 status,
             ),
             Self::Edit(edit) => return edit.call(common),
@@ -211,15 +215,17 @@ impl Verb {
 impl OneSchedule {
     /// Fetches the schedule and adds the state of its last job, if the server still has a record of that job.
     fn show(&self, session: &mut Session, with_payload: bool) -> Result<Answer<Schedule>, Failure> {
-        let query = if with_payload { "?payload=true" } else { "" };
-        let mut schedule = self.call::<Schedule>(session, Method::Get, query)?;
-        if let Some(last) = &mut schedule.reply.last {
+        let query = ScheduleQuery {
+            payload: with_payload,
+        };
+        let mut schedule = self.call::<ShowSchedule>(session, &query, &Nothing {})?;
+        if let Some(last) = &schedule.reply.last {
             let path = JobName::new(&schedule.reply.queue, &last.job_id).path();
-            last.state = match session.rest_as::<Job>(Method::Get, &path) {
+            let state = match session.rest_fetch::<ShowJob>(&path, &JobQuery::default()) {
                 Err(failure) if failure.kind == Kind::NotFound => None,
-                job => Some(job?.reply.state),
+                job => Some(job?.reply.job.state),
             };
-            merge(&mut schedule.document, json!({ "last": { "state": last.state } }));
+            merge(&mut schedule.document, json!({ "last": { "state": state } }));
         }
 
         Ok(schedule)
@@ -227,17 +233,19 @@ impl OneSchedule {
 
     fn run(&self, session: &mut Session, id: Option<String>) -> Result<Output, Failure> {
         let random = || random_id().map(|id| format!("{}-{id}", self.name.1));
-        let input = json!({ "id": id.map_or_else(random, Ok)? });
-        let job = self.call(session, Method::Post(input), "/run")?;
+        let input = RunInput {
+            id: Some(id.map_or_else(random, Ok)?),
+        };
+        let job = self.call::<RunSchedule>(session, &Nothing {}, &input)?;
         Ok(Output::from_response("schedule.run", job, state))
     }
 
     fn delete(&self, session: &mut Session, yes: bool) -> Result<Output, Failure> {
-        let found = self.call::<Schedule>(session, Method::Get, "")?;
+        let found = self.call::<ShowSchedule>(session, &ScheduleQuery::default(), &Nothing {})?;
         let name = full_name(&found.queue, &found.name);
         confirm(&format!("This will delete the schedule {name}"), yes)?;
 
-        self.call::<IgnoredAny>(session, Method::Delete, "")?;
+        self.call::<DeleteSchedule>(session, &Nothing {}, &Nothing {})?;
         let document = json!({ "queue": found.queue, "name": found.name });
         Ok(Output::new(
             "schedule.delete",
@@ -246,18 +254,17 @@ impl OneSchedule {
         ))
     }
 
-    fn call<T: DeserializeOwned>(
+    fn call<R: JobsRoute<Path = routes::SchedulePath>>(
         &self,
         session: &mut Session,
-        method: Method,
-        rest: &str,
-    ) -> Result<Answer<T>, Failure> {
-        let queue = session.own_queue(&self.name.0)?;
-        let name = &self.name.1;
-        let answer = session.rest_as(
-            method,
-            &format!("/schedules/{}/{}{rest}", part(&queue), part(name)),
-        );
+        query: &R::Query,
+        body: &R::Body,
+    ) -> Result<Answer<R::Reply>, Failure> {
+        let path = routes::SchedulePath {
+            queue: session.own_queue(&self.name.0)?,
+            name: self.name.1.clone(),
+        };
+        let answer = session.rest_send::<R>(&path, query, body);
 
         answer.map_err(|failure| Failure {
             hint: failure.hint.replace(
@@ -272,8 +279,8 @@ impl OneSchedule {
 impl Set {
     fn call(&self, session: &mut Session) -> Result<Answer<Schedule>, Failure> {
         let mut input = self.settings.input()?;
-        merge(&mut input, json!({ "paused": self.paused.then_some(true) }));
-        self.schedule.call(session, Method::Put(given(input)), "")
+        input.paused = self.paused.then_some(true);
+        self.schedule.call::<PutSchedule>(session, &Nothing {}, &input)
     }
 }
 
@@ -283,8 +290,9 @@ impl Edit {
             Failure::new(Kind::Usage, "the schedule was not changed", cause, hint)
         };
 
+        let input = self.settings.input()?;
         let mut changes: ScheduleEdit =
-            serde_json::from_value(given(self.settings.input()?)).expect("the settings are an object");
+            serde_json::from_value(without_nulls(json!(input))).expect("the settings are an object");
         for (setting, fields) in RESETS {
             if !self.unset.iter().any(|unset| unset == setting) {
                 continue;
@@ -335,18 +343,16 @@ impl Edit {
 }
 
 impl Settings {
-    /// Returns the schedule's fields for a request body. Options that were not set are null.
-    fn input(&self) -> Result<Value, Failure> {
-        let mut input = self.job.input()?;
-        let timing = json!({
-            "cron": self.cron,
-            "every_seconds": self.every,
-            "timezone": self.timezone,
-            "missed": self.missed,
-            "overlap": self.overlap,
-        });
-        merge(&mut input, timing);
-        Ok(input)
+    /// Returns the schedule that the options describe.
+    fn input(&self) -> Result<ScheduleInput<'static>, Failure> {
+        Ok(ScheduleInput {
+            cron: self.cron.as_deref().map(Into::into),
+            every_seconds: self.every.map(saturated),
+            timezone: self.timezone.as_deref().map(Into::into),
+            missed: self.missed.as_deref().map(Into::into),
+            overlap: self.overlap.as_deref().map(Into::into),
+            ..ScheduleInput::from_job(self.job.submission()?)
+        })
     }
 }
 
@@ -396,8 +402,12 @@ fn table(queue: &str, schedules: &[Answer<Schedule>]) -> String {
         [
             blank(&schedule.name),
             times(schedule),
-            cell(schedule.kind.as_ref()),
-            next_cell(&schedule.next, schedule.paused, schedule.overdue.as_ref()),
+            cell(schedule.settings.kind.as_ref()),
+            next_cell(
+                &ticks(schedule),
+                schedule.settings.paused,
+                overdue(schedule).as_ref(),
+            ),
             cell(schedule.last.as_ref().map(|last| &last.at)),
             schedule.skipped.to_string(),
         ]
@@ -410,7 +420,7 @@ fn table(queue: &str, schedules: &[Answer<Schedule>]) -> String {
 
     let notes: String = schedules
         .iter()
-        .filter_map(|schedule| Some(overdue_note(queue, &schedule.name, schedule.overdue.as_ref()?)))
+        .filter_map(|schedule| Some(overdue_note(queue, &schedule.name, &overdue(schedule)?)))
         .collect();
 
     let header = ["NAME", "TIMES", "KIND", "NEXT", "LAST", "SKIPPED"];
@@ -422,46 +432,62 @@ fn table(queue: &str, schedules: &[Answer<Schedule>]) -> String {
 
 fn details(schedule: &Answer<Schedule>) -> String {
     let last = schedule.last.as_ref();
-    let metadata = schedule
-        .metadata
-        .as_ref()
-        .filter(|metadata| **metadata != json!({}));
+    let settings = &schedule.settings;
+    let metadata = (!settings.metadata.is_empty()).then(|| json!(settings.metadata));
 
     let mut lines = vec![
-        ("name", schedule.name.clone()),
-        ("queue", schedule.queue.clone()),
+        ("name", schedule.name.to_string()),
+        ("queue", schedule.queue.to_string()),
         ("times", times(schedule)),
-        ("missed", schedule.missed.clone()),
-        ("overlap", schedule.overlap.clone()),
-        ("kind", or_dash(schedule.kind.as_ref())),
-        ("max attempts", or_dash(schedule.max_attempts)),
-        ("group", or_dash(schedule.group.as_ref())),
-        ("timeout seconds", or_dash(schedule.timeout_seconds)),
-        ("backoff", or_dash(schedule.backoff.as_ref().map(backoff))),
-        ("unique key", or_dash(schedule.unique_key.as_ref())),
-        ("unique until", or_dash(schedule.unique_until.as_ref())),
+        ("missed", settings.missed.to_string()),
+        ("overlap", settings.overlap.to_string()),
+        ("kind", or_dash(settings.kind.as_ref())),
+        ("max attempts", or_dash(settings.max_attempts)),
+        ("group", or_dash(settings.group.as_ref())),
+        ("timeout seconds", or_dash(settings.timeout_seconds)),
+        ("backoff", or_dash(settings.backoff.as_ref().map(backoff))),
+        ("unique key", or_dash(settings.unique_key.as_ref())),
+        ("unique until", or_dash(settings.unique_until.as_ref())),
         ("metadata", or_dash(metadata)),
         ("payload", user_json(&schedule.document, "payload")),
-        ("body", or_dash(schedule.body.as_ref())),
+        ("body", user_json(&schedule.document, "body")),
         ("skipped", schedule.skipped.to_string()),
         ("last job", or_dash(last.map(|last| &last.job_id))),
-        ("last result", or_dash(last.and_then(|last| last.state.as_ref()))),
-        ("overdue", or_dash(schedule.overdue.as_ref().map(overdue_reason))),
+        (
+            "last result",
+            or_dash(schedule.document["last"]["state"].as_str()),
+        ),
+        ("overdue", or_dash(overdue(schedule).as_ref().map(overdue_reason))),
     ];
 
-    lines.extend(labelled_once("next", next_runs(&schedule.next, schedule.paused)));
+    lines.extend(labelled_once(
+        "next",
+        next_runs(&ticks(schedule), settings.paused),
+    ));
     labelled(&lines)
 }
 
 fn status(schedule: &Answer<Schedule>) -> String {
     let name = full_name(&schedule.queue, &schedule.name);
-    if schedule.paused {
+    if schedule.settings.paused {
         return format!("{name} is paused\n");
     }
     format!(
         "{name} is resumed; next: {}\n",
-        next_runs(&schedule.next, false)[0]
+        next_runs(&ticks(schedule), false)[0]
     )
+}
+
+fn ticks(schedule: &Schedule) -> Vec<String> {
+    schedule.next.iter().map(ToString::to_string).collect()
+}
+
+/// Returns the overdue tick in the form of the admin API, whose lists are printed by the same functions.
+fn overdue(schedule: &Schedule) -> Option<OverdueRun> {
+    schedule.overdue.as_ref().map(|tick| OverdueRun {
+        at: tick.at.map(|at| at.to_string()),
+        cause: tick.cause.clone(),
+    })
 }
 
 fn full_name(queue: &str, name: &str) -> String {
@@ -470,9 +496,9 @@ fn full_name(queue: &str, name: &str) -> String {
 
 fn times(schedule: &Schedule) -> String {
     blank(&all_schedules::times(
-        schedule.cron.as_deref(),
-        schedule.every_seconds,
-        &schedule.timezone,
+        schedule.settings.cron.as_deref(),
+        schedule.settings.every_seconds,
+        &schedule.settings.timezone,
     ))
 }
 

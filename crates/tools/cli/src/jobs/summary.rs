@@ -1,8 +1,10 @@
 //! Short descriptions of why a job is waiting or has failed, worded the same in every list and page.
 
 use jiff::Timestamp;
+use rest_model::parts::PartErrorView;
+use rest_model::routes::{Job, Part};
+use rest_model::time::Time;
 
-use super::answers::{Job, LastError, Part};
 use super::waits;
 use crate::display::output::or_dash;
 use crate::display::time::age;
@@ -25,25 +27,22 @@ pub(super) const WAIT_REASONS: [&str; 12] = [
 
 /// Returns the job's state, with a note while a cancelled job cleans up.
 pub(super) fn state(job: &Job) -> String {
-    if job.status.cancelling {
+    if job.workflow().cancelling == Some(true) {
         format!("{} (cancelling)", job.state)
     } else {
-        job.state.clone()
+        job.state.to_string()
     }
 }
 
 /// Describes why the job is waiting. Falls back to the job's list of workflow waits if the job has several waits.
 pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
-    let Some(wait) = job.status.wait.as_ref().filter(|wait| wait.others.is_none()) else {
-        return waits::cell(&job.status);
+    let Some(wait) = job.summary().wait.as_ref().filter(|wait| wait.others.is_none()) else {
+        return waits::cell(job.workflow());
     };
 
-    let reason = wait.reason.as_str();
+    let reason = &*wait.reason;
     let name = or_dash(wait.name.as_ref());
-    let until = wait
-        .until
-        .as_ref()
-        .and_then(|until| until.parse::<Timestamp>().ok());
+    let until = wait.until.map(Time::timestamp);
     let left = until.and_then(|until| u64::try_from(until.as_second() - now.as_second()).ok());
     let timed = |subject: &str, preposition: &str| match left {
         Some(seconds @ 1..) => format!("{subject} {preposition} {}", age(seconds)),
@@ -53,7 +52,7 @@ pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
     Some(match (reason, wait.children) {
         ("retry", _) if wait.name.is_some() => timed(&format!("retry of {name}"), "in"),
         ("retry" | "scheduled", _) => timed(reason, "in"),
-        ("snoozed", _) if wait.held_back => {
+        ("snoozed", _) if wait.held_back == Some(true) => {
             format!(
                 "held back: {} keeps failing",
                 job.kind.as_deref().unwrap_or("its kind")
@@ -81,7 +80,7 @@ pub(super) fn error_code(job: &Job) -> &str {
 
 /// Formats the job's last error code, with the step in which the error occurred.
 pub(super) fn failure(job: &Job) -> String {
-    in_step(error_code(job), job.status.failed_step.as_deref())
+    in_step(error_code(job), job.summary().failed_step.as_deref())
 }
 
 /// Formats the error code and failed step of a workflow part (step, child, signal or timer), like [`failure`].
@@ -90,8 +89,8 @@ pub(super) fn part_failure(part: &Part) -> String {
     or_dash(error.map(|error| in_step(code_of(error), error.step.as_deref())))
 }
 
-fn code_of(error: &LastError) -> &str {
-    error.error_code.as_ref().unwrap_or(&error.code)
+fn code_of<'a>(error: &'a PartErrorView<'_>) -> &'a str {
+    error.error_code.as_deref().unwrap_or(&error.code)
 }
 
 fn in_step(code: &str, step: Option<&str>) -> String {

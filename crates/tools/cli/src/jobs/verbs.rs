@@ -4,23 +4,31 @@ use std::str::FromStr;
 
 use admin_model::jobs::BulkJobAction;
 use clap::{Args, Subcommand};
-use client::{Action, Method};
+use client::Action;
 use jiff::Timestamp;
+use rest_model::job::{CancelInput, DiscardInput};
+use rest_model::replay::{BulkReplayInput, Groups, QuarantineQuery, ReplayInput, ReplayedJob};
+use rest_model::route::Nothing;
+use rest_model::routes::{
+    CancelJob, DiscardJob, Job, JobPath, JobWithTimeline, QueuePath, ReplayJob, RunJob, ShowJob,
+    ShowQuarantine, ShowReplay, StartReplay, StopReplay, SubmitJob,
+};
+use rest_model::submission::Submission;
+use rest_model::time::Time;
+use rest_model::timeline::JobQuery;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::answers::{BulkReplay, Group, Job, JobName, Quarantine, read_rows};
 use super::bulk::{Targets, usage};
-use super::fields::{Content, JobFields, given, merge, random_id};
-use super::filter::query;
+use super::fields::{Content, JobFields, merge, random_id, saturated};
 use super::limits::Limits;
 use super::list::{self, List};
+use super::name::{HasName, JobName};
 use super::parts;
 use super::printed::{self, Output, tenant_option};
 use super::sending::{NewMessage, NewSignal};
 use super::wait::until_succeeded;
-use crate::connection::operator::part;
-use crate::connection::request::Answer;
+use crate::connection::request::{Answer, JobsRoute, Request, without_nulls};
 use crate::connection::session::{Session, SessionOptions, account_of, confirm, name_of};
 use crate::display::output::{complain, counted};
 use crate::display::time::{moment, seconds};
@@ -202,7 +210,12 @@ impl Verb {
                 output,
                 parts,
             } => {
-                let job = job.name.show(session, *payload, *output)?;
+                let query = JobQuery {
+                    payload: *payload,
+                    output: *output,
+                    ..JobQuery::default()
+                };
+                let job = job.name.show(session, &query)?;
                 parts::show(session, job, *parts)
             }
             Self::Signal { job, signal } => signal.send(session, &job.name),
@@ -220,12 +233,13 @@ impl Verb {
                 None => targets.perform(BulkJobAction::Run, session, common),
             },
             Self::Timeline(job) => {
-                let job = job.name.call(session, Method::Get, "")?;
+                let job = job.name.show(session, &JobQuery::default())?;
                 Ok(Output::from_response("jobs.timeline", job, printed::timeline))
             }
             Self::Cancel { targets, force } => match JobName::only(targets, None)? {
                 Some(job) => {
-                    let job = job.end(session, "cancel", json!({ "force": force }), targets.yes)?;
+                    job.confirm_end(session, "cancel", !*force, targets.yes)?;
+                    let job = job.send::<CancelJob>(session, &CancelInput { force: *force })?;
                     let text = printed::cancelled(&job, &tenant_option(session));
                     Ok(Output::new("jobs.cancel", text, job.document))
                 }
@@ -234,8 +248,9 @@ impl Verb {
             },
             Self::Discard(targets) => match JobName::only(targets, Some("--code"))? {
                 Some(job) => {
-                    let input = json!({ "code": targets.filter.code });
-                    let job = job.end(session, "discard", input, targets.yes)?;
+                    job.confirm_end(session, "discard", false, targets.yes)?;
+                    let code = targets.filter.code.clone().map(Into::into);
+                    let job = job.send::<DiscardJob>(session, &DiscardInput { code })?;
                     Ok(Output::from_response("jobs.discard", job, printed::state))
                 }
                 None => targets.perform(BulkJobAction::Discard, session, common),
@@ -261,17 +276,25 @@ impl JobName {
         Ok(targets.one(own_option)?.and_then(|name| name.parse().ok()))
     }
 
-    fn call(&self, session: &mut Session, method: Method, rest: &str) -> Result<Answer<Job>, Failure> {
+    fn send<R>(&self, session: &mut Session, body: &R::Body) -> Result<Answer<R::Reply>, Failure>
+    where
+        R: JobsRoute<Path = JobPath, Query = Nothing>,
+    {
         let path = Self::new(&session.own_queue(&self.queue)?, &self.id).path();
-        session.rest_as(method, &format!("{path}{rest}"))
+        session.rest_send::<R>(&path, &Nothing {}, body)
     }
 
-    fn show(&self, session: &mut Session, payload: bool, output: bool) -> Result<Answer<Job>, Failure> {
-        let wanted = json!({ "output": output.then_some(true), "payload": payload.then_some(true) });
-        self.call(session, Method::Get, &query(&wanted))
+    fn show(&self, session: &mut Session, query: &JobQuery) -> Result<Answer<JobWithTimeline>, Failure> {
+        let path = Self::new(&session.own_queue(&self.queue)?, &self.id).path();
+        session.rest_fetch::<ShowJob>(&path, query)
     }
 
-    fn wait(&self, session: &mut Session, limit: Option<u64>, as_json: bool) -> Result<Answer<Job>, Failure> {
+    fn wait(
+        &self,
+        session: &mut Session,
+        limit: Option<u64>,
+        as_json: bool,
+    ) -> Result<Answer<JobWithTimeline>, Failure> {
         let name = Self::new(&session.own_queue(&self.queue)?, &self.id);
         until_succeeded(session, &name, limit, as_json)
     }
@@ -279,21 +302,21 @@ impl JobName {
     fn run(&self, session: &mut Session) -> Result<Answer<Job>, Failure> {
         if dry_run::is_dry_run() {
             // The server's dry run stops before the write that would detect a missing job, so fetch the job here.
-            self.call(session, Method::Get, "")?;
+            self.show(session, &JobQuery::default())?;
         }
-        self.call(session, Method::Post(json!({})), "/run")
+        self.send::<RunJob>(session, &Nothing {})
     }
 
-    /// Cancels or discards the job after a confirmation prompt.
-    fn end(
+    /// Prompts for confirmation before the job is cancelled or discarded.
+    fn confirm_end(
         &self,
         session: &mut Session,
         verb: &str,
-        input: Value,
+        allows_cleanup: bool,
         yes: bool,
-    ) -> Result<Answer<Job>, Failure> {
-        let job = self.call(session, Method::Get, "")?.reply;
-        let cleanup = match (job.cleanup, verb == "cancel" && input["force"] != true) {
+    ) -> Result<(), Failure> {
+        let job = self.show(session, &JobQuery::default())?;
+        let cleanup = match (job.workflow().cleanup == Some(true), allows_cleanup) {
             (false, _) => "",
             (true, true) => " after its cleanup,",
             (true, false) => " without its cleanup,",
@@ -304,20 +327,17 @@ impl JobName {
                 job.state, self.id
             ),
             yes,
-        )?;
-
-        self.call(session, Method::Post(given(input)), &format!("/{verb}"))
+        )
     }
 }
 
 impl Submit {
     fn perform(&self, session: &mut Session, as_json: bool) -> Result<Output, Failure> {
-        let mut input = self.fields.input()?;
-        let run_at = self.run_at.map(|time| time.to_string());
-        merge(
-            &mut input,
-            json!({ "run_at": run_at, "delay_seconds": self.delay }),
-        );
+        let input = Submission {
+            run_at: self.run_at.map(|time| time.to_string().into()),
+            delay_seconds: self.delay.map(saturated),
+            ..self.fields.submission()?
+        };
 
         let (name, is_random) = match self.name.parse::<JobName>() {
             Ok(name) => (name, false),
@@ -330,7 +350,7 @@ impl Submit {
             ),
         };
 
-        let job = name.call(session, Method::Put(given(input)), "");
+        let job = name.send::<SubmitJob>(session, &input);
         let job = job.map_err(|mut failure| {
             if is_random && failure.kind == Kind::Unavailable {
                 let JobName { queue, id } = &name;
@@ -396,7 +416,7 @@ impl Replay {
                 "name only the queue, without --all, --state, --waiting-for or a text search",
             )),
             (Some(job), _) if self.children => {
-                let job = job.call(session, Method::Get, "")?;
+                let job = job.show(session, &JobQuery::default())?;
                 parts::replay_children(session, &job, common.json)
             }
             (Some(job), _) => Ok(Output::from_response(
@@ -408,31 +428,32 @@ impl Replay {
         }
     }
 
-    fn one(&self, session: &mut Session, job: &JobName) -> Result<Answer<Job>, Failure> {
-        let input = json!({
-            "body": self.content.read()?,
-            "group": self.content.group,
-            "payload_version": self.targets.filter.payload_version,
-            "fresh": self.fresh.then_some(true),
-            "keep_steps": self.keep_steps.then_some(true),
-        });
+    fn one(&self, session: &mut Session, job: &JobName) -> Result<Answer<ReplayedJob<'static>>, Failure> {
+        let input = ReplayInput {
+            body: self.content.read()?.map(Into::into),
+            group: self.content.group.clone().map(Into::into),
+            payload_version: self.targets.filter.payload_version,
+            fresh: self.fresh.then_some(true),
+            keep_steps: self.keep_steps.then_some(true),
+            ..ReplayInput::default()
+        };
 
         if dry_run::is_dry_run() {
             // The server's dry run stops before the write that would detect a missing job, so fetch the job here.
-            job.call(session, Method::Get, "")?;
+            job.show(session, &JobQuery::default())?;
         }
-        job.call(session, Method::Post(given(input)), "/replay")
+        job.send::<ReplayJob>(session, &input)
     }
 
     fn all(&self, session: &mut Session, given: &str) -> Result<Output, Failure> {
         let queue = &session.own_queue(given)?;
-        let method = if self.stop {
-            Method::Delete
+        let path = QueuePath::new(queue);
+        let mut replay = if self.stop {
+            session.rest_fetch::<StopReplay>(&path, &Nothing {})?
         } else {
-            Method::Post(self.plan(session, queue)?)
+            let plan = self.plan(session, queue)?;
+            session.rest_send::<StartReplay>(&path, &Nothing {}, &plan)?
         };
-        let mut replay =
-            session.rest_as::<BulkReplay>(method, &format!("/quarantine/{}/replay", part(queue)))?;
 
         merge(&mut replay.document, json!({ "queue": queue }));
         let text = printed::replay(queue, &tenant_option(session), &replay);
@@ -440,22 +461,28 @@ impl Replay {
     }
 
     /// Counts the matching jobs, prompts for confirmation, and returns the body of the replay request.
-    fn plan(&self, session: &mut Session, queue: &str) -> Result<Value, Failure> {
+    fn plan(&self, session: &mut Session, queue: &str) -> Result<BulkReplayInput, Failure> {
         let filter = &self.targets.filter;
-        let mut plan =
-            json!({ "code": filter.code, "kind": filter.kind, "payload_version": filter.payload_version });
-        let path = format!("/quarantine/{}{}", part(queue), query(&plan));
-        let found = session.rest_as::<Quarantine>(Method::Get, &path)?.reply;
+        let query = QuarantineQuery {
+            code: filter.code.clone(),
+            kind: filter.kind.clone(),
+            payload_version: filter.payload_version,
+        };
+        let path = QueuePath::new(queue);
+        let found = session.rest_fetch::<ShowQuarantine>(&path, &query)?.reply;
         let count = found.count.min(self.max.unwrap_or(u64::MAX));
 
         // Jobs that are quarantined during the prompt are not replayed: the server replays the oldest jobs first, and
         // at most `count` of them.
-        let until = last_quarantined(found)?;
-        merge(
-            &mut plan,
-            json!({ "until": until, "canary": self.canary, "rate": self.targets.rate, "max": count }),
-        );
-        let plan = given(plan);
+        let plan = BulkReplayInput {
+            code: query.code,
+            kind: query.kind,
+            payload_version: query.payload_version,
+            rate: self.targets.rate.map(saturated),
+            canary: self.canary,
+            max: Some(count),
+            until: last_quarantined(&found).map(|time| time.to_string()),
+        };
         let what = format!("replay {} of {queue}", counted(count, "quarantined job"));
 
         if count == 0 {
@@ -469,15 +496,13 @@ impl Replay {
         }
 
         if dry_run::is_dry_run() {
-            session.rehearse_rest(
-                &Method::Post(plan.clone()),
-                &format!("/quarantine/{}/replay", part(queue)),
-            )?;
+            let request = Request::for_jobs::<StartReplay>(&path, &Nothing {}, &plan);
+            session.rehearse_rest(&request.method, &request.target)?;
         }
         dry_run::stop_before(|| {
             (
                 what.clone(),
-                json!({ "queue": queue, "jobs": count, "input": plan }),
+                json!({ "queue": queue, "jobs": count, "input": without_nulls(json!(plan)) }),
             )
         })?;
 
@@ -492,18 +517,18 @@ impl Replay {
 
 /// Returns the latest quarantine time in `found`, for use as the replay's `until` limit. Returns `None` if the listed
 /// groups do not include all of the `found.count` jobs.
-fn last_quarantined(found: Quarantine) -> Result<Option<String>, Failure> {
-    let groups = read_rows::<Group>(found.groups)?;
-    let covered: u64 = groups.iter().map(|group| group.count).sum();
-    let last = groups.into_iter().map(|group| group.reply.last).max();
-    Ok(if found.count == covered { last } else { None })
+fn last_quarantined(found: &Groups<'_>) -> Option<Time> {
+    let covered: u64 = found.groups.iter().map(|group| group.count).sum();
+    let last = found.groups.iter().map(|group| group.last).max();
+    if found.count == covered { last } else { None }
 }
 
 fn quarantine(session: &mut Session, given: &str) -> Result<Output, Failure> {
     let queue = &*session.own_queue(given)?;
     let url = session.queue_url(queue)?;
-    let path = format!("/quarantine/{}", part(queue));
-    let Answer { reply, mut document } = session.rest_as::<Quarantine>(Method::Get, &path)?;
+    let path = QueuePath::new(queue);
+    let Answer { reply, mut document } =
+        session.rest_fetch::<ShowQuarantine>(&path, &QuarantineQuery::default())?;
 
     let mut source = None;
     if reply.count == 0 {
@@ -516,7 +541,7 @@ fn quarantine(session: &mut Session, given: &str) -> Result<Output, Failure> {
         merge(&mut document, json!({ "dead_letter_queue_of": source }));
     }
 
-    let (latest, replay) = match session.rest_as::<BulkReplay>(Method::Get, &format!("{path}/replay")) {
+    let (latest, replay) = match session.rest_fetch::<ShowReplay>(&path, &Nothing {}) {
         Ok(replay) => (Some(replay.reply), replay.document),
         Err(failure) if failure.kind == Kind::NotFound => (None, Value::Null),
         Err(failure) => return Err(failure),
@@ -524,7 +549,6 @@ fn quarantine(session: &mut Session, given: &str) -> Result<Output, Failure> {
     merge(&mut document, json!({ "queue": queue, "replay": replay }));
 
     let tenant = tenant_option(session);
-    let groups = read_rows(reply.groups)?;
-    let text = printed::quarantine(queue, &tenant, &groups, source.as_deref(), latest.as_ref());
+    let text = printed::quarantine(queue, &tenant, &reply.groups, source.as_deref(), latest.as_ref());
     Ok(Output::new("jobs.quarantine", text, document))
 }

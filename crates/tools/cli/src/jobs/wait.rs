@@ -3,10 +3,12 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::Method;
+use rest_model::routes::{Job, JobWithTimeline, ShowJob};
+use rest_model::timeline::JobQuery;
 use types::limits::WAIT_SECONDS;
 
-use super::answers::{Job, JobName};
+use super::fields::saturated;
+use super::name::JobName;
 use super::printed::tenant_option;
 use super::summary;
 use crate::connection::request::Answer;
@@ -25,7 +27,7 @@ pub(super) fn until_succeeded(
     name: &JobName,
     limit_seconds: Option<u64>,
     as_json: bool,
-) -> Result<Answer<Job>, Failure> {
+) -> Result<Answer<JobWithTimeline>, Failure> {
     let path = name.path();
     let began = Instant::now();
     let mut has_warned = as_json;
@@ -36,8 +38,11 @@ pub(super) fn until_succeeded(
     };
 
     let job = loop {
-        let seconds = left().min((*WAIT_SECONDS.end()).into());
-        match session.rest_as::<Job>(Method::Get, &format!("{path}?wait={seconds}")) {
+        let query = JobQuery {
+            wait: saturated(left()).min(*WAIT_SECONDS.end()),
+            ..JobQuery::default()
+        };
+        match session.rest_fetch::<ShowJob>(&path, &query) {
             Ok(job) if is_unfinished(&job) && left() > 0 => {}
             Err(failure) if failure.kind == Kind::Unavailable && left() > 0 => {
                 if !std::mem::replace(&mut has_warned, true) {
@@ -56,7 +61,12 @@ pub(super) fn until_succeeded(
         return Ok(job);
     }
 
-    match session.rest_as(Method::Get, &format!("{path}?output=true&plain=true")) {
+    let query = JobQuery {
+        output: true,
+        plain: true,
+        ..JobQuery::default()
+    };
+    match session.rest_fetch::<ShowJob>(&path, &query) {
         // A key that may only submit jobs cannot read the output, so return the succeeded job without its output.
         Err(failure) if failure.kind == Kind::Auth => Ok(job),
         answer => answer,
@@ -64,7 +74,7 @@ pub(super) fn until_succeeded(
 }
 
 fn is_unfinished(job: &Job) -> bool {
-    matches!(job.state.as_str(), "queued" | "running" | "waiting")
+    matches!(&*job.state, "queued" | "running" | "waiting")
 }
 
 fn not_succeeded(name: &JobName, job: &Job, tenant: &str) -> Failure {

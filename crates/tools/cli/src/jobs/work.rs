@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, value_parser};
-use client::{Method, TokenSource};
+use client::TokenSource;
 use holdfast_worker::{Client, Error, Event, Handler, Worker, stop_signal};
+use rest_model::job::JobsQuery;
+use rest_model::routes::{ListJobs, QueuePath};
 use serde_json::json;
 use tokio::runtime::Builder;
 use tokio::sync::watch;
@@ -138,7 +140,11 @@ fn connect(arguments: &Arguments, common: &SessionOptions) -> Result<(Client, Ve
 
     // Fail now if the server has no jobs API, because the worker would retry forever. Other errors are ignored, because
     // the key may only be allowed to claim jobs.
-    if let Err(failure) = session.rest(Method::Get, &format!("/jobs/{}?max=1", queues[0]))
+    let query = JobsQuery {
+        max: Some(1),
+        ..JobsQuery::default()
+    };
+    if let Err(failure) = session.rest_fetch::<ListJobs>(&QueuePath::new(&queues[0]), &query)
         && failure.is_unknown_path()
     {
         return Err(failure);

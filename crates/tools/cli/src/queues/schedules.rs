@@ -1,10 +1,9 @@
 //! Fetches the schedules of a queue, and names them in the output of the commands that delete queues.
 
-use client::Method;
-use serde::Deserialize;
+use rest_model::routes::{ListSchedules, QueuePath};
+use rest_model::schedule::SchedulesQuery;
 use serde_json::Value;
 
-use crate::connection::operator::part;
 use crate::connection::session::Session;
 use crate::display::output::{counted, name_list};
 use crate::invocation::failure::Failure;
@@ -56,25 +55,17 @@ impl QueueSchedules {
     }
 }
 
-/// A page of schedules as raw JSON.
-#[derive(Deserialize)]
-pub(crate) struct SchedulePage {
-    pub(crate) schedules: Vec<Value>,
-    next: Option<String>,
-}
-
 /// Fetches all schedules of one queue, following the pagination.
 pub(crate) fn fetch_for_queue(session: &mut Session, queue: &str) -> Result<Vec<Value>, Failure> {
     let mut schedules = Vec::new();
-    let mut query = String::new();
+    let mut query = SchedulesQuery::default();
     loop {
-        let page = session
-            .rest_as::<SchedulePage>(Method::Get, &format!("/schedules/{}{query}", part(queue)))?
-            .reply;
-        schedules.extend(page.schedules);
-        match page.next {
-            Some(after) => query = format!("?after={}", part(&after)),
-            None => return Ok(schedules),
+        let page = session.rest_fetch::<ListSchedules>(&QueuePath::new(queue), &query)?;
+        schedules.extend(page.raw_rows("schedules"));
+
+        query.after = page.reply.next.map(String::from);
+        if query.after.is_none() {
+            return Ok(schedules);
         }
     }
 }

@@ -4,8 +4,9 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Action, Endpoint, Method};
-use serde::Deserialize;
+use client::{Action, Endpoint};
+use rest_model::job::JobsQuery;
+use rest_model::routes::{ListJobs, QueuePath};
 use serde_json::{Value, json};
 
 use super::outgoing::OutgoingMessage;
@@ -110,21 +111,6 @@ impl Queue {
     }
 }
 
-/// A page of a queue's jobs. Parsed leniently, because a server other than Holdfast may return anything at that path.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct JobPage {
-    counts: Member,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct JobCounts {
-    queued: Member,
-    running: Member,
-    waiting: Member,
-}
-
 /// Repeats a call while the server is unavailable, for at most [`RETRY_TIMEOUT`].
 fn retry<T>(interrupt: &Interrupt, mut call: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
     let began = Instant::now();
@@ -210,22 +196,19 @@ impl Sender {
         }
 
         let name = &queue.name;
-        let page: JobPage = match self.session.rest(Method::Get, &format!("/jobs/{name}?max=1")) {
-            Ok(page) => read_object(page),
+        let query = JobsQuery {
+            max: Some(1),
+            ..JobsQuery::default()
+        };
+        let counts = match self.session.rest_fetch::<ListJobs>(&QueuePath::new(name), &query) {
+            Ok(page) => page.reply.counts,
             Err(failure) if failure.kind == Kind::Unavailable => return Err(failure),
-            // Other SQS servers have no jobs.
-            Err(_) => JobPage::default(),
+            // Other SQS servers have no jobs, and may return anything at that path.
+            Err(_) => return Ok(queue),
         };
 
-        let JobCounts {
-            queued,
-            running,
-            waiting,
-        } = page.counts.object();
-        if [queued, running, waiting]
-            .iter()
-            .any(|count| count.as_u64() > Some(0))
-        {
+        let has_jobs = |state: &str| counts.get(state).is_some_and(|count| *count > 0);
+        if ["queued", "running", "waiting"].into_iter().any(has_jobs) {
             return Err(Failure::new(
                 Kind::Precondition,
                 format!("queue {name} has unfinished background jobs"),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admin_model::encoded_json::EncodedJson;
+pub(crate) use admin_model::jobs::ListJobs;
 use admin_model::jobs::{JobCounts, JobCriteria, JobList, JobSort, JobsQuery, ListedJob};
 use broker::Broker;
 use futures_util::future::join_all;
@@ -18,7 +19,7 @@ use crate::jobs::criteria::{Criteria, read, read_version};
 use crate::jobs::input_search::InputSearch;
 use crate::jobs::inputs::JobInputs;
 use crate::jobs::lists::{JobFilter, JobIndex, QUEUES_MAX};
-use crate::jobs::row::{JobStatus, job_row, listed_job};
+use crate::jobs::row::{job_row, listed_job};
 use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
@@ -37,15 +38,13 @@ const SEARCHED_MAX: usize = 2_000;
 /// Time limit for searching the inputs of one page.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
-pub(crate) type ListJobs = admin_model::jobs::ListJobs<JobStatus>;
-
 /// One page of a partition's jobs.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct JobsPart {
     searched: usize,
     /// Position of the last job that an input search read, or `None` if no older jobs remain to be searched.
     stopped_at: Option<ListPosition>,
-    jobs: Vec<(ListPosition, EncodedJson<ListedJob<JobStatus>>)>,
+    jobs: Vec<(ListPosition, EncodedJson<ListedJob>)>,
     has_more: bool,
     counts: Counts,
     queues: BTreeSet<String>,
@@ -69,7 +68,7 @@ impl Endpoint for ListJobs {
     async fn run(
         (resolver, partitions, broker): &Self::Services,
         call: Call<Self>,
-    ) -> Result<JobList<JobStatus>, AdminAnswer> {
+    ) -> Result<JobList, AdminAnswer> {
         let context = &call.context;
         let (JobFilter { scope, max, .. }, search) =
             filter(resolver, broker, &context.caller, call.query.clone())?;

@@ -18,7 +18,7 @@ use types::QueueKey;
 
 use crate::access::directory::Directory;
 use crate::jobs::lists::hold_of;
-use crate::jobs::row::{JobStatus, first_and_last, job_row, millis_between};
+use crate::jobs::row::{first_and_last, job_row, millis_between};
 use crate::jobs::timeline::JobTimeline;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{not_found, refused};
@@ -53,7 +53,7 @@ pub(crate) struct JobQuery {
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct JobDetail {
     #[serde(flatten)]
-    row: JobRow<JobStatus>,
+    row: JobRow,
     run_at: Option<String>,
     /// Time limit for one attempt: the job's own limit, or else the limit of its last handler
     timeout_seconds: Option<u32>,

@@ -2,19 +2,19 @@
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use client::Method;
-use serde::Deserialize;
+use rest_model::parts::InboxInput;
+use rest_model::routes::{ChannelPath, SendToJob, ShowJob};
+use rest_model::timeline::JobQuery;
 use serde_json::json;
 
 use super::value;
-use crate::connection::operator::part;
 use crate::connection::session::Session;
 use crate::display::shell::option;
 use crate::display::terminal::blank;
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
-use crate::jobs::answers::JobName;
 use crate::jobs::fields::{merge, random_id};
+use crate::jobs::name::JobName;
 use crate::jobs::printed::{Output, tenant_option};
 
 #[derive(Debug, Args)]
@@ -30,28 +30,28 @@ pub(in crate::jobs) struct NewMessage {
     id: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct InboxReceipt {
-    channel: String,
-}
-
 impl NewMessage {
     /// Sends the message. The JSON output is the server's response, plus the job's queue and id.
     pub(in crate::jobs) fn send(&self, session: &mut Session, job: &JobName) -> Result<Output, Failure> {
         let output = value::parse(self.output.as_deref(), "message")?;
         let id = self.id.clone().map_or_else(random_id, Ok)?;
         let job = JobName::new(&session.own_queue(&job.queue)?, &job.id);
-        let job_path = job.path();
 
         if dry_run::is_dry_run() {
             // The server's dry run stops before the write that would detect a missing job, so fetch the job here.
-            session.rest(Method::Get, &job_path)?;
+            session.rest_fetch::<ShowJob>(&job.path(), &JobQuery::default())?;
         }
 
-        let sent = session.rest_as::<InboxReceipt>(
-            Method::Post(json!({ "output": output, "id": id })),
-            &format!("{job_path}/inbox/{}", part(&self.channel)),
-        );
+        let path = ChannelPath {
+            queue: job.queue.clone(),
+            id: job.id.clone(),
+            channel: self.channel.clone(),
+        };
+        let input = InboxInput {
+            output: Some(output),
+            id: Some(id.clone()),
+        };
+        let sent = session.rest_send_with_nulls::<SendToJob>(&path, &input);
         let mut sent = sent.map_err(|failure| explained(failure, &job, &id, &tenant_option(session)))?;
 
         merge(

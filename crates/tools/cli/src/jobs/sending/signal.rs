@@ -2,17 +2,18 @@
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use client::Method;
+use rest_model::parts::SignalInput;
+use rest_model::routes::{ShowJob, SignalJob, SignalPath};
+use rest_model::timeline::JobQuery;
 use serde_json::json;
 
 use super::value;
-use crate::connection::operator::part;
 use crate::connection::session::Session;
 use crate::display::terminal::blank;
 use crate::invocation::dry_run;
 use crate::invocation::failure::Failure;
-use crate::jobs::answers::{JobName, Part};
 use crate::jobs::fields::merge;
+use crate::jobs::name::JobName;
 use crate::jobs::printed::{Output, tenant_option};
 
 #[derive(Debug, Args)]
@@ -28,19 +29,22 @@ pub(in crate::jobs) struct NewSignal {
 impl NewSignal {
     /// Sends the signal. The JSON output is the server's record of the signal, plus the job's queue and id.
     pub(in crate::jobs) fn send(&self, session: &mut Session, job: &JobName) -> Result<Output, Failure> {
-        let input = json!({ "output": value::parse(self.output.as_deref(), "signal")? });
+        let input = SignalInput {
+            output: Some(value::parse(self.output.as_deref(), "signal")?),
+        };
         let job = JobName::new(&session.own_queue(&job.queue)?, &job.id);
-        let job_path = job.path();
 
         if dry_run::is_dry_run() {
             // The server's dry run stops before the write that would detect a missing job, so fetch the job here.
-            session.rest(Method::Get, &job_path)?;
+            session.rest_fetch::<ShowJob>(&job.path(), &JobQuery::default())?;
         }
 
-        let sent = session.rest_as::<Part>(
-            Method::Put(input),
-            &format!("{job_path}/signals/{}", part(&self.name)),
-        );
+        let path = SignalPath {
+            queue: job.queue.clone(),
+            id: job.id.clone(),
+            signal: self.name.clone(),
+        };
+        let sent = session.rest_send_with_nulls::<SignalJob>(&path, &input);
         let mut signal = sent.map_err(|failure| explained(failure, &job, &tenant_option(session)))?;
 
         merge(

@@ -281,6 +281,8 @@ fn the_verbs_show_signal_and_replay_a_workflow() -> Result<()> {
     ensure!(show(&server, "bulk", "c")?["state"] == "queued");
 
     shell.done("jobs signal exports/a go --output 1 --dry-run")?;
+    let preview = shell.done("jobs signal exports/a go --dry-run")?;
+    ensure!(preview.contains(r#""output": null"#), "{preview}");
     assert_eq!(
         shell.done("jobs signal exports/a go --output -2")?,
         "exports/a has the signal go\n"
