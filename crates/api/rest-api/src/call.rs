@@ -20,9 +20,12 @@ pub(crate) trait Call {
     const PATH: &'static str;
     /// Description of the call for the reference and for OpenAPI.
     const SUMMARY: &'static str;
-    /// Description of the body's fields or, after a leading `?`, of the query parameters. Each name in backticks
-    /// outside parentheses becomes a field or parameter in OpenAPI.
-    const TAKES: &'static str;
+    /// Whether the input type of [`Call::SHAPE`] describes the query instead of the body.
+    const HAS_QUERY: bool = false;
+    /// Fields of the input type that the call has no use for, and that are not listed as its parameters.
+    const UNLISTED_FIELDS: &'static [&'static str] = &[];
+    /// Request headers that the call reads. A trailing `*` stands for any suffix.
+    const HEADERS: &'static [&'static str] = &[];
     const ACCESS: Access;
     /// Maximum size of the request body. The default is small because the body stays in memory while the call waits,
     /// and thousands of calls may wait.
@@ -30,7 +33,7 @@ pub(crate) trait Call {
     /// Whether the request body is raw bytes instead of JSON.
     const TAKES_BYTES: bool = false;
     const ANSWER_TYPE: &'static str = "application/json";
-    /// Request and response types, for OpenAPI.
+    /// Request and response types. OpenAPI and the reference take the fields and their doc comments from these types.
     const SHAPE: Option<Shape> = None;
     type Body<'a>: Deserialize<'a> + Send;
 
@@ -103,7 +106,9 @@ pub(crate) struct Route {
     pub(crate) path: &'static str,
     ending: &'static str,
     pub(crate) summary: &'static str,
-    pub(crate) takes: &'static str,
+    pub(crate) has_query: bool,
+    pub(crate) unlisted_fields: &'static [&'static str],
+    pub(crate) headers: &'static [&'static str],
     pub(crate) answer_type: &'static str,
     pub(crate) takes_bytes: bool,
     pub(crate) shape: Option<Shape>,
@@ -120,7 +125,9 @@ impl Route {
             path: C::PATH,
             ending: ending(C::PATH),
             summary: C::SUMMARY,
-            takes: C::TAKES,
+            has_query: C::HAS_QUERY,
+            unlisted_fields: C::UNLISTED_FIELDS,
+            headers: C::HEADERS,
             answer_type: C::ANSWER_TYPE,
             takes_bytes: C::TAKES_BYTES,
             shape: C::SHAPE,
@@ -129,7 +136,7 @@ impl Route {
             run: |context, path, body| {
                 Box::pin(async move {
                     // A call that has query parameters rejects unknown names when it parses the query.
-                    if !path.query.is_empty() && !C::TAKES.starts_with("`?") {
+                    if !path.query.is_empty() && !C::HAS_QUERY {
                         path.query::<NoQuery>()?;
                     }
                     C::run(context, path, C::read(body)?).await

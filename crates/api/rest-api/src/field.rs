@@ -43,25 +43,6 @@ pub(crate) fn field_at(path: &str) -> Option<Field> {
         .copied()
 }
 
-/// Replaces `{options}` with the list of a job's options, and `{schedule options}` with the options that a schedule
-/// accepts.
-pub(crate) fn with_options(takes: &str) -> String {
-    let list = |is_schedule: bool| {
-        let options = OPTIONS.iter().filter(|option| option.in_schedule || !is_schedule);
-        let described = options.map(|option| {
-            // Cut the rule at a nested parenthesis, because the OpenAPI generator handles only one level of
-            // parentheses.
-            let rule = option.field.rule.split(" (").next().unwrap_or_default();
-            format!("`{}` ({rule})", option.field.name)
-        });
-        described.collect::<Vec<_>>().join(", ")
-    };
-
-    takes
-        .replace("{options}", &list(false))
-        .replace("{schedule options}", &list(true))
-}
-
 /// Returns the error for an invalid field value. `example` must be JSON.
 pub(crate) fn bad_field(name: &str, rule: &str, example: &str) -> ApiError {
     let key = name.rsplit('.').next().unwrap_or(name);

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use wire::Family;
 
 use crate::call::{Route, family_of};
-use crate::shape::Shape;
+use crate::shape::{Shape, input_fields};
 
 /// OpenAPI description of the job calls, used in the OpenAPI documents of both ports.
 #[derive(Debug)]
@@ -74,22 +74,12 @@ pub(crate) fn document(table: &[Route]) -> Value {
 
 fn operation(route: &Route, named: Option<&mut SchemaGenerator>) -> Value {
     let input = route.shape.map_or(Value::Null, Shape::input);
-    let is_required = |name: &str| {
-        input["required"]
-            .as_array()
-            .is_some_and(|all| all.contains(&name.into()))
-    };
     let parameter = |location: &str, name: &str| {
-        let schema = if location == "query" {
-            input["properties"].get(name)
-        } else {
-            None
-        };
         json!({
             "name": name,
             "in": location,
-            "required": location == "path" || is_required(name),
-            "schema": schema.unwrap_or(&json!({ "type": "string" })),
+            "required": location == "path",
+            "schema": { "type": "string" },
         })
     };
 
@@ -99,22 +89,18 @@ fn operation(route: &Route, named: Option<&mut SchemaGenerator>) -> Value {
         .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
     let mut parameters: Vec<_> = in_path.map(|name| parameter("path", name)).collect();
 
-    let mut fields = Map::new();
-    let takes = crate::field::with_options(route.takes);
-    for name in names(&takes) {
-        if name.starts_with(char::is_uppercase) {
-            parameters.extend((!name.ends_with('*')).then(|| parameter("header", name)));
-        } else if route.takes.starts_with("`?") {
-            parameters.push(parameter("query", name));
-        } else {
-            fields.insert(name.to_owned(), json!({}));
-        }
+    let fields = input_fields(&input, route.unlisted_fields);
+    if route.has_query {
+        parameters.extend(fields.iter().map(|field| {
+            json!({ "name": field.name, "in": "query", "required": field.is_required, "schema": field.schema })
+        }));
     }
+    let headers = route.headers.iter().filter(|name| !name.ends_with('*'));
+    parameters.extend(headers.map(|name| parameter("header", name)));
 
     let mut operation = json!({
         "operationId": route.name[..1].to_lowercase() + &route.name[1..],
         "summary": route.summary,
-        "description": takes,
         "parameters": parameters,
         "responses": responses(route, named),
     });
@@ -122,12 +108,8 @@ fn operation(route: &Route, named: Option<&mut SchemaGenerator>) -> Value {
     if route.takes_bytes {
         operation["requestBody"]["content"]["application/octet-stream"]["schema"] =
             json!({ "type": "string", "format": "binary" });
-    } else if !fields.is_empty() {
-        operation["requestBody"]["content"]["application/json"]["schema"] = if input.is_null() {
-            json!({ "type": "object", "properties": fields })
-        } else {
-            input
-        };
+    } else if !route.has_query && !fields.is_empty() {
+        operation["requestBody"]["content"]["application/json"]["schema"] = input.clone();
     }
     operation
 }
@@ -148,13 +130,6 @@ fn responses(route: &Route, named: Option<&mut SchemaGenerator>) -> Value {
         };
     }
     responses
-}
-
-/// Returns the names of the fields and parameters that a `Call::TAKES` text lists.
-fn names(takes: &str) -> impl Iterator<Item = &str> {
-    let outside_parentheses = takes.split(['(', ')']).step_by(2);
-    let quoted = outside_parentheses.flat_map(|text| text.split('`').skip(1).step_by(2));
-    quoted.filter_map(|name| name.trim_start_matches('?').split('=').next())
 }
 
 #[cfg(test)]

@@ -2,10 +2,12 @@
 
 use std::fmt::Write;
 
+use serde_json::Value;
 use wire::Family;
 
 use crate::call::Route;
 use crate::routes::routes_of;
+use crate::shape::{Shape, input_fields};
 
 const HEAD: &str = "\
 # Jobs over HTTP
@@ -64,12 +66,12 @@ An error response has an `error` with `code`, `message`, `cause`, `hint` and `re
 
 /// Returns the reference page about jobs as Markdown.
 fn reference() -> String {
-    [HEAD, &rows(Family::Jobs), TAIL].concat()
+    [HEAD, &rows(Family::Jobs), TAIL, &fields_section(Family::Jobs)].concat()
 }
 
 /// Returns the reference page about topics as Markdown.
 fn topics_reference() -> String {
-    include_str!("topics/page.md").replace("{calls}", &rows(Family::Topics))
+    include_str!("topics/page.md").replace("{calls}", &rows(Family::Topics)) + &fields_section(Family::Topics)
 }
 
 fn rows(family: Family) -> String {
@@ -79,13 +81,97 @@ fn rows(family: Family) -> String {
             method,
             path,
             summary,
-            takes,
             ..
         } = route;
-        let takes = crate::field::with_options(takes);
+        let takes = field_names(route);
         writeln!(page, "| `{method} {path}` | {takes} | {summary} |").expect("a String takes everything");
     }
     page
+}
+
+/// Lists the fields and headers of a call. The parameters of a query begin with `?`.
+fn field_names(route: &Route) -> String {
+    let input = route.shape.map_or(Value::Null, Shape::input);
+    let prefix = if route.has_query { "?" } else { "" };
+
+    let fields = input_fields(&input, route.unlisted_fields);
+    let fields = fields.iter().map(|field| format!("`{prefix}{}`", field.name));
+    let headers = route.headers.iter().map(|name| format!("header `{name}`"));
+    fields.chain(headers).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the section that describes the fields of each call, from the doc comments of the call's input type.
+fn fields_section(family: Family) -> String {
+    let mut section = FieldsSection {
+        text: "\n## Fields\n".to_owned(),
+        listed: Vec::new(),
+    };
+    for route in routes_of(family) {
+        let input = route.shape.map_or(Value::Null, Shape::input);
+        if !input_fields(&input, route.unlisted_fields).is_empty() {
+            let call = format!("`{} {}`", route.method, route.path);
+            writeln!(section.text, "\n{call}\n").unwrap();
+            section.list(&input, route.unlisted_fields, &call, "");
+        }
+    }
+    section.text
+}
+
+struct FieldsSection {
+    text: String,
+    /// The properties of each object that is already listed, with the place of the list.
+    listed: Vec<(Value, String)>,
+}
+
+impl FieldsSection {
+    /// Adds a list of the fields of `object`. A nested object is listed only where it first occurs.
+    fn list(&mut self, object: &Value, unlisted: &[&str], place: &str, indent: &str) {
+        self.listed.push((object["properties"].clone(), place.to_owned()));
+
+        for field in input_fields(object, unlisted) {
+            let nested = field.schema.get("items").unwrap_or(field.schema);
+            let earlier = self
+                .listed
+                .iter()
+                .find(|(properties, _)| *properties == nested["properties"]);
+
+            let mut sentences = sentences_about(field.schema);
+            sentences.extend(earlier.map(|(_, place)| format!("Has the fields of {place}")));
+            let required = if field.is_required { " (required)" } else { "" };
+            let text = if sentences.is_empty() {
+                String::new()
+            } else {
+                format!(": {}.", sentences.join(". "))
+            };
+            writeln!(self.text, "{indent}- `{}`{required}{text}", field.name).unwrap();
+
+            if earlier.is_none() && nested["properties"].is_object() {
+                self.list(
+                    nested,
+                    &[],
+                    &format!("`{}` in {place}", field.name),
+                    &format!("{indent}  "),
+                );
+            }
+        }
+    }
+}
+
+/// Returns a field's description and its possible values, as sentences without full stops.
+fn sentences_about(schema: &Value) -> Vec<String> {
+    let mut sentences = Vec::new();
+    if let Some(description) = schema["description"].as_str() {
+        sentences.push(description.trim_end_matches('.').replace('\n', " "));
+    }
+
+    if schema["type"] == "boolean" {
+        sentences.push("`true` or `false`".to_owned());
+    }
+    if let Some(values) = schema["enum"].as_array() {
+        let values: Vec<_> = values.iter().filter_map(Value::as_str).collect();
+        sentences.push(format!("One of `{}`", values.join("`, `")));
+    }
+    sentences
 }
 
 #[test]

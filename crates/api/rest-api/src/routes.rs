@@ -97,7 +97,6 @@ impl Call for ShowOpenApi {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/openapi.json";
     const SUMMARY: &'static str = "Describes the calls about topics and jobs in OpenAPI 3.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::OwnerOrAllowed("GetQueueUrl");
     type Body<'a> = EmptyBody;
 

@@ -37,6 +37,33 @@ impl Shape {
     }
 }
 
+/// A field of a request's body or query.
+pub(crate) struct InputField<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) is_required: bool,
+    pub(crate) schema: &'a Value,
+}
+
+/// Returns the fields in the schema of an object, except the `unlisted` ones. Required fields come first.
+pub(crate) fn input_fields<'a>(object: &'a Value, unlisted: &[&str]) -> Vec<InputField<'a>> {
+    let required = object["required"].as_array();
+    let properties = object["properties"].as_object().into_iter().flatten();
+
+    let mut fields: Vec<_> = properties
+        .filter(|(name, _)| !unlisted.contains(&name.as_str()))
+        .map(|(name, schema)| InputField {
+            name,
+            is_required: required
+                .into_iter()
+                .flatten()
+                .any(|other| other.as_str() == Some(name.as_str())),
+            schema,
+        })
+        .collect();
+    fields.sort_by_key(|field| !field.is_required);
+    fields
+}
+
 fn inline(mut settings: SchemaSettings) -> SchemaGenerator {
     settings.inline_subschemas = true;
     settings.into_generator()

@@ -195,10 +195,13 @@ pub struct JobsQuery {
     pub kind: Option<String>,
     pub code: Option<String>,
     pub payload_version: Option<u32>,
+    /// Only ids that begin with this
     #[serde(default)]
     pub prefix: String,
+    /// The `next` of the page before
     #[serde(default)]
     pub after: String,
+    /// From 1 to 100
     pub max: Option<usize>,
 }
 

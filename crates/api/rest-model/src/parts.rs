@@ -117,7 +117,7 @@ pub struct InboxInput<Output> {
     /// The value of the message: any JSON of up to 1 MiB
     #[schemars(with = "Option<serde_json::Value>")]
     pub output: Option<Output>,
-    /// 1 to 128 printable ASCII characters; with an id, the call can be repeated
+    /// 1 to 128 printable ASCII characters; with an id, the call can be repeated. The job remembers its last 256
     #[schemars(with = "Option<String>")]
     pub id: Option<String>,
 }

@@ -14,13 +14,17 @@ use crate::time::Time;
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplayInput<'a> {
+    /// A new payload: any JSON
     #[serde(borrow)]
     #[schemars(with = "Option<serde_json::Value>")]
     pub payload: Option<&'a RawValue>,
+    /// Any text, instead of `payload`
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     pub body: Option<Text<'a>>,
+    /// Only with `payload` or `body`
     pub payload_version: Option<u32>,
+    /// Only with `payload` or `body`
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     pub group: Option<Text<'a>>,

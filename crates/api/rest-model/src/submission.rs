@@ -67,6 +67,7 @@ job_fields! {
         pub paused: Option<bool>,
     }
     submission {
+        /// In a list of jobs; otherwise it must be the id in the path
         #[serde(borrow)]
         #[schemars(with = "Option<String>")]
         pub id: Option<Text<'a>>,
@@ -83,6 +84,7 @@ job_fields! {
         #[serde(borrow)]
         #[schemars(with = "Option<String>")]
         pub body: Option<Text<'a>>,
+        /// From 0 to 4294967295
         pub payload_version: Option<u32>,
         /// From 1 to 1000
         pub max_attempts: Option<u16>,
@@ -96,6 +98,7 @@ job_fields! {
         pub delay_seconds: Option<u32>,
     }
     both {
+        /// 1 to 128 ASCII letters, digits and punctuation marks
         #[serde(borrow)]
         #[schemars(with = "Option<String>")]
         pub group: Option<Text<'a>>,
@@ -125,7 +128,7 @@ job_fields! {
         #[serde(borrow)]
         #[schemars(with = "Option<String>", extend("enum" = ["ended", "started", "failed", null]))]
         pub unique_until: Option<Text<'a>>,
-        /// Up to 7 texts for the handler
+        /// Up to 7 texts for the handler, which are not empty
         pub metadata: Option<Metadata>,
     }
     submission {

@@ -57,7 +57,7 @@ struct PartInput<'a> {
     #[serde(borrow)]
     #[schemars(with = "String")]
     name: Text<'a>,
-    /// Any JSON of up to 1 MiB
+    /// A step's result: any JSON of up to 1 MiB. A part has either an `output` or a `job`
     #[serde(borrow, default, deserialize_with = "present")]
     #[schemars(with = "Option<serde_json::Value>")]
     output: Option<&'a RawValue>,
@@ -110,10 +110,6 @@ impl Call for AddParts {
     const SUMMARY: &'static str = "Records steps and submits children, all or none, and returns the stored parts. A known name adds nothing and \
          returns the first part, a step with its output. A new part resets the job's attempts. A retry counts an attempt of its step, and none \
          of the job.";
-    const TAKES: &'static str = "`lease`, `parts` (up to 100 with 1 MiB in all, each with its `name`, and either an `output` with \
-         `duration_ms`, `failed` and `gather`, or a `job` written like a follow-up, with `returns`, and `random_id`; and `seen`), `restart_timeout`, \
-         `retries` (each with the step's `name` and `attempt`, the `seconds` until the next one, `code`, `message`, `error_type` and `stack`), \
-         `cancel_children` (names of gathers), `path_changed` (with `skipped` and `added`)";
     const ACCESS: Access = WORKER;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, StoredParts<'_>>(&[200]);

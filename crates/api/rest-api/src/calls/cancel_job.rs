@@ -14,7 +14,6 @@ impl Call for CancelJob {
     const PATH: &'static str = routes::CancelJob::TEMPLATE;
     const SUMMARY: &'static str = "Cancels the job. A running job ends when its worker stops or its lease expires. A workflow with \
          `cleanup` becomes `cancelling`, and ends when its handler has cleaned up. With `force`, any job ends at once.";
-    const TAKES: &'static str = "`force`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<CancelInput, JobView<'_>>(&[200]);
     type Body<'a> = CancelInput;

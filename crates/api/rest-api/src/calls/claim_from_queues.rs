@@ -20,10 +20,13 @@ pub(crate) struct Body<'a> {
     #[serde(borrow)]
     #[schemars(with = "Vec<String>")]
     queues: Option<Vec<Text<'a>>>,
+    /// The worker's name
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     worker: Option<Text<'a>>,
+    /// From 1 to 100
     max: Option<u32>,
+    /// Up to 20
     wait_seconds: Option<u32>,
     lease_seconds: Option<u32>,
 }
@@ -33,8 +36,6 @@ impl Call for ClaimFromQueues {
     const PATH: &'static str = "/claims";
     const SUMMARY: &'static str = "Leases jobs of the first of several queues that has any, and waits on all \
          of them. Each job names its `queue`. All queues must exist, and the key needs the right to receive from each.";
-    const TAKES: &'static str =
-        "`queues` (1 to 16 names, the most urgent first), `worker`, `max`, `wait_seconds`, `lease_seconds`";
     const ACCESS: Access = ClaimJobs::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, ClaimedJobs<'_>>(&[200]);
     type Body<'a> = Body<'a>;

@@ -22,10 +22,13 @@ pub(crate) struct ClaimJobs;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
+    /// The worker's name
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     pub(super) worker: Option<Text<'a>>,
+    /// From 1 to 100
     pub(super) max: Option<u32>,
+    /// Up to 20
     pub(super) wait_seconds: Option<u32>,
     pub(super) lease_seconds: Option<u32>,
 }
@@ -40,8 +43,6 @@ impl Call for ClaimJobs {
     const PATH: &'static str = "/claims/{queue}";
     const SUMMARY: &'static str = "Leases the next jobs to a worker, each with its payload and a `lease`. If a lease expires, the worker \
          counts as crashed and the job runs again; the third crash in a row quarantines it.";
-    const TAKES: &'static str =
-        "`worker` (its name), `max` (1 to 100), `wait_seconds` (up to 20), `lease_seconds`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, ClaimedJobs<'_>>(&[200]);
     type Body<'a> = Body<'a>;

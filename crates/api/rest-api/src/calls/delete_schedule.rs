@@ -14,7 +14,6 @@ impl Call for DeleteSchedule {
     const PATH: &'static str = routes::DeleteSchedule::TEMPLATE;
     const SUMMARY: &'static str =
         "Deletes the schedule, and shows it as it was. Its jobs stay. A repeated call gets 404.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ScheduleView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

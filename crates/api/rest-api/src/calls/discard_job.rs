@@ -16,7 +16,6 @@ impl Call for DiscardJob {
     const METHOD: &'static str = routes::DiscardJob::METHOD_NAME;
     const PATH: &'static str = routes::DiscardJob::TEMPLATE;
     const SUMMARY: &'static str = "Discards the job and deletes its message.";
-    const TAKES: &'static str = "`code`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<DiscardInput<'_>, JobView<'_>>(&[200]);
     type Body<'a> = DiscardInput<'a>;

@@ -61,8 +61,6 @@ impl Call for FailJob {
     const PATH: &'static str = "/jobs/{queue}/{id}/fail";
     const SUMMARY: &'static str = "Ends the attempt. A `transient` failure is tried again later, a `permanent` one puts the job into \
          quarantine, and `unsupported` leaves it to workers that know its kind and version.";
-    const TAKES: &'static str = "`lease`, `class`, `code`, `message` (256 bytes), `error_type` (128 bytes), `stack` (4 KiB), `failed_step`, \
-         `retry_after_seconds` (up to 7 days), `backoff` and `max_attempts` (for a job that has none)";
     const ACCESS: Access = WORKER;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WorkedView<'_>>(&[200]);

@@ -50,9 +50,6 @@ impl Call for HeartbeatJob {
     const PATH: &'static str = "/jobs/{queue}/{id}/heartbeat";
     const SUMMARY: &'static str = "Extends the lease, counted from now, but not beyond the timeout of the attempt. Answers with `lease_until`, and \
          `cancel` if the worker should stop, or `cancelling` if a handler with `cleanup` should clean up.";
-    const TAKES: &'static str = "`lease`, `lease_seconds`, `checkpoint` (1 KiB of text for the next worker), `progress` (with `done`, `total` and \
-         256 bytes of `text`), `timeout_seconds` and `max_attempts` (for a job that has none), `steps` (the names of those that run), \
-         `step_timeout_seconds`, `checkpoint_step` (the step that the checkpoint belongs to), `cleanup`";
     const ACCESS: Access = WORKER;
     // Enough for the names of all steps of a job.
     const BODY_BYTES_MAX: usize = 160 << 10;

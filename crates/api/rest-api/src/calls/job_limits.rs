@@ -48,7 +48,6 @@ impl Call for SetLimits {
     const PATH: &'static str = routes::SetLimits::TEMPLATE;
     const SUMMARY: &'static str = "Replaces the limits of the queue; one that is left out is removed. They bind claims and \
          ReceiveMessage alike, and stop no job that runs.";
-    const TAKES: &'static str = "`concurrency`, `concurrency_per_group`, `rate` (`jobs`, `per_seconds`)";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<QueueLimits, LimitsView<'_>>(&[200]);
     type Body<'a> = QueueLimits;
@@ -73,7 +72,6 @@ impl Call for ShowLimits {
     const METHOD: &'static str = routes::ShowLimits::METHOD_NAME;
     const PATH: &'static str = routes::ShowLimits::TEMPLATE;
     const SUMMARY: &'static str = "Shows the limits of the queue, and how many jobs are `running`.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, LimitsView<'_>>(&[200]);
     type Body<'a> = EmptyBody;
@@ -93,7 +91,6 @@ impl Call for RemoveLimits {
     const METHOD: &'static str = routes::RemoveLimits::METHOD_NAME;
     const PATH: &'static str = routes::RemoveLimits::TEMPLATE;
     const SUMMARY: &'static str = "Removes all limits of the queue.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, LimitsView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -21,8 +21,7 @@ impl Call for ListJobs {
     const PATH: &'static str = routes::ListJobs::TEMPLATE;
     const SUMMARY: &'static str = "Lists `jobs` by id, with `counts` by state for the whole queue. Pass `next` as `after` for the next page. \
          Jobs that ended before `remembers_since` are forgotten.";
-    const TAKES: &'static str =
-        "`?state`, `kind`, `code`, `payload_version`, `prefix` (of the id), `after`, `max` (1 to 100)";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<JobsQuery, JobPage<'_>>(&[200]);
     type Body<'a> = EmptyBody;

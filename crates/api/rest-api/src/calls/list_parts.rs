@@ -22,7 +22,7 @@ impl Call for ListParts {
     const PATH: &'static str = routes::ListParts::TEMPLATE;
     const SUMMARY: &'static str = "Lists the steps, children, signals, timers and read messages of the job, by type and name. A page ends early after 1 MiB \
          of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
-    const TAKES: &'static str = "`?after`, `max` (up to 1000), `output=true`, `type`, `prefix`, `since`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<PartsQuery, ListedParts<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -18,7 +18,7 @@ impl Call for ListSchedules {
     const METHOD: &'static str = routes::ListSchedules::METHOD_NAME;
     const PATH: &'static str = routes::ListSchedules::TEMPLATE;
     const SUMMARY: &'static str = "Lists `schedules` by name. Pass `next` as `after` for the next page.";
-    const TAKES: &'static str = "`?after`, `max` (1 to 100)";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<SchedulesQuery, SchedulePage<'_>>(&[200]);
     type Body<'a> = EmptyBody;

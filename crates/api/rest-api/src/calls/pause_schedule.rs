@@ -13,7 +13,6 @@ impl Call for PauseSchedule {
     const METHOD: &'static str = routes::PauseSchedule::METHOD_NAME;
     const PATH: &'static str = routes::PauseSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Pauses the schedule. Jobs that it has submitted go on.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ScheduleView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -19,8 +19,6 @@ impl Call for PutSchedule {
     const PATH: &'static str = routes::PutSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Creates a [schedule](../guides/schedules.md) (201), or replaces its definition (200). The same definition \
          again changes nothing, and leaves a pause in place.";
-    const TAKES: &'static str = "`cron` or `every_seconds`, `timezone`, `missed` (latest, all or none), `overlap` (allow or skip), `paused`, \
-         and the job's `kind`, `payload` or `body` (16 KiB), {schedule options}";
     const ACCESS: Access = Access::Owner;
     /// Larger than the default, because JSON escaping can take six bytes per character.
     const BODY_BYTES_MAX: usize = 128 * 1024;

@@ -44,7 +44,6 @@ impl Call for ReplayJob {
          discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
          goes to the end of its message group. The metadata stays, unless the job had ended. The job keeps its parts, unless `fresh` is true, \
          or the payload differs and `keep_steps` is not. Then `dropped` counts its `steps`, `signals`, `children` and received `messages`.";
-    const TAKES: &'static str = "nothing, or `payload` or `body` with `payload_version` and `group`; `fresh`, `keep_steps` or `if_wanted`";
     const ACCESS: Access = Access::Owner;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<ReplayInput<'_>, ReplayedJob<'_>>(&[200]);

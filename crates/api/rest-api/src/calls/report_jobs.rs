@@ -27,7 +27,8 @@ const REPORTS_MAX: usize = 100;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
-    /// 1 to 100. They are read one by one, so that a bad report does not fail the others.
+    /// 1 to 100, each with an `id`, a `step` of `heartbeat`, `result`, `succeed`, `fail` or `snooze`, and the fields of
+    /// that call. They are read one by one, so that a bad report does not fail the others
     #[serde(borrow)]
     #[schemars(schema_with = "reports")]
     reports: Vec<&'a RawValue>,
@@ -76,8 +77,6 @@ impl Call for ReportJobs {
     const SUMMARY: &'static str = "Makes up to 100 calls of a worker, with 2 MiB in all, which share a commit where they can. `results` has \
          the `status` of each, with the job's `state`, a heartbeat's `lease_until`, `cancel` and `cancelling`, or an `error`. \
          With a `claim`, the answer has `jobs` too, unless the claim was refused.";
-    const TAKES: &'static str = "`reports` (each with `id`, a `step` of `heartbeat`, `result`, `succeed`, `fail` or `snooze`, and the fields of that call), \
-         `claim` (with `worker`, `max` and `lease_seconds`)";
     const ACCESS: Access = WORKER;
     // Twice the batch limit, so that a report with the largest output still has space for its lease.
     const BODY_BYTES_MAX: usize = 2 * limits::BATCH_BYTES_MAX as usize;

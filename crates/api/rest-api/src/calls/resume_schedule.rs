@@ -14,7 +14,6 @@ impl Call for ResumeSchedule {
     const PATH: &'static str = routes::ResumeSchedule::TEMPLATE;
     const SUMMARY: &'static str =
         "Resumes the schedule from now on. Ticks that fell into the pause do not run.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ScheduleView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -16,7 +16,6 @@ impl Call for RunSchedule {
     const PATH: &'static str = routes::RunSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Submits the schedule's job now, even while the schedule is paused or its last job runs: 201 with the job, \
          or 200 as for a repeated submission. The next tick stays as it is.";
-    const TAKES: &'static str = "`id`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<RunInput, JobView<'_>>(&[201, 200]);
     type Body<'a> = RunInput;

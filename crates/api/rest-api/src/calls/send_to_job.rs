@@ -23,7 +23,6 @@ impl Call for SendToJob {
     const PATH: &'static str = routes::SendToJob::TEMPLATE;
     const SUMMARY: &'static str = "Sends a message to the job: 201, or 200 if its `id` was sent before with the same value. Each wait for a \
          `message` takes the oldest unread one of its channel. If the inbox is full, the response is 409 `inbox_full`.";
-    const TAKES: &'static str = "`output` (any JSON, up to 1 MiB), `id` (the job remembers its last 256)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<InboxInput<&RawValue>, InboxReceipt<'_>>(&[201, 200]);

@@ -19,6 +19,7 @@ pub(crate) struct Body<'a> {
     #[schemars(with = "String")]
     lease: Text<'a>,
     key: Box<str>,
+    /// In hexadecimal; given with `size`, once the result is saved
     sha256: Option<Box<str>>,
     size: Option<u64>,
 }
@@ -27,7 +28,6 @@ impl Call for SetJobResult {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/result";
     const SUMMARY: &'static str = "Reserves the name of the result before the work begins, so that the next attempt can look whether it is there already.";
-    const TAKES: &'static str = "`lease`, `key`; `sha256` and `size` once it is saved";
     const ACCESS: Access = WORKER;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WorkedView<'_>>(&[200]);
     type Body<'a> = Body<'a>;

@@ -25,7 +25,7 @@ impl Call for ShowJob {
     const SUMMARY: &'static str = "Shows the job with its `timeline`: the first 8 and the last 56 events. With `wait` it answers when the \
          job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, `earlier_errors`, and `error_type` and `stack` in \
          `error`; they are kept until the job ends. `plain=true` unwraps an output that a library has wrapped with its types.";
-    const TAKES: &'static str = "`?payload=true`, `output=true`, `plain=true`, `wait` (seconds, up to 20)";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<JobQuery, TimelineView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

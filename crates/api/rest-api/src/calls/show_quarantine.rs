@@ -14,7 +14,7 @@ impl Call for ShowQuarantine {
     const PATH: &'static str = routes::ShowQuarantine::TEMPLATE;
     const SUMMARY: &'static str = "Counts the quarantined jobs, and shows up to 1,000 `groups` by `error_code`, `kind` and `payload_version`, the \
          largest first. Each has its `count`, the times `first` and `last`, and the `id` of one job.";
-    const TAKES: &'static str = "`?code`, `kind`, `payload_version`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<QuarantineQuery, Groups<'_>>(&[200]);
     type Body<'a> = EmptyBody;

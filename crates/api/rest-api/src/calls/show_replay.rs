@@ -15,7 +15,6 @@ impl Call for ShowReplay {
     const PATH: &'static str = routes::ShowReplay::TEMPLATE;
     const SUMMARY: &'static str = "Shows the latest replay: `to_replay`, `replayed`, `succeeded`, `quarantined`, `skipped`, and its `status`: \
          `running`, `completed`, `cancelled`, or `stopped` by a canary.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, BulkReplay<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -13,7 +13,7 @@ impl Call for ShowSchedule {
     const PATH: &'static str = routes::ShowSchedule::TEMPLATE;
     const SUMMARY: &'static str = "Shows the schedule with its `next` five ticks, its `last` job, how many ticks it has `skipped`, and \
          any tick that is `overdue`.";
-    const TAKES: &'static str = "`?payload=true`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<ScheduleQuery, ScheduleView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -18,7 +18,6 @@ impl Call for SignalJob {
     const PATH: &'static str = routes::SignalJob::TEMPLATE;
     const SUMMARY: &'static str = "Sends a signal to the job: 201, or 200 if it was sent before with the same value. It ends a wait for it, \
          or is kept for a later one. After that wait has timed out, the answer is 409 `too_late`.";
-    const TAKES: &'static str = "`output` (any JSON, up to 1 MiB)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<SignalInput<&RawValue>, PartView<'_>>(&[201, 200]);

@@ -26,7 +26,6 @@ impl Call for SnoozeJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/snooze";
     const SUMMARY: &'static str = "Postpones the job without counting an attempt.";
-    const TAKES: &'static str = "`lease`, `seconds` (up to 7 days)";
     const ACCESS: Access = WORKER;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WorkedView<'_>>(&[200]);
     type Body<'a> = Body<'a>;

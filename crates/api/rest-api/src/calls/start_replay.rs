@@ -17,8 +17,6 @@ impl Call for StartReplay {
          jobs must end before the others start; if one of them is quarantined again, the replay stops. With \
          `until`, such as `last` of a group, jobs that were quarantined later stay. Children whose parent no longer \
          wants them are skipped.";
-    const TAKES: &'static str =
-        "`code`, `kind`, `payload_version`, `rate` (jobs a second), `canary`, `max`, `until`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<BulkReplayInput, BulkReplay<'_>>(&[200]);
     type Body<'a> = BulkReplayInput;

@@ -12,7 +12,6 @@ impl Call for StopReplay {
     const METHOD: &'static str = routes::StopReplay::METHOD_NAME;
     const PATH: &'static str = routes::StopReplay::TEMPLATE;
     const SUMMARY: &'static str = "Cancels the replay. Jobs that were already replayed stay in the queue.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, BulkReplay<'_>>(&[200]);
     type Body<'a> = EmptyBody;

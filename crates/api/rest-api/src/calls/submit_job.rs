@@ -28,8 +28,6 @@ impl Call for SubmitJob {
     const PATH: &'static str = routes::SubmitJob::TEMPLATE;
     const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing. If another job \
          holds the `unique_key`, the answer is 200 with that job and its `id`.";
-    const TAKES: &'static str =
-        "`kind`, `payload` (any JSON) or `body` (text), {options}, `source`, `created`";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Submission<'_>, JobView<'_>>(&[201, 200]);

@@ -74,7 +74,6 @@ impl Call for SubmitJobs {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}";
     const SUMMARY: &'static str = "Submits up to 100 jobs with 1 MiB in all. `results` has the `status` of each, with its `job` or `error`.";
-    const TAKES: &'static str = "`jobs` (each with its `id` and the fields above)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, Results<'_>>(&[200]);

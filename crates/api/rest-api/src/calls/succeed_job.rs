@@ -37,7 +37,7 @@ pub(crate) struct Body<'a> {
     #[serde(borrow, default, deserialize_with = "present")]
     #[schemars(with = "Option<serde_json::Value>")]
     output: Option<&'a RawValue>,
-    /// Up to 100 jobs that are submitted in the same commit
+    /// Up to 100 jobs that are submitted in the same commit, each with its `id`
     #[serde(borrow)]
     #[schemars(with = "Option<Vec<Submission<'a>>>")]
     jobs: Option<Vec<&'a RawValue>>,
@@ -63,9 +63,6 @@ impl Call for SucceedJob {
     const SUMMARY: &'static str = "Ends the job, keeps its output and the name of its result, submits its follow-ups and deletes its \
          message: all in one step, or nothing. With `continue`, a follow-up with the job's own queue and id keeps the job open instead, \
          with that payload and those options, new keys, and no parts but its unread signals and messages.";
-    const TAKES: &'static str = "`lease`, `result` (with `key`, `sha256` and `size`), `output` (any JSON), `jobs` (up to \
-         100, each with its `id`, the fields of a submission, a `queue` and a `key`; 1 MiB with the output), `continue`, `read_signals`, \
-         `keep_options`";
     const ACCESS: Access = Access::Policy("DeleteMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WorkedView<'_>>(&[200]);

@@ -50,7 +50,8 @@ pub(crate) struct Body<'a> {
     of: Option<Text<'a>>,
     /// For a wait for `room`: the length of the result to store; omitted for a child
     bytes: Option<u32>,
-    /// Instead of a single wait: all waits of the job. Each wait keeps the deadline from when it was first sent
+    /// Instead of a single wait: all waits of the job, up to 1000. Each wait keeps the deadline from when it was first
+    /// sent
     #[serde(borrow)]
     any: Option<Vec<WaitInput<'a>>>,
     /// The highest `sequence` that the handler has been given
@@ -106,8 +107,6 @@ impl Call for SuspendJob {
     const SUMMARY: &'static str = "Ends the lease until a wait is over, or the first of a set: its time has passed, its signal or a message has arrived, \
          the retry of its step is due, or none of its children is open. Those of a `gather` have its name, a dot and digits; those of `children` begin with its name and a dot \
          (without such children: all). If that is so already, the `state` is `running` and the lease stays. A wait counts no attempt.";
-    const TAKES: &'static str = "`lease`, `seen`, and either `name`, `for` (time, signal, message, children, gather, retry or room), `seconds` (up to 400 days), \
-         `of` and `bytes`, or `any` (up to 1000 waits with those fields), `stay` and `cancelling`";
     const ACCESS: Access = WORKER;
     const BODY_BYTES_MAX: usize = 512 << 10;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WaitState<'_>>(&[200]);

@@ -133,7 +133,6 @@ impl Call for ShowArchive {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/topics/{topic}/archive";
     const SUMMARY: &'static str = "Shows the span and size of a topic's archive, and the latest replay of each subscription. 404 if the topic has no archive.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::OwnerOrAllowed(GET_ATTRIBUTES);
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ArchiveJson>(&[200]);
     type Body<'a> = EmptyBody;
@@ -157,6 +156,7 @@ pub(crate) struct SetArchive;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body {
+    /// Seconds, or a duration from 1m to 365d
     retention: Retention,
 }
 
@@ -193,7 +193,6 @@ impl Call for SetArchive {
     const METHOD: &'static str = "PUT";
     const PATH: &'static str = "/api/topics/{topic}/archive";
     const SUMMARY: &'static str = "Starts to archive a topic's messages, or changes the retention. A shorter retention deletes the older messages.";
-    const TAKES: &'static str = "`retention` (seconds, or a duration from 1m to 365d)";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Body, ArchiveJson>(&[200]);
     type Body<'a> = Body;
@@ -222,7 +221,6 @@ impl Call for RemoveArchive {
     const PATH: &'static str = "/api/topics/{topic}/archive";
     const SUMMARY: &'static str =
         "Deletes a topic's archive with its messages, if there is one. 409 while a replay is running.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;

@@ -33,15 +33,21 @@ pub(crate) struct ConsumeMessages;
 #[serde(default, deny_unknown_fields)]
 struct Options {
     group: Option<String>,
+    /// Cut to 20s; also called `timeout`
     #[serde(alias = "timeout")]
     wait: Option<String>,
+    /// From 1 to 100
     limit: Option<usize>,
+    /// The duration of the lease
     visibility: Option<String>,
     auto_ack: bool,
     peek: bool,
     create: bool,
+    /// For a new group: `latest`, `earliest`, a time, or a duration ago
     from: Option<Start>,
+    /// For a new group
     filter_key: Option<String>,
+    /// For a new group
     filter_val: Option<String>,
 }
 
@@ -74,8 +80,7 @@ impl Call for ConsumeMessages {
     const SUMMARY: &'static str = "Leases a message of the group, which is created if it is missing, or of the queue with this name. With `limit`, \
         the answer is an array; it grows by up to ten messages at a time until it has 1 MiB of payloads. \
         204 if there is no message. `peek` shows waiting messages and changes nothing.";
-    const TAKES: &'static str = "`?group`, `wait` or `timeout` (cut to 20s), `limit` (1 to 100), `visibility` (the lease), `auto_ack=true`, `peek=true`, \
-        `create=true`; for a new group `from`, `filter_key`, `filter_val`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Policy("ReceiveMessage");
     const SHAPE: Option<Shape> = Shape::new::<Options, OneOrMany<'_>>(&[200, 204]);
     type Body<'a> = EmptyBody;
@@ -95,7 +100,6 @@ impl Call for ConsumeOne {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/queues/consume";
     const SUMMARY: &'static str = "Consumes one message with `auto_ack`.";
-    const TAKES: &'static str = "`queue`";
     const ACCESS: Access = ConsumeMessages::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, MessageJson<'_>>(&[200, 204]);
     type Body<'a> = NamedQueue;
@@ -123,7 +127,7 @@ impl Call for PeekQueue {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/queues/peek";
     const SUMMARY: &'static str = "Shows the first ten waiting messages as an array, which may be empty.";
-    const TAKES: &'static str = "`?queue`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = ConsumeMessages::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, Vec<MessageJson<'_>>>(&[200]);
     type Body<'a> = EmptyBody;

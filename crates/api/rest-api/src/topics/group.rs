@@ -303,6 +303,7 @@ pub(crate) struct AddGroup;
 pub(crate) struct Body {
     topic: String,
     group: String,
+    /// `latest`, `earliest`, a time, or a duration ago
     from: Option<Start>,
     filter_key: Option<String>,
     filter_val: Option<String>,
@@ -321,7 +322,6 @@ impl Call for AddGroup {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/groups";
     const SUMMARY: &'static str = "Creates a group, and its topic if that is missing: 201. `virtual_topic` is the name of the group's queue.";
-    const TAKES: &'static str = "`topic`, `group`, `from` (`latest`, `earliest`, a time, or a duration ago), `filter_key`, `filter_val`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Body, CreatedGroup<'_>>(&[201]);
     type Body<'a> = Body;
@@ -367,7 +367,8 @@ impl Call for ShowGroups {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/groups";
     const SUMMARY: &'static str = "Lists the names of a topic's `groups`.";
-    const TAKES: &'static str = "`?topic`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["group"];
     const ACCESS: Access = Access::OwnerOrAllowed("GetQueueAttributes");
     const SHAPE: Option<Shape> = Shape::new::<Query, Groups>(&[200]);
     type Body<'a> = EmptyBody;
@@ -406,7 +407,7 @@ impl Call for RemoveGroup {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/api/groups";
     const SUMMARY: &'static str = "Deletes a group with its queue and messages.";
-    const TAKES: &'static str = "`?topic`, `group`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Query, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;

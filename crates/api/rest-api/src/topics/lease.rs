@@ -20,7 +20,9 @@ use crate::shape::Shape;
 #[serde(deny_unknown_fields)]
 struct Options {
     group: Option<String>,
+    /// Up to 12h
     delay: Option<String>,
+    /// Up to 12h
     by: Option<String>,
 }
 
@@ -30,7 +32,8 @@ impl Call for AckMessage {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/ack/{topic}/{id}";
     const SUMMARY: &'static str = "Deletes a consumed message; this is its `ack_url`. 409 if the lease has ended, also after an earlier ack.";
-    const TAKES: &'static str = "`?group`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["delay", "by"];
     const ACCESS: Access = Access::Policy("DeleteMessage");
     const SHAPE: Option<Shape> = Shape::new::<Options, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -50,7 +53,8 @@ impl Call for NackMessage {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/nack/{topic}/{id}";
     const SUMMARY: &'static str = "Returns a consumed message to its queue, at once or after the delay.";
-    const TAKES: &'static str = "`?delay` (up to 12h), `group`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["by"];
     const ACCESS: Access = Access::Policy("ChangeMessageVisibility");
     const SHAPE: Option<Shape> = Shape::new::<Options, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -72,7 +76,8 @@ impl Call for ExtendLease {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/extend/{topic}/{id}";
     const SUMMARY: &'static str = "Sets the lease to end after the given time, counted from now.";
-    const TAKES: &'static str = "`?by` (up to 12h), `group`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["delay"];
     const ACCESS: Access = NackMessage::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<Options, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;

@@ -29,9 +29,12 @@ pub(crate) struct PublishMessage;
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
+    /// Up to 15m
     delay: Option<String>,
+    /// The message group
     group_id: Option<String>,
     create: bool,
+    /// With `auto`, the key is a hash of the body
     idempotency: Option<String>,
     priority: Option<String>,
     ttl: Option<String>,
@@ -58,8 +61,9 @@ impl Call for PublishMessage {
         queue is missing or its policy refuses the topic, that copy counts as `dead_lettered` or `dropped`. If all copies are \
         dropped: 409, and the key can be used again. \
         If the key was used in the last five minutes: 200 with `deduplicated` and the first id.";
-    const TAKES: &'static str = "`?delay` (up to 15m), `group_id` (the message group), `create=true`, `idempotency=auto` (the key is a hash of the \
-        body); headers `Idempotency-Key` and `X-MQ-*`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["priority", "ttl", "broadcast"];
+    const HEADERS: &'static [&'static str] = &["Idempotency-Key", "X-MQ-*"];
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = *limits::MESSAGE_BYTES.end() as usize;
     const TAKES_BYTES: bool = true;
@@ -91,8 +95,10 @@ pub(crate) struct PublishText;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body {
+    /// The topic
     queue: String,
     payload: String,
+    /// Up to 15m
     delay: Option<String>,
     ttl: Option<String>,
     #[serde(default)]
@@ -103,7 +109,7 @@ impl Call for PublishText {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/queues/publish";
     const SUMMARY: &'static str = "Publishes a text, and answers like `/publish`.";
-    const TAKES: &'static str = "`queue` (the topic), `payload`, `delay`";
+    const UNLISTED_FIELDS: &'static [&'static str] = &["ttl", "broadcast"];
     const ACCESS: Access = PublishMessage::ACCESS;
     const BODY_BYTES_MAX: usize = 2 << 20;
     const SHAPE: Option<Shape> = Shape::new::<Body, Receipt<'_>>(&[201]);

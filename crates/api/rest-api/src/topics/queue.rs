@@ -23,7 +23,6 @@ impl Call for AddQueue {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/queues";
     const SUMMARY: &'static str = "Does the same as `POST /api/topics`.";
-    const TAKES: &'static str = AddTopic::TAKES;
     const ACCESS: Access = AddTopic::ACCESS;
     const SHAPE: Option<Shape> = AddTopic::SHAPE;
     type Body<'a> = topic::Body;
@@ -57,7 +56,7 @@ impl Call for ShowQueues {
     const PATH: &'static str = "/api/queues";
     const SUMMARY: &'static str = "Lists up to 1,000 queues as an array: `Name`, `MessageCount`, `InFlight`, `HasWebhooks`, and `IsDLQ` for the dead-letter \
         queues of those listed.";
-    const TAKES: &'static str = "`?after` (the last name of the previous page)";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<PageQuery, Vec<Row>>(&[200]);
     type Body<'a> = EmptyBody;
@@ -122,7 +121,7 @@ impl Call for EmptyQueue {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/api/queues/purge";
     const SUMMARY: &'static str = "Deletes all messages of a queue.";
-    const TAKES: &'static str = "`?queue`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Policy("PurgeQueue");
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -153,7 +152,7 @@ impl Call for RemoveQueue {
     const PATH: &'static str = "/api/queues/delete";
     const SUMMARY: &'static str = "Deletes a topic with its default queue and webhooks; the queues of its groups keep their messages. If no topic has the \
         name, deletes the queue or group of that name. 409 if the topic has an archive.";
-    const TAKES: &'static str = "`?queue`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -206,7 +205,7 @@ impl Call for RedriveQueue {
     const PATH: &'static str = "/api/queues/redrive";
     const SUMMARY: &'static str =
         "Starts to move a queue's dead letters back into it. `redriven_messages` says how many there are.";
-    const TAKES: &'static str = "`?queue`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, Redriven>(&[200]);
     type Body<'a> = EmptyBody;

@@ -26,7 +26,9 @@ pub(crate) struct ReplayTopic;
 pub(crate) struct Body {
     /// The subscription's ARN, or the UUID at its end
     subscription: String,
+    /// `earliest`, a time, or a duration ago
     from: String,
+    /// The end, which is excluded
     to: Option<String>,
     /// A random UUID. A request with the id of the subscription's latest replay starts nothing
     id: Option<String>,
@@ -77,7 +79,6 @@ impl Call for ReplayTopic {
     const PATH: &'static str = "/api/topics/{topic}/replays";
     const SUMMARY: &'static str = "Starts to replay archived messages to a subscription, in place of its earlier replay. New messages \
         continue to arrive. With `dry_run`, only counts the `messages`.";
-    const TAKES: &'static str = "`subscription` (its ARN), `from` (`earliest`, a time, or a duration ago), `to` (excluded), `id` (a UUID that makes the call safe to repeat), `dry_run`";
     const ACCESS: Access = Access::Policy(SUBSCRIBE);
     const SHAPE: Option<Shape> = Shape::new::<Body, Outcome<'_>>(&[200]);
     type Body<'a> = Body;
@@ -147,7 +148,6 @@ impl Call for ShowTopicReplay {
     const PATH: &'static str = "/api/topics/{topic}/replays/{id}";
     const SUMMARY: &'static str =
         "Shows the `status` and progress of a replay, until the subscription's next replay replaces it.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = ReplayTopic::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ReplayJson>(&[200]);
     type Body<'a> = EmptyBody;
@@ -168,7 +168,6 @@ impl Call for CancelTopicReplay {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/api/topics/{topic}/replays/{id}";
     const SUMMARY: &'static str = "Cancels a replay, and resumes a subscription that it has paused. Messages that were already replayed stay in the queue.";
-    const TAKES: &'static str = "";
     const ACCESS: Access = ReplayTopic::ACCESS;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ReplayJson>(&[200]);
     type Body<'a> = EmptyBody;

@@ -37,7 +37,6 @@ impl Call for RequeueMessage {
     const PATH: &'static str = "/requeue";
     const SUMMARY: &'static str = "Adds a copy of a consumed message to its standard queue, and deletes the original if it is still there: 202. After the \
         third failure the copy goes to the dead-letter queue; a queue without one gets `NAME-dlq`.";
-    const TAKES: &'static str = "the message: `id`, `topic`, `payload`, `retry_count`, `headers`";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = 4 << 20;
     const SHAPE: Option<Shape> = Shape::new::<Body, StatusAnswer>(&[202]);

@@ -37,7 +37,7 @@ impl Call for StreamTopic {
     const SUMMARY: &'static str = "Sends a server-sent event for each new message that a subscription of the topic gets, and consumes nothing. A reader \
         that falls 1 MiB behind, or less if its account watches many topics, gets the event `gap` with the number of `skipped` messages. The stream ends when the server drains or stops, the \
         topic is deleted, the caller loses access, or its account moves to other instances.";
-    const TAKES: &'static str = "`?create=true`";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Policy("ReceiveMessage");
     const ANSWER_TYPE: &'static str = EventStream::CONTENT_TYPE;
     const SHAPE: Option<Shape> = Shape::new::<Options, String>(&[200]);

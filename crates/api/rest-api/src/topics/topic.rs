@@ -28,7 +28,9 @@ pub(crate) struct AddTopic;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body {
     name: String,
+    /// How long the default queue keeps messages
     retain: Option<String>,
+    /// Only `reject`
     policy: Option<String>,
     default_queue: Option<bool>,
 }
@@ -37,7 +39,6 @@ impl Call for AddTopic {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/topics";
     const SUMMARY: &'static str = "Creates a topic with its default queue, or changes an existing one: 201.";
-    const TAKES: &'static str = "`name`, `retain` (how long the default queue keeps messages), `policy` (only `reject`), `default_queue` (true or false)";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Body, StatusAnswer>(&[201]);
     type Body<'a> = Body;
@@ -96,6 +97,7 @@ pub(crate) struct ShowTopics;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PageQuery {
+    /// The last name of the previous page
     after: Option<String>,
 }
 
@@ -118,7 +120,7 @@ impl Call for ShowTopics {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/topics";
     const SUMMARY: &'static str = "Lists the names of up to 1,000 `topics`.";
-    const TAKES: &'static str = "`?after` (the last name of the previous page)";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<PageQuery, Topics<'_>>(&[200]);
     type Body<'a> = EmptyBody;

@@ -44,7 +44,6 @@ impl Call for AddWebhook {
     const PATH: &'static str = "/webhook/{topic}";
     const SUMMARY: &'static str = "Adds a webhook that receives each message as a POST, and creates the topic if it is missing: 201. With a secret, requests carry \
         `X-TinyMQ-Signature: sha256=...`. A second call changes the secret only if it has one, and `\"\"` turns signing off. The response has a `warning` if the address is blocked.";
-    const TAKES: &'static str = "`url`, `secret`";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Webhook, Registered>(&[201]);
     type Body<'a> = Webhook;
@@ -132,7 +131,8 @@ impl Call for RemoveWebhook {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/webhook/{topic}";
     const SUMMARY: &'static str = "Deletes a webhook and its undelivered messages.";
-    const TAKES: &'static str = "`?url`";
+    const HAS_QUERY: bool = true;
+    const UNLISTED_FIELDS: &'static [&'static str] = &["secret"];
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Webhook, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -160,8 +160,9 @@ pub(crate) struct ShowWebhooks;
 impl Call for ShowWebhooks {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/queues/webhooks";
-    const SUMMARY: &'static str = "Lists the URLs of a topic's webhooks as an array.";
-    const TAKES: &'static str = "`?queue` (the topic)";
+    const SUMMARY: &'static str =
+        "Lists the URLs of a topic's webhooks as an array. `queue` names the topic.";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<NamedQueue, Vec<String>>(&[200]);
     type Body<'a> = EmptyBody;

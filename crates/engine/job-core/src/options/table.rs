@@ -1,5 +1,4 @@
-//! The table of job options: each option's name, rule and example, and whether schedules and outbox rows support the
-//! option.
+//! The table of job options: each option's name, rule and example, and its location in an outbox row.
 
 use super::InvalidOption;
 
@@ -40,37 +39,35 @@ pub enum InOutbox {
 pub struct JobOption {
     /// The option's name and rule.
     pub field: Field,
-    /// Whether the option can be set on the jobs that a schedule submits.
-    pub in_schedule: bool,
     /// The location of the option in an outbox row.
     pub in_outbox: InOutbox,
 }
 
 macro_rules! options {
-    ($($constant:ident: $name:literal, $in_schedule:literal, $in_outbox:ident, $rule:literal, $example:literal;)+) => {
+    ($($constant:ident: $name:literal, $in_outbox:ident, $rule:literal, $example:literal;)+) => {
         $(
             #[doc = concat!("The option `", $name, "`.")]
             pub const $constant: Field = Field { name: $name, rule: $rule, example: $example };
         )+
         /// All options of a submission, beside its id, kind and payload.
         pub static OPTIONS: &[JobOption] = &[
-            $(JobOption { field: $constant, in_schedule: $in_schedule, in_outbox: InOutbox::$in_outbox }),+
+            $(JobOption { field: $constant, in_outbox: InOutbox::$in_outbox }),+
         ];
     };
 }
 
 options! {
-    // Columns: name, whether a schedule allows the option, location in an outbox row, rule, example.
-    PAYLOAD_VERSION: "payload_version", true, Column, "a whole number from 0 to 4294967295", "2";
-    MAX_ATTEMPTS: "max_attempts", true, Options, "from 1 to 1000", "10";
-    RUN_AT: "run_at", false, Column, "a time in RFC 3339, at most 400 days ahead", "\"2030-01-31T09:00:00Z\"";
-    DELAY: "delay_seconds", false, Column, "whole seconds from 0 to 34560000 (400 days)", "3600";
-    TIMEOUT: "timeout_seconds", true, Options, "whole seconds from 1 to 2592000 (30 days)", "300";
-    BACKOFF: "backoff", true, Options, "an object with first_seconds, factor, max_seconds or jitter", "{\"first_seconds\": 10}";
-    UNIQUE_KEY: "unique_key", true, Options, "a text of 1 to 256 bytes", "\"report-42\"";
-    UNIQUE_UNTIL: "unique_until", true, Options, "ended, or with a unique_key also started or failed", "\"started\"";
-    METADATA: "metadata", true, Options, "an object of up to 7 texts that are not empty", "{\"request_id\": \"r-1\"}";
-    GROUP: "group", true, Options, "1 to 128 ASCII letters, digits and punctuation marks", "\"customer-7\"";
+    // Columns: name, location in an outbox row, rule, example.
+    PAYLOAD_VERSION: "payload_version", Column, "a whole number from 0 to 4294967295", "2";
+    MAX_ATTEMPTS: "max_attempts", Options, "from 1 to 1000", "10";
+    RUN_AT: "run_at", Column, "a time in RFC 3339, at most 400 days ahead", "\"2030-01-31T09:00:00Z\"";
+    DELAY: "delay_seconds", Column, "whole seconds from 0 to 34560000 (400 days)", "3600";
+    TIMEOUT: "timeout_seconds", Options, "whole seconds from 1 to 2592000 (30 days)", "300";
+    BACKOFF: "backoff", Options, "an object with first_seconds, factor, max_seconds or jitter", "{\"first_seconds\": 10}";
+    UNIQUE_KEY: "unique_key", Options, "a text of 1 to 256 bytes", "\"report-42\"";
+    UNIQUE_UNTIL: "unique_until", Options, "ended, or with a unique_key also started or failed", "\"started\"";
+    METADATA: "metadata", Options, "an object of up to 7 texts that are not empty", "{\"request_id\": \"r-1\"}";
+    GROUP: "group", Options, "1 to 128 ASCII letters, digits and punctuation marks", "\"customer-7\"";
 }
 
 /// The rule for any delay that a backoff, a failure or a snooze requests.
