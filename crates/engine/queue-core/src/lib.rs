@@ -63,14 +63,14 @@ pub use accounts::usage::Usage;
 pub use base::level::{LEVEL, SAFE_DEFAULTS_LEVEL, act_as_version_of, level_max};
 pub use base::vectors::RestoreError;
 pub use error::{QueueError, Quota};
-pub use jobs::call::{JobAnswer, JobCall, JobStep, JobSummary};
+pub use jobs::call::{JobAnswer, JobCall, JobChange, JobSummary};
 pub use jobs::schedule::{
     JobTemplate, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError,
     ScheduleKey, SchedulePage, ScheduleStep,
 };
 pub use jobs::schedule_table::first_schedule_key;
 pub use jobs::success::{FollowUp, FollowUpError, Success};
-pub use jobs::work_step::WorkStep;
+pub use jobs::worker_report::WorkerReport;
 pub use jobs::workflow::{
     NewPart, Part, PartValue, RunReport, WorkflowAnswer, WorkflowCall, WorkflowError, WorkflowStep,
 };

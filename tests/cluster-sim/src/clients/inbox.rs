@@ -12,7 +12,7 @@ use job_core::{
     Wait, WaitFor, Word,
 };
 use queue_core::{
-    AttributeChange, Handle, JobCall, JobStep, NewPart, PartValue, WorkStep, WorkflowCall, WorkflowStep,
+    AttributeChange, Handle, JobCall, JobChange, NewPart, PartValue, WorkerReport, WorkflowCall, WorkflowStep,
 };
 use tokio::time::{Instant, sleep_until};
 
@@ -142,7 +142,7 @@ async fn send(broker: Broker, id: String, number: u8) -> Result<bool, BrokerErro
 }
 
 async fn cancel(broker: Broker, id: String) -> Result<Option<Box<Job>>, BrokerError> {
-    let step = JobStep::Cancel { is_forced: false };
+    let step = JobChange::Cancel { is_forced: false };
     Ok(broker
         .update_job(
             key(QUEUE),
@@ -180,7 +180,7 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
             key(QUEUE),
             JobCall {
                 id: id.clone(),
-                step: JobStep::Work(handle, step),
+                step: JobChange::Work(handle, step),
             },
         )
     };
@@ -197,7 +197,7 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
         broker
             .update_workflow(key(QUEUE), call(WorkflowStep::Add(handle, vec![interruption])))
             .await?;
-        return report(WorkStep::Succeed(None)).await.map(drop);
+        return report(WorkerReport::Succeed(None)).await.map(drop);
     }
 
     let step = PartName::known("poll");
@@ -242,13 +242,13 @@ fn receive(number: usize) -> Wait {
 }
 
 /// Returns a heartbeat that declares the cleanup and announces `step`.
-fn announcement(step: &PartName) -> WorkStep {
+fn announcement(step: &PartName) -> WorkerReport {
     let report = StepReport {
         running: Some(vec![step.clone()]),
         declares_cleanup: true,
         ..StepReport::default()
     };
-    WorkStep::Heartbeat {
+    WorkerReport::Heartbeat {
         seconds: None,
         checkpoint: None,
         progress: None,

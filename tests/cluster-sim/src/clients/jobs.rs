@@ -11,7 +11,7 @@ use history::jobs::{
 };
 use job_core::{Failure, FailureClass, Job, ReplayPlan, ResultRef, Word};
 use queue_core::{
-    AttributeChange, EnqueueEntry, Handle, JobStep, QueueError, RedrivePolicy, ScheduleStep, WorkStep,
+    AttributeChange, EnqueueEntry, Handle, JobChange, QueueError, RedrivePolicy, ScheduleStep, WorkerReport,
 };
 use tokio::time::{Instant, sleep_until};
 use types::QueueKey;
@@ -94,11 +94,11 @@ impl Client {
                     let succeed = |broker| job_features::succeed(broker, id, (lease, handle), next);
                     return answer(self.ask(node, succeed).await);
                 }
-                let step = JobStep::Work(handle, work_step(work, lease));
+                let step = JobChange::Work(handle, worker_report(work, lease));
                 answer(self.ask(node, |broker| tell(broker, key, id, step)).await)
             }
             JobCall::Replay { id, .. } => answer(
-                self.ask(node, |broker| tell(broker, key, id, JobStep::Replay))
+                self.ask(node, |broker| tell(broker, key, id, JobChange::Replay))
                     .await,
             ),
             JobCall::Show { queue: LIMITED, id } => {
@@ -169,7 +169,7 @@ async fn submit(broker: Broker, key: QueueKey, entry: EnqueueEntry) -> Result<Jo
     })
 }
 
-async fn tell(broker: Broker, key: QueueKey, id: String, step: JobStep) -> Result<JobReply, BrokerError> {
+async fn tell(broker: Broker, key: QueueKey, id: String, step: JobChange) -> Result<JobReply, BrokerError> {
     let id = job_id(&id);
     broker
         .update_job(key, queue_core::JobCall { id, step })
@@ -177,8 +177,8 @@ async fn tell(broker: Broker, key: QueueKey, id: String, step: JobStep) -> Resul
         .map(reply)
 }
 
-pub(crate) fn work_step(work: Work, lease: String) -> WorkStep {
-    let fail = |class, retry_after_seconds| WorkStep::Fail {
+pub(crate) fn worker_report(work: Work, lease: String) -> WorkerReport {
+    let fail = |class, retry_after_seconds| WorkerReport::Fail {
         failure: Failure::new(class, Word::known("boom"), ""),
         retry_after_seconds,
         backoff: None,
@@ -186,7 +186,7 @@ pub(crate) fn work_step(work: Work, lease: String) -> WorkStep {
         max_attempts: None,
     };
     match work {
-        Work::Heartbeat => WorkStep::Heartbeat {
+        Work::Heartbeat => WorkerReport::Heartbeat {
             seconds: Some(LEASE_SECONDS),
             checkpoint: None,
             progress: None,
@@ -194,7 +194,7 @@ pub(crate) fn work_step(work: Work, lease: String) -> WorkStep {
             max_attempts: None,
             steps: None,
         },
-        Work::Succeed => WorkStep::Succeed(Some(ResultRef {
+        Work::Succeed => WorkerReport::Succeed(Some(ResultRef {
             key: lease.into(),
             saved: None,
         })),

@@ -8,14 +8,14 @@ use history::workflows::{
 use job_core::limits::PARTS_PER_PAGE_MAX;
 use job_core::{Carryover, Job, PartName, PartSearch, Spec, State, Wait, Word};
 use queue_core::{
-    EnqueueEntry, FollowUp, Handle, JobAnswer, JobCall, JobStep, NewPart, PartValue, Success, WorkflowCall,
+    EnqueueEntry, FollowUp, Handle, JobAnswer, JobCall, JobChange, NewPart, PartValue, Success, WorkflowCall,
     WorkflowError, WorkflowStep,
 };
 use types::QueueKey;
 
 use super::client::key;
 use super::job_forms::{entry_of, job_id, new_job, reply};
-use super::jobs::work_step;
+use super::jobs::worker_report;
 
 /// Makes a call that needs no lease.
 pub(crate) async fn act(broker: Broker, id: String, action: Action) -> Result<WorkflowReply, BrokerError> {
@@ -29,7 +29,7 @@ pub(crate) async fn act(broker: Broker, id: String, action: Action) -> Result<Wo
         }
         Action::Show => show(&broker, &id).await,
         Action::List => list(&broker, &id).await.map(WorkflowReply::Parts),
-        Action::Replay => tell_job(&broker, &id, JobStep::Replay).await,
+        Action::Replay => tell_job(&broker, &id, JobChange::Replay).await,
         Action::Signal { name, value } => {
             let signal = WorkflowStep::Signal {
                 name: part_name(&name),
@@ -101,8 +101,8 @@ pub(crate) async fn work(
         }
         Work::Succeed(output) => succeed(&broker, &id, handle, Some(&output), Vec::new()).await,
         Work::Fail => {
-            let failure = work_step(history::jobs::Work::Fail, String::new());
-            tell_job(&broker, &id, JobStep::Work(handle, failure)).await
+            let failure = worker_report(history::jobs::Work::Fail, String::new());
+            tell_job(&broker, &id, JobChange::Work(handle, failure)).await
         }
     }
 }
@@ -205,7 +205,7 @@ async fn make_call(
     })
 }
 
-async fn tell_job(broker: &Broker, id: &str, step: JobStep) -> Result<WorkflowReply, BrokerError> {
+async fn tell_job(broker: &Broker, id: &str, step: JobChange) -> Result<WorkflowReply, BrokerError> {
     broker
         .update_job(home(id), JobCall { id: job_id(id), step })
         .await

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use broker::{Broker, BrokerError};
 use futures_util::future::join_all;
 use job_core::{Action, Home, Pick};
-use queue_core::{JobCall, JobStep, QueueError};
+use queue_core::{JobCall, JobChange, QueueError};
 use types::QueueKey;
 
 use crate::operations::bulk::{BulkWork, Step};
@@ -97,9 +97,9 @@ impl JobWork {
             let stamp = job.stamp();
             let action = self.action;
             let step = if self.skips_unwanted {
-                JobStep::ReplayIfWanted { stamp: Some(stamp) }
+                JobChange::ReplayIfWanted { stamp: Some(stamp) }
             } else {
-                JobStep::IfUnchanged { stamp, action }
+                JobChange::IfUnchanged { stamp, action }
             };
             calls.push((
                 pick,

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use job_core::{Extras, Failure, FailureClass, JobId, NewJob, Spec, SubmissionSource, Word};
 use queue_core::{
-    AttributeChange, Command, Context, Deduplication, Delivery, EnqueueEntry, JobCall, JobLimits, JobStep,
-    Outcome, Partition, WorkStep,
+    AttributeChange, Command, Context, Deduplication, Delivery, EnqueueEntry, JobCall, JobChange, JobLimits,
+    Outcome, Partition, WorkerReport,
 };
 use types::{LogIndex, MessageId, QueueId, QueueKey, Timestamp, WallTime};
 
@@ -204,7 +204,7 @@ impl SimulatedQueue {
     }
 
     pub(crate) fn report(&mut self, delivery: &Delivery, report: Report) {
-        let fail = |class, code, retry_after_seconds| WorkStep::Fail {
+        let fail = |class, code, retry_after_seconds| WorkerReport::Fail {
             failure: Failure::new(class, Word::known(code), "a private message"),
             retry_after_seconds,
             backoff: None,
@@ -213,13 +213,13 @@ impl SimulatedQueue {
         };
 
         let step = match report {
-            Report::Succeed => WorkStep::Succeed(None),
+            Report::Succeed => WorkerReport::Succeed(None),
             Report::Fail(code) => fail(FailureClass::Transient, code, None),
             Report::FailFor(code, seconds) => fail(FailureClass::Transient, code, Some(seconds)),
             Report::Permanent => fail(FailureClass::Permanent, "ValueError", None),
             Report::Unsupported => fail(FailureClass::Unsupported, "unsupported", None),
-            Report::Snooze(seconds) => WorkStep::Snooze { seconds },
-            Report::Heartbeat => WorkStep::Heartbeat {
+            Report::Snooze(seconds) => WorkerReport::Snooze { seconds },
+            Report::Heartbeat => WorkerReport::Heartbeat {
                 steps: None,
                 seconds: None,
                 checkpoint: None,
@@ -232,7 +232,7 @@ impl SimulatedQueue {
 
         let call = JobCall {
             id: spec(delivery).id.clone(),
-            step: JobStep::Work(delivery.handle, step),
+            step: JobChange::Work(delivery.handle, step),
         };
         let outcome = self.apply(&Command::Job {
             queue: self.id,

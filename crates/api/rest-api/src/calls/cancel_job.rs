@@ -1,10 +1,12 @@
 //! Cancels a job that has not yet succeeded.
 
-use queue_core::JobStep;
+use queue_core::JobChange;
 use rest_model::job::CancelInput;
 use rest_model::routes;
 
-use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, queue, send_job_step, show};
+use super::{
+    Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, queue, send_job_change, show,
+};
 
 /// The call that cancels a job.
 pub(crate) struct CancelJob;
@@ -23,10 +25,10 @@ impl Call for CancelJob {
         path: CallParams<'a>,
         body: CancelInput,
     ) -> Result<Reply, ApiError> {
-        let step = JobStep::Cancel {
+        let change = JobChange::Cancel {
             is_forced: body.force,
         };
-        let (answer, key) = send_job_step(context, queue(context, path)?, path.id, step).await?;
+        let (answer, key) = send_job_change(context, queue(context, path)?, path.id, change).await?;
         show(context, &key, path.id, &answer)
     }
 }

@@ -1,11 +1,11 @@
 //! Discards a job and deletes its message.
 
-use queue_core::JobStep;
+use queue_core::JobChange;
 use rest_model::job::DiscardInput;
 use rest_model::routes;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, parse_field, queue, send_job_step,
+    Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, parse_field, queue, send_job_change,
     show,
 };
 
@@ -26,8 +26,8 @@ impl Call for DiscardJob {
         body: DiscardInput<'a>,
     ) -> Result<Reply, ApiError> {
         let code = parse_field("code", body.code.as_deref().unwrap_or("discarded"))?;
-        let step = JobStep::Discard { code };
-        let (answer, key) = send_job_step(context, queue(context, path)?, path.id, step).await?;
+        let change = JobChange::Discard { code };
+        let (answer, key) = send_job_change(context, queue(context, path)?, path.id, change).await?;
         show(context, &key, path.id, &answer)
     }
 }

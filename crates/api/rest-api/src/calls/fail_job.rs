@@ -1,7 +1,7 @@
 //! Reports that an attempt of a job has failed.
 
 use job_core::{ErrorDetail, Failure, FailureClass, PartName};
-use queue_core::WorkStep;
+use queue_core::WorkerReport;
 use rest_model::backoff::BackoffJson;
 use rest_model::lossy_text::LossyText;
 use schemars::JsonSchema;
@@ -71,14 +71,14 @@ impl Call for FailJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step()?;
-        work(context, path, &lease, step).await
+        let (lease, report) = body.into_report()?;
+        work(context, path, &lease, report).await
     }
 }
 
 impl<'a> Body<'a> {
-    /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+    /// Validates the body, and returns the lease and the worker's report.
+    pub(super) fn into_report(self) -> Result<(Text<'a>, WorkerReport), ApiError> {
         check_wait(field::RETRY_AFTER, self.retry_after_seconds.unwrap_or(0))?;
         let (class, name) = match self.class {
             Class::Transient => (FailureClass::Transient, "transient"),
@@ -94,13 +94,13 @@ impl<'a> Body<'a> {
             detail = Some(ErrorDetail::in_step(detail, name));
         }
 
-        let step = WorkStep::Fail {
+        let report = WorkerReport::Fail {
             failure: Failure::new(class, code, self.message.as_deref().unwrap_or_default()),
             retry_after_seconds: self.retry_after_seconds,
             backoff: self.backoff.map(BackoffJson::check).transpose()?,
             detail,
             max_attempts: self.max_attempts,
         };
-        Ok((self.lease, step))
+        Ok((self.lease, report))
     }
 }

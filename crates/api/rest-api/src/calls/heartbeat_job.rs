@@ -2,7 +2,7 @@
 
 use job_core::limits::TIMEOUT_SECONDS;
 use job_core::{Checkpoint, StepReport};
-use queue_core::WorkStep;
+use queue_core::WorkerReport;
 use rest_model::job::ProgressJson;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use wire::Text;
 
 use super::{
     Access, ApiError, Call, CallParams, Context, KeptLease, Reply, Shape, WORKER, bad_field, check_seconds,
-    invalid, parse_field, send_work_step,
+    invalid, parse_field, send_worker_report,
 };
 use crate::field;
 use crate::job_fields::{check_max_attempts, check_progress, check_timeout};
@@ -61,15 +61,15 @@ impl Call for HeartbeatJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step()?;
-        let (answer, _) = send_work_step(context, path, &lease, step).await?;
+        let (lease, report) = body.into_report()?;
+        let (answer, _) = send_worker_report(context, path, &lease, report).await?;
         Ok(context.reply(&KeptLease::from(answer)))
     }
 }
 
 impl<'a> Body<'a> {
-    /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+    /// Validates the body, and returns the lease and the worker's report.
+    pub(super) fn into_report(self) -> Result<(Text<'a>, WorkerReport), ApiError> {
         check_seconds("lease_seconds", self.lease_seconds, 1)?;
         check_timeout(self.timeout_seconds)?;
         check_max_attempts(self.max_attempts)?;
@@ -79,7 +79,7 @@ impl<'a> Body<'a> {
                 .is_none_or(|text| text.len() <= CHECKPOINT_BYTES_MAX),
         )?;
 
-        let step = WorkStep::Heartbeat {
+        let report = WorkerReport::Heartbeat {
             steps: self.step_report()?,
             seconds: self.lease_seconds,
             checkpoint: self.checkpoint.map(|text| Checkpoint(text.into())),
@@ -87,7 +87,7 @@ impl<'a> Body<'a> {
             timeout_seconds: self.timeout_seconds,
             max_attempts: self.max_attempts,
         };
-        Ok((self.lease, step))
+        Ok((self.lease, report))
     }
 
     /// Returns the heartbeat's report on the steps of a workflow, or `None` if there is nothing to report.

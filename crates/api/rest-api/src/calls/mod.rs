@@ -44,7 +44,7 @@ use api_core::{Access, ApiError, Context, JobRefusal, Reply};
 use broker::BrokerError;
 use job_core::limits::STEP_STATES_MAX;
 use job_core::{EventRefusal, Filter, Job, JobId, ResultRef, State};
-use queue_core::{Handle, JobAnswer, JobCall, JobStep, QueueError, WorkStep};
+use queue_core::{Handle, JobAnswer, JobCall, JobChange, QueueError, WorkerReport};
 use rest_model::job::JobView;
 use rest_model::time::Time;
 use schemars::JsonSchema;
@@ -175,22 +175,22 @@ async fn work(
     context: &Context<'_>,
     params: CallParams<'_>,
     lease: &str,
-    step: WorkStep,
+    report: WorkerReport,
 ) -> Result<Reply, ApiError> {
-    let (answer, key) = send_work_step(context, params, lease, step).await?;
+    let (answer, key) = send_worker_report(context, params, lease, report).await?;
     show(context, &key, params.id, &answer)
 }
 
 /// Verifies the lease, and sends a worker's report to the owner of the partition.
-async fn send_work_step(
+async fn send_worker_report(
     context: &Context<'_>,
     params: CallParams<'_>,
     lease: &str,
-    step: WorkStep,
+    report: WorkerReport,
 ) -> Result<(JobAnswer, QueueKey), ApiError> {
     let key = queue(context, params)?;
     let handle = open_lease(context, &key, lease)?;
-    send_job_step(context, key, params.id, JobStep::Work(handle, step)).await
+    send_job_change(context, key, params.id, JobChange::Work(handle, report)).await
 }
 
 fn open_lease(context: &Context<'_>, key: &QueueKey, lease: &str) -> Result<Handle, ApiError> {
@@ -200,28 +200,31 @@ fn open_lease(context: &Context<'_>, key: &QueueKey, lease: &str) -> Result<Hand
 }
 
 /// Sends a state change for a job to the owner of the partition, and converts a rejection into an API error.
-async fn send_job_step(
+async fn send_job_change(
     context: &Context<'_>,
     key: QueueKey,
     id: &str,
-    step: JobStep,
+    change: JobChange,
 ) -> Result<(JobAnswer, QueueKey), ApiError> {
     let id: JobId = parse_field("id", id)?;
-    let wanted = match step {
-        JobStep::Cancel { .. } => Some(State::Cancelled),
-        JobStep::Discard { .. } => Some(State::Discarded),
-        JobStep::Work(..)
-        | JobStep::Replay
-        | JobStep::ReplayAfresh
-        | JobStep::ReplayIfWanted { .. }
-        | JobStep::Run
-        | JobStep::Wake
-        | JobStep::ForgetParts
-        | JobStep::IfUnchanged { .. } => None,
+    let wanted = match change {
+        JobChange::Cancel { .. } => Some(State::Cancelled),
+        JobChange::Discard { .. } => Some(State::Discarded),
+        JobChange::Work(..)
+        | JobChange::Replay
+        | JobChange::ReplayAfresh
+        | JobChange::ReplayIfWanted { .. }
+        | JobChange::Run
+        | JobChange::Wake
+        | JobChange::ForgetParts
+        | JobChange::IfUnchanged { .. } => None,
     };
-    let is_run = matches!(step, JobStep::Run);
+    let is_run = matches!(change, JobChange::Run);
 
-    let outcome = context.broker.update_job(key.clone(), JobCall { id, step }).await;
+    let outcome = context
+        .broker
+        .update_job(key.clone(), JobCall { id, step: change })
+        .await;
     let answer = outcome.map_err(refused)?;
 
     let state = answer.job.as_ref().map(|job| job.state);

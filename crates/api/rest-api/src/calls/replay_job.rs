@@ -2,7 +2,7 @@
 
 use broker::PartQuery;
 use job_core::{Carryover, Family, Job, PartSearch, PartType, Spec, SubmissionSource};
-use queue_core::{Content, JobStep, QueueError};
+use queue_core::{Content, JobChange, QueueError};
 use rest_model::replay::{PartCounts, ReplayInput, ReplayedJob};
 use rest_model::routes;
 use rest_model::submission::Submission;
@@ -12,7 +12,7 @@ use wire::Text;
 use super::submit_job::{job_entry, outcome};
 use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, Shape, invalid, parse_field, queue,
-    refused, send_job_step,
+    refused, send_job_change,
 };
 use crate::job_fields::{METADATA_ENTRIES_MAX, Metadata};
 use crate::view::{job_view, metadata_of};
@@ -83,14 +83,14 @@ impl Call for ReplayJob {
         } else if is_fresh {
             let parts = count_parts(context, &key, &find(context, &key, path.id).await?).await?;
             (
-                replay(context, &key, path.id, JobStep::ReplayAfresh).await?,
+                replay(context, &key, path.id, JobChange::ReplayAfresh).await?,
                 parts,
             )
         } else if is_if_wanted {
-            let step = JobStep::ReplayIfWanted { stamp: None };
-            (replay(context, &key, path.id, step).await?, None)
+            let change = JobChange::ReplayIfWanted { stamp: None };
+            (replay(context, &key, path.id, change).await?, None)
         } else {
-            (replay(context, &key, path.id, JobStep::Replay).await?, None)
+            (replay(context, &key, path.id, JobChange::Replay).await?, None)
         };
 
         Ok(context.reply(&ReplayedJob {
@@ -142,8 +142,8 @@ async fn count_parts(
     }))
 }
 
-async fn replay(context: &Context<'_>, key: &QueueKey, id: &str, step: JobStep) -> Result<Job, ApiError> {
-    let (answer, _) = send_job_step(context, key.clone(), id, step).await?;
+async fn replay(context: &Context<'_>, key: &QueueKey, id: &str, change: JobChange) -> Result<Job, ApiError> {
+    let (answer, _) = send_job_change(context, key.clone(), id, change).await?;
     Ok(*answer.job.ok_or(ApiError::Internal)?)
 }
 

@@ -13,7 +13,7 @@ use super::claim_jobs::{self, ClaimJobs};
 use super::succeed_job::{SucceedJob, succeed};
 use super::{
     Access, ApiError, Call, CallParams, Context, KeptLease, Reply, Shape, WORKER, bad_field, fail_job,
-    heartbeat_job, queue, send_work_step, set_job_result, snooze_job, succeed_job, with_access,
+    heartbeat_job, queue, send_worker_report, set_job_result, snooze_job, succeed_job, with_access,
 };
 use crate::call::read;
 use crate::refusal::{ErrorView, status_of};
@@ -154,14 +154,14 @@ async fn report(
     let (answer, _) = if name.as_str() == "succeed" {
         succeed(for_success, params, read(&fields)?).await?
     } else {
-        let (lease, step) = match name.as_str() {
-            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_step()?,
-            "result" => read::<set_job_result::Body<'_>>(&fields)?.into_step()?,
-            "fail" => read::<fail_job::Body<'_>>(&fields)?.into_step()?,
-            "snooze" => read::<snooze_job::Body<'_>>(&fields)?.into_step()?,
+        let (lease, report) = match name.as_str() {
+            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_report()?,
+            "result" => read::<set_job_result::Body<'_>>(&fields)?.into_report()?,
+            "fail" => read::<fail_job::Body<'_>>(&fields)?.into_report()?,
+            "snooze" => read::<snooze_job::Body<'_>>(&fields)?.into_report()?,
             _ => return Err(bad_step()),
         };
-        send_work_step(context, params, &lease, step).await?
+        send_worker_report(context, params, &lease, report).await?
     };
 
     let (state, kept) = match name.as_str() {

@@ -1,10 +1,11 @@
 //! Makes a delayed job due immediately.
 
-use queue_core::JobStep;
+use queue_core::JobChange;
 use rest_model::routes;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, EmptyBody, JobView, Reply, Shape, queue, send_job_step, show,
+    Access, ApiError, Call, CallParams, Context, EmptyBody, JobView, Reply, Shape, queue, send_job_change,
+    show,
 };
 
 pub(crate) struct RunJob;
@@ -22,7 +23,7 @@ impl Call for RunJob {
         path: CallParams<'a>,
         _: EmptyBody,
     ) -> Result<Reply, ApiError> {
-        let (answer, key) = send_job_step(context, queue(context, path)?, path.id, JobStep::Run).await?;
+        let (answer, key) = send_job_change(context, queue(context, path)?, path.id, JobChange::Run).await?;
         show(context, &key, path.id, &answer)
     }
 }

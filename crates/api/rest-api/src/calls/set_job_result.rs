@@ -1,6 +1,6 @@
 //! Records the location of a job's result.
 
-use queue_core::WorkStep;
+use queue_core::WorkerReport;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use wire::Text;
@@ -37,14 +37,14 @@ impl Call for SetJobResult {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step()?;
-        work(context, path, &lease, step).await
+        let (lease, report) = body.into_report()?;
+        work(context, path, &lease, report).await
     }
 }
 
 impl<'a> Body<'a> {
-    /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+    /// Validates the body, and returns the lease and the worker's report.
+    pub(super) fn into_report(self) -> Result<(Text<'a>, WorkerReport), ApiError> {
         let Self {
             lease,
             key,
@@ -53,7 +53,7 @@ impl<'a> Body<'a> {
         } = self;
         Ok((
             lease,
-            WorkStep::SetResult(ResultInput { key, sha256, size }.check()?),
+            WorkerReport::SetResult(ResultInput { key, sha256, size }.check()?),
         ))
     }
 }

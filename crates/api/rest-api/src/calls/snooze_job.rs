@@ -1,6 +1,6 @@
 //! Postpones a job without counting an attempt.
 
-use queue_core::WorkStep;
+use queue_core::WorkerReport;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use wire::Text;
@@ -35,16 +35,16 @@ impl Call for SnoozeJob {
         path: CallParams<'a>,
         body: Body<'a>,
     ) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step()?;
-        work(context, path, &lease, step).await
+        let (lease, report) = body.into_report()?;
+        work(context, path, &lease, report).await
     }
 }
 
 impl<'a> Body<'a> {
-    /// Validates the body, and returns the lease and the requested state change.
-    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+    /// Validates the body, and returns the lease and the worker's report.
+    pub(super) fn into_report(self) -> Result<(Text<'a>, WorkerReport), ApiError> {
         let Self { lease, seconds } = self;
         check_wait(field::SNOOZE, seconds)?;
-        Ok((lease, WorkStep::Snooze { seconds }))
+        Ok((lease, WorkerReport::Snooze { seconds }))
     }
 }

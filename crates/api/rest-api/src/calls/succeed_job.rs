@@ -5,7 +5,7 @@ use std::sync::Arc;
 use broker::BrokerError;
 use job_core::limits::{FOLLOW_UPS_MAX, OTHER_PARTS_MAX, OUTPUT_BYTES_MAX};
 use job_core::{Carryover, Lineage, SubmissionSource};
-use queue_core::{FollowUp, FollowUpError, JobAnswer, QueueError, Success, WorkStep};
+use queue_core::{FollowUp, FollowUpError, JobAnswer, QueueError, Success, WorkerReport};
 use rest_model::portable::is_portable;
 use rest_model::submission::Submission;
 use schemars::JsonSchema;
@@ -19,7 +19,8 @@ use super::submit_job::job_entry;
 use super::submit_jobs::JOB_WORK_BYTES;
 use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, ResultInput, Shape, WorkedView,
-    bad_field, invalid, open_lease, parse_field, queue, queue_for, refusal_of, refused, send_work_step, show,
+    bad_field, invalid, open_lease, parse_field, queue, queue_for, refusal_of, refused, send_worker_report,
+    show,
 };
 use crate::call::read;
 
@@ -93,7 +94,7 @@ pub(super) async fn succeed(
     }
 
     if body.output.is_none() && jobs.is_empty() {
-        return send_work_step(context, params, &body.lease, WorkStep::Succeed(result)).await;
+        return send_worker_report(context, params, &body.lease, WorkerReport::Succeed(result)).await;
     }
 
     let key = queue(context, params)?;

@@ -5,7 +5,7 @@
 
 use api_core::{Access, ApiError, Context, Reply};
 use broker::BrokerError;
-use queue_core::{Handle, JobCall, JobStep, QueueError, WorkStep};
+use queue_core::{Handle, JobCall, JobChange, QueueError, WorkerReport};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use types::{QueueKey, limits};
@@ -147,7 +147,7 @@ async fn change(
     seconds: Option<u32>,
 ) -> Result<bool, BrokerError> {
     let broker = context.broker;
-    let step = seconds.map_or(WorkStep::Succeed(None), |_| WorkStep::Heartbeat {
+    let step = seconds.map_or(WorkerReport::Succeed(None), |_| WorkerReport::Heartbeat {
         seconds,
         checkpoint: None,
         progress: None,
@@ -167,7 +167,7 @@ async fn change(
             queue.clone(),
             JobCall {
                 id,
-                step: JobStep::Work(handle, step),
+                step: JobChange::Work(handle, step),
             },
         )
         .await

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use queue_core::{ArchiveStep, Command, JobStep, QueueAttributes, ScheduleStep, TopicChange, TopicStep};
+use queue_core::{ArchiveStep, Command, JobChange, QueueAttributes, ScheduleStep, TopicChange, TopicStep};
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
@@ -235,11 +235,13 @@ fn event_of(command: &Command) -> Option<&'static str> {
         Command::DeleteQueue { .. } => "queue deleted",
         Command::StartMoveTask { .. } => "message move started",
         Command::Schedule { change, .. } if matches!(change.step, ScheduleStep::Delete) => "schedule deleted",
-        Command::Job { call, .. } if matches!(call.step, JobStep::Discard { .. }) => "job discard requested",
-        Command::Job { call, .. } if call.step == JobStep::ReplayAfresh => {
+        Command::Job { call, .. } if matches!(call.step, JobChange::Discard { .. }) => {
+            "job discard requested"
+        }
+        Command::Job { call, .. } if call.step == JobChange::ReplayAfresh => {
             "job replay without its parts requested"
         }
-        Command::Job { call, .. } if matches!(call.step, JobStep::Cancel { .. }) => {
+        Command::Job { call, .. } if matches!(call.step, JobChange::Cancel { .. }) => {
             "job cancellation requested"
         }
         Command::Topic(change) => match &change.step {

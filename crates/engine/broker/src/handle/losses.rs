@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use job_core::{Failure, FailureClass, JobId, Word};
-use queue_core::{Handle, JobCall, JobStep, LossCause, Losses, OperatorChange, QueueError, WorkStep};
+use queue_core::{Handle, JobCall, JobChange, LossCause, Losses, OperatorChange, QueueError, WorkerReport};
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
@@ -58,7 +58,7 @@ impl Broker {
     ) -> Result<(), BrokerError> {
         let step = match retry {
             AttemptCount::Counted => failed(FailureClass::Transient, Some(seconds)),
-            AttemptCount::Uncounted => WorkStep::Snooze { seconds },
+            AttemptCount::Uncounted => WorkerReport::Snooze { seconds },
         };
         self.report_webhook_attempt(key, handle, step).await
     }
@@ -67,11 +67,11 @@ impl Broker {
         &self,
         key: QueueKey,
         handle: Handle,
-        step: WorkStep,
+        step: WorkerReport,
     ) -> Result<(), BrokerError> {
         // `JobCall` requires a job id, but this message is not a job, so any id will do.
         let id = JobId::known(LossCause::WebhookFailed.name());
-        let step = JobStep::Work(handle, step);
+        let step = JobChange::Work(handle, step);
 
         match self.update_job(key, JobCall { id, step }).await?.refused {
             Some(_) => Err(QueueError::ReceiptExpired.into()),
@@ -85,8 +85,8 @@ impl Broker {
     }
 }
 
-fn failed(class: FailureClass, retry_after_seconds: Option<u32>) -> WorkStep {
-    WorkStep::Fail {
+fn failed(class: FailureClass, retry_after_seconds: Option<u32>) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(class, Word::known(LossCause::WebhookFailed.name()), ""),
         retry_after_seconds,
         backoff: None,

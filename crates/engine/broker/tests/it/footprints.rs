@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use broker::{BrokerError, ReceiveOptions, ReceivedBatch, Take, WriteScope};
 use job_core::{Failure, FailureClass};
 use queue_core::{
-    JobCall, JobStep, OperatorChange, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep,
-    WorkStep,
+    JobCall, JobChange, OperatorChange, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep,
+    WorkerReport,
 };
 use types::{QueueKey, TenantId, TopicKey};
 
@@ -339,7 +339,7 @@ async fn fill_with_jobs(served: &TestBroker, queue: &QueueKey) -> usize {
 }
 
 /// Claims some jobs and says the same of each. Returns how many there were.
-async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkStep) -> Result<usize, BrokerError> {
+async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkerReport) -> Result<usize, BrokerError> {
     let options = ReceiveOptions {
         max: 10,
         visibility_timeout_seconds: Some(600),
@@ -353,7 +353,7 @@ async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkStep) -> Result<
         let job = delivery.claim.as_ref().unwrap().job.as_ref().unwrap();
         let call = JobCall {
             id: job.spec.id.clone(),
-            step: JobStep::Work(delivery.handle, step.clone()),
+            step: JobChange::Work(delivery.handle, step.clone()),
         };
         assert_eq!(served.broker.update_job(queue.clone(), call).await?.refused, None);
     }
@@ -389,7 +389,9 @@ async fn workers_finish_the_jobs_of_an_account_that_has_its_disk(driver: Driver)
     // The neighbour takes the room that was left for them.
     while served.send(&"x".repeat(20_000)).await.is_ok() {}
     while jobs > 0 {
-        jobs -= work(&served, &theirs, &WorkStep::Succeed(None)).await.unwrap();
+        jobs -= work(&served, &theirs, &WorkerReport::Succeed(None))
+            .await
+            .unwrap();
     }
     served.stop();
 }
@@ -400,7 +402,7 @@ async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
     // Something else takes the room that was left for them.
     served.disk.set_capacity(Some((16 << 20) - jobs as u64 * 2_048));
     let code = "c".repeat(64).parse().unwrap();
-    let step = WorkStep::Fail {
+    let step = WorkerReport::Fail {
         failure: Failure::new(FailureClass::Transient, code, &"m".repeat(256)),
         retry_after_seconds: Some(600),
         backoff: None,

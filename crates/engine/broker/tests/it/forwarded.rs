@@ -18,8 +18,8 @@ use proptest::sample;
 use queue_core::attributes::{DeduplicationScope, FifoThroughputLimit};
 use queue_core::{
     AttributeChange, AttributeName, Claim, Command, Counters, Deduplication, Delivery, EnqueueEntry,
-    EnqueuedMessage, Handle, JobAnswer, JobCall, JobStep, PayloadId, QueueAttributes, QueueError,
-    RedrivePolicy, WorkStep,
+    EnqueuedMessage, Handle, JobAnswer, JobCall, JobChange, PayloadId, QueueAttributes, QueueError,
+    RedrivePolicy, WorkerReport,
 };
 use types::{
     LeaseToken, LogIndex, MessageId, QueueId, QueueKey, QueueName, Sequence, Slot, TenantId, WallTime,
@@ -631,7 +631,7 @@ fn requests() -> Vec<(&'static str, Request)> {
                 queue,
                 call: Box::new(JobCall {
                     id: "job-1".parse().unwrap(),
-                    step: JobStep::Work(example_handle(), WorkStep::Snooze { seconds: 7 }),
+                    step: JobChange::Work(example_handle(), WorkerReport::Snooze { seconds: 7 }),
                 }),
             }),
         ),

@@ -3,7 +3,7 @@
 use admission::Resource;
 use broker::{BrokerError, ReceivedBatch};
 use job_core::{Checkpoint, Failure, FailureClass, ResultRef};
-use queue_core::{Handle, JobCall, JobStep, WorkStep};
+use queue_core::{Handle, JobCall, JobChange, WorkerReport};
 use types::QueueKey;
 
 use crate::requests::key;
@@ -50,7 +50,7 @@ impl FullBroker {
         Self { served, handles }
     }
 
-    async fn tell(&self, number: usize, step: JobStep) -> Result<(), BrokerError> {
+    async fn tell(&self, number: usize, step: JobChange) -> Result<(), BrokerError> {
         let id = format!("job-{number}").parse().unwrap();
         let answer = self
             .served
@@ -61,12 +61,13 @@ impl FullBroker {
         Ok(())
     }
 
-    async fn work(&self, number: usize, step: WorkStep) -> Result<(), BrokerError> {
-        self.tell(number, JobStep::Work(self.handles[number], step)).await
+    async fn work(&self, number: usize, step: WorkerReport) -> Result<(), BrokerError> {
+        self.tell(number, JobChange::Work(self.handles[number], step))
+            .await
     }
 
     /// Says the same of all jobs, and returns the last answer.
-    async fn work_on_all(&self, step: &WorkStep) -> Result<(), BrokerError> {
+    async fn work_on_all(&self, step: &WorkerReport) -> Result<(), BrokerError> {
         let mut last = Ok(());
         for number in 0..self.handles.len() {
             last = self.work(number, step.clone()).await;
@@ -91,8 +92,8 @@ fn neighbour() -> QueueKey {
     }
 }
 
-fn heartbeat(checkpoint_bytes: Option<usize>) -> WorkStep {
-    WorkStep::Heartbeat {
+fn heartbeat(checkpoint_bytes: Option<usize>) -> WorkerReport {
+    WorkerReport::Heartbeat {
         seconds: None,
         checkpoint: checkpoint_bytes.map(|bytes| Checkpoint("c".repeat(bytes).into())),
         progress: None,
@@ -109,8 +110,8 @@ fn result(key_bytes: usize) -> ResultRef {
     }
 }
 
-fn fail(class: FailureClass) -> WorkStep {
-    WorkStep::Fail {
+fn fail(class: FailureClass) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(class, "c".repeat(64).parse().unwrap(), &"m".repeat(256)),
         retry_after_seconds: None,
         backoff: None,
@@ -122,18 +123,18 @@ fn fail(class: FailureClass) -> WorkStep {
 async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
     for step in [
         heartbeat(Some(1_024)),
-        WorkStep::SetResult(result(512)),
+        WorkerReport::SetResult(result(512)),
         fail(FailureClass::Transient),
         fail(FailureClass::Permanent),
-        WorkStep::Succeed(Some(result(512))),
+        WorkerReport::Succeed(Some(result(512))),
     ] {
         let full = FullBroker::new(driver).await;
         // That uses up what the jobs have reserved for their quarantine.
-        if matches!(step, WorkStep::Fail { .. }) {
+        if matches!(step, WorkerReport::Fail { .. }) {
             assert_eq!(full.work_on_all(&heartbeat(Some(200))).await, Ok(()));
         }
         // A success frees its message, so the results of all jobs fit.
-        let is_success = matches!(step, WorkStep::Succeed(_));
+        let is_success = matches!(step, WorkerReport::Succeed(_));
         let expected = if is_success { Ok(()) } else { THROTTLED };
         assert_eq!(full.work_on_all(&step).await, expected, "{step:?}");
         let created = full
@@ -150,12 +151,12 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
     assert_eq!(full.work_on_all(&heartbeat(Some(1_024))).await, THROTTLED);
     assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
     assert_eq!(full.change_visibility(0, 60).await, Ok(()));
-    assert_eq!(full.work(1, WorkStep::Snooze { seconds: 60 }).await, Ok(()));
+    assert_eq!(full.work(1, WorkerReport::Snooze { seconds: 60 }).await, Ok(()));
     // To give a job up and take it back adds to its timeline.
     assert_eq!(full.change_visibility(0, 0).await, Ok(()));
     assert_eq!(full.change_visibility(0, 60).await, THROTTLED);
     assert_eq!(full.work(0, heartbeat(None)).await, THROTTLED);
-    assert_eq!(full.tell(0, JobStep::Replay).await, THROTTLED);
+    assert_eq!(full.tell(0, JobChange::Replay).await, THROTTLED);
     let broker = &full.served.broker;
     assert_eq!(
         broker.enqueue(key("q"), vec![job_entry(0)]).await.map(drop),
@@ -168,10 +169,10 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
             .map(drop),
         THROTTLED
     );
-    assert_eq!(full.tell(1, JobStep::Cancel { is_forced: true }).await, Ok(()));
+    assert_eq!(full.tell(1, JobChange::Cancel { is_forced: true }).await, Ok(()));
     for number in 2..full.handles.len() {
         assert_eq!(
-            full.work(number, WorkStep::Succeed(Some(result(40)))).await,
+            full.work(number, WorkerReport::Succeed(Some(result(40)))).await,
             Ok(())
         );
     }
@@ -192,13 +193,13 @@ async fn jobs_that_end_leave_room_for_the_jobs_of_other_accounts(driver: Driver)
         .await
         .unwrap();
     assert_eq!(
-        full.work_on_all(&WorkStep::Succeed(Some(result(200)))).await,
+        full.work_on_all(&WorkerReport::Succeed(Some(result(200)))).await,
         THROTTLED
     );
     let last = full.handles.len() - 1;
     let code = "c".repeat(64).parse().unwrap();
-    assert_eq!(full.tell(last, JobStep::Discard { code }).await, THROTTLED);
-    assert_eq!(full.work(last, WorkStep::Succeed(None)).await, Ok(()));
+    assert_eq!(full.tell(last, JobChange::Discard { code }).await, THROTTLED);
+    assert_eq!(full.work(last, WorkerReport::Succeed(None)).await, Ok(()));
     for number in 0..500 {
         broker
             .enqueue(theirs.clone(), vec![job_entry(number)])

@@ -10,7 +10,7 @@ use broker::{
 use job_core::{JobId, State, SubmissionSource, Word};
 use journal::Disk;
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, QueueError, Success,
+    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobChange, QueueError, Success,
 };
 
 use crate::forwarded::example_handle;
@@ -160,7 +160,7 @@ fn a_wait_ends_in_time_with_the_job_as_it_is() {
 fn a_wait_hears_of_a_cancel_a_purge_and_a_deleted_queue() {
     let (mut node, _, reply) = waiting();
     let id = id(0);
-    let step = JobStep::Cancel { is_forced: true };
+    let step = JobChange::Cancel { is_forced: true };
     let call = Box::new(JobCall { id, step });
     node.ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
     assert_eq!(state(node.take_reply(reply)), State::Cancelled);

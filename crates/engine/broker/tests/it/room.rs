@@ -7,8 +7,8 @@ use broker::{BrokerError, HeldLimits, ReceivedBatch, Reply, Request, Take, Write
 use job_core::{Extras, ForgetPhase, Job, PartSearch, State, SubmissionSource, Wait, WaitFor};
 use queue_core::codec::{Decoder, postcard, put_block, put_postcard};
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, NewPart, OperatorChange, PartValue, Partition,
-    QueueError, Quotas, Success, WorkflowCall, WorkflowStep,
+    Command, EnqueueEntry, FollowUp, Handle, JobCall, JobChange, NewPart, OperatorChange, PartValue,
+    Partition, QueueError, Quotas, Success, WorkflowCall, WorkflowStep,
 };
 use types::{QueueId, QueueKey, TenantId};
 
@@ -504,7 +504,7 @@ fn only_as_many_workflows_are_forgotten_as_make_room_and_none_that_can_be_replay
     shop.work();
     let call = Box::new(JobCall {
         id: "cancelled0".parse().unwrap(),
-        step: JobStep::Cancel { is_forced: true },
+        step: JobChange::Cancel { is_forced: true },
     });
     shop.node
         .ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
@@ -705,6 +705,6 @@ fn the_stored_forms_keep_their_bytes() {
         (true, Some(ForgetPhase::Done))
     );
     let mut written = Vec::new();
-    put_postcard(&mut written, &(extras, JobStep::Wake, JobStep::ForgetParts));
+    put_postcard(&mut written, &(extras, JobChange::Wake, JobChange::ForgetParts));
     assert_eq!(written, block(&[&stored[..], &[8, 9]].concat()));
 }

@@ -9,8 +9,8 @@ use broker::{
 };
 use job_core::{Extras, MissedTicks, NewJob, Overlap, Rule, Spec, SubmissionSource, Timing, Word};
 use queue_core::{
-    AttributeChange, Command, Content, EnqueueEntry, Entry, JobCall, JobStep, JobTemplate, LEVEL, LossCause,
-    OperatorChange, OverdueTick, QueueError, Quotas, Schedule, ScheduleChange, ScheduleDefinition,
+    AttributeChange, Command, Content, EnqueueEntry, Entry, JobCall, JobChange, JobTemplate, LEVEL,
+    LossCause, OperatorChange, OverdueTick, QueueError, Quotas, Schedule, ScheduleChange, ScheduleDefinition,
     ScheduleError, ScheduleStep,
 };
 use types::{LogIndex, MessageId, QueueKey, TenantId, WallTime};
@@ -439,7 +439,7 @@ fn a_tick_is_left_out_while_the_last_job_has_not_ended() {
     assert_eq!(played.counted("overlap"), 2);
     let call = Box::new(JobCall {
         id: "s-20260101T000100Z".parse().unwrap(),
-        step: JobStep::Cancel { is_forced: true },
+        step: JobChange::Cancel { is_forced: true },
     });
     played.ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
     assert_eq!(played.pass(60), ["000400Z"]);
@@ -467,7 +467,7 @@ fn a_tick_is_skipped_during_a_long_run_even_if_a_later_job_has_ended() {
     }));
     let call = Box::new(JobCall {
         id: "by-hand".parse().unwrap(),
-        step: JobStep::Cancel { is_forced: true },
+        step: JobChange::Cancel { is_forced: true },
     });
     played.ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
     assert_eq!(played.pass(60), ["by-hand"]);

@@ -12,8 +12,8 @@ use job_core::{
     PartType, SendId, State, StepReport, StepRetry, SubmissionSource, Wait, WaitFor, Word,
 };
 use queue_core::{
-    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobStep, NewPart, OperatorChange, Part,
-    PartValue, QueueError, Quota, Quotas, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
+    Command, EnqueueEntry, FollowUp, FollowUpError, Handle, JobCall, JobChange, NewPart, OperatorChange,
+    Part, PartValue, QueueError, Quota, Quotas, WorkerReport, WorkflowAnswer, WorkflowCall, WorkflowError,
     WorkflowStep,
 };
 use types::{Slot, WallTime};
@@ -91,7 +91,7 @@ fn request(step: WorkflowStep) -> Request {
     Request::write(key("q"), |queue| Command::Workflow { queue, call })
 }
 
-fn about(queue: &str, number: usize, step: JobStep) -> Request {
+fn about(queue: &str, number: usize, step: JobChange) -> Request {
     let call = Box::new(JobCall { id: id(number), step });
     Request::write(key(queue), |queue| Command::Job { queue, call })
 }
@@ -158,7 +158,11 @@ fn a_date_that_passes_during_an_outage_wakes_a_set_but_no_single_wait() {
 fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
     let (mut node, claim) = waiting(WaitFor::Children, 60);
     let handle = node.take("next").unwrap().delivery.handle;
-    node.ask(about("next", 1, JobStep::Work(handle, WorkStep::Succeed(None))));
+    node.ask(about(
+        "next",
+        1,
+        JobChange::Work(handle, WorkerReport::Succeed(None)),
+    ));
     assert_eq!(node.text(claim).as_deref(), Some("work"), "its child");
 
     let (mut node, claim) = waiting(WaitFor::Signal, 60);
@@ -184,7 +188,7 @@ fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
 #[test]
 fn the_children_of_a_cancelled_job_are_cancelled_without_another_request() {
     let (mut node, _) = waiting(WaitFor::Children, 60);
-    node.ask(about("q", 0, JobStep::Cancel { is_forced: false }));
+    node.ask(about("q", 0, JobChange::Cancel { is_forced: false }));
     node.pass_seconds(2);
     assert_eq!(node.contents().into_values().collect::<Vec<_>>(), [b"[42]"]);
 }
@@ -345,7 +349,7 @@ async fn messages_and_the_texts_of_steps_are_encrypted_and_readable_through_a_fo
     let handle = start(broker).await;
     let name: PartName = "copy".parse().unwrap();
 
-    let heartbeat = WorkStep::Heartbeat {
+    let heartbeat = WorkerReport::Heartbeat {
         seconds: None,
         checkpoint: Some(Checkpoint("a secret page".into())),
         progress: None,
@@ -356,7 +360,7 @@ async fn messages_and_the_texts_of_steps_are_encrypted_and_readable_through_a_fo
             ..StepReport::default()
         })),
     };
-    let step = JobStep::Work(handle, heartbeat);
+    let step = JobChange::Work(handle, heartbeat);
     broker
         .update_job(key("q"), JobCall { id: id(0), step })
         .await

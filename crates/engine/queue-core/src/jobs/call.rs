@@ -7,7 +7,7 @@ use job_core::{Action, Counts, EventRefusal, Home, Job, JobId, Replay, Word};
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
-use crate::{Handle, WorkStep};
+use crate::{Handle, WorkerReport};
 
 /// A call about one job of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct JobCall {
     /// The id of the job. A worker's call may also refer to a plain message that is not a job.
     pub id: JobId,
     /// The operation to perform.
-    pub step: JobStep,
+    pub step: JobChange,
 }
 
 impl JobCall {
@@ -23,14 +23,14 @@ impl JobCall {
     pub const fn stores_more(&self) -> bool {
         matches!(
             self.step,
-            JobStep::Work(
+            JobChange::Work(
                 _,
-                WorkStep::SetResult(_)
-                    | WorkStep::Heartbeat {
+                WorkerReport::SetResult(_)
+                    | WorkerReport::Heartbeat {
                         checkpoint: Some(_),
                         ..
                     }
-                    | WorkStep::Heartbeat {
+                    | WorkerReport::Heartbeat {
                         progress: Some(_),
                         ..
                     }
@@ -40,15 +40,15 @@ impl JobCall {
 
     /// Returns whether the call reports that the job has succeeded.
     pub const fn is_success(&self) -> bool {
-        matches!(self.step, JobStep::Work(_, WorkStep::Succeed(_)))
+        matches!(self.step, JobChange::Work(_, WorkerReport::Succeed(_)))
     }
 }
 
 /// An operation on a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum JobStep {
+pub enum JobChange {
     /// Applies a report from the worker that holds the job's lease.
-    Work(Handle, WorkStep),
+    Work(Handle, WorkerReport),
     /// Cancels the job, either immediately or after its worker has been notified.
     Cancel {
         /// Whether the job ends immediately, even if a worker holds the lease.
@@ -86,7 +86,7 @@ pub enum JobStep {
     ForgetParts,
 }
 
-impl From<Action> for JobStep {
+impl From<Action> for JobChange {
     fn from(action: Action) -> Self {
         match action {
             Action::Run => Self::Run,

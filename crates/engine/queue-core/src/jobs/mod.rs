@@ -6,5 +6,5 @@ pub(crate) mod schedule;
 pub(crate) mod schedule_table;
 pub(crate) mod success;
 mod template;
-pub(crate) mod work_step;
+pub(crate) mod worker_report;
 pub(crate) mod workflow;

@@ -6,7 +6,7 @@ use job_core::{JobId, ResultRef};
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
-use crate::{EnqueueEntry, Handle, JobCall, JobStep, WorkStep};
+use crate::{EnqueueEntry, Handle, JobCall, JobChange, WorkerReport};
 
 /// A worker's report that its job has succeeded. The success, the output and all follow-ups take effect atomically.
 #[derive(Clone, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Success {
     pub fn to_call(&self) -> JobCall {
         JobCall {
             id: self.id.clone(),
-            step: JobStep::Work(self.handle, WorkStep::Succeed(self.result.clone())),
+            step: JobChange::Work(self.handle, WorkerReport::Succeed(self.result.clone())),
         }
     }
 }

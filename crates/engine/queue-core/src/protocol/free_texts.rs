@@ -6,13 +6,14 @@ use std::sync::Arc;
 use types::{FreeText, FreeTexts};
 
 use crate::{
-    Claim, Command, JobStep, JobTemplate, Part, Schedule, ScheduleStep, Subscription, TopicStep, WorkStep,
+    Claim, Command, JobChange, JobTemplate, Part, Schedule, ScheduleStep, Subscription, TopicStep,
+    WorkerReport,
 };
 
 impl FreeTexts for Command {
     fn visit_texts(&mut self, visit: &mut dyn FnMut(&mut FreeText)) {
         if let Self::Job { call, .. } = self
-            && let JobStep::Work(_, step) = &mut call.step
+            && let JobChange::Work(_, step) = &mut call.step
         {
             step.visit_texts(visit);
         } else if let Self::Succeed { success, .. } = self {
@@ -33,7 +34,7 @@ impl FreeTexts for Command {
     }
 }
 
-impl FreeTexts for WorkStep {
+impl FreeTexts for WorkerReport {
     fn visit_texts(&mut self, visit: &mut dyn FnMut(&mut FreeText)) {
         match self {
             Self::Heartbeat {

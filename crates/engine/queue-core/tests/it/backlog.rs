@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use job_core::{Failure, FailureClass, State, Word};
 use queue_core::{
-    Command, Deduplication, EnqueueEntry, Handle, HeadState, Hold, JobBacklog, JobLimits, JobStep,
-    LEASE_EXPIRED, QueueView, Rate, WorkStep,
+    Command, Deduplication, EnqueueEntry, Handle, HeadState, Hold, JobBacklog, JobChange, JobLimits,
+    LEASE_EXPIRED, QueueView, Rate, WorkerReport,
 };
 use types::Timestamp;
 
@@ -16,7 +16,7 @@ use queue_model::rng::Rng;
 /// Longer than the lease of a claim.
 const SILENCE_MILLIS: u64 = 40_001_000;
 
-const HEARTBEAT: WorkStep = WorkStep::Heartbeat {
+const HEARTBEAT: WorkerReport = WorkerReport::Heartbeat {
     seconds: Some(60),
     checkpoint: None,
     progress: None,
@@ -44,8 +44,8 @@ fn grouped(id: usize, group: &str) -> EnqueueEntry {
     }
 }
 
-fn failure(class: FailureClass, code: &'static str) -> WorkStep {
-    WorkStep::Fail {
+fn failure(class: FailureClass, code: &'static str) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(class, Word::known(code), ""),
         retry_after_seconds: Some(600),
         backoff: None,
@@ -54,11 +54,11 @@ fn failure(class: FailureClass, code: &'static str) -> WorkStep {
     }
 }
 
-fn transient(code: &'static str) -> WorkStep {
+fn transient(code: &'static str) -> WorkerReport {
     failure(FailureClass::Transient, code)
 }
 
-fn refusal() -> WorkStep {
+fn refusal() -> WorkerReport {
     failure(FailureClass::Unsupported, "unknown_kind")
 }
 
@@ -103,12 +103,12 @@ impl Run {
             (78..85, _) => drop(self.queue.node.tick(700_000)),
             (85..88, _) => self.fall_silent(),
             (88..91, Some(id)) => {
-                if self.queue.call(id, JobStep::Cancel { is_forced: true }).is_ok() {
+                if self.queue.call(id, JobChange::Cancel { is_forced: true }).is_ok() {
                     self.claimed.retain(|(claimed, _)| *claimed != id);
                 }
             }
             (91..96, Some(id)) => {
-                if self.queue.call(id, JobStep::Replay).is_ok() {
+                if self.queue.call(id, JobChange::Replay).is_ok() {
                     self.jobs.get_mut(&id).unwrap().1 = LastEvent::Nothing;
                 }
             }
@@ -145,11 +145,11 @@ impl Run {
         };
         let code = self.rng.pick(&["ConnectionError", "KeyError"]);
         let (step, last, counted) = match self.rng.below(10) {
-            0..2 => (WorkStep::Succeed(None), LastEvent::Nothing, Some(0)),
+            0..2 => (WorkerReport::Succeed(None), LastEvent::Nothing, Some(0)),
             2..6 => (transient(code), LastEvent::Failed(code), Some(1)),
             6 => (permanent(code), LastEvent::Nothing, Some(1)),
             7..9 => (refusal(), LastEvent::Refused, Some(2)),
-            _ => (WorkStep::Snooze { seconds: 600 }, LastEvent::Snoozed, None),
+            _ => (WorkerReport::Snooze { seconds: 600 }, LastEvent::Snoozed, None),
         };
         self.queue.work(claimed, step).unwrap();
         self.jobs.get_mut(&claimed.0).unwrap().1 = last;
@@ -261,7 +261,7 @@ fn a_kind_that_always_fails_is_told_from_an_occasional_retry() {
     let first = queue.node.partition.clock();
     for id in 1..=10 {
         queue.run(job(2 * id, "charge"), transient("ConnectionError"));
-        queue.run(job(2 * id + 1, "mail"), WorkStep::Succeed(None));
+        queue.run(job(2 * id + 1, "mail"), WorkerReport::Succeed(None));
         queue.node.tick(5_000);
     }
     let causes = view(&mut queue).causes.unwrap();
@@ -297,7 +297,7 @@ fn a_kind_keeps_its_streak_while_its_only_job_is_tried_again() {
         (1, 1, 2)
     );
     assert_eq!(&*kind.code, "ValueError");
-    queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+    queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
     let view = view(&mut queue);
     assert_eq!((view.causes, view.totals.streak), (None, None));
 }
@@ -317,10 +317,10 @@ fn a_kind_is_unsupported_from_its_first_refusal_until_a_worker_runs_one() {
     queue.restart();
     let mut other_version = job(2, "export");
     other_version.job.as_mut().unwrap().spec.payload_version += 1;
-    queue.run(other_version, WorkStep::Succeed(None));
+    queue.run(other_version, WorkerReport::Succeed(None));
     assert_eq!(unsupported(&mut queue), (2, first, true));
 
-    queue.run(job(3, "export"), WorkStep::Succeed(None));
+    queue.run(job(3, "export"), WorkerReport::Succeed(None));
     let deployed = queue.node.partition.clock();
     assert_eq!(unsupported(&mut queue), (2, deployed, false));
     queue.node.tick(60_000);
@@ -375,12 +375,12 @@ fn a_reported_failure_of_a_plain_message_is_no_expired_lease() {
     queue.node.send(queue.home, 1, 0, None);
     for step in [
         Some(transient("HttpError")),
-        Some(WorkStep::Snooze { seconds: 5 }),
+        Some(WorkerReport::Snooze { seconds: 5 }),
         None,
     ] {
         let handle = queue.node.take(queue.home, 1, 30)[0].handle;
         if let Some(step) = step {
-            let report = crate::job_calls::command(queue.home, 0, JobStep::Work(handle, step));
+            let report = crate::job_calls::command(queue.home, 0, JobChange::Work(handle, step));
             queue.node.apply(&report).outcome.unwrap();
         }
         queue.node.tick(601_000);
@@ -394,7 +394,7 @@ fn a_worker_that_stops_a_cancelled_job_has_not_failed() {
     let mut queue = JobQueue::new(false, true);
     queue.submit(job(0, "charge"));
     let claimed = queue.claim(1)[0];
-    queue.call(0, JobStep::Cancel { is_forced: false }).unwrap();
+    queue.call(0, JobChange::Cancel { is_forced: false }).unwrap();
     assert_eq!(queue.work(claimed, transient("cancelled")), Ok(State::Cancelled));
     assert_eq!(view(&mut queue).totals.failed_attempts, 0);
 }
@@ -466,7 +466,7 @@ fn messages_behind_the_first_job_of_a_group_are_due_only_while_it_runs() {
     assert_eq!(view(&mut queue).hold, Some(Hold::Group));
     queue.work(claimed, HEARTBEAT).unwrap();
     assert_eq!(blocked(&mut queue), (HeadState::Renewed, 0, Some(10)));
-    queue.work(claimed, WorkStep::Snooze { seconds: 20 }).unwrap();
+    queue.work(claimed, WorkerReport::Snooze { seconds: 20 }).unwrap();
     assert_eq!(blocked(&mut queue), (HeadState::Asleep, 0, None));
 
     queue.node.tick(21_000);

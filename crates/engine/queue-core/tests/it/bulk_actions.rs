@@ -4,7 +4,7 @@ use job_core::limits::EARLIER_ERRORS_MAX;
 use job_core::{Action, Failure, FailureClass, Filter, ReplayPlan, State, Word};
 use queue_core::{
     ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, BulkChange, BulkKind, BulkPlan, BulkProgress,
-    BulkStatus, Command, JobCall, JobStep, OperatorChange, Partition, QueueError, WorkStep, legacy,
+    BulkStatus, Command, JobCall, JobChange, OperatorChange, Partition, QueueError, WorkerReport, legacy,
 };
 use types::{MessageId, QueueId, WallTime};
 
@@ -42,7 +42,7 @@ fn report(id: u8, status: BulkStatus) -> Command {
 }
 
 pub(crate) fn examples() -> Vec<(&'static str, Command)> {
-    let step = JobStep::IfUnchanged {
+    let step = JobChange::IfUnchanged {
         stamp: 77,
         action: Action::Discard,
     };
@@ -71,10 +71,10 @@ fn exhaust(queue: &mut JobQueue, id: usize, codes: &[&'static str], message: &st
     entry.job.as_mut().unwrap().max_attempts = Some(codes.len() as u16);
     queue.submit(entry);
     for code in codes {
-        queue.call(id, JobStep::Run).unwrap();
+        queue.call(id, JobChange::Run).unwrap();
         let claimed = queue.claim(1)[0];
         let mut step = fail(FailureClass::Transient, None);
-        if let WorkStep::Fail { failure, .. } = &mut step {
+        if let WorkerReport::Fail { failure, .. } = &mut step {
             *failure = Failure::new(FailureClass::Transient, Word::known(code), message);
         }
         queue.work(claimed, step).unwrap();
@@ -143,7 +143,7 @@ fn a_step_spares_a_job_that_was_quarantined_again() {
     let mut queue = JobQueue::new(false, true);
     queue.run(entry(0, |_| {}), permanent("boom"));
     let job = queue.job(0).unwrap();
-    let step = |action| JobStep::IfUnchanged {
+    let step = |action| JobChange::IfUnchanged {
         stamp: job.stamp(),
         action,
     };

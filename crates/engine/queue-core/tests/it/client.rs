@@ -8,9 +8,9 @@ use std::sync::Arc;
 use job_core::{Failure, FailureClass, Job, JobId, ReplayPlan, SubmissionSource, UniqueKey, Word};
 use queue_core::{
     AttributeChange, ChosenMessages, Command, Deduplication, Delivery, Disposal, DisposalAction,
-    EnqueueEntry, FollowUp, Handle, JobCall, JobLimits, JobStep, OperatorChange, Origins, Outcome,
+    EnqueueEntry, FollowUp, Handle, JobCall, JobChange, JobLimits, OperatorChange, Origins, Outcome,
     PeekOptions, Publish, PublishEntry, Rate, RedrivePolicy, ScheduleChange, ScheduleStep, Selection,
-    SharedContent, Subscription, Success, Texts, TopicChange, TopicStep, WorkStep,
+    SharedContent, Subscription, Success, Texts, TopicChange, TopicStep, WorkerReport,
 };
 use types::{MessageId, QueueId, QueueKey, Sequence, TenantId, TopicKey, WallTime};
 
@@ -311,8 +311,8 @@ impl Client {
                 let chosen = ChosenMessages::Listed(vec![(handle.sequence, handle.slot)]);
                 return self.dispose(queue, DisposalAction::Delete, chosen);
             }
-            8 => WorkStep::Snooze { seconds },
-            step => WorkStep::Fail {
+            8 => WorkerReport::Snooze { seconds },
+            step => WorkerReport::Fail {
                 failure: failure(step > 9),
                 retry_after_seconds: Some(seconds),
                 backoff: None,
@@ -320,7 +320,7 @@ impl Client {
                 max_attempts: None,
             },
         };
-        let step = JobStep::Work(handle, step);
+        let step = JobChange::Work(handle, step);
         let call = Box::new(JobCall { id, step });
         Command::Job { queue, call }
     }

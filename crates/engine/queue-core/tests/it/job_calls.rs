@@ -2,7 +2,8 @@
 
 use job_core::{Checkpoint, EventRefusal, Failure, FailureClass, Job, ResultRef, State, Word};
 use queue_core::{
-    Command, Delivery, EnqueuedMessage, Handle, JobAnswer, JobCall, JobStep, Outcome, QueueError, WorkStep,
+    Command, Delivery, EnqueuedMessage, Handle, JobAnswer, JobCall, JobChange, Outcome, QueueError,
+    WorkerReport,
 };
 use types::{LeaseToken, QueueId, Sequence, Slot, Timestamp};
 
@@ -70,7 +71,7 @@ impl Workers {
         taken[0].handle
     }
 
-    fn call(&mut self, id: u8, step: JobStep) -> Result<JobAnswer, QueueError> {
+    fn call(&mut self, id: u8, step: JobChange) -> Result<JobAnswer, QueueError> {
         let outcome = self.node.apply(&command(self.home, id, step)).outcome;
         self.node.partition.check_invariants();
         self.node.partition = restored(&self.node.partition);
@@ -81,14 +82,14 @@ impl Workers {
     }
 
     /// Returns the state and attempt that a call comes to, or why it is refused.
-    fn tell(&mut self, id: u8, step: JobStep) -> Result<(State, u32), EventRefusal> {
+    fn tell(&mut self, id: u8, step: JobChange) -> Result<(State, u32), EventRefusal> {
         let answer = self.call(id, step).unwrap();
         let job = answer.job.unwrap();
         answer.refused.map_or(Ok((job.state, job.attempt)), Err)
     }
 
-    fn work(&mut self, id: u8, handle: Handle, step: WorkStep) -> Result<(State, u32), EventRefusal> {
-        self.tell(id, JobStep::Work(handle, step))
+    fn work(&mut self, id: u8, handle: Handle, step: WorkerReport) -> Result<(State, u32), EventRefusal> {
+        self.tell(id, JobChange::Work(handle, step))
     }
 
     fn state(&self, id: u8) -> State {
@@ -102,14 +103,14 @@ fn job_of(delivery: &Delivery) -> &Job {
     claim.job.as_ref().unwrap()
 }
 
-pub(crate) fn command(queue: QueueId, id: u8, step: JobStep) -> Command {
+pub(crate) fn command(queue: QueueId, id: u8, step: JobChange) -> Command {
     let id = format!("job-{id}").parse().unwrap();
     let call = Box::new(JobCall { id, step });
     Command::Job { queue, call }
 }
 
-pub(crate) fn fail(class: FailureClass, retry_after_seconds: Option<u32>) -> WorkStep {
-    WorkStep::Fail {
+pub(crate) fn fail(class: FailureClass, retry_after_seconds: Option<u32>) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(class, Word::known("boom"), "it broke"),
         retry_after_seconds,
         backoff: None,
@@ -125,7 +126,7 @@ fn result(key: &str) -> ResultRef {
     }
 }
 
-const HEARTBEAT: WorkStep = WorkStep::Heartbeat {
+const HEARTBEAT: WorkerReport = WorkerReport::Heartbeat {
     seconds: Some(60),
     checkpoint: None,
     progress: None,
@@ -142,12 +143,12 @@ fn a_success_ends_a_job_with_its_result_and_may_be_told_again() {
     assert_eq!((job.state, job.attempt), (State::Running, 1));
     let first = taken[0].handle;
     assert_eq!(
-        workers.work(0, first, WorkStep::SetResult(result("r/1"))),
+        workers.work(0, first, WorkerReport::SetResult(result("r/1"))),
         Ok((State::Running, 1))
     );
     for _ in 0..2 {
         assert_eq!(
-            workers.work(0, first, WorkStep::Succeed(None)),
+            workers.work(0, first, WorkerReport::Succeed(None)),
             Ok((State::Succeeded, 1))
         );
     }
@@ -156,10 +157,10 @@ fn a_success_ends_a_job_with_its_result_and_may_be_told_again() {
         ..first
     };
     assert_eq!(
-        workers.work(0, other, WorkStep::Succeed(None)),
+        workers.work(0, other, WorkerReport::Succeed(None)),
         Err(EventRefusal::LeaseLost)
     );
-    let answer = workers.call(0, JobStep::Cancel { is_forced: true }).unwrap();
+    let answer = workers.call(0, JobChange::Cancel { is_forced: true }).unwrap();
     assert_eq!(answer.refused, Some(EventRefusal::Ended));
     let job = answer.job.unwrap();
     assert_eq!((job.result, job.late_calls), (Some(result("r/1")), 1));
@@ -172,10 +173,10 @@ fn the_lease_of_one_job_does_nothing_to_another() {
     let taken = workers.claim(2);
     for step in [
         HEARTBEAT,
-        WorkStep::Succeed(None),
+        WorkerReport::Succeed(None),
         fail(FailureClass::Permanent, None),
     ] {
-        let told = workers.call(0, JobStep::Work(taken[1].handle, step));
+        let told = workers.call(0, JobChange::Work(taken[1].handle, step));
         assert_eq!(told, Err(QueueError::ForeignReceipt));
     }
     assert_eq!([0, 1].map(|id| workers.state(id)), [State::Running; 2]);
@@ -187,7 +188,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
     let handle = workers.claim_one();
     for _ in 0..3 {
         workers.node.tick(20_000);
-        let step = WorkStep::Heartbeat {
+        let step = WorkerReport::Heartbeat {
             seconds: None,
             checkpoint: Some(Checkpoint("page 7".into())),
             progress: None,
@@ -195,7 +196,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
             max_attempts: None,
             steps: None,
         };
-        let answer = workers.call(0, JobStep::Work(handle, step)).unwrap();
+        let answer = workers.call(0, JobChange::Work(handle, step)).unwrap();
         assert!(answer.lease_until.is_some() && answer.refused.is_none());
         assert_eq!(workers.claim(10), []);
     }
@@ -213,7 +214,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
 fn what_a_worker_reports_decides_when_a_job_runs_again() {
     let mut workers = Workers::with_jobs(1);
     for (step, seconds, attempt) in [
-        (WorkStep::Snooze { seconds: 7 }, 7, 0),
+        (WorkerReport::Snooze { seconds: 7 }, 7, 0),
         (fail(FailureClass::Transient, Some(9)), 9, 1),
         (fail(FailureClass::Unsupported, None), 5, 1),
     ] {
@@ -243,7 +244,7 @@ fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
         let taken = workers.claim(10);
         assert_eq!(taken.len(), 1 + others);
         for delivery in &taken[1..] {
-            let put_off = JobStep::Work(delivery.handle, WorkStep::Snooze { seconds: 0 });
+            let put_off = JobChange::Work(delivery.handle, WorkerReport::Snooze { seconds: 0 });
             let id = job_of(delivery).spec.id.as_bytes()[4] - b'0';
             assert_eq!(workers.tell(id, put_off), Ok((State::Waiting, 0)));
         }
@@ -257,13 +258,13 @@ fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
 fn a_job_is_cancelled_at_once_or_when_its_worker_has_heard_of_it() {
     let mut workers = Workers::with_jobs(3);
     assert_eq!(
-        workers.tell(2, JobStep::Cancel { is_forced: false }),
+        workers.tell(2, JobChange::Cancel { is_forced: false }),
         Ok((State::Cancelled, 0))
     );
     let taken = workers.claim(10);
     assert_eq!(taken.len(), 2);
     let cancelled = workers
-        .call(0, JobStep::Cancel { is_forced: false })
+        .call(0, JobChange::Cancel { is_forced: false })
         .unwrap()
         .job
         .unwrap();
@@ -275,11 +276,11 @@ fn a_job_is_cancelled_at_once_or_when_its_worker_has_heard_of_it() {
     let failed = workers.work(0, taken[0].handle, fail(FailureClass::Transient, None));
     assert_eq!(failed, Ok((State::Cancelled, 1)));
     assert_eq!(
-        workers.tell(1, JobStep::Cancel { is_forced: true }),
+        workers.tell(1, JobChange::Cancel { is_forced: true }),
         Ok((State::Cancelled, 1))
     );
     assert_eq!(
-        workers.work(1, taken[1].handle, WorkStep::Succeed(None)),
+        workers.work(1, taken[1].handle, WorkerReport::Succeed(None)),
         Err(EventRefusal::LeaseLost)
     );
     assert_eq!(workers.node.counters(workers.home), counters(0, 0, 0));
@@ -289,7 +290,7 @@ fn a_job_is_cancelled_at_once_or_when_its_worker_has_heard_of_it() {
 fn a_quarantined_job_is_replayed_or_discarded() {
     let mut workers = Workers::with_jobs(2);
     assert_eq!(
-        workers.tell(0, JobStep::Replay),
+        workers.tell(0, JobChange::Replay),
         Err(EventRefusal::NotQuarantined)
     );
     for id in [0, 1] {
@@ -298,16 +299,16 @@ fn a_quarantined_job_is_replayed_or_discarded() {
             .work(id, handle, fail(FailureClass::Permanent, None))
             .unwrap();
     }
-    assert_eq!(workers.tell(0, JobStep::Replay), Ok((State::Queued, 0)));
+    assert_eq!(workers.tell(0, JobChange::Replay), Ok((State::Queued, 0)));
     let code = Word::known("obsolete");
     assert_eq!(
-        workers.tell(1, JobStep::Discard { code }),
+        workers.tell(1, JobChange::Discard { code }),
         Ok((State::Discarded, 1))
     );
-    assert_eq!(workers.tell(1, JobStep::Replay), Err(EventRefusal::Ended));
+    assert_eq!(workers.tell(1, JobChange::Replay), Err(EventRefusal::Ended));
     assert_eq!(workers.node.counters(workers.dead), counters(0, 0, 0));
     assert_eq!(workers.node.counters(workers.home), counters(1, 0, 0));
-    assert_eq!(workers.call(7, JobStep::Replay), Err(QueueError::NoSuchJob));
+    assert_eq!(workers.call(7, JobChange::Replay), Err(QueueError::NoSuchJob));
 }
 
 #[test]
@@ -322,8 +323,10 @@ fn a_job_may_come_back_with_another_payload_unless_it_has_succeeded() {
     workers
         .work(0, taken[0].handle, fail(FailureClass::Permanent, None))
         .unwrap();
-    workers.work(1, taken[1].handle, WorkStep::Succeed(None)).unwrap();
-    workers.tell(2, JobStep::Cancel { is_forced: true }).unwrap();
+    workers
+        .work(1, taken[1].handle, WorkerReport::Succeed(None))
+        .unwrap();
+    workers.tell(2, JobChange::Cancel { is_forced: true }).unwrap();
     assert_eq!(
         workers.submit(1, 1, true),
         Err(QueueError::NotReplayed(EventRefusal::Ended))
@@ -349,8 +352,8 @@ fn a_message_that_is_no_job_can_be_worked_on_too() {
     let mut workers = Workers::with_jobs(0);
     workers.node.send(workers.home, 3, 0, None);
     let taken = workers.claim(10);
-    let tell = |workers: &mut Workers, at: usize, step: WorkStep| {
-        let answer = workers.call(9, JobStep::Work(taken[at].handle, step)).unwrap();
+    let tell = |workers: &mut Workers, at: usize, step: WorkerReport| {
+        let answer = workers.call(9, JobChange::Work(taken[at].handle, step)).unwrap();
         assert_eq!(answer.job, None);
         answer.refused
     };
@@ -360,7 +363,7 @@ fn a_message_that_is_no_job_can_be_worked_on_too() {
             .all(|delivery| delivery.claim.as_ref().is_some_and(|claim| claim.job.is_none()))
     );
     assert_eq!(tell(&mut workers, 0, HEARTBEAT), None);
-    assert_eq!(tell(&mut workers, 0, WorkStep::Succeed(None)), None);
+    assert_eq!(tell(&mut workers, 0, WorkerReport::Succeed(None)), None);
     assert_eq!(tell(&mut workers, 1, fail(FailureClass::Permanent, None)), None);
     assert_eq!(workers.node.counters(workers.dead), counters(1, 0, 0));
     assert_eq!(
@@ -393,13 +396,13 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         name: 5,
         worker: Some(Word::known("worker-7")),
     };
-    let failed = JobStep::Work(handle, fail(FailureClass::Permanent, Some(9)));
+    let failed = JobChange::Work(handle, fail(FailureClass::Permanent, Some(9)));
     vec![
         ("claim", claim),
         ("job-fail", command(queue, 0, failed)),
         (
             "job-cancel",
-            command(queue, 0, JobStep::Cancel { is_forced: true }),
+            command(queue, 0, JobChange::Cancel { is_forced: true }),
         ),
         (
             "replay-jobs",

@@ -4,7 +4,9 @@ use job_core::limits::WAIT_SECONDS_MAX;
 use job_core::{
     Backoff, EventRefusal, Extras, FailureClass, Progress, State, SubmissionSource, UniqueKey, Word,
 };
-use queue_core::{Command, EnqueueEntry, Handle, JobStep, Outcome, Partition, QueueError, WorkStep, legacy};
+use queue_core::{
+    Command, EnqueueEntry, Handle, JobChange, Outcome, Partition, QueueError, WorkerReport, legacy,
+};
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use crate::job_calls::{command, fail};
@@ -30,8 +32,8 @@ fn full() -> EnqueueEntry {
     })
 }
 
-fn heartbeat() -> WorkStep {
-    WorkStep::Heartbeat {
+fn heartbeat() -> WorkerReport {
+    WorkerReport::Heartbeat {
         seconds: Some(30),
         checkpoint: None,
         progress: Some(Progress {
@@ -55,7 +57,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         token: LeaseToken(3),
     };
     let mut failed = fail(FailureClass::Transient, None);
-    if let WorkStep::Fail { backoff, .. } = &mut failed {
+    if let WorkerReport::Fail { backoff, .. } = &mut failed {
         *backoff = Some(Backoff::DEFAULT);
     }
     let entries = vec![full()];
@@ -63,13 +65,13 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         ("enqueue-job-extras", Command::Enqueue { queue, entries }),
         (
             "job-progress",
-            command(queue, 0, JobStep::Work(handle, heartbeat())),
+            command(queue, 0, JobChange::Work(handle, heartbeat())),
         ),
         (
             "job-fail-backoff",
-            command(queue, 0, JobStep::Work(handle, failed)),
+            command(queue, 0, JobChange::Work(handle, failed)),
         ),
-        ("job-run", command(queue, 0, JobStep::Run)),
+        ("job-run", command(queue, 0, JobChange::Run)),
     ]
 }
 
@@ -153,7 +155,7 @@ fn a_worker_is_told_that_its_lease_ends_at_the_timeout_and_the_failure_says_so()
     let deadline = queue.node.wall + 10_000;
     queue.node.wall += 4_000;
     queue.node.tick(4_000);
-    let mut beat = command(queue.home, 0, JobStep::Work(claimed.1, heartbeat()));
+    let mut beat = command(queue.home, 0, JobChange::Work(claimed.1, heartbeat()));
     if let Command::Job { call, .. } = &mut beat {
         call.id = "0".parse().unwrap();
     }
@@ -166,7 +168,7 @@ fn a_worker_is_told_that_its_lease_ends_at_the_timeout_and_the_failure_says_so()
     assert_eq!((job.state, job.crashes), (State::Waiting, 0));
     assert_eq!(&*job.error.unwrap().code, "timeout");
     assert_eq!(
-        queue.work(claimed, WorkStep::Succeed(None)),
+        queue.work(claimed, WorkerReport::Succeed(None)),
         Err(EventRefusal::LeaseLost)
     );
 }
@@ -195,7 +197,7 @@ fn a_retry_waits_seven_days_unless_somebody_runs_it() {
         );
     }
     queue.node.tick(u64::from(WAIT_SECONDS_MAX) * 1_000);
-    assert_eq!(queue.call(1, JobStep::Run), Ok(State::Queued));
+    assert_eq!(queue.call(1, JobChange::Run), Ok(State::Queued));
     assert_eq!(queue.claim_ids(), [1]);
     queue.node.tick(1);
     assert_eq!(queue.claim_ids(), [0]);
@@ -208,7 +210,7 @@ fn a_delayed_job_runs_now_and_once() {
     queue.submit(entry(0, |spec| spec.run_at = Some(run_at)));
     assert_eq!(queue.claim(1), []);
     for _ in 0..2 {
-        assert_eq!(queue.call(0, JobStep::Run), Ok(State::Queued));
+        assert_eq!(queue.call(0, JobChange::Run), Ok(State::Queued));
     }
     assert_eq!(queue.claim_ids(), [0]);
     queue.node.wall += 60_001;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use job_core::State;
-use queue_core::{AttributeChange, Command, JobLimits, JobStep, OperatorChange, Rate, WorkStep, legacy};
+use queue_core::{
+    AttributeChange, Command, JobChange, JobLimits, OperatorChange, Rate, WorkerReport, legacy,
+};
 
 use crate::job_queue::{JobQueue, entry};
 
@@ -65,7 +67,7 @@ fn a_backlog_behind_a_rate_runs_to_its_end() {
         let mut succeeded = 0;
         for day in 0..10 {
             for claimed in queue.claim(10) {
-                queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+                queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
                 succeeded += 1;
             }
             // Once, the worker is away for longer than the retention.
@@ -102,7 +104,7 @@ fn a_backlog_behind_running_jobs_runs_to_its_end() {
             queue.node.tick(3_600_000);
             queue.node.tick(59_000);
             for claimed in claimed {
-                queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+                queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
             }
             queue.restart();
             queue.node.tick(59_000);
@@ -162,7 +164,7 @@ fn an_expired_job_keeps_its_payload_until_it_is_replayed() {
         queue.restart();
         assert_eq!(queue.summary().counts[State::Discarded as usize], 0);
         assert_eq!(queue.claim(10), []);
-        assert_eq!(queue.call(0, JobStep::Replay), Ok(State::Queued));
+        assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
         assert_eq!((queue.claim_ids(), payload(&queue)), (vec![0], before));
     }
 }

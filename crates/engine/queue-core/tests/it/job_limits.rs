@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use job_core::limits::CLAIM_BYTES;
 use job_core::{EventRefusal, Failure, FailureClass, State, Word};
 use queue_core::{
-    Applied, Command, Deduplication, Effect, EnqueueEntry, Handle, JobCall, JobLimits, JobStep, LEVEL,
-    MessageState, MessageView, Outcome, PeekOptions, QueueError, Rate, WorkStep, legacy,
+    Applied, Command, Deduplication, Effect, EnqueueEntry, Handle, JobCall, JobChange, JobLimits, LEVEL,
+    MessageState, MessageView, Outcome, PeekOptions, QueueError, Rate, WorkerReport, legacy,
 };
 use types::{QueueId, Sequence};
 
@@ -73,8 +73,8 @@ fn grouped(id: usize, group: Option<&str>) -> EnqueueEntry {
     }
 }
 
-fn heartbeat() -> WorkStep {
-    WorkStep::Heartbeat {
+fn heartbeat() -> WorkerReport {
+    WorkerReport::Heartbeat {
         seconds: Some(3),
         checkpoint: None,
         progress: None,
@@ -84,8 +84,8 @@ fn heartbeat() -> WorkStep {
     }
 }
 
-fn failure(class: FailureClass) -> WorkStep {
-    WorkStep::Fail {
+fn failure(class: FailureClass) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(class, Word::known("broken"), ""),
         retry_after_seconds: Some(2),
         backoff: None,
@@ -342,13 +342,13 @@ impl Run {
         let handles = vec![handle];
         let entries = vec![(handle, self.rng.pick(&[0, 2]))];
         let command = match self.rng.below(13) {
-            0..3 => call(JobStep::Work(handle, heartbeat())),
+            0..3 => call(JobChange::Work(handle, heartbeat())),
             3..5 => Command::ChangeVisibility { queue, entries },
-            5 => call(JobStep::Work(handle, failure(FailureClass::Transient))),
-            6 => call(JobStep::Work(handle, failure(FailureClass::Permanent))),
-            7 => call(JobStep::Work(handle, WorkStep::Succeed(None))),
-            8 => call(JobStep::Cancel { is_forced: true }),
-            9 => call(JobStep::Run),
+            5 => call(JobChange::Work(handle, failure(FailureClass::Transient))),
+            6 => call(JobChange::Work(handle, failure(FailureClass::Permanent))),
+            7 => call(JobChange::Work(handle, WorkerReport::Succeed(None))),
+            8 => call(JobChange::Cancel { is_forced: true }),
+            9 => call(JobChange::Run),
             10 => Command::GiveBack { queue, handles },
             11 => Command::Withhold { queue, handles },
             _ => Command::Delete { queue, handles },
@@ -378,7 +378,7 @@ fn a_lapsed_lease_is_regained_only_while_a_slot_is_free() {
     jobs.submit(grouped(1, Some("a")));
     jobs.submit(grouped(2, Some("a")));
     let first = jobs.claim(10)[0];
-    jobs.work(first, WorkStep::Snooze { seconds: 1 }).unwrap();
+    jobs.work(first, WorkerReport::Snooze { seconds: 1 }).unwrap();
     let second = jobs.claim(10)[0];
     jobs.work(second, heartbeat()).unwrap();
     jobs.node.tick(4_000);
@@ -394,7 +394,7 @@ fn a_lapsed_lease_is_regained_only_while_a_slot_is_free() {
             .outcome,
         Ok(refused)
     );
-    jobs.work(first, WorkStep::Succeed(None)).unwrap();
+    jobs.work(first, WorkerReport::Succeed(None)).unwrap();
     assert_eq!(jobs.work(second, heartbeat()), Ok(State::Running));
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use job_core::{Filter, Replay, ReplayPlan, ReplayStatus, Search, State, Word};
-use queue_core::{Command, Handle, JobStep, Outcome, QueueError, WorkStep};
+use queue_core::{Command, Handle, JobChange, Outcome, QueueError, WorkerReport};
 use types::WallTime;
 
 use crate::job_queue::{JobQueue, entry, permanent};
@@ -165,7 +165,7 @@ impl Model {
             4..8 if !self.left.is_empty() => {
                 let id = self.left.remove(rng.index(self.left.len())).unwrap();
                 // Quarantined anew, it is no longer among the jobs of this replay.
-                queue.call(id, JobStep::Replay).unwrap();
+                queue.call(id, JobChange::Replay).unwrap();
                 let claimed = queue.claim(1)[0];
                 queue.work(claimed, permanent("boom")).unwrap();
             }
@@ -183,12 +183,12 @@ impl Model {
                 self.end(ReplayStatus::Stopped);
             }
             1 => {
-                queue.work(job, WorkStep::Snooze { seconds: 0 }).unwrap();
+                queue.work(job, WorkerReport::Snooze { seconds: 0 }).unwrap();
                 self.running.extend(queue.claim(1));
             }
-            2 => assert!(queue.call(job.0, JobStep::Cancel { is_forced: true }).is_ok()),
+            2 => assert!(queue.call(job.0, JobChange::Cancel { is_forced: true }).is_ok()),
             _ => {
-                queue.work(job, WorkStep::Succeed(None)).unwrap();
+                queue.work(job, WorkerReport::Succeed(None)).unwrap();
                 self.succeeded += 1;
             }
         }
@@ -277,7 +277,7 @@ fn only_a_canary_stops_a_bulk_replay() {
         ..ReplayPlan::default()
     };
     queue.set_replay(Some(plan)).unwrap();
-    for step in [WorkStep::Succeed(None), permanent("boom"), permanent("boom")] {
+    for step in [WorkerReport::Succeed(None), permanent("boom"), permanent("boom")] {
         queue.node.tick(1_000);
         let claimed = queue.claim(1)[0];
         queue.work(claimed, step).unwrap();
@@ -295,7 +295,7 @@ fn a_new_bulk_replay_does_not_count_the_jobs_of_a_cancelled_one() {
     queue.start_at_rate(1_000);
     queue.node.tick(10);
     for claimed in queue.claim(10) {
-        queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+        queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
     }
     assert_eq!((queue.replay().replayed, queue.replay().succeeded), (2, 2));
 }
@@ -354,7 +354,9 @@ fn mixed(rng: &mut Rng) -> (JobQueue, Vec<(FailedJob, State)>) {
         if rng.percent(25) {
             (
                 job,
-                queue.call(job.id, JobStep::Cancel { is_forced: false }).unwrap(),
+                queue
+                    .call(job.id, JobChange::Cancel { is_forced: false })
+                    .unwrap(),
             )
         } else {
             (job, State::Quarantined)

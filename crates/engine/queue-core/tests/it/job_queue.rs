@@ -2,7 +2,7 @@
 
 use job_core::{EventRefusal, Failure, FailureClass, Job, Spec, State, SubmissionSource, Word};
 use queue_core::{
-    Command, EnqueueEntry, Handle, JobCall, JobStep, JobSummary, OperatorChange, Outcome, WorkStep,
+    Command, EnqueueEntry, Handle, JobCall, JobChange, JobSummary, OperatorChange, Outcome, WorkerReport,
 };
 use types::QueueId;
 
@@ -29,8 +29,8 @@ pub(crate) fn entry(id: usize, change: impl FnOnce(&mut Spec)) -> EnqueueEntry {
     entry
 }
 
-pub(crate) fn permanent(code: &'static str) -> WorkStep {
-    WorkStep::Fail {
+pub(crate) fn permanent(code: &'static str) -> WorkerReport {
+    WorkerReport::Fail {
         failure: Failure::new(FailureClass::Permanent, Word::known(code), "it broke"),
         retry_after_seconds: None,
         backoff: None,
@@ -87,7 +87,7 @@ impl JobQueue {
         self.claim(10_000).into_iter().map(|(id, _)| id).collect()
     }
 
-    pub(crate) fn call(&mut self, id: usize, step: JobStep) -> Result<State, EventRefusal> {
+    pub(crate) fn call(&mut self, id: usize, step: JobChange) -> Result<State, EventRefusal> {
         let id = id.to_string().parse().unwrap();
         let queue = self.home;
         let call = Box::new(JobCall { id, step });
@@ -100,13 +100,13 @@ impl JobQueue {
     pub(crate) fn work(
         &mut self,
         (id, handle): (usize, Handle),
-        step: WorkStep,
+        step: WorkerReport,
     ) -> Result<State, EventRefusal> {
-        self.call(id, JobStep::Work(handle, step))
+        self.call(id, JobChange::Work(handle, step))
     }
 
     /// Submits a job to a queue that has no other to deliver, claims it and reports on it.
-    pub(crate) fn run(&mut self, entry: EnqueueEntry, step: WorkStep) {
+    pub(crate) fn run(&mut self, entry: EnqueueEntry, step: WorkerReport) {
         assert!(self.submit(entry));
         let claimed = self.claim(1)[0];
         self.work(claimed, step).unwrap();

@@ -8,8 +8,8 @@ use std::time::Duration;
 use job_core::limits::DELAY_SECONDS_MAX;
 use job_core::{FailureClass, State};
 use queue_core::{
-    AttributeChange, Command, Handle, JobStep, LEVEL, MessageState, MessageView, Page, PeekOptions,
-    RedrivePolicy, WorkStep, legacy,
+    AttributeChange, Command, Handle, JobChange, LEVEL, MessageState, MessageView, Page, PeekOptions,
+    RedrivePolicy, WorkerReport, legacy,
 };
 use types::{QueueId, QueueKey, Sequence, WallTime};
 
@@ -87,7 +87,7 @@ impl Run {
             }
             9..12 => {
                 let steps = [
-                    WorkStep::Succeed(None),
+                    WorkerReport::Succeed(None),
                     permanent("boom"),
                     fail(FailureClass::Transient, Some(100)),
                 ];
@@ -97,8 +97,8 @@ impl Run {
                     _ = self.queue.work(lease, step);
                 }
             }
-            12 if self.submitted > 0 => _ = self.queue.call(id, JobStep::Replay),
-            13 if self.submitted > 0 => _ = self.queue.call(id, JobStep::Run),
+            12 if self.submitted > 0 => _ = self.queue.call(id, JobChange::Replay),
+            13 if self.submitted > 0 => _ = self.queue.call(id, JobChange::Run),
             14 if self.restarts => self.queue.restart(),
             14 => {}
             15 => {
@@ -286,7 +286,10 @@ fn a_job_that_is_due_in_400_days_runs_then_and_has_the_whole_retention() {
     queue.node.tick(4 * DAY_MILLIS - 1);
     let claimed = queue.claim(1)[0];
     queue.node.tick(3_600_000);
-    assert_eq!(queue.work(claimed, WorkStep::Succeed(None)), Ok(State::Succeeded));
+    assert_eq!(
+        queue.work(claimed, WorkerReport::Succeed(None)),
+        Ok(State::Succeeded)
+    );
 }
 
 #[test]
@@ -299,7 +302,7 @@ fn only_the_time_since_a_message_became_due_counts_for_the_oldest_due_one() {
     };
     let home = queue.home;
     let dead = queue.dead;
-    queue.run(entry(1, |_| {}), WorkStep::Snooze { seconds: 3_600 });
+    queue.run(entry(1, |_| {}), WorkerReport::Snooze { seconds: 3_600 });
     queue.run(entry(2, |_| {}), permanent("broken"));
     queue.submit(entry(3, |_| {}));
     assert_eq!(queue.claim_ids(), [3]);
@@ -369,7 +372,7 @@ fn the_redrive_policy_of_a_dead_letter_queue_discards_no_job() {
     queue.node.tick(0);
     queue.restart();
     assert_eq!(queue.node.counters(queue.dead).total(), 1);
-    assert_eq!(queue.call(0, JobStep::Replay), Ok(State::Queued));
+    assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
     assert_eq!(queue.claim_ids(), [0]);
 }
 
@@ -379,9 +382,9 @@ fn jobs_that_pass_a_quarantined_one_leave_no_memory_behind() {
     queue.run(entry(0, |_| {}), permanent("boom"));
     let mut run = |ids: std::ops::Range<usize>| {
         for id in ids {
-            queue.run(entry(id, |_| {}), WorkStep::Snooze { seconds: 0 });
+            queue.run(entry(id, |_| {}), WorkerReport::Snooze { seconds: 0 });
             let claimed = queue.claim(1)[0];
-            queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+            queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
         }
         queue.node.partition.memory_bytes()
     };

@@ -1,7 +1,7 @@
 //! When jobs run, in which order, and how long they are remembered.
 
 use job_core::{EventRefusal, FailureClass, State, SubmissionSource};
-use queue_core::{EnqueueEntry, JobStep, WorkStep};
+use queue_core::{EnqueueEntry, JobChange, WorkerReport};
 use types::WallTime;
 
 use crate::job_calls::fail;
@@ -46,7 +46,7 @@ fn a_job_starts_at_its_run_at_and_never_before_although_the_state_clock_stood_st
             match rng.below(10) {
                 0 => {
                     let (id, _) = waiting.remove(rng.index(waiting.len()));
-                    queue.call(id, JobStep::Cancel { is_forced: false }).unwrap();
+                    queue.call(id, JobChange::Cancel { is_forced: false }).unwrap();
                 }
                 1..4 => queue.restart(),
                 _ => {}
@@ -75,7 +75,7 @@ fn a_run_at_does_not_cut_a_later_wait_short() {
     // The wall clock is behind, so the delay ends first.
     queue.node.tick(5_001);
     let claimed = queue.claim(1)[0];
-    queue.work(claimed, WorkStep::Snooze { seconds: 60 }).unwrap();
+    queue.work(claimed, WorkerReport::Snooze { seconds: 60 }).unwrap();
     queue.node.wall = run_at;
     queue.node.tick(0);
     assert_eq!(queue.claim(1), []);
@@ -84,14 +84,14 @@ fn a_run_at_does_not_cut_a_later_wait_short() {
 #[test]
 fn an_ended_job_is_remembered_for_14_days_from_its_last_end() {
     let mut queue = JobQueue::new(false, false);
-    queue.run(entry(0, |_| {}), WorkStep::Succeed(None));
+    queue.run(entry(0, |_| {}), WorkerReport::Succeed(None));
     queue.submit(entry(1, |_| {}));
-    queue.call(1, JobStep::Cancel { is_forced: false }).unwrap();
+    queue.call(1, JobChange::Cancel { is_forced: false }).unwrap();
     let first_end = queue.node.at;
     queue.node.tick(DAY_MILLIS);
     let mut again = entry(1, |_| {});
     again.job.as_mut().unwrap().via = SubmissionSource::Replay;
-    queue.run(again, WorkStep::Succeed(None));
+    queue.run(again, WorkerReport::Succeed(None));
     // The time of day has no say in it.
     queue.node.wall += 100 * DAY_MILLIS;
     for (id, end) in [(0, first_end), (1, queue.node.at)] {
@@ -144,7 +144,7 @@ fn a_held_job_blocks_its_message_group_and_a_dead_letter_does_not() {
         queue.restart();
         queue.node.tick(3_600_000);
         assert_eq!(queue.node.take(queue.home, 10, 0), []);
-        assert_eq!(queue.call(0, JobStep::Replay), Ok(State::Queued));
+        assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
         assert_eq!(queue.claim_ids(), [0]);
     }
 }
@@ -153,7 +153,7 @@ fn a_held_job_blocks_its_message_group_and_a_dead_letter_does_not() {
 fn a_report_without_a_wait_counts_once_and_ends_the_lease() {
     for is_fifo in [false, true] {
         for step in [
-            WorkStep::Snooze { seconds: 0 },
+            WorkerReport::Snooze { seconds: 0 },
             fail(FailureClass::Transient, Some(0)),
         ] {
             let mut queue = pair(is_fifo, true);
@@ -164,7 +164,7 @@ fn a_report_without_a_wait_counts_once_and_ends_the_lease() {
             queue.node.give_back(claimed.1);
             assert_eq!(queue.job(0), once);
             assert_eq!(
-                queue.work(claimed, WorkStep::Succeed(None)),
+                queue.work(claimed, WorkerReport::Succeed(None)),
                 Err(EventRefusal::LeaseLost)
             );
             assert_eq!(queue.claim_ids()[0], 0);

@@ -2,7 +2,9 @@
 
 use job_core::limits::{ERROR_TYPE_BYTES_MAX, STACK_BYTES_MAX};
 use job_core::{ErrorDetail, FailureClass, State, UniqueKey, UniqueUntil};
-use queue_core::{Command, EnqueueEntry, Handle, JobCall, JobStep, Partition, QueueError, WorkStep, legacy};
+use queue_core::{
+    Command, EnqueueEntry, Handle, JobCall, JobChange, Partition, QueueError, WorkerReport, legacy,
+};
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use crate::fixture::fixture;
@@ -19,7 +21,7 @@ const HANDLE: Handle = Handle {
     sequence: Sequence(2),
     token: LeaseToken(3),
 };
-const ONE_SHORT_ATTEMPT: WorkStep = WorkStep::Heartbeat {
+const ONE_SHORT_ATTEMPT: WorkerReport = WorkerReport::Heartbeat {
     seconds: Some(30),
     checkpoint: None,
     progress: None,
@@ -41,9 +43,9 @@ fn limited(id: usize, max_attempts: Option<u16>) -> EnqueueEntry {
 }
 
 /// Returns the report of a handler that allows so many attempts, and has raised an error with this type and stack.
-fn raised(most: u16, text: &str) -> WorkStep {
+fn raised(most: u16, text: &str) -> WorkerReport {
     let mut step = fail(FailureClass::Transient, Some(0));
-    if let WorkStep::Fail {
+    if let WorkerReport::Fail {
         detail, max_attempts, ..
     } = &mut step
     {
@@ -54,9 +56,9 @@ fn raised(most: u16, text: &str) -> WorkStep {
 }
 
 /// Returns the report of an error in a workflow's step.
-fn raised_in_step() -> WorkStep {
+fn raised_in_step() -> WorkerReport {
     let mut step = raised(3, "KeyError");
-    if let WorkStep::Fail { detail, .. } = &mut step {
+    if let WorkerReport::Fail { detail, .. } = &mut step {
         *detail = Some(ErrorDetail::in_step(detail.take(), "charge".parse().unwrap()));
     }
     step
@@ -66,7 +68,7 @@ fn raised_in_step() -> WorkStep {
 pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     let queue = HANDLE.queue;
     let entries = vec![keyed(0, UniqueUntil::Started), keyed(1, UniqueUntil::Failed)];
-    let work = |step| command(queue, 0, JobStep::Work(HANDLE, step));
+    let work = |step| command(queue, 0, JobChange::Work(HANDLE, step));
     vec![
         ("enqueue-unique-until", Command::Enqueue { queue, entries }),
         ("job-heartbeat-limit", work(ONE_SHORT_ATTEMPT)),
@@ -182,7 +184,7 @@ fn an_unsupported_job_waits_a_day_in_growing_pauses() {
 #[test]
 fn snoozes_and_unsupported_deliveries_count_towards_no_limit() {
     for step in [
-        WorkStep::Snooze { seconds: 0 },
+        WorkerReport::Snooze { seconds: 0 },
         fail(FailureClass::Unsupported, None),
     ] {
         let mut queue = JobQueue::new(false, true);
@@ -190,14 +192,14 @@ fn snoozes_and_unsupported_deliveries_count_towards_no_limit() {
         for step in std::iter::repeat_n(step, 1_100).chain([raised(2, "KeyError")]) {
             let claimed = queue.claim(1)[0];
             assert_eq!(queue.work(claimed, step), Ok(State::Waiting));
-            queue.call(0, JobStep::Run).unwrap();
+            queue.call(0, JobChange::Run).unwrap();
         }
         assert_eq!(queue.job(0).unwrap().attempt, 1);
     }
 }
 
 /// Reports the same on every delivery, and returns how many there were.
-fn runs(queue: &mut JobQueue, step: &WorkStep) -> usize {
+fn runs(queue: &mut JobQueue, step: &WorkerReport) -> usize {
     let run = || {
         let claimed = queue.claim(1).pop()?;
         queue.work(claimed, step.clone()).ok()
@@ -209,7 +211,7 @@ fn runs(queue: &mut JobQueue, step: &WorkStep) -> usize {
 fn the_old_limit_holds_below_the_level() {
     let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
     queue.submit(limited(0, None));
-    assert_eq!(runs(&mut queue, &WorkStep::Snooze { seconds: 0 }), 1_000);
+    assert_eq!(runs(&mut queue, &WorkerReport::Snooze { seconds: 0 }), 1_000);
 }
 
 #[test]
@@ -246,14 +248,14 @@ fn a_key_until_started_is_free_after_the_first_delivery_or_an_expiry() {
     assert!(queue.submit(job(0)) && !queue.submit(job(1)));
     let claimed = queue.claim(1)[0];
     assert!(queue.submit(job(1)));
-    queue.work(claimed, WorkStep::Succeed(None)).unwrap();
+    queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
     assert!(
         !queue.submit(job(2)),
         "the end of the first job leaves the key with the second"
     );
     queue.node.tick(4 * DAY_SECONDS * 1_000);
     assert!(queue.submit(job(2)));
-    assert_eq!(queue.call(1, JobStep::Replay), Ok(State::Queued));
+    assert_eq!(queue.call(1, JobChange::Replay), Ok(State::Queued));
     queue.restart();
 }
 
@@ -279,7 +281,7 @@ fn submissions_that_a_quarantined_job_keeps_out_are_counted_until_it_leaves() {
         2,
         "a repetition of the holder is no other job"
     );
-    queue.call(0, JobStep::Replay).unwrap();
+    queue.call(0, JobChange::Replay).unwrap();
     assert_eq!(blocked(&mut queue), 0);
 }
 
@@ -291,7 +293,7 @@ fn no_kind_of_replay_takes_a_key_from_the_job_that_has_it() {
     assert!(queue.submit(job(1)));
     let call = Box::new(JobCall {
         id: "0".parse().unwrap(),
-        step: JobStep::Replay,
+        step: JobChange::Replay,
     });
     assert_eq!(
         queue
@@ -312,8 +314,8 @@ fn no_kind_of_replay_takes_a_key_from_the_job_that_has_it() {
     queue.restart();
     assert_eq!(queue.summary().replay.unwrap().replayed, 0);
     assert_eq!(queue.node.counters(queue.dead).total(), 1);
-    assert_eq!(runs(&mut queue, &WorkStep::Succeed(None)), 1);
-    assert_eq!(queue.call(0, JobStep::Replay), Ok(State::Queued));
+    assert_eq!(runs(&mut queue, &WorkerReport::Succeed(None)), 1);
+    assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
     assert!(!queue.submit(job(2)));
 }
 
@@ -327,6 +329,6 @@ fn a_stack_is_cut_and_counts_for_its_account_until_the_job_ends() {
     assert_eq!(detail.stack().unwrap().len(), STACK_BYTES_MAX / 3 * 3);
     assert!(!format!("{detail:?}").contains('€'));
     let before = held(&queue);
-    queue.call(0, JobStep::Cancel { is_forced: false }).unwrap();
+    queue.call(0, JobChange::Cancel { is_forced: false }).unwrap();
     assert!(before - held(&queue) > STACK_BYTES_MAX as u64);
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use job_core::Word;
 use queue_core::{
-    Command, JobStep, LossCause, LossSite, OperatorChange, Outcome, QueueError, ScheduleChange, ScheduleStep,
-    legacy,
+    Command, JobChange, LossCause, LossSite, OperatorChange, Outcome, QueueError, ScheduleChange,
+    ScheduleStep, legacy,
 };
 use types::{QueueId, QueueKey, TenantId};
 
@@ -216,14 +216,14 @@ fn a_job_is_counted_once_however_it_goes() {
     (0..3).for_each(|id| queue.run(entry(id, |_| {}), permanent("bad")));
     assert_eq!(recent(&queue.node), [], "a quarantine loses nothing");
     let code = Word::known("purged");
-    queue.call(0, JobStep::Discard { code }).unwrap();
+    queue.call(0, JobChange::Discard { code }).unwrap();
     let handle = queue.node.take(queue.dead, 1, 30)[0].handle;
     queue.node.delete(handle).outcome.unwrap();
     queue.purge(queue.dead);
     queue.node.tick(1);
     queue.submit(entry(3, |_| {}));
     let running = queue.claim(1)[0];
-    queue.call(3, JobStep::Cancel { is_forced: false }).unwrap();
+    queue.call(3, JobChange::Cancel { is_forced: false }).unwrap();
     assert_eq!(
         recent(&queue.node),
         [(LossCause::Purged, 1), (LossCause::JobDiscarded, 2)]

@@ -7,9 +7,9 @@ use job_core::limits::SCHEDULES_MAX;
 use job_core::{Advance, MissedTicks, Overlap, Rule, SubmissionSource, Timing, UniqueKey, Word};
 use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{
-    AttributeChange, Command, Content, EnqueueEntry, Entry, EntryEncoder, JobStep, JobTemplate, Outcome,
+    AttributeChange, Command, Content, EnqueueEntry, Entry, EntryEncoder, JobChange, JobTemplate, Outcome,
     Partition, QueueError, Schedule, ScheduleChange, ScheduleDefinition, ScheduleError, ScheduleStep,
-    WorkStep, legacy,
+    WorkerReport, legacy,
 };
 use types::{MessageId, QueueId, Timestamp, WallTime};
 
@@ -145,14 +145,14 @@ fn a_schedule_has_an_unfinished_job_until_all_of_its_jobs_have_ended() {
 
     run_now(&mut queue, &schedule, 2);
     let short = queue.claim(1)[0];
-    queue.work(short, WorkStep::Succeed(None)).unwrap();
+    queue.work(short, WorkerReport::Succeed(None)).unwrap();
     assert!(queue.node.partition.has_unfinished_job(&schedule));
     assert!(!queue.node.partition.has_unfinished_job(&other));
 
     queue.restart();
     assert!(queue.node.partition.has_unfinished_job(&schedule));
 
-    queue.work(long, WorkStep::Succeed(None)).unwrap();
+    queue.work(long, WorkerReport::Succeed(None)).unwrap();
     assert!(!queue.node.partition.has_unfinished_job(&schedule));
 }
 
@@ -160,14 +160,14 @@ fn a_schedule_has_an_unfinished_job_until_all_of_its_jobs_have_ended() {
 fn a_quarantined_job_of_a_schedule_is_unfinished_only_after_its_replay() {
     let mut queue = JobQueue::new(false, true);
     let schedule = put(&mut queue.node, queue.home, "s", definition(1, "work")).unwrap();
-    for (id, step) in [(1, permanent("bad")), (2, WorkStep::Succeed(None))] {
+    for (id, step) in [(1, permanent("bad")), (2, WorkerReport::Succeed(None))] {
         run_now(&mut queue, &schedule, id);
         let claimed = queue.claim(1)[0];
         queue.work(claimed, step).unwrap();
     }
     assert!(!queue.node.partition.has_unfinished_job(&schedule));
 
-    queue.call(1, JobStep::Replay).unwrap();
+    queue.call(1, JobChange::Replay).unwrap();
     assert!(queue.node.partition.has_unfinished_job(&schedule));
 
     queue.purge(queue.home);

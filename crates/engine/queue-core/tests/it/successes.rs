@@ -5,8 +5,8 @@ mod model;
 use job_core::limits::{OUTPUT_SLOT_BYTES, REMEMBERED_SECONDS};
 use job_core::{EventRefusal, ResultRef, State, UniqueKey};
 use queue_core::{
-    AttributeChange, Command, Effect, EnqueueEntry, FollowUp, FollowUpError, Handle, JobStep, OperatorChange,
-    Outcome, Partition, QueueError, Quota, Quotas, Success, WorkStep, legacy,
+    AttributeChange, Command, Effect, EnqueueEntry, FollowUp, FollowUpError, Handle, JobChange,
+    OperatorChange, Outcome, Partition, QueueError, Quota, Quotas, Success, WorkerReport, legacy,
 };
 use types::{LeaseToken, QueueId, Sequence, Slot};
 
@@ -115,7 +115,7 @@ pub(crate) fn partition_with_output() -> Partition {
 #[test]
 fn an_output_counts_for_its_account_and_is_no_message() {
     let (mut plain, lease) = running();
-    plain.work(lease, WorkStep::Succeed(None)).unwrap();
+    plain.work(lease, WorkerReport::Succeed(None)).unwrap();
     let (mut queue, slot) = with_output(&"1".repeat(5_000));
     queue.restart();
     let partition = &queue.node.partition;
@@ -300,7 +300,7 @@ fn a_follow_up_takes_over_the_unique_key_of_its_parent_and_counts_as_new() {
 #[test]
 fn a_success_after_a_forced_cancel_adds_nothing() {
     let (mut queue, lease) = running();
-    queue.call(0, JobStep::Cancel { is_forced: true }).unwrap();
+    queue.call(0, JobChange::Cancel { is_forced: true }).unwrap();
     let success = succeed(lease, Some("[42]"), vec![follow_up(HOME, job(1))]);
     assert_eq!(queue.tell(&success), Ok(Some(EventRefusal::LeaseLost)));
     assert_eq!(used_slots(&queue.node.partition), 0);

@@ -11,8 +11,8 @@ use job_core::{
 };
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{
-    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Handle, JobCall, JobStep, LEVEL, NewPart,
-    Outcome, PartValue, Partition, RedrivePolicy, TaskId, WorkStep, WorkflowCall, WorkflowStep,
+    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Handle, JobCall, JobChange, LEVEL,
+    NewPart, Outcome, PartValue, Partition, RedrivePolicy, TaskId, WorkerReport, WorkflowCall, WorkflowStep,
 };
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
 
@@ -406,7 +406,7 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
             queue,
             call: Box::new(JobCall {
                 id: format!("job-{id}").parse().expect("a name"),
-                step: job_step(rng, known),
+                step: job_change(rng, known),
             }),
         },
     }
@@ -435,10 +435,10 @@ fn success(rng: &mut Rng, known: &[Handle]) -> Command {
     Command::Succeed { queue, success }
 }
 
-fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
+fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
     let seconds = rng.pick(&[0, 1, 30, u32::MAX]);
     let Some(handle) = known.len().checked_sub(1 + rng.index(3)).map(|at| known[at]) else {
-        return JobStep::Replay;
+        return JobChange::Replay;
     };
     let class = rng.pick(&[
         FailureClass::Transient,
@@ -450,19 +450,19 @@ fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
         saved: None,
     };
     match rng.below(10) {
-        0 if rng.percent(50) => JobStep::Run,
-        0 if rng.percent(50) => JobStep::ReplayIfWanted { stamp: None },
-        0 => JobStep::Replay,
-        1 => JobStep::Cancel {
+        0 if rng.percent(50) => JobChange::Run,
+        0 if rng.percent(50) => JobChange::ReplayIfWanted { stamp: None },
+        0 => JobChange::Replay,
+        1 => JobChange::Cancel {
             is_forced: rng.percent(50),
         },
-        2 => JobStep::Discard {
+        2 => JobChange::Discard {
             code: Word::known("old"),
         },
-        step => JobStep::Work(
+        step => JobChange::Work(
             handle,
             match step {
-                3 | 4 => WorkStep::Heartbeat {
+                3 | 4 => WorkerReport::Heartbeat {
                     seconds: Some(seconds),
                     checkpoint: rng.percent(50).then(|| Checkpoint("c".into())),
                     progress: None,
@@ -470,16 +470,16 @@ fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
                     max_attempts: rng.pick(&[None, Some(0), Some(1), Some(u16::MAX)]),
                     steps: rng.percent(50).then(|| Box::new(any_step_report(rng))),
                 },
-                5 => WorkStep::SetResult(result),
-                6 => WorkStep::Succeed(rng.percent(50).then_some(result)),
-                7 | 8 => WorkStep::Fail {
+                5 => WorkerReport::SetResult(result),
+                6 => WorkerReport::Succeed(rng.percent(50).then_some(result)),
+                7 | 8 => WorkerReport::Fail {
                     failure: Failure::new(class, Word::known("boom"), ""),
                     retry_after_seconds: rng.percent(50).then_some(seconds),
                     backoff: None,
                     detail: job_core::ErrorDetail::new(None, rng.pick(&[None, Some("at main")])),
                     max_attempts: rng.pick(&[None, Some(0), Some(1), Some(u16::MAX)]),
                 },
-                _ => WorkStep::Snooze { seconds },
+                _ => WorkerReport::Snooze { seconds },
             },
         ),
     }
@@ -553,9 +553,9 @@ fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)])
         },
         _ => {
             let step = if rng.percent(15) {
-                JobStep::ReplayAfresh
+                JobChange::ReplayAfresh
             } else {
-                job_step(rng, &[own])
+                job_change(rng, &[own])
             };
             let call = Box::new(JobCall { id, step });
             return Command::Job { queue, call };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use job_core::limits::FORGOTTEN_PARTS_MAX;
 use job_core::{ForgetPhase, Home, JobId, Precedence};
-use queue_core::{Command, EntryEncoder, JobCall, JobStep, RoomWaiter};
+use queue_core::{Command, EntryEncoder, JobCall, JobChange, RoomWaiter};
 use types::{QueueId, TenantId};
 
 use crate::capacity::{Need, WaitConditions};
@@ -66,12 +66,12 @@ impl<R> Owner<R> {
         for (tenant, homes) in self.partition.by_account(self.partition.ledger().listed_queues()) {
             if self.partition.serves(tenant) && calls.len() < FINISHED_MAX {
                 let woken = self.choose_waiters(tenant, &homes).into_iter();
-                calls.extend(woken.map(|waiter| (tenant, waiter.queue, waiter.id, JobStep::Wake)));
+                calls.extend(woken.map(|waiter| (tenant, waiter.queue, waiter.id, JobChange::Wake)));
             }
         }
 
         let finished = self.choose_finished().into_iter();
-        calls.extend(finished.map(|(tenant, queue, id)| (tenant, queue, id, JobStep::ForgetParts)));
+        calls.extend(finished.map(|(tenant, queue, id)| (tenant, queue, id, JobChange::ForgetParts)));
 
         for (tenant, queue, id, step) in calls {
             if encoder.len() < BATCH_BYTES {
@@ -170,5 +170,5 @@ impl<R> Owner<R> {
 }
 
 fn is_about_room(command: &Command) -> bool {
-    matches!(command, Command::Job { call, .. } if matches!(call.step, JobStep::Wake | JobStep::ForgetParts))
+    matches!(command, Command::Job { call, .. } if matches!(call.step, JobChange::Wake | JobChange::ForgetParts))
 }

@@ -8,7 +8,7 @@ use super::job;
 use crate::commands::messages::enqueue;
 use crate::{
     Context, Effect, EnqueueEntry, JobAnswer, Partition, PayloadId, QueueError, SourceSubscription, Success,
-    WorkStep,
+    WorkerReport,
 };
 
 /// The follow-up of a [`Success`] that continues the job instead of submitting a new job.
@@ -74,7 +74,7 @@ impl<'a> Continuation<'a> {
                 partition,
                 row,
                 handle,
-                &WorkStep::Succeed(None),
+                &WorkerReport::Succeed(None),
             ));
         }
 

@@ -8,8 +8,8 @@ use job_core::{
 };
 use types::{QueueId, Slot, Timestamp};
 
-use crate::jobs::call::{JobAnswer, JobCall, JobStep};
-use crate::jobs::work_step::WorkStep;
+use crate::jobs::call::{JobAnswer, JobCall, JobChange};
+use crate::jobs::worker_report::WorkerReport;
 use crate::messages::header::{ANSWERED, Delivery};
 use crate::rules::jobs::lifecycle::HELD_SECONDS;
 use crate::{
@@ -27,16 +27,16 @@ pub(in crate::commands) fn apply(
 ) -> Result<Outcome, QueueError> {
     partition.queue(queue).ok_or(QueueError::NoSuchQueue)?;
     let answer = match &call.step {
-        JobStep::Work(handle, step) => work(partition, context, queue, &call.id, handle, step)?,
-        JobStep::Cancel { .. }
-        | JobStep::Replay
-        | JobStep::ReplayAfresh
-        | JobStep::ReplayIfWanted { .. }
-        | JobStep::Discard { .. }
-        | JobStep::Run
-        | JobStep::Wake
-        | JobStep::ForgetParts
-        | JobStep::IfUnchanged { .. } => apply_unleased_step(partition, queue, &call.id, &call.step)?,
+        JobChange::Work(handle, report) => work(partition, context, queue, &call.id, handle, report)?,
+        JobChange::Cancel { .. }
+        | JobChange::Replay
+        | JobChange::ReplayAfresh
+        | JobChange::ReplayIfWanted { .. }
+        | JobChange::Discard { .. }
+        | JobChange::Run
+        | JobChange::Wake
+        | JobChange::ForgetParts
+        | JobChange::IfUnchanged { .. } => apply_unleased_change(partition, queue, &call.id, &call.step)?,
     };
     Ok(Outcome::Job(Box::new(answer)))
 }
@@ -47,60 +47,60 @@ pub(in crate::commands) fn forget(partition: &mut Partition, before: Timestamp) 
     Outcome::Done
 }
 
-/// Applies a step that needs no lease, such as an operator's cancel or replay.
-fn apply_unleased_step(
+/// Applies a change that needs no lease, such as an operator's cancel or replay.
+fn apply_unleased_change(
     partition: &mut Partition,
     queue: QueueId,
     id: &JobId,
-    step: &JobStep,
+    change: &JobChange,
 ) -> Result<JobAnswer, QueueError> {
     let row = partition.known_job(queue, id).ok_or(QueueError::NoSuchJob)?;
-    if matches!(step, JobStep::Replay | JobStep::ReplayAfresh)
+    if matches!(change, JobChange::Replay | JobChange::ReplayAfresh)
         && partition.jobs.state(row) == State::Quarantined
         && partition.has_lost_key(queue, row)
     {
         return Err(QueueError::JobConflict);
     }
 
-    let refused = match step {
-        JobStep::Replay => partition.replay_job(row, queue),
-        JobStep::ReplayAfresh => partition
+    let refused = match change {
+        JobChange::Replay => partition.replay_job(row, queue),
+        JobChange::ReplayAfresh => partition
             .replay_job(row, queue)
             .map(|()| partition.update_job(row, |job, _| job.drop_parts())),
-        JobStep::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
-        JobStep::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
-        JobStep::Run => partition.run_job_now(row),
-        JobStep::IfUnchanged { stamp, action } => {
+        JobChange::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
+        JobChange::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
+        JobChange::Run => partition.run_job_now(row),
+        JobChange::IfUnchanged { stamp, action } => {
             let job = partition.jobs.read(row).job;
             // A bulk "run now" is meant for jobs that wait for a retry. Running a job that is in a workflow wait would
             // time that wait out permanently, unless a step waits for its retry.
             let times_out = *action == Action::Run && job.awaited().is_some() && !job.awaits_retry();
             return if job.stamp() == *stamp && !times_out {
-                apply_unleased_step(partition, queue, id, &JobStep::from(*action))
+                apply_unleased_change(partition, queue, id, &JobChange::from(*action))
             } else {
                 Err(QueueError::JobConflict)
             };
         }
-        JobStep::ReplayIfWanted { stamp } => {
+        JobChange::ReplayIfWanted { stamp } => {
             if stamp.is_some_and(|stamp| stamp != partition.jobs.read(row).job.stamp()) {
                 return Err(QueueError::JobConflict);
             }
             if !partition.is_unwanted(row) {
-                return apply_unleased_step(partition, queue, id, &JobStep::Replay);
+                return apply_unleased_change(partition, queue, id, &JobChange::Replay);
             }
             Err(EventRefusal::NotWanted)
         }
-        JobStep::Wake => {
+        JobChange::Wake => {
             partition.wake_for_room(row);
             Ok(())
         }
-        JobStep::ForgetParts => {
+        JobChange::ForgetParts => {
             // Build the response first, because removing the job's workflow parts may also remove the job.
             let before = answer(partition, row, Ok(()));
             partition.forget_parts(row);
             return Ok(before);
         }
-        JobStep::Work(..) => Ok(()),
+        JobChange::Work(..) => Ok(()),
     };
 
     Ok(answer(partition, row, refused))
@@ -121,7 +121,7 @@ fn work(
     queue: QueueId,
     id: &JobId,
     handle: &Handle,
-    step: &WorkStep,
+    report: &WorkerReport,
 ) -> Result<JobAnswer, QueueError> {
     if handle.queue != queue {
         return Err(partition.foreign_handle_error(handle));
@@ -131,9 +131,9 @@ fn work(
     let here = slot.and_then(|slot| Some((slot, partition.job_at_home(slot)?)));
     let Some((slot, row)) = here else {
         return match (slot, partition.known_job(queue, id)) {
-            (Some(slot), None) => work_on_message(partition, context, queue, slot, handle, step),
+            (Some(slot), None) => work_on_message(partition, context, queue, slot, handle, report),
             (Some(_), Some(_)) => Err(QueueError::ForeignReceipt),
-            (None, Some(row)) => Ok(answer_after_lease(partition, row, handle, step)),
+            (None, Some(row)) => Ok(answer_after_lease(partition, row, handle, report)),
             (None, None) => Err(QueueError::NoSuchJob),
         };
     };
@@ -145,20 +145,20 @@ fn work(
 
     // Only a heartbeat needs free capacity under the concurrency limits. A success is accepted even if the lease has
     // expired and another job has taken that capacity.
-    let lacks_slot = matches!(step, WorkStep::Heartbeat { .. }) && !partition.may_regain(slot);
+    let lacks_slot = matches!(report, WorkerReport::Heartbeat { .. }) && !partition.may_regain(slot);
     if lacks_slot || !holds_lease(partition, slot, &job, handle) {
-        return Ok(answer_after_lease(partition, row, handle, step));
+        return Ok(answer_after_lease(partition, row, handle, report));
     }
 
     if job.state == State::Running {
-        refund_if_unsupported(partition, slot, step);
+        refund_if_unsupported(partition, slot, report);
     }
-    let current = without_recorded_steps(partition, &job, step);
+    let current = without_recorded_steps(partition, &job, report);
     let result = partition.change_job(row, |job, now| {
-        apply_work_step(
+        apply_report(
             job,
             Lease::from(handle.token),
-            current.as_ref().unwrap_or(step),
+            current.as_ref().unwrap_or(report),
             now,
         )
     });
@@ -167,23 +167,23 @@ fn work(
         return Ok(answer);
     }
 
-    if let WorkStep::Heartbeat { seconds, .. } = step {
+    if let WorkerReport::Heartbeat { seconds, .. } = report {
         partition.confirm_delivery(slot, handle);
         let job = answer.job.as_deref();
         // The heartbeat may carry the handler's timeout, which may already have passed.
         if job.is_some_and(|job| partition.is_overdue(slot, job)) {
             partition.apply_job_event(slot, Job::time_out);
-            return Ok(answer_after_lease(partition, row, handle, step));
+            return Ok(answer_after_lease(partition, row, handle, report));
         }
         let seconds = seconds.unwrap_or(default_lease_seconds(partition, queue));
         answer.lease_until = Some(partition.hide_for_worker(slot, job, seconds));
         partition.count_renewal(slot);
-    } else if let WorkStep::Succeed(_) = step {
+    } else if let WorkerReport::Succeed(_) = report {
         count_deleted(partition, queue);
         if job.was_snoozed() {
             partition.count(queue, |totals, _| totals.snoozed_successes += 1);
         }
-    } else if let WorkStep::Snooze { .. } = step {
+    } else if let WorkerReport::Snooze { .. } = report {
         partition.count(queue, |totals, _| totals.snoozes += 1);
     }
     Ok(answer)
@@ -191,33 +191,33 @@ fn work(
 
 /// Returns a copy of a heartbeat without the steps that are already recorded, or `None` for a call that names no steps.
 /// A heartbeat can arrive after the record of a step that it announces.
-fn without_recorded_steps(partition: &Partition, job: &Job, step: &WorkStep) -> Option<WorkStep> {
-    if !matches!(step, WorkStep::Heartbeat { steps: Some(_), .. }) {
+fn without_recorded_steps(partition: &Partition, job: &Job, report: &WorkerReport) -> Option<WorkerReport> {
+    if !matches!(report, WorkerReport::Heartbeat { steps: Some(_), .. }) {
         return None;
     }
 
-    let mut step = step.clone();
-    if let WorkStep::Heartbeat {
+    let mut report = report.clone();
+    if let WorkerReport::Heartbeat {
         checkpoint,
-        steps: Some(report),
+        steps: Some(steps),
         ..
-    } = &mut step
+    } = &mut report
     {
         let is_recorded = |name: &PartName| partition.jobs.has_step(job, name);
-        if let Some(running) = &mut report.running {
+        if let Some(running) = &mut steps.running {
             running.retain(|name| !is_recorded(name));
         }
-        if report.checkpoint_of.as_ref().is_some_and(is_recorded) {
+        if steps.checkpoint_of.as_ref().is_some_and(is_recorded) {
             *checkpoint = None;
         }
     }
-    Some(step)
+    Some(report)
 }
 
 /// Stops counting this delivery against the queue's rate limit if the worker has no handler for the job, because no
 /// work was done.
-fn refund_if_unsupported(partition: &mut Partition, slot: Slot, step: &WorkStep) {
-    if matches!(step, WorkStep::Fail { failure, .. } if failure.class == FailureClass::Unsupported) {
+fn refund_if_unsupported(partition: &mut Partition, slot: Slot, report: &WorkerReport) {
+    if matches!(report, WorkerReport::Fail { failure, .. } if failure.class == FailureClass::Unsupported) {
         partition.refund_start(slot);
     }
 }
@@ -231,15 +231,15 @@ pub(super) fn holds_lease(partition: &Partition, slot: Slot, job: &Job, handle: 
     !is_over && !is_settled && partition.has_job(slot, job, handle)
 }
 
-/// Updates the job with a step (such as a heartbeat or a failure) reported by the worker that holds `lease`.
-fn apply_work_step(
+/// Updates the job with a report (such as a heartbeat or a failure) from the worker that holds `lease`.
+fn apply_report(
     job: &mut Job,
     lease: Lease,
-    step: &WorkStep,
+    report: &WorkerReport,
     now: Moment,
 ) -> Result<Verdict, EventRefusal> {
-    match step {
-        WorkStep::Heartbeat {
+    match report {
+        WorkerReport::Heartbeat {
             checkpoint,
             progress,
             timeout_seconds,
@@ -247,8 +247,8 @@ fn apply_work_step(
             steps,
             ..
         } => {
-            if let Some(report) = steps {
-                job.heartbeat_with_steps(checkpoint.clone(), report, now)?;
+            if let Some(steps) = steps {
+                job.heartbeat_with_steps(checkpoint.clone(), steps, now)?;
             } else {
                 job.heartbeat(checkpoint.clone(), now)?;
             }
@@ -263,9 +263,9 @@ fn apply_work_step(
             }
             Ok(Verdict::Keep)
         }
-        WorkStep::SetResult(result) => job.set_result(result.clone(), now).map(|()| Verdict::Keep),
-        WorkStep::Succeed(result) => end_attempt(job, lease, |job| job.succeed(result.clone(), now)),
-        WorkStep::Fail {
+        WorkerReport::SetResult(result) => job.set_result(result.clone(), now).map(|()| Verdict::Keep),
+        WorkerReport::Succeed(result) => end_attempt(job, lease, |job| job.succeed(result.clone(), now)),
+        WorkerReport::Fail {
             failure,
             retry_after_seconds,
             backoff,
@@ -278,7 +278,7 @@ fn apply_work_step(
             job.extras_mut().error_detail = detail.clone().filter(|_| !job.has_ended());
             Ok(verdict)
         }),
-        WorkStep::Snooze { seconds } => end_attempt(job, lease, |job| job.snooze(*seconds, now)),
+        WorkerReport::Snooze { seconds } => end_attempt(job, lease, |job| job.snooze(*seconds, now)),
     }
 }
 
@@ -298,17 +298,17 @@ pub(super) fn answer_after_lease(
     partition: &mut Partition,
     row: RowId,
     handle: &Handle,
-    step: &WorkStep,
+    report: &WorkerReport,
 ) -> JobAnswer {
     let job = partition.jobs.read(row).job;
-    let fits = match step {
-        WorkStep::Succeed(_) => job.state == State::Succeeded || job.has_cleaned_up(),
-        WorkStep::Fail { .. } | WorkStep::Snooze { .. } => job.state != State::Succeeded,
-        WorkStep::Heartbeat { .. } | WorkStep::SetResult(_) => false,
+    let fits = match report {
+        WorkerReport::Succeed(_) => job.state == State::Succeeded || job.has_cleaned_up(),
+        WorkerReport::Fail { .. } | WorkerReport::Snooze { .. } => job.state != State::Succeeded,
+        WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_) => false,
     };
 
     let lease = Lease::from(handle.token);
-    let has_continued = matches!(step, WorkStep::Succeed(_)) && job.was_continued_by(lease);
+    let has_continued = matches!(report, WorkerReport::Succeed(_)) && job.was_continued_by(lease);
     let is_repeated = has_continued || (fits && job.is_settled_by(lease));
 
     if !is_repeated {
@@ -322,14 +322,14 @@ pub(super) fn answer_after_lease(
     answer(partition, row, result)
 }
 
-/// Applies a worker's step to a plain message, which is not a job of this queue.
+/// Applies a worker's report to a plain message, which is not a job of this queue.
 fn work_on_message(
     partition: &mut Partition,
     context: Context,
     queue: QueueId,
     slot: Slot,
     handle: &Handle,
-    step: &WorkStep,
+    report: &WorkerReport,
 ) -> Result<JobAnswer, QueueError> {
     let is_in_flight = partition.slab.header(slot).delivery == Delivery::InFlight;
     let mut answer = JobAnswer {
@@ -343,28 +343,28 @@ fn work_on_message(
         return Ok(answer);
     }
 
-    refund_if_unsupported(partition, slot, step);
-    count_report(partition, queue, slot, step);
+    refund_if_unsupported(partition, slot, report);
+    count_report(partition, queue, slot, report);
 
     let receives = partition.slab.history(slot).receives_here;
     let hide = |partition: &mut Partition, seconds| partition.hide(slot, partition.ends_after(seconds));
-    match step {
-        WorkStep::Heartbeat { seconds, .. } => {
+    match report {
+        WorkerReport::Heartbeat { seconds, .. } => {
             let seconds = seconds.unwrap_or(default_lease_seconds(partition, queue));
             hide(partition, seconds);
             answer.lease_until = Some(context.wall.plus_seconds(seconds));
         }
         // A plain message has no record in which to store a result.
-        WorkStep::SetResult(_) => {}
-        WorkStep::Succeed(_) => {
+        WorkerReport::SetResult(_) => {}
+        WorkerReport::Succeed(_) => {
             partition.remove_finished(slot, "deleted");
             count_deleted(partition, queue);
         }
-        WorkStep::Snooze { seconds } => {
+        WorkerReport::Snooze { seconds } => {
             partition.slab.history_mut(slot).receives_here = receives.saturating_sub(1);
             partition.hide_until_retry(slot, *seconds);
         }
-        WorkStep::Fail {
+        WorkerReport::Fail {
             failure,
             retry_after_seconds,
             ..
@@ -385,16 +385,16 @@ fn work_on_message(
 
 /// Updates the queue's totals for a worker's report on a plain message. After a failure or snooze, sets the `ANSWERED`
 /// flag so that the redelivery does not count as an expired lease.
-fn count_report(partition: &mut Partition, queue: QueueId, slot: Slot, step: &WorkStep) {
-    match step {
-        WorkStep::Heartbeat { .. } => partition.count_renewal(slot),
-        WorkStep::Fail { failure, .. } if failure.class == FailureClass::Unsupported => {
+fn count_report(partition: &mut Partition, queue: QueueId, slot: Slot, report: &WorkerReport) {
+    match report {
+        WorkerReport::Heartbeat { .. } => partition.count_renewal(slot),
+        WorkerReport::Fail { failure, .. } if failure.class == FailureClass::Unsupported => {
             partition.count(queue, |totals, _| totals.unsupported_attempts += 1);
         }
-        WorkStep::Fail { .. } => partition.count(queue, Totals::count_failure),
-        WorkStep::Snooze { .. } | WorkStep::SetResult(_) | WorkStep::Succeed(_) => {}
+        WorkerReport::Fail { .. } => partition.count(queue, Totals::count_failure),
+        WorkerReport::Snooze { .. } | WorkerReport::SetResult(_) | WorkerReport::Succeed(_) => {}
     }
-    if matches!(step, WorkStep::Fail { .. } | WorkStep::Snooze { .. }) {
+    if matches!(report, WorkerReport::Fail { .. } | WorkerReport::Snooze { .. }) {
         partition.slab.header_mut(slot).marks |= ANSWERED;
     }
 }

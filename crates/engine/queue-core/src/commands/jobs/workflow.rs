@@ -20,8 +20,8 @@ use super::{job, succeed};
 use crate::commands::messages::enqueue;
 use crate::messages::header::Delivery;
 use crate::{
-    Context, Effect, FollowUp, FollowUpError, Handle, JobCall, JobStep, NewPart, Outcome, Part, Partition,
-    PayloadId, QueueError, SourceSubscription, WorkStep, WorkflowAnswer, WorkflowCall, WorkflowError,
+    Context, Effect, FollowUp, FollowUpError, Handle, JobCall, JobChange, NewPart, Outcome, Part, Partition,
+    PayloadId, QueueError, SourceSubscription, WorkerReport, WorkflowAnswer, WorkflowCall, WorkflowError,
     WorkflowStep, legacy,
 };
 use subject::{Refusal, Subject};
@@ -174,7 +174,7 @@ fn require_lease(
         return Ok(());
     }
 
-    let heartbeat = WorkStep::Heartbeat {
+    let heartbeat = WorkerReport::Heartbeat {
         seconds: None,
         checkpoint: None,
         progress: None,
@@ -184,7 +184,7 @@ fn require_lease(
     };
     let call = JobCall {
         id: subject.job.spec.id.clone(),
-        step: JobStep::Work(*handle, heartbeat),
+        step: JobChange::Work(*handle, heartbeat),
     };
 
     let outcome = job::apply(partition, context, subject.queue, &call)?;

@@ -6,7 +6,7 @@ use job_core::ErrorDetail;
 use types::{QueueId, TenantId};
 
 use crate::messages::header::Delivery;
-use crate::{Command, DisposalAction, Handle, JobCall, JobStep, Partition, WorkStep};
+use crate::{Command, DisposalAction, Handle, JobCall, JobChange, Partition, WorkerReport};
 
 /// Maximum length of a result key that counts as `JobGrowth::Offset`. Up to this length, deleting the job's message
 /// frees more memory than storing the result takes.
@@ -44,13 +44,13 @@ impl Command {
         let Self::Job { call, .. } = self else {
             return false;
         };
-        matches!(&call.step, JobStep::Work(_, WorkStep::Fail { detail: Some(detail), .. }) if detail.stack().is_some())
+        matches!(&call.step, JobChange::Work(_, WorkerReport::Fail { detail: Some(detail), .. }) if detail.stack().is_some())
     }
 
     /// Removes the stack trace from a failure report. Used when the account has no capacity for the trace.
     pub fn drop_stack(&mut self) {
         if let Self::Job { call, .. } = self
-            && let JobStep::Work(_, WorkStep::Fail { detail, .. }) = &mut call.step
+            && let JobChange::Work(_, WorkerReport::Fail { detail, .. }) = &mut call.step
         {
             *detail = detail.take().and_then(ErrorDetail::without_stack);
         } else if let Self::Workflow { call, .. } = self {
@@ -127,29 +127,29 @@ impl Partition {
 
     fn growth_by(&self, queue: QueueId, call: &JobCall) -> JobGrowth {
         let (handle, step) = match &call.step {
-            JobStep::Work(handle, step) => (handle, step),
-            JobStep::IfUnchanged { action, .. } => {
+            JobChange::Work(handle, step) => (handle, step),
+            JobChange::IfUnchanged { action, .. } => {
                 let id = call.id.clone();
-                let step = JobStep::from(*action);
+                let step = JobChange::from(*action);
                 return self.growth_by(queue, &JobCall { id, step });
             }
-            JobStep::Replay | JobStep::ReplayAfresh | JobStep::ReplayIfWanted { .. } => {
+            JobChange::Replay | JobChange::ReplayAfresh | JobChange::ReplayIfWanted { .. } => {
                 return JobGrowth::Net;
             }
-            JobStep::Discard { .. } => return JobGrowth::Offset,
-            JobStep::Cancel { .. } | JobStep::Run | JobStep::Wake | JobStep::ForgetParts => {
+            JobChange::Discard { .. } => return JobGrowth::Offset,
+            JobChange::Cancel { .. } | JobChange::Run | JobChange::Wake | JobChange::ForgetParts => {
                 return JobGrowth::None;
             }
         };
 
         match step {
-            WorkStep::Heartbeat { .. } | WorkStep::SetResult(_) => {
+            WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_) => {
                 JobGrowth::net_if(call.stores_more() || self.has_lapsed(handle))
             }
-            WorkStep::Fail { .. } => {
+            WorkerReport::Fail { .. } => {
                 JobGrowth::net_if(self.delivery_of_job(handle) == Some(Delivery::InFlight))
             }
-            WorkStep::Succeed(Some(result)) => {
+            WorkerReport::Succeed(Some(result)) => {
                 let is_new = self.job(queue, &call.id).is_some_and(|(job, _)| {
                     !job.has_ended() && job.result.is_none_or(|known| known.key != result.key)
                 });
@@ -159,7 +159,7 @@ impl Partition {
                     JobGrowth::net_if(is_new)
                 }
             }
-            WorkStep::Succeed(None) | WorkStep::Snooze { .. } => JobGrowth::None,
+            WorkerReport::Succeed(None) | WorkerReport::Snooze { .. } => JobGrowth::None,
         }
     }
 

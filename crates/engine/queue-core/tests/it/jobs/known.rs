@@ -1,7 +1,7 @@
 //! The model of one job and its message.
 
 use job_core::{Backoff, EventRefusal, Extras, FailureClass, State, UniqueKey, UniqueUntil};
-use queue_core::{Handle, JobStep, PayloadId, WorkStep};
+use queue_core::{Handle, JobChange, PayloadId, WorkerReport};
 
 use super::MAX_ATTEMPTS;
 
@@ -284,37 +284,39 @@ impl KnownJob {
         self.extend_lease(queue, seconds);
     }
 
-    pub(super) fn call(&mut self, queue: &mut Queue, step: &JobStep) -> Result<(), EventRefusal> {
+    pub(super) fn call(&mut self, queue: &mut Queue, step: &JobChange) -> Result<(), EventRefusal> {
         match step {
-            JobStep::Work(handle, step) => return self.work(queue, *handle, step),
-            JobStep::IfUnchanged { action, .. } => return self.call(queue, &JobStep::from(*action)),
-            JobStep::ReplayIfWanted { .. } => return self.call(queue, &JobStep::Replay),
-            JobStep::Wake | JobStep::ForgetParts => {}
+            JobChange::Work(handle, step) => return self.work(queue, *handle, step),
+            JobChange::IfUnchanged { action, .. } => return self.call(queue, &JobChange::from(*action)),
+            JobChange::ReplayIfWanted { .. } => return self.call(queue, &JobChange::Replay),
+            JobChange::Wake | JobChange::ForgetParts => {}
             _ if self.has_ended() => return Err(EventRefusal::Ended),
-            JobStep::Cancel { is_forced: false } if self.state == State::Running => {
+            JobChange::Cancel { is_forced: false } if self.state == State::Running => {
                 self.is_cancel_requested = true
             }
-            JobStep::Cancel { .. } => self.leave(State::Cancelled, None),
-            JobStep::Discard { .. } => self.leave(State::Discarded, Some("obsolete")),
-            JobStep::Replay | JobStep::ReplayAfresh if self.state == State::Quarantined => self.replay(queue),
-            JobStep::Replay | JobStep::ReplayAfresh => return Err(EventRefusal::NotQuarantined),
-            JobStep::Run if self.state == State::Quarantined => return Err(EventRefusal::NotQueued),
-            JobStep::Run if self.state != State::Running && self.is_hidden() => {
+            JobChange::Cancel { .. } => self.leave(State::Cancelled, None),
+            JobChange::Discard { .. } => self.leave(State::Discarded, Some("obsolete")),
+            JobChange::Replay | JobChange::ReplayAfresh if self.state == State::Quarantined => {
+                self.replay(queue)
+            }
+            JobChange::Replay | JobChange::ReplayAfresh => return Err(EventRefusal::NotQuarantined),
+            JobChange::Run if self.state == State::Quarantined => return Err(EventRefusal::NotQueued),
+            JobChange::Run if self.state != State::Running && self.is_hidden() => {
                 self.leave(State::Queued, None)
             }
-            JobStep::Run => {}
+            JobChange::Run => {}
         }
         Ok(())
     }
 
-    fn work(&mut self, queue: &mut Queue, handle: Handle, step: &WorkStep) -> Result<(), EventRefusal> {
-        let is_final = !matches!(step, WorkStep::Heartbeat { .. } | WorkStep::SetResult(_));
+    fn work(&mut self, queue: &mut Queue, handle: Handle, step: &WorkerReport) -> Result<(), EventRefusal> {
+        let is_final = !matches!(step, WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_));
         if !self.accepts(queue, handle) {
-            let fits = matches!(step, WorkStep::Succeed(_)) == (self.state == State::Succeeded);
+            let fits = matches!(step, WorkerReport::Succeed(_)) == (self.state == State::Succeeded);
             let is_repeated = is_final && fits && self.settled_by == Some(handle);
             return is_repeated.then_some(()).ok_or(EventRefusal::LeaseLost);
         }
-        if let WorkStep::Fail {
+        if let WorkerReport::Fail {
             failure,
             max_attempts,
             ..
@@ -325,8 +327,8 @@ impl KnownJob {
             self.limit_attempts(*max_attempts);
         }
         match step {
-            WorkStep::Succeed(_) => self.delete(queue, handle),
-            WorkStep::Heartbeat {
+            WorkerReport::Succeed(_) => self.delete(queue, handle),
+            WorkerReport::Heartbeat {
                 seconds,
                 checkpoint,
                 progress,
@@ -351,9 +353,9 @@ impl KnownJob {
                 }
             }
             _ if self.state != State::Running => return Err(EventRefusal::NotRunning),
-            WorkStep::SetResult(_) => self.is_confirmed = true,
+            WorkerReport::SetResult(_) => self.is_confirmed = true,
             _ if self.is_cancel_requested => self.leave(State::Cancelled, None),
-            WorkStep::Fail {
+            WorkerReport::Fail {
                 failure,
                 retry_after_seconds,
                 detail,
@@ -363,7 +365,7 @@ impl KnownJob {
                 self.fail(queue, failure.class, seconds);
                 self.has_stack = detail.is_some();
             }
-            WorkStep::Snooze { seconds } => {
+            WorkerReport::Snooze { seconds } => {
                 self.attempt -= 1;
                 self.unsupported = Vec::new();
                 self.wait(queue, *seconds);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use job_core::{Checkpoint, FailureClass, Job, State, SubmissionSource, UniqueUntil, Word};
-use queue_core::{Command, EnqueuedMessage, Handle, JobAnswer, JobStep, Outcome, QueueError, WorkStep};
+use queue_core::{Command, EnqueuedMessage, Handle, JobAnswer, JobChange, Outcome, QueueError, WorkerReport};
 use types::{QueueId, Sequence, Timestamp};
 
 use super::name;
@@ -169,28 +169,31 @@ impl Subject {
         };
         let job = self.job(number(&call.id))?;
         match (bug, &mut call.step) {
-            (Bug::LateWorkerAccepted, JobStep::Work(handle, _)) => *handle = self.latest[&handle.sequence],
-            (Bug::AttemptLost, JobStep::Work(_, step)) => {
-                if let WorkStep::Fail {
+            (Bug::LateWorkerAccepted, JobChange::Work(handle, _)) => *handle = self.latest[&handle.sequence],
+            (Bug::AttemptLost, JobChange::Work(_, step)) => {
+                if let WorkerReport::Fail {
                     failure,
                     retry_after_seconds: Some(seconds),
                     ..
                 } = step
                     && failure.class == FailureClass::Transient
                 {
-                    *step = WorkStep::Snooze { seconds: *seconds };
+                    *step = WorkerReport::Snooze { seconds: *seconds };
                 }
             }
-            (Bug::HandlerTimeoutIgnored, JobStep::Work(_, WorkStep::Heartbeat { timeout_seconds, .. })) => {
+            (
+                Bug::HandlerTimeoutIgnored,
+                JobChange::Work(_, WorkerReport::Heartbeat { timeout_seconds, .. }),
+            ) => {
                 *timeout_seconds = None;
             }
-            (Bug::HandlerLimitIgnored, JobStep::Work(_, WorkStep::Fail { max_attempts, .. })) => {
+            (Bug::HandlerLimitIgnored, JobChange::Work(_, WorkerReport::Fail { max_attempts, .. })) => {
                 *max_attempts = None
             }
-            (Bug::ReplayKeepsAttempts, JobStep::Replay) if job.state == State::Quarantined => {
+            (Bug::ReplayKeepsAttempts, JobChange::Replay) if job.state == State::Quarantined => {
                 self.kept_attempts.insert(number(&call.id), job.attempt);
             }
-            (Bug::CancelIgnored, JobStep::Cancel { is_forced: false }) if job.state == State::Running => {
+            (Bug::CancelIgnored, JobChange::Cancel { is_forced: false }) if job.state == State::Running => {
                 let answer = JobAnswer {
                     job: Some(Box::new(job)),
                     refused: None,
@@ -209,13 +212,13 @@ impl Subject {
             (_, Command::PurgeQueue { queue, .. }) if *queue == self.home => self.purged = self.ids(|_| true),
             (Bug::QuarantineDelivers, Command::Receive { queue, .. }) if *queue == self.home => {
                 for id in self.ids(|job| job.state == State::Quarantined) {
-                    self.node.apply(&call(self.home, id, JobStep::Replay));
+                    self.node.apply(&call(self.home, id, JobChange::Replay));
                 }
             }
             (Bug::RowOfAnother, Command::Tick) => {
                 if let Some((id, _)) = self.ids(|_| true).pop().zip(self.purged.pop()) {
                     let code = Word::known("purged");
-                    self.node.apply(&call(self.home, id, JobStep::Discard { code }));
+                    self.node.apply(&call(self.home, id, JobChange::Discard { code }));
                 }
             }
             _ => {}
@@ -238,9 +241,9 @@ impl Subject {
                     .filter_map(|taken| Some((taken.handle, taken.claim.as_ref()?.job.as_ref()?)));
                 for (handle, job) in claims.filter(|(_, job)| job.crashes > 0) {
                     let checkpoint = Some(Checkpoint(handle.token.0.to_string().into()));
-                    let step = JobStep::Work(
+                    let step = JobChange::Work(
                         handle,
-                        WorkStep::Heartbeat {
+                        WorkerReport::Heartbeat {
                             seconds: Some(1),
                             checkpoint,
                             progress: None,

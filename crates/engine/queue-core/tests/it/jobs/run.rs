@@ -6,7 +6,7 @@ use job_core::{
     Checkpoint, ErrorDetail, EventRefusal, FailureClass, Progress, ResultRef, State, SubmissionSource,
     UniqueUntil, Word,
 };
-use queue_core::{Command, Delivery, Handle, JobStep, Outcome, QueueError, WorkStep};
+use queue_core::{Command, Delivery, Handle, JobChange, Outcome, QueueError, WorkerReport};
 use types::QueueId;
 
 use super::known::{HANDLER_BACKOFF, KnownJob, Queue};
@@ -299,8 +299,8 @@ impl Run {
         let has_backoff = self.queue.extras(id).backoff.is_some();
         let limit = self.rng.pick(&[None, Some(1), Some(2), Some(5)]);
         let mut step = match self.rng.below(12) {
-            0 => WorkStep::Succeed(None),
-            1 => WorkStep::SetResult(ResultRef {
+            0 => WorkerReport::Succeed(None),
+            1 => WorkerReport::SetResult(ResultRef {
                 key: "key".into(),
                 saved: None,
             }),
@@ -308,14 +308,14 @@ impl Run {
             3 | 4 => fail(FailureClass::Permanent, Some(seconds)),
             5 if self.queue.has_timeouts => {
                 let mut step = fail(FailureClass::Transient, None);
-                if let WorkStep::Fail { backoff, .. } = &mut step {
+                if let WorkerReport::Fail { backoff, .. } = &mut step {
                     *backoff = Some(HANDLER_BACKOFF);
                 }
                 step
             }
             5..8 => fail(FailureClass::Transient, Some(seconds)),
-            8 | 9 => WorkStep::Snooze { seconds },
-            _ => WorkStep::Heartbeat {
+            8 | 9 => WorkerReport::Snooze { seconds },
+            _ => WorkerReport::Heartbeat {
                 seconds: Some(1 + seconds),
                 checkpoint: self
                     .rng
@@ -330,31 +330,31 @@ impl Run {
                 steps: None,
             },
         };
-        if let WorkStep::Fail {
+        if let WorkerReport::Fail {
             detail, max_attempts, ..
         } = &mut step
         {
             *detail = ErrorDetail::new(None, self.rng.pick(&[None, Some("at main")]));
             *max_attempts = limit;
         }
-        self.call(id, &JobStep::Work(handle, step))
+        self.call(id, &JobChange::Work(handle, step))
     }
 
     fn operate(&mut self) -> CheckResult {
         let id = self.draw_id();
         let code = Word::known("obsolete");
         let step = match self.rng.below(13) {
-            0 => JobStep::Discard { code },
-            10.. => JobStep::Run,
-            drawn @ 1..4 => JobStep::Cancel {
+            0 => JobChange::Discard { code },
+            10.. => JobChange::Run,
+            drawn @ 1..4 => JobChange::Cancel {
                 is_forced: drawn == 1,
             },
-            _ => JobStep::Replay,
+            _ => JobChange::Replay,
         };
         self.call(id, &step)
     }
 
-    fn call(&mut self, id: u8, step: &JobStep) -> CheckResult {
+    fn call(&mut self, id: u8, step: &JobChange) -> CheckResult {
         let found = self
             .apply(command(self.subject.home, id, step.clone()))
             .map(|outcome| {
@@ -364,7 +364,7 @@ impl Run {
                 (answer.refused, answer.job.map(|job| job.state))
             });
         let is_quarantined = find(&mut self.known, id).is_some_and(|job| job.state == State::Quarantined);
-        if *step == JobStep::Replay && is_quarantined && self.rival(id).is_some() {
+        if *step == JobChange::Replay && is_quarantined && self.rival(id).is_some() {
             return same("answer", found, Err(QueueError::JobConflict));
         }
         let expected =

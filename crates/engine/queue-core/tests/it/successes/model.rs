@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use job_core::{EventRefusal, State};
-use queue_core::{Command, Context, Effect, FollowUpError, Handle, QueueError, WorkStep};
+use queue_core::{Command, Context, Effect, FollowUpError, Handle, QueueError, WorkerReport};
 use types::{LogIndex, Slot, Timestamp, WallTime};
 
 use super::{HOME, follow_up, refusal_in, succeed, used_slots};
@@ -113,7 +113,9 @@ impl Run {
         let lease = self.pick_lease();
         let job = self.jobs.get_mut(&lease.0).unwrap();
         if !job.has_succeeded && job.lease.take_if(|held| *held == lease.1).is_some() {
-            self.queue.work(lease, WorkStep::Snooze { seconds: 0 }).unwrap();
+            self.queue
+                .work(lease, WorkerReport::Snooze { seconds: 0 })
+                .unwrap();
         }
     }
 

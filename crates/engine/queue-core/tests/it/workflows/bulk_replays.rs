@@ -1,7 +1,7 @@
 //! Bulk replays leave out the children that their parents no longer want.
 
 use job_core::{Replay, ReplayPlan, ReplayStatus, State, WaitFor};
-use queue_core::{Command, JobCall, JobStep, TaskId, TaskStatus, legacy};
+use queue_core::{Command, JobCall, JobChange, TaskId, TaskStatus, legacy};
 
 use super::ops::{Answer, DEAD, Decision, MAIN, Name, OTHER, Op, THIRD, Work};
 use super::script::{CANCEL, FOREVER, PARENT, REPLAY, add, step, wait};
@@ -39,7 +39,7 @@ fn replay_all(world: &mut World, queue: usize, plan: ReplayPlan) -> (u64, u64) {
 
 fn replay_if_wanted(world: &mut World, (queue, id): Name) -> Answer {
     let id = id.to_string().parse().unwrap();
-    let step = JobStep::ReplayIfWanted { stamp: None };
+    let step = JobChange::ReplayIfWanted { stamp: None };
     let queue = world.queue(queue).unwrap();
     let call = Box::new(JobCall { id, step });
     world.ask(&Command::Job { queue, call })

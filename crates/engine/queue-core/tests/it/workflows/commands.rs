@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use job_core::{Failure, FailureClass, JobId, SubmissionSource, Wait, Word};
 use queue_core::{
-    AttributeChange, Command, Deduplication, EnqueueEntry, FollowUp, Handle, JobCall, JobStep, NewPart,
-    PartValue, RedrivePolicy, Success, TaskId, WorkStep, WorkflowCall, WorkflowStep,
+    AttributeChange, Command, Deduplication, EnqueueEntry, FollowUp, Handle, JobCall, JobChange, NewPart,
+    PartValue, RedrivePolicy, Success, TaskId, WorkerReport, WorkflowCall, WorkflowStep,
 };
 use types::{QueueId, QueueKey};
 
@@ -111,7 +111,7 @@ fn workflow_after(queue: QueueId, name: Name, step: WorkflowStep, seen: u32) -> 
     Command::Workflow { queue, call }
 }
 
-fn job(queue: QueueId, name: Name, step: JobStep) -> Command {
+fn job(queue: QueueId, name: Name, step: JobChange) -> Command {
     let call = Box::new(JobCall { id: id(name), step });
     Command::Job { queue, call }
 }
@@ -127,14 +127,14 @@ pub(super) fn signal(queue: QueueId, to: Name, name: &str, value: Value) -> Comm
 
 pub(super) fn work(name: Name, handle: Handle, work: &Work) -> Command {
     let queue = handle.queue;
-    let fail = |class, retry_after_seconds| WorkStep::Fail {
+    let fail = |class, retry_after_seconds| WorkerReport::Fail {
         failure: Failure::new(class, Word::known("broken"), "it broke"),
         retry_after_seconds,
         backoff: None,
         detail: None,
         max_attempts: None,
     };
-    let report = |step| job(queue, name, JobStep::Work(handle, step));
+    let report = |step| job(queue, name, JobChange::Work(handle, step));
     match work {
         Work::Add(parts) => {
             let parts = parts.iter().map(new_part).collect();
@@ -153,7 +153,7 @@ pub(super) fn work(name: Name, handle: Handle, work: &Work) -> Command {
             let stays = *stays;
             workflow_after(queue, name, WorkflowStep::WaitAny { handle, waits, stays }, *seen)
         }
-        Work::Heartbeat => report(WorkStep::Heartbeat {
+        Work::Heartbeat => report(WorkerReport::Heartbeat {
             seconds: None,
             checkpoint: None,
             progress: None,
@@ -182,11 +182,11 @@ pub(super) fn work(name: Name, handle: Handle, work: &Work) -> Command {
 
 pub(super) fn decide(queue: QueueId, name: Name, decision: Decision) -> Command {
     let step = match decision {
-        Decision::Cancel { is_forced } => JobStep::Cancel { is_forced },
-        Decision::Discard => JobStep::Discard {
+        Decision::Cancel { is_forced } => JobChange::Cancel { is_forced },
+        Decision::Discard => JobChange::Discard {
             code: Word::known("obsolete"),
         },
-        Decision::Run => JobStep::Run,
+        Decision::Run => JobChange::Run,
         Decision::Replay {
             payload: Some(payload),
             is_fresh,
@@ -198,8 +198,8 @@ pub(super) fn decide(queue: QueueId, name: Name, decision: Decision) -> Command 
             let entries = vec![entry];
             return Command::Enqueue { queue, entries };
         }
-        Decision::Replay { is_fresh: true, .. } => JobStep::ReplayAfresh,
-        Decision::Replay { .. } => JobStep::Replay,
+        Decision::Replay { is_fresh: true, .. } => JobChange::ReplayAfresh,
+        Decision::Replay { .. } => JobChange::Replay,
     };
     job(queue, name, step)
 }

@@ -2,7 +2,7 @@
 
 use job_core::limits::OTHER_PARTS_MAX;
 use job_core::{Failure, FailureClass, PartSearch, PartState, State, WaitFor, Word};
-use queue_core::{Command, JobStep, Outcome, WorkStep, WorkflowError, legacy};
+use queue_core::{Command, JobChange, Outcome, WorkerReport, WorkflowError, legacy};
 
 use super::commands;
 use super::ops::{Answer, DEAD, Decision, LEASE_SECONDS, MAIN, NewPartKind, OTHER, Op, Work};
@@ -30,7 +30,7 @@ impl World {
     fn fail_as(&mut self, code: &'static str) {
         let mut command = self.command(&Op::Work(PARENT, 0, Work::FailForGood)).unwrap();
         if let Command::Job { call, .. } = &mut command
-            && let JobStep::Work(_, WorkStep::Fail { failure, .. }) = &mut call.step
+            && let JobChange::Work(_, WorkerReport::Fail { failure, .. }) = &mut call.step
         {
             *failure = Failure::new(FailureClass::Permanent, Word::known(code), "");
         }

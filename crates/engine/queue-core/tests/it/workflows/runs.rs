@@ -13,7 +13,7 @@ use job_core::{
     Checkpoint, EventKind, Failure, FailureClass, Job, PartName, PartType, SendId, State, StepReport,
     StepRetry, WaitFor, Word,
 };
-use queue_core::{Command, Handle, JobStep, NewPart, PartValue, RunReport, WorkStep, WorkflowStep};
+use queue_core::{Command, Handle, JobChange, NewPart, PartValue, RunReport, WorkerReport, WorkflowStep};
 use types::QueueId;
 
 use super::commands;
@@ -88,10 +88,10 @@ fn report_command(job: Name, handle: Handle, work: &Work, report: RunReport) -> 
 }
 
 /// Returns a worker's call, after `change` has edited its step.
-fn work_command(job: Name, handle: Handle, work: &Work, change: impl FnOnce(&mut WorkStep)) -> Command {
+fn work_command(job: Name, handle: Handle, work: &Work, change: impl FnOnce(&mut WorkerReport)) -> Command {
     let mut command = commands::work(job, handle, work);
     if let Command::Job { call, .. } = &mut command
-        && let JobStep::Work(_, step) = &mut call.step
+        && let JobChange::Work(_, step) = &mut call.step
     {
         change(step);
     }
@@ -100,7 +100,7 @@ fn work_command(job: Name, handle: Handle, work: &Work, change: impl FnOnce(&mut
 
 fn heartbeat_command(job: Name, handle: Handle, report: StepReport, text: Option<&str>) -> Command {
     work_command(job, handle, &Work::Heartbeat, |step| {
-        if let WorkStep::Heartbeat {
+        if let WorkerReport::Heartbeat {
             steps, checkpoint, ..
         } = step
         {

@@ -1,7 +1,7 @@
 //! When a wait ends, what it costs, and what it makes of the attempts of its job.
 
 use job_core::{Action, EventKind, PartSearch, PartState, State, WaitFor};
-use queue_core::{Command, Effect, JobCall, JobLimits, JobStep, QueueError, WorkflowError, regroup};
+use queue_core::{Command, Effect, JobCall, JobChange, JobLimits, QueueError, WorkflowError, regroup};
 use types::{LogIndex, PartitionId, WallTime};
 
 use super::commands::STEP_MILLIS;
@@ -207,7 +207,7 @@ fn a_bulk_run_does_not_time_a_wait_out() {
     let stamp = job.stamp();
     let action = Action::Run;
     let id = job.spec.id;
-    let step = JobStep::IfUnchanged { stamp, action };
+    let step = JobChange::IfUnchanged { stamp, action };
     let call = Box::new(JobCall { id, step });
     world.refuses_command(
         &Command::Job { queue, call },

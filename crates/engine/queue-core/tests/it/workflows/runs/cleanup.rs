@@ -2,7 +2,7 @@
 
 use job_core::limits::CRASHES_MAX;
 use job_core::{EventKind, Failure, FailureClass, State, Word};
-use queue_core::{RunReport, WorkStep};
+use queue_core::{RunReport, WorkerReport};
 
 use super::{announce, for_retry, report_command, retry, with_cleanup, work_command};
 use crate::workflows::continuations::{follow_up, next_round};
@@ -98,7 +98,7 @@ fn a_failed_cleanup_is_quarantined_and_a_replay_continues_it() {
 
     world.claim(MAIN);
     let cancelled = work_command(PARENT, world.lease(PARENT), &Work::FailForGood, |step| {
-        if let WorkStep::Fail { failure, .. } = step {
+        if let WorkerReport::Fail { failure, .. } = step {
             *failure = Failure::new(FailureClass::Permanent, Word::known("cancelled"), "");
         }
     });

@@ -2,7 +2,7 @@
 
 use job_core::limits::STEP_CHECKPOINT_BYTES_MAX;
 use job_core::{EventKind, PathChange, State, StepReport, WaitReason};
-use queue_core::{RunReport, Totals, WorkStep};
+use queue_core::{RunReport, Totals, WorkerReport};
 use types::WallTime;
 
 use super::{announce, for_retry, name, retry, work_command};
@@ -24,7 +24,7 @@ impl World {
             self.lease(PARENT),
             &Work::Heartbeat,
             |step| {
-                if let WorkStep::Heartbeat { timeout_seconds, .. } = step {
+                if let WorkerReport::Heartbeat { timeout_seconds, .. } = step {
                     *timeout_seconds = Some(seconds);
                 }
             },

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// A worker's report about the job that it holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredStep", into = "StoredStep")]
-pub enum WorkStep {
+#[serde(from = "StoredReport", into = "StoredReport")]
+pub enum WorkerReport {
     /// The worker is still running the job.
     Heartbeat {
         /// The new lease duration, from now; `None` for the queue's default.
@@ -47,9 +47,9 @@ pub enum WorkStep {
     },
 }
 
-/// The stored form of a [`WorkStep`]. New variants must be added at the end.
+/// The stored form of a [`WorkerReport`]. New variants must be added at the end.
 #[derive(Serialize, Deserialize)]
-enum StoredStep {
+enum StoredReport {
     Heartbeat(Option<u32>, Option<Checkpoint>),
     SetResult(ResultRef),
     Succeed(Option<ResultRef>),
@@ -89,10 +89,10 @@ enum StoredStep {
     ),
 }
 
-impl From<WorkStep> for StoredStep {
-    fn from(step: WorkStep) -> Self {
-        match step {
-            WorkStep::Heartbeat {
+impl From<WorkerReport> for StoredReport {
+    fn from(report: WorkerReport) -> Self {
+        match report {
+            WorkerReport::Heartbeat {
                 seconds,
                 checkpoint,
                 progress,
@@ -107,7 +107,7 @@ impl From<WorkStep> for StoredStep {
                 max_attempts,
                 steps,
             ),
-            WorkStep::Heartbeat {
+            WorkerReport::Heartbeat {
                 seconds,
                 checkpoint,
                 progress,
@@ -121,9 +121,9 @@ impl From<WorkStep> for StoredStep {
                 }
                 None => Self::Heartbeat(seconds, checkpoint),
             },
-            WorkStep::SetResult(result) => Self::SetResult(result),
-            WorkStep::Succeed(result) => Self::Succeed(result),
-            WorkStep::Fail {
+            WorkerReport::SetResult(result) => Self::SetResult(result),
+            WorkerReport::Succeed(result) => Self::Succeed(result),
+            WorkerReport::Fail {
                 failure,
                 retry_after_seconds,
                 backoff,
@@ -139,13 +139,13 @@ impl From<WorkStep> for StoredStep {
                 (None, Some(backoff)) => Self::FailWithBackoff(failure, retry_after_seconds, backoff),
                 (None, None) => Self::Fail(failure, retry_after_seconds),
             },
-            WorkStep::Snooze { seconds } => Self::Snooze(seconds),
+            WorkerReport::Snooze { seconds } => Self::Snooze(seconds),
         }
     }
 }
 
-impl From<StoredStep> for WorkStep {
-    fn from(stored: StoredStep) -> Self {
+impl From<StoredReport> for WorkerReport {
+    fn from(stored: StoredReport) -> Self {
         let heartbeat = |seconds, checkpoint, progress, timeout_seconds, max_attempts| Self::Heartbeat {
             seconds,
             checkpoint,
@@ -163,14 +163,14 @@ impl From<StoredStep> for WorkStep {
         };
 
         match stored {
-            StoredStep::Heartbeat(seconds, checkpoint) => heartbeat(seconds, checkpoint, None, None, None),
-            StoredStep::FullHeartbeat(seconds, checkpoint, progress, timeout) => {
+            StoredReport::Heartbeat(seconds, checkpoint) => heartbeat(seconds, checkpoint, None, None, None),
+            StoredReport::FullHeartbeat(seconds, checkpoint, progress, timeout) => {
                 heartbeat(seconds, checkpoint, progress, timeout, None)
             }
-            StoredStep::HeartbeatWithLimit(seconds, checkpoint, progress, timeout, most) => {
+            StoredReport::HeartbeatWithLimit(seconds, checkpoint, progress, timeout, most) => {
                 heartbeat(seconds, checkpoint, progress, timeout, Some(most))
             }
-            StoredStep::HeartbeatWithSteps(
+            StoredReport::HeartbeatWithSteps(
                 seconds,
                 checkpoint,
                 progress,
@@ -185,23 +185,23 @@ impl From<StoredStep> for WorkStep {
                 max_attempts,
                 steps: Some(steps),
             },
-            StoredStep::SetResult(result) => Self::SetResult(result),
-            StoredStep::Succeed(result) => Self::Succeed(result),
-            StoredStep::Fail(failure, seconds) => fail(failure, seconds, None, None, None),
-            StoredStep::FailWithBackoff(failure, seconds, backoff) => {
+            StoredReport::SetResult(result) => Self::SetResult(result),
+            StoredReport::Succeed(result) => Self::Succeed(result),
+            StoredReport::Fail(failure, seconds) => fail(failure, seconds, None, None, None),
+            StoredReport::FailWithBackoff(failure, seconds, backoff) => {
                 fail(failure, seconds, Some(backoff), None, None)
             }
-            StoredStep::FullFail(failure, seconds, backoff, detail, most) => {
+            StoredReport::FullFail(failure, seconds, backoff, detail, most) => {
                 fail(failure, seconds, backoff, detail, most)
             }
-            StoredStep::FailInStep(failure, seconds, backoff, detail, most, step) => fail(
+            StoredReport::FailInStep(failure, seconds, backoff, detail, most, step) => fail(
                 failure,
                 seconds,
                 backoff,
                 Some(ErrorDetail::in_step(detail, step)),
                 most,
             ),
-            StoredStep::Snooze(seconds) => Self::Snooze { seconds },
+            StoredReport::Snooze(seconds) => Self::Snooze { seconds },
         }
     }
 }
