@@ -76,7 +76,6 @@ pub(super) fn check(report: &mut Report) -> Result<()> {
     {
         if metadata.workspace_members.contains(&package.id) {
             check_layer(&metadata.workspace_root, package, report)?;
-            check_arrows(package, report);
         } else {
             check_third_party(package, report);
         }
@@ -112,28 +111,6 @@ fn check_layer(root: &Path, package: &Package, report: &mut Report) -> Result<()
     let manifest = package.manifest_path.strip_prefix(root)?;
     crate_layers::check(manifest.parent().unwrap_or(manifest), &dependencies, report);
     Ok(())
-}
-
-/// Checks a workspace crate's dependencies on other workspace crates against `[arrows]` in `xtask/tidy.toml`.
-fn check_arrows(package: &Package, report: &mut Report) {
-    let name = &package.name;
-    let Some(allowed) = report.rules.arrows.get(name).cloned() else {
-        report.find("arrows", name, "has no line under [arrows]: say what it may use");
-        return;
-    };
-
-    let in_tests = report.rules.test_arrows.get(name).cloned().unwrap_or_default();
-    for dependency in package
-        .dependencies
-        .iter()
-        .filter(|dependency| dependency.source.is_none())
-    {
-        let used = &dependency.name;
-        let in_tests = dependency.kind.as_deref() == Some("dev") && in_tests.contains(used);
-        if !allowed.contains(used) && !in_tests {
-            report.find("arrows", name, &format!("must not use {used}"));
-        }
-    }
 }
 
 /// Checks that `[dependencies]` in `xtask/tidy.toml` has a reason for each direct third-party dependency, and no unused

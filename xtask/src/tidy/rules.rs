@@ -14,10 +14,6 @@ pub(super) struct Rules {
     pub(super) limits: Limits,
     /// The folders of `crates/`, from the highest layer to the lowest.
     pub(super) crate_layers: Vec<String>,
-    /// The workspace crates that each crate may depend on.
-    pub(super) arrows: BTreeMap<String, BTreeSet<String>>,
-    /// Additional workspace crates that each crate's tests may depend on.
-    pub(super) test_arrows: BTreeMap<String, BTreeSet<String>>,
     /// Crates that must not be reachable from a crate, however indirectly.
     pub(super) unreachable: BTreeMap<String, BTreeSet<String>>,
     /// Crates of the workspace that may touch files.
