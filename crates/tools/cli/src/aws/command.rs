@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use aws_profile::Variables;
 use client::{CallError, Endpoint, role_code};
 
 use super::api::Api;
@@ -13,7 +14,6 @@ use super::exit::{Exit, USAGE};
 use super::operations::{ASSUME_ROLE, Operation, SERVICES, SNS, Service};
 use super::pages::Range;
 use super::printer::Printer;
-use super::profile::Variables;
 use super::real_cli::RealCli;
 use super::settings::Settings;
 use super::shape::{Shape, kebab_case};

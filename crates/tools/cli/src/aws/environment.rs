@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, path};
 
+use aws_profile::Profile;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use client::{CallError, TokenSource, named_authorities};
 use serde_json::{Map, Value, json};
 use tokio::runtime::Builder;
 
-use super::profile::Profile;
 use crate::connection::access::{Access, Target, trimmed};
 use crate::connection::refusal::failure_of;
 use crate::connection::{control, ports};

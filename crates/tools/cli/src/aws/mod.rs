@@ -24,4 +24,3 @@ mod shorthand;
 pub(crate) use api::Api;
 pub use command::run;
 pub(crate) use operations::{SNS, SQS, Service};
-pub(crate) use profile::Profile;

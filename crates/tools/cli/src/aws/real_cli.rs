@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, path};
 
+use aws_profile::Variables;
 use client::TokenSource;
 
 use super::arguments::Options;
 use super::exit::Exit;
-use super::profile::Variables;
 use super::settings::Settings;
 
 /// Environment variable that lists the programs already tried for this command. The list prevents an endless loop if

@@ -5,11 +5,12 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use aws_profile::Variables;
 use client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
 
 use super::arguments::Options;
 use super::exit::Exit;
-use super::profile::{Profile, Variables};
+use super::profile;
 
 /// The port of LocalStack.
 const PORT: &str = "4566";
@@ -37,7 +38,7 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn resolve(service: &str, globals: &Options, variable: Variables<'_>) -> Result<Self, Exit> {
-        let profile = Profile::chosen(globals, variable)?;
+        let profile = profile::chosen(globals, variable)?;
         let setting = |option: &str, variables: &[&str]| {
             let given = globals.value(option).map(str::to_owned);
             given

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ::backup::{Directory, Error, Fault, Key, Location};
+use backup_s3::S3Store;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches};
 
-use super::s3::S3Store;
+use super::command_host::CommandHost;
 use crate::display::output::complain;
 
 const KEY: &str = "backup-key";
@@ -73,7 +74,7 @@ pub(super) fn locate(path: &Path, matches: &ArgMatches) -> Result<Location, Erro
         return Err(Fault::Invalid.because("backups are kept in a local directory or at s3://BUCKET/PREFIX"));
     };
 
-    let store = S3Store::new(address, matches.get_flag(INSTANCE_ROLE))?;
+    let store = S3Store::new(address, matches.get_flag(INSTANCE_ROLE), &CommandHost)?;
     Ok(Location::remote(url, Arc::new(store)).with_key(key))
 }
 

@@ -4,6 +4,7 @@
 //! state, so they are implemented in the `offline` crate.
 
 mod account_record;
+mod command_host;
 mod create;
 mod document;
 mod download;
@@ -15,7 +16,6 @@ mod restore;
 mod restore_options;
 mod restored_queues;
 mod resume;
-mod s3;
 mod saved_subscription;
 mod seal_keys;
 mod take;

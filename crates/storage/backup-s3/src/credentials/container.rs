@@ -3,15 +3,15 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
-use ::backup::Error;
 use async_trait::async_trait;
+use backup::Error;
 use client::read_token_file;
 use url::{Host, Url};
 
 use super::cache::{Issued, Issuer};
 use super::error::{CredentialError, Rejection};
 use super::fetcher::{Fetcher, parse_url};
-use crate::backup::s3::environment::{Environment, invalid};
+use crate::environment::{Environment, invalid};
 
 const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
 const FULL_URI: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
@@ -40,23 +40,13 @@ impl Container {
         fetcher: &Fetcher,
         selected_by: &str,
     ) -> Result<Self, Rejection> {
-        let token_file = environment.variable(TOKEN_FILE);
-
-        let (variable, url) = if let Some(path) = environment.variable(RELATIVE_URI) {
-            (RELATIVE_URI, relative_url(&path)?)
-        } else if let Some(text) = environment.variable(FULL_URI) {
-            (FULL_URI, full_url(&text, token_file.is_some())?)
-        } else {
-            return Err(Rejection::NoCredentials(format!(
-                "{selected_by} needs {FULL_URI} or {RELATIVE_URI}"
-            )));
-        };
+        let (variable, url) = endpoint(environment, selected_by)?;
 
         Ok(Self {
             fetcher: fetcher.direct(),
             variable,
             url,
-            token_file,
+            token_file: environment.variable(TOKEN_FILE),
             token: environment.variable(TOKEN),
         })
     }
@@ -85,6 +75,19 @@ impl Issuer for Container {
     }
 }
 
+/// Returns the variable that names the endpoint, and the endpoint's validated URL.
+fn endpoint(environment: &Environment<'_>, selected_by: &str) -> Result<(&'static str, Url), Rejection> {
+    if let Some(path) = environment.variable(RELATIVE_URI) {
+        Ok((RELATIVE_URI, relative_url(&path)?))
+    } else if let Some(text) = environment.variable(FULL_URI) {
+        Ok((FULL_URI, full_url(&text)?))
+    } else {
+        Err(Rejection::NoCredentials(format!(
+            "{selected_by} needs {FULL_URI} or {RELATIVE_URI}"
+        )))
+    }
+}
+
 fn relative_url(path: &str) -> Result<Url, Error> {
     if !path.starts_with('/') {
         return Err(invalid(format!(
@@ -94,9 +97,8 @@ fn relative_url(path: &str) -> Result<Url, Error> {
     parse_url(RELATIVE_URI, &format!("http://{ECS_AGENT}{path}"))
 }
 
-/// Parses a whole URL. As in the AWS SDKs, credentials must not cross the network in plain text. An endpoint with a
-/// token file is exempt, because released versions accept such an endpoint on any host.
-fn full_url(text: &str, has_token_file: bool) -> Result<Url, Error> {
+/// Parses a whole URL. As in the AWS SDKs, credentials must not cross the network in plain text.
+fn full_url(text: &str) -> Result<Url, Error> {
     let url = parse_url(FULL_URI, text)?;
 
     let is_local = match url.host() {
@@ -105,7 +107,7 @@ fn full_url(text: &str, has_token_file: bool) -> Result<Url, Error> {
         Some(Host::Ipv6(address)) => address.is_loopback() || address == EKS_AGENT_IPV6,
         None => false,
     };
-    if url.scheme() == "http" && !is_local && !has_token_file {
+    if url.scheme() == "http" && !is_local {
         return Err(invalid(format!(
             "{FULL_URI} must use https://, a loopback address or the agent of ECS or EKS, got http://{}",
             url.authority()
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_http_to_a_remote_host_needs_a_token_file() {
+    fn plain_http_to_a_remote_host_is_rejected() {
         for (url, is_accepted) in [
             ("http://localhost:8080/key", true),
             ("http://127.0.0.2/key", true),
@@ -135,8 +137,20 @@ mod tests {
             ("https://keys.example/key", true),
             ("http://keys.example/key", false),
         ] {
-            assert_eq!(full_url(url, false).is_ok(), is_accepted, "{url}");
-            assert!(full_url(url, true).is_ok(), "{url}");
+            assert_eq!(full_url(url).is_ok(), is_accepted, "{url}");
         }
+    }
+
+    #[test]
+    fn a_token_file_does_not_permit_plain_http_to_a_remote_host() {
+        let variables = |name: &str| match name {
+            FULL_URI => Some("http://keys.example/key".to_owned()),
+            TOKEN_FILE => Some("token".to_owned()),
+            _ => None,
+        };
+        let environment = Environment::new(&variables).unwrap();
+
+        let rejection = endpoint(&environment, FULL_URI).unwrap_err();
+        assert!(matches!(rejection, Rejection::Invalid(_)), "{rejection:?}");
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, mpsc};
 use std::{env, fmt, iter};
 
-use ::backup::{Error, Fault, Piece};
+use backup::{Error, Fault, Piece};
 use bytes::Bytes;
 use client::Element;
 use object_store::aws::AmazonS3;
@@ -16,10 +16,11 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, RetryError};
 use tokio::runtime::{Builder, Runtime};
 
-use super::correction::Correction;
-use super::credentials::CredentialError;
-use super::environment::Environment;
-use super::settings::Settings;
+use crate::correction::Correction;
+use crate::credentials::CredentialError;
+use crate::environment::Environment;
+use crate::host::Host;
+use crate::settings::Settings;
 
 /// Maximum number of [`Correction`]s applied for one request: one of each kind, plus a second change of region.
 const CORRECTIONS_MAX: usize = 3;
@@ -31,7 +32,7 @@ static RUNTIME: LazyLock<io::Result<Runtime>> =
 
 /// A blocking client for the objects below one prefix of an S3 bucket.
 #[derive(Debug, Clone)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     /// The client, or a hint for the user if there are no credentials. Missing credentials are not reported until the
     /// first request, so that mistakes in the arguments are reported earlier.
     client: Result<Arc<Mutex<Client>>, String>,
@@ -52,7 +53,7 @@ impl fmt::Debug for Client {
 
 impl Bucket {
     /// Creates a client for an address of the form `BUCKET/PREFIX`.
-    pub(super) fn new(address: &str, allows_instance_role: bool) -> Result<Self, Error> {
+    pub(crate) fn new(address: &str, allows_instance_role: bool, host: &dyn Host) -> Result<Self, Error> {
         let (name, prefix) = address.split_once('/').unwrap_or((address, ""));
         let is_plain = name
             .chars()
@@ -66,7 +67,8 @@ impl Bucket {
             .map_err(|error| Fault::Invalid.because(format!("the prefix is invalid: {error}")))?;
 
         let variables = |name: &str| env::var(name).ok();
-        let client = match Settings::read(name, &Environment::new(&variables)?, allows_instance_role)? {
+        let environment = Environment::new(&variables)?;
+        let client = match Settings::read(name, &environment, allows_instance_role, host)? {
             Ok(settings) => Ok(Arc::new(Mutex::new(Client {
                 s3: settings.client()?,
                 settings,
@@ -78,7 +80,7 @@ impl Bucket {
 
     /// Runs `requests` for one object, and blocks until they finish. If the store's response yields a [`Correction`] (a
     /// client setting to change, such as the region), reconfigures the client and repeats the requests.
-    pub(super) fn call<T, F>(&self, name: &str, requests: impl Fn(AmazonS3, Path) -> F) -> io::Result<T>
+    pub(crate) fn call<T, F>(&self, name: &str, requests: impl Fn(AmazonS3, Path) -> F) -> io::Result<T>
     where
         T: Send + 'static,
         F: Future<Output = object_store::Result<T>> + Send + 'static,
@@ -122,14 +124,14 @@ impl Bucket {
     }
 
     /// Returns the name and the length of each of the [`objects`](Self::objects).
-    pub(super) fn list(&self) -> io::Result<BTreeMap<String, u64>> {
+    pub(crate) fn list(&self) -> io::Result<BTreeMap<String, u64>> {
         let objects = self.objects()?.into_iter();
         Ok(objects.map(|(name, object)| (name, object.size)).collect())
     }
 
     /// Lists the objects directly below the prefix. Objects further down are skipped, because they may be another
     /// server's backups.
-    pub(super) fn objects(&self) -> io::Result<BTreeMap<String, ObjectMeta>> {
+    pub(crate) fn objects(&self) -> io::Result<BTreeMap<String, ObjectMeta>> {
         let listed = self.call("", |client, prefix| async move {
             client.list_with_delimiter(Some(&prefix)).await
         });
@@ -150,7 +152,7 @@ impl Bucket {
             .collect())
     }
 
-    pub(super) fn read(&self, name: &str, range: Range<u64>) -> io::Result<Piece> {
+    pub(crate) fn read(&self, name: &str, range: Range<u64>) -> io::Result<Piece> {
         let options = GetOptions {
             range: Some(range.into()),
             ..GetOptions::default()
@@ -174,7 +176,7 @@ impl Bucket {
     }
 
     /// Writes an object and returns its ETag. Returns `None` if the write condition in `mode` is not met.
-    pub(super) fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> io::Result<Option<String>> {
+    pub(crate) fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> io::Result<Option<String>> {
         self.call(name, |client, path| {
             let bytes = bytes.clone();
             let mode = mode.clone();
@@ -191,19 +193,19 @@ impl Bucket {
         })
     }
 
-    pub(super) fn delete(&self, name: &str) -> io::Result<()> {
+    pub(crate) fn delete(&self, name: &str) -> io::Result<()> {
         self.call(name, |client, path| async move { client.delete(&path).await })
     }
 }
 
 /// Returns the backup error inside an I/O error from a [`Bucket`].
-pub(super) fn cause(error: &io::Error) -> Option<&Error> {
+pub(crate) fn cause(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
 /// Returns whether the store rejected a request as invalid, for example because the store does not support conditional
 /// writes.
-pub(super) fn is_rejection(error: &io::Error) -> bool {
+pub(crate) fn is_rejection(error: &io::Error) -> bool {
     matches!(
         cause(error),
         Some(Error::Location {

@@ -4,18 +4,18 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ::backup::Error;
+use backup::Error;
 use client::{Endpoint, Proxy};
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{BackoffConfig, RetryConfig};
 use url::Url;
 
-use super::aws_domain::AwsDomain;
-use super::correction::{Correction, is_region};
-use super::credentials::{Chain, Rejection};
-use super::environment::{Environment, invalid};
-use super::transport::Transport;
-use crate::display::output::complain;
+use crate::aws_domain::AwsDomain;
+use crate::correction::{Correction, is_region};
+use crate::credentials::{Chain, Rejection};
+use crate::environment::{Environment, invalid};
+use crate::host::Host;
+use crate::transport::Transport;
 
 const ATTEMPTS: usize = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const BUCKET_KEY: &str = "AWS_SSE_BUCKET_KEY_ENABLED";
 const CUSTOMER_KEY: &str = "AWS_SSE_CUSTOMER_KEY_BASE64";
 
 /// The settings from which a client is built. `Debug` is not implemented, because the builder would print keys.
-pub(super) struct Settings {
+pub(crate) struct Settings {
     /// The part of the configuration that no `Correction` changes.
     builder: AmazonS3Builder,
     transport: Transport,
@@ -39,10 +39,11 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Reads the settings without sending any request. The inner error explains why there are no credentials.
-    pub(super) fn read(
+    pub(crate) fn read(
         bucket: &str,
         environment: &Environment<'_>,
         allows_instance_role: bool,
+        host: &dyn Host,
     ) -> Result<Result<Self, String>, Error> {
         let region = region(environment)?;
         let address = Address::read(bucket, environment)?;
@@ -59,7 +60,7 @@ impl Settings {
         let mut chain = Chain::new(environment, &region, &transport, retry, allows_instance_role);
         let credentials = chain.provider();
         for warning in chain.warnings() {
-            complain(format_args!("warning: {warning}"));
+            host.warn(warning);
         }
         let credentials = match credentials {
             Ok(credentials) => credentials,
@@ -79,7 +80,7 @@ impl Settings {
         }))
     }
 
-    pub(super) fn client(&self) -> Result<AmazonS3, Error> {
+    pub(crate) fn client(&self) -> Result<AmazonS3, Error> {
         let mut builder = (self.builder.clone())
             .with_region(&self.region)
             // In virtual-hosted mode, `object_store` uses the endpoint unchanged as the bucket URL, so this URL may be
@@ -94,7 +95,7 @@ impl Settings {
         builder.build().map_err(|error| invalid(error.to_string()))
     }
 
-    pub(super) fn correct(&mut self, correction: &Correction) {
+    pub(crate) fn correct(&mut self, correction: &Correction) {
         match correction {
             Correction::Region { named, .. } => self.region.clone_from(named),
             Correction::NoChecksums => self.sends_checksums = false,

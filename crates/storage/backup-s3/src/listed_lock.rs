@@ -10,27 +10,27 @@ use std::{io, mem};
 use bytes::Bytes;
 use object_store::PutMode;
 
-use super::bucket::{Bucket, is_rejection};
-use super::lock_object::{EXPIRY, LockObject, RENEWAL, is_unique_name, taken, unique_name};
+use crate::bucket::{Bucket, is_rejection};
+use crate::lock_object::{EXPIRY, LockObject, RENEWAL, is_unique_name, taken, unique_name};
 
 const TEXT: &str = "held\n";
 
 /// A writer's own lock object. Other writers remove an expired object, so the writer holds the lock for as long as the
 /// object exists.
 #[derive(Debug, Clone)]
-pub(super) struct ListedLock {
+pub(crate) struct ListedLock {
     bucket: Bucket,
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Write mode for new objects: conditional on `If-None-Match`, unless the store rejects that header. Some stores
     /// enforce this condition but not `If-Match`.
-    pub(super) mode: PutMode,
+    pub(crate) mode: PutMode,
     is_written: bool,
     /// The object's modification time, as of the last renewal.
     confirmed: Option<SystemTime>,
 }
 
 impl ListedLock {
-    pub(super) fn new(bucket: Bucket, id: u64) -> Self {
+    pub(crate) fn new(bucket: Bucket, id: u64) -> Self {
         Self {
             bucket,
             name: unique_name(id),
@@ -41,7 +41,7 @@ impl ListedLock {
     }
 
     /// Writes the lock object. The caller must then check for the objects of other writers.
-    pub(super) fn announce(&mut self) -> io::Result<()> {
+    pub(crate) fn announce(&mut self) -> io::Result<()> {
         match self.bucket.put(&self.name, TEXT.into(), PutMode::Create) {
             Err(error) if !is_rejection(&error) => return Err(error),
             Ok(Some(_)) => {}
@@ -55,12 +55,12 @@ impl ListedLock {
     }
 
     /// Reads this writer's lock object. Fails if the object is missing or empty, which means that the lock is lost.
-    pub(super) fn check(&self) -> io::Result<LockObject> {
+    pub(crate) fn check(&self) -> io::Result<LockObject> {
         let found = LockObject::read(&self.bucket, &self.name)?;
         found.filter(|found| !found.text.is_empty()).ok_or_else(taken)
     }
 
-    pub(super) fn renew(&mut self) -> io::Result<()> {
+    pub(crate) fn renew(&mut self) -> io::Result<()> {
         if !self.is_written {
             return Err(taken());
         }
@@ -93,7 +93,7 @@ impl ListedLock {
         Ok(found)
     }
 
-    pub(super) fn release(&mut self) -> io::Result<()> {
+    pub(crate) fn release(&mut self) -> io::Result<()> {
         if mem::take(&mut self.is_written) {
             remove(&self.bucket, &self.name)?;
         }
@@ -103,7 +103,7 @@ impl ListedLock {
 
 /// Removes the expired lock objects of other writers. Such a writer detects that it has lost the lock when it finds its
 /// object gone.
-pub(super) fn remove_expired(bucket: &Bucket, expired: &[LockObject]) -> io::Result<()> {
+pub(crate) fn remove_expired(bucket: &Bucket, expired: &[LockObject]) -> io::Result<()> {
     let mut unique = expired.iter().filter(|object| is_unique_name(&object.name));
     unique.try_for_each(|object| remove(bucket, &object.name))
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ::backup::{Error, Fault};
+use backup::{Error, Fault};
 
 /// The reason why the settings yield no credential provider.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ const REGION_BYTES_MAX: usize = 63;
 
 /// A configuration change that would make a rejected request succeed. It is passed through `object_store` as an error.
 #[derive(Debug, Clone)]
-pub(super) enum Correction {
+pub(crate) enum Correction {
     /// The bucket is in another region. A `Location` header is never followed, so requests stay with the configured
     /// provider.
     Region { named: String, status: u16 },
@@ -20,7 +20,7 @@ pub(super) enum Correction {
 
 impl Correction {
     /// Returns the correction, if any, in the response to a request that was signed for `region`.
-    pub(super) fn from_response(head: &Parts, body: &[u8], region: &str) -> Option<Self> {
+    pub(crate) fn from_response(head: &Parts, body: &[u8], region: &str) -> Option<Self> {
         let status = head.status.as_u16();
         let is_redirect = matches!(status, 301 | 302 | 307 | 308);
         if !is_redirect && !matches!(status, 400 | 403 | 501) {
@@ -68,7 +68,7 @@ impl fmt::Display for Correction {
 impl std::error::Error for Correction {}
 
 /// Returns whether the response has a status or error code that S3 stores typically use for an unsupported header.
-pub(super) fn is_unsupported(head: &Parts, body: &[u8]) -> bool {
+pub(crate) fn is_unsupported(head: &Parts, body: &[u8]) -> bool {
     let has_such_code = || {
         let document = Element::parse(body).unwrap_or_default();
         let code = document.child("Code").map(|code| code.text.as_str());
@@ -85,7 +85,7 @@ fn is_header_required(message: Option<&str>) -> bool {
     message.is_some_and(|message| message.contains("required"))
 }
 
-pub(super) fn is_region(text: &str) -> bool {
+pub(crate) fn is_region(text: &str) -> bool {
     (1..=REGION_BYTES_MAX).contains(&text.len())
         && text
             .chars()

@@ -5,30 +5,30 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::time::{Duration, SystemTime};
 
-use ::backup::{Error, Fault};
+use backup::{Error, Fault};
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 
-use super::bucket::{Bucket, cause};
-use super::transport::StoreTime;
+use crate::bucket::{Bucket, cause};
+use crate::transport::StoreTime;
 
 /// Name of the single object that a `ConditionalLock` uses. Each `ListedLock` has its own object, named `lock-ID`.
-pub(super) const NAME: &str = "lock";
-pub(super) const EXPIRY: Duration = Duration::from_secs(5 * 60);
-pub(super) const RENEWAL: Duration = Duration::from_secs(60);
+pub(crate) const NAME: &str = "lock";
+pub(crate) const EXPIRY: Duration = Duration::from_secs(5 * 60);
+pub(crate) const RENEWAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(super) struct LockObject {
-    pub(super) name: String,
-    pub(super) e_tag: String,
-    pub(super) modified: SystemTime,
-    pub(super) age: Duration,
-    pub(super) text: Bytes,
+pub(crate) struct LockObject {
+    pub(crate) name: String,
+    pub(crate) e_tag: String,
+    pub(crate) modified: SystemTime,
+    pub(crate) age: Duration,
+    pub(crate) text: Bytes,
 }
 
 impl LockObject {
     /// Reads a lock object, or returns `None` if it does not exist.
-    pub(super) fn read(bucket: &Bucket, name: &str) -> io::Result<Option<Self>> {
+    pub(crate) fn read(bucket: &Bucket, name: &str) -> io::Result<Option<Self>> {
         let read = bucket.call(name, |client, path| async move {
             let object = client.get(&path).await?;
             let now = object.extensions.get::<StoreTime>();
@@ -66,12 +66,12 @@ impl LockObject {
     }
 
     /// Lists the prefix, and reads the non-empty lock objects of other writers.
-    pub(super) fn others(bucket: &Bucket, own: &str) -> io::Result<Vec<Self>> {
+    pub(crate) fn others(bucket: &Bucket, own: &str) -> io::Result<Vec<Self>> {
         Self::read_listed(bucket, &bucket.list()?, own)
     }
 
     /// Works like [`LockObject::others`], but uses an existing listing.
-    pub(super) fn read_listed(
+    pub(crate) fn read_listed(
         bucket: &Bucket,
         listing: &BTreeMap<String, u64>,
         own: &str,
@@ -83,12 +83,12 @@ impl LockObject {
             .collect()
     }
 
-    pub(super) fn is_held(&self) -> bool {
+    pub(crate) fn is_held(&self) -> bool {
         !self.text.is_empty() && self.age < EXPIRY
     }
 
     /// Returns the error that reports that another process holds this lock.
-    pub(super) fn refusal(&self) -> io::Error {
+    pub(crate) fn refusal(&self) -> io::Error {
         let name = &self.name;
         let left = EXPIRY.saturating_sub(self.age).as_secs();
         let cause = format!(
@@ -99,11 +99,11 @@ impl LockObject {
 }
 
 /// Returns the name of the object that only the writer with this id writes.
-pub(super) fn unique_name(id: u64) -> String {
+pub(crate) fn unique_name(id: u64) -> String {
     format!("{NAME}-{id:016x}")
 }
 
-pub(super) fn is_unique_name(name: &str) -> bool {
+pub(crate) fn is_unique_name(name: &str) -> bool {
     let id = name
         .rsplit_once('-')
         .and_then(|(_, id)| u64::from_str_radix(id, 16).ok());
@@ -111,6 +111,6 @@ pub(super) fn is_unique_name(name: &str) -> bool {
 }
 
 /// Returns the error for a writer that has lost the lock.
-pub(super) fn taken() -> io::Error {
+pub(crate) fn taken() -> io::Error {
     Fault::Leased.because("another process has taken the lock").into()
 }

@@ -1,14 +1,14 @@
 //! The DNS domains of AWS endpoints.
 
 /// The domains below which a region has its endpoints.
-pub(super) struct AwsDomain {
-    pub(super) standard: &'static str,
+pub(crate) struct AwsDomain {
+    pub(crate) standard: &'static str,
     /// The domain of endpoints with both IPv4 and IPv6. S3 has those below the standard domain instead.
-    pub(super) dual_stack: &'static str,
+    pub(crate) dual_stack: &'static str,
 }
 
 impl AwsDomain {
-    pub(super) fn of(region: &str) -> Self {
+    pub(crate) fn of(region: &str) -> Self {
         let (standard, dual_stack) = if region.starts_with("cn-") {
             ("amazonaws.com.cn", "api.amazonwebservices.com.cn")
         } else if region.starts_with("eusc-") {

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use ::backup::Error;
 use async_trait::async_trait;
+use backup::Error;
 use client::{Element, read_token_file};
 use http::Method;
 use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
@@ -14,8 +14,8 @@ use url::form_urlencoded::Serializer;
 use super::cache::{Issued, Issuer};
 use super::error::CredentialError;
 use super::fetcher::{Fetcher, new_request, parse_url};
-use crate::backup::s3::aws_domain::AwsDomain;
-use crate::backup::s3::environment::Environment;
+use crate::aws_domain::AwsDomain;
+use crate::environment::Environment;
 
 const ENDPOINT: &str = "AWS_ENDPOINT_URL_STS";
 const API_VERSION: &str = "2011-06-15";

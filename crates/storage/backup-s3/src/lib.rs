@@ -1,11 +1,14 @@
 //! Backups in S3, through the crate `object_store`. Start reading at `store.rs`.
 
+#![forbid(unsafe_code)]
+
 mod aws_domain;
 mod bucket;
 mod conditional_lock;
 mod correction;
 mod credentials;
 mod environment;
+mod host;
 mod lease;
 mod listed_lock;
 mod lock_object;
@@ -13,4 +16,5 @@ mod settings;
 mod store;
 mod transport;
 
-pub(super) use store::S3Store;
+pub use host::{Host, InterruptCheck};
+pub use store::S3Store;

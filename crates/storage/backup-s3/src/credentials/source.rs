@@ -3,10 +3,10 @@
 //! A source counts as set if any of its settings is. An incomplete or unsupported source is therefore rejected, instead
 //! of being skipped in favour of another identity.
 
+use aws_profile::Profile;
+
 use super::container;
-use crate::aws::Profile;
-use crate::backup::s3::environment::Environment;
-use crate::connection::access::trimmed;
+use crate::environment::{Environment, trimmed};
 
 /// The variables of an access key. A profile uses the same names in lower case.
 pub(super) const KEY_VARIABLES: [&str; 3] =

@@ -6,17 +6,15 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
-use std::{io, process, thread};
+use std::{io, thread};
 
-use ::backup::Lock;
+use backup::Lock;
 
-use super::bucket::Bucket;
-use super::conditional_lock::ConditionalLock;
-use super::listed_lock::{ListedLock, remove_expired};
-use super::lock_object::{EXPIRY, LockObject, NAME, RENEWAL};
-use crate::display::output::complain;
-use crate::invocation::failure::Kind;
-use crate::invocation::interrupt::Interrupt;
+use crate::bucket::Bucket;
+use crate::conditional_lock::ConditionalLock;
+use crate::host::{Host, InterruptCheck};
+use crate::listed_lock::{ListedLock, remove_expired};
+use crate::lock_object::{EXPIRY, LockObject, NAME, RENEWAL};
 
 /// Interval at which the renewal thread checks for a signal.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -27,10 +25,13 @@ const CONTENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A held lock. A background thread renews the lock, and releases it if a signal ends the process.
 #[derive(Debug)]
-pub(super) struct Lease(Arc<Mutex<Holder>>);
+pub(crate) struct Lease {
+    holder: Arc<Mutex<Holder>>,
+    host: &'static dyn Host,
+}
 
 impl Lease {
-    pub(super) fn acquire(bucket: &Bucket) -> io::Result<Self> {
+    pub(crate) fn acquire(bucket: &Bucket, host: &'static dyn Host) -> io::Result<Self> {
         // The listing also detects a missing bucket, which some stores would otherwise create on the first write.
         let listing = bucket.list()?;
         let shared = if listing.contains_key(NAME) {
@@ -43,23 +44,26 @@ impl Lease {
             return Err(held.refusal());
         }
 
-        let interrupt = Interrupt::listen()?;
+        let is_interrupted = host.listen_for_interrupt()?;
         let id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
 
         // From here on, dropping `lease` after a failure releases any lock object that was written.
         let holder = Holder::Conditional(ConditionalLock::new(bucket.clone(), id));
-        let lease = Self(Arc::new(Mutex::new(holder)));
-        let name = locked(&lease.0).announce(bucket, id, shared.map(|object| object.e_tag))?;
+        let lease = Self {
+            holder: Arc::new(Mutex::new(holder)),
+            host,
+        };
+        let name = locked(&lease.holder).announce(bucket, id, shared.map(|object| object.e_tag))?;
         wait_until_alone(bucket, &name)?;
 
-        let holder = Arc::downgrade(&lease.0);
-        thread::spawn(move || renew_until_dropped(&holder, &interrupt));
+        let holder = Arc::downgrade(&lease.holder);
+        thread::spawn(move || renew_until_dropped(&holder, &is_interrupted, host));
         Ok(lease)
     }
 
     /// Returns the lock if it is a [`ListedLock`], the kind for stores without conditional writes.
-    pub(super) fn listed(&self) -> Option<ListedLock> {
-        match &*locked(&self.0) {
+    pub(crate) fn listed(&self) -> Option<ListedLock> {
+        match &*locked(&self.holder) {
             Holder::Conditional(_) => None,
             Holder::Listed(lock) => Some(lock.clone()),
         }
@@ -69,7 +73,7 @@ impl Lease {
 impl Lock for Lease {
     fn fenced(&self, change: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         // Holding the mutex also stops the renewal thread from releasing the lock on a signal while `change` runs.
-        let mut holder = locked(&self.0);
+        let mut holder = locked(&self.holder);
         holder.renew()?;
         change()
     }
@@ -77,7 +81,7 @@ impl Lock for Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        locked(&self.0).release();
+        locked(&self.holder).release(self.host);
     }
 }
 
@@ -97,13 +101,13 @@ fn wait_until_alone(bucket: &Bucket, own: &str) -> io::Result<()> {
     }
 }
 
-fn renew_until_dropped(holder: &Weak<Mutex<Holder>>, interrupt: &Interrupt) {
+fn renew_until_dropped(holder: &Weak<Mutex<Holder>>, is_interrupted: &InterruptCheck, host: &dyn Host) {
     let mut renewed = Instant::now();
     while let Some(holder) = holder.upgrade() {
-        if interrupt.is_requested() {
+        if is_interrupted() {
             let mut holder = locked(&holder);
-            holder.release();
-            process::exit(i32::from(Kind::Interrupted.exit_code()));
+            holder.release(host);
+            host.exit_interrupted();
         }
         if renewed.elapsed() >= RENEWAL {
             renewed = Instant::now();
@@ -150,14 +154,14 @@ impl Holder {
         }
     }
 
-    fn release(&mut self) {
+    fn release(&mut self, host: &dyn Host) {
         let released = match self {
             Self::Conditional(lock) => lock.release(),
             Self::Listed(lock) => lock.release(),
         };
         if let Err(error) = released {
-            complain(format_args!(
-                "warning: the lock stays for up to {} s: {error}",
+            host.warn(&format!(
+                "the lock stays for up to {} s: {error}",
                 EXPIRY.as_secs()
             ));
         }

@@ -17,7 +17,7 @@ use object_store::client::{
 };
 use tokio::sync::Mutex;
 
-use super::correction::{Correction, is_unsupported};
+use crate::correction::{Correction, is_unsupported};
 
 /// Maximum time without data from the store.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,11 +34,11 @@ const SETTINGS: Settings = Settings {
 /// The S3 store's time, from the `Date` header (local time if the header is missing). Attached to each response as an
 /// extension.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct StoreTime(pub(super) SystemTime);
+pub(crate) struct StoreTime(pub(crate) SystemTime);
 
 /// An HTTP client that keeps one connection open between requests. Clones share that connection.
 #[derive(Debug, Clone)]
-pub(super) struct Transport {
+pub(crate) struct Transport {
     tls: Arc<LazyTls>,
     proxy: Proxy,
     /// The region that requests are signed for, or `None` if the transport is used to fetch credentials.
@@ -47,7 +47,7 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub(super) fn new(ca_file: Option<String>, proxy: Proxy) -> Self {
+    pub(crate) fn new(ca_file: Option<String>, proxy: Proxy) -> Self {
         let tls = LazyTls::new(ClientTls {
             ca_file: ca_file.or_else(client::named_authorities),
             // Trust the system CAs too, because a server with a private CA is often backed up to a public store.
@@ -65,7 +65,7 @@ impl Transport {
     }
 
     /// Returns a transport that uses no proxy.
-    pub(super) fn direct(&self) -> Self {
+    pub(crate) fn direct(&self) -> Self {
         Self {
             proxy: Proxy::default(),
             idle: Arc::default(),
@@ -75,7 +75,7 @@ impl Transport {
 
     /// Returns a transport for S3 requests that are signed for `region`. That transport reports a [`Correction`] as an
     /// error.
-    pub(super) fn signing_for(&self, region: &str) -> Self {
+    pub(crate) fn signing_for(&self, region: &str) -> Self {
         Self {
             region: Some(region.to_owned()),
             ..self.clone()

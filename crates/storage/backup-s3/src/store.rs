@@ -6,31 +6,35 @@ use std::mem;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ::backup::{Error, Fault, Lock, Piece, Store, Upload};
+use backup::{Error, Fault, Lock, Piece, Store, Upload};
 use bytes::Bytes;
 use object_store::multipart::{MultipartStore, PartId};
 use object_store::{MultipartId, PutMode};
 
-use super::bucket::Bucket;
-use super::lease::Lease;
-use super::listed_lock::ListedLock;
+use crate::bucket::Bucket;
+use crate::host::Host;
+use crate::lease::Lease;
+use crate::listed_lock::ListedLock;
 
 /// Maximum number of bytes of a file that are buffered in memory. A typical pack (a backup file of message bodies) fits
 /// and takes one request; a larger file uses a multipart upload.
 const PART_BYTES: usize = 20 << 20;
 
+/// A backup store below a prefix of an S3 bucket.
 #[derive(Debug)]
-pub(crate) struct S3Store {
+pub struct S3Store {
     bucket: Bucket,
+    host: &'static dyn Host,
     /// The most recently acquired lock, if the store turned out to have no working conditional writes.
     listed_lock: Mutex<Option<ListedLock>>,
 }
 
 impl S3Store {
     /// Creates a store from an address of the form `BUCKET/PREFIX`, without sending any request.
-    pub(crate) fn new(address: &str, allows_instance_role: bool) -> Result<Self, Error> {
+    pub fn new(address: &str, allows_instance_role: bool, host: &'static dyn Host) -> Result<Self, Error> {
         Ok(Self {
-            bucket: Bucket::new(address, allows_instance_role)?,
+            bucket: Bucket::new(address, allows_instance_role, host)?,
+            host,
             listed_lock: Mutex::default(),
         })
     }
@@ -65,7 +69,7 @@ impl Store for S3Store {
     }
 
     fn lock(&self) -> io::Result<Box<dyn Lock>> {
-        let lease = Lease::acquire(&self.bucket)?;
+        let lease = Lease::acquire(&self.bucket, self.host)?;
         *self.listed_lock() = lease.listed();
         Ok(Box::new(lease))
     }

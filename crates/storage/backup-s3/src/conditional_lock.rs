@@ -7,11 +7,11 @@ use std::io;
 use bytes::Bytes;
 use object_store::{PutMode, UpdateVersion};
 
-use super::bucket::{Bucket, is_rejection};
-use super::lock_object::{LockObject, NAME, taken};
+use crate::bucket::{Bucket, is_rejection};
+use crate::lock_object::{LockObject, NAME, taken};
 
 #[derive(Debug)]
-pub(super) struct ConditionalLock {
+pub(crate) struct ConditionalLock {
     bucket: Bucket,
     id: String,
     writes: u64,
@@ -20,7 +20,7 @@ pub(super) struct ConditionalLock {
 }
 
 impl ConditionalLock {
-    pub(super) fn new(bucket: Bucket, id: u64) -> Self {
+    pub(crate) fn new(bucket: Bucket, id: u64) -> Self {
         Self {
             bucket,
             id: format!("{id:016x}"),
@@ -31,7 +31,7 @@ impl ConditionalLock {
 
     /// Acquires the lock. `e_tag` is the ETag of the free lock object, or `None` if the object does not exist. Returns
     /// false, and leaves the lock free, if the store's conditional writes do not work.
-    pub(super) fn acquire(&mut self, e_tag: Option<String>) -> io::Result<bool> {
+    pub(crate) fn acquire(&mut self, e_tag: Option<String>) -> io::Result<bool> {
         match self.probe(e_tag) {
             Ok(true) => return Ok(true),
             Err(error) if !is_rejection(&error) => return Err(error),
@@ -63,7 +63,7 @@ impl ConditionalLock {
         Ok(tries_if_match || self.write(text, self.e_tag.clone())?)
     }
 
-    pub(super) fn renew(&mut self) -> io::Result<()> {
+    pub(crate) fn renew(&mut self) -> io::Result<()> {
         let text = self.next_text();
         let e_tag = self.e_tag.clone().ok_or_else(taken)?;
         if self.write(text, Some(e_tag))? {
@@ -73,7 +73,7 @@ impl ConditionalLock {
         }
     }
 
-    pub(super) fn release(&mut self) -> io::Result<()> {
+    pub(crate) fn release(&mut self) -> io::Result<()> {
         let Some(e_tag) = self.e_tag.clone() else {
             return Ok(());
         };

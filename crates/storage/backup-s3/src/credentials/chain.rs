@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use aws_profile::Profile;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::{RetryConfig, StaticCredentialProvider};
 
@@ -15,15 +16,14 @@ use super::source::{
     KEY_VARIABLES, ProfileSource, ROLE_VARIABLE, Source, TOKEN_FILE_VARIABLE, describe_setting, setting,
 };
 use super::sts::{AssumedRole, Sts, WebIdentityRole};
-use crate::aws::Profile;
-use crate::backup::s3::environment::{Environment, invalid};
-use crate::backup::s3::transport::Transport;
+use crate::environment::{Environment, invalid};
+use crate::transport::Transport;
 
 /// Maximum number of roles that are assumed one after another. The limit also ends a loop of `source_profile` settings.
 const ROLES_MAX: usize = 8;
 
 /// The credential provider chain. It reads settings, and sends no request.
-pub(in crate::backup::s3) struct Chain<'a> {
+pub(crate) struct Chain<'a> {
     environment: &'a Environment<'a>,
     region: &'a str,
     fetcher: Fetcher,
@@ -34,7 +34,7 @@ pub(in crate::backup::s3) struct Chain<'a> {
 }
 
 impl<'a> Chain<'a> {
-    pub(in crate::backup::s3) fn new(
+    pub(crate) fn new(
         environment: &'a Environment<'a>,
         region: &'a str,
         transport: &Transport,
@@ -52,7 +52,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the provider that fetches and renews the credentials.
-    pub(in crate::backup::s3) fn provider(&mut self) -> Result<AwsCredentialProvider, Rejection> {
+    pub(crate) fn provider(&mut self) -> Result<AwsCredentialProvider, Rejection> {
         let environment = self.environment;
         let profile = environment.profile();
         let sources = Source::all(environment, self.allows_instance_role);
@@ -94,7 +94,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the warnings about settings that [`Self::provider`] has ignored.
-    pub(in crate::backup::s3) fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[String] {
         &self.warnings
     }
 

@@ -2,7 +2,7 @@
 
 use std::error::Error as _;
 
-use ::backup::{Error, Fault};
+use backup::{Error, Fault};
 use bytes::Bytes;
 use client::Element;
 use http::{Method, Request, StatusCode};
@@ -14,8 +14,8 @@ use url::Url;
 
 use super::cache::Issued;
 use super::error::CredentialError;
-use crate::backup::s3::environment::invalid;
-use crate::backup::s3::transport::Transport;
+use crate::environment::invalid;
+use crate::transport::Transport;
 
 /// An HTTP client that retries as often as the client for S3 does.
 #[derive(Clone)]

@@ -1,13 +1,13 @@
 //! Credentials of an EC2 instance's role, from version 2 of the instance metadata service (IMDSv2).
 
-use ::backup::Error;
 use async_trait::async_trait;
+use backup::Error;
 use http::Method;
 
 use super::cache::{Issued, Issuer};
 use super::error::{CredentialError, Rejection};
 use super::fetcher::{Fetcher, new_request, parse_url};
-use crate::backup::s3::environment::{Environment, invalid};
+use crate::environment::{Environment, invalid};
 
 const DISABLED: &str = "AWS_EC2_METADATA_DISABLED";
 const ENDPOINT: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";

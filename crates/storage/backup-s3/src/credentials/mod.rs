@@ -12,5 +12,5 @@ mod process;
 mod source;
 mod sts;
 
-pub(super) use chain::Chain;
-pub(super) use error::{CredentialError, Rejection};
+pub(crate) use chain::Chain;
+pub(crate) use error::{CredentialError, Rejection};
