@@ -48,8 +48,8 @@ pub use partition::{
     Tap, TapEvent, TopicCounts, TopicTable,
 };
 pub use protocol::{
-    ANSWER_BYTES_MAX, ArchiveLook, Arrival, BrokerError, Clock, ForwardError, ForwardFuture, Forwarder,
-    FoundParts, Input, JobWait, Leader, Look, ManualClock, OsClock, OsRandom, PartQuery, Partitions,
+    ANSWER_BYTES_MAX, ArchiveRead, Arrival, BrokerError, Clock, ForwardError, ForwardFuture, Forwarder,
+    FoundParts, Input, JobWait, Leader, LocalRead, ManualClock, OsClock, OsRandom, PartQuery, Partitions,
     QueueDescription, QueuePage, QueueRef, Random, ReadRequest, Receive, ReceivedMessage, Reply, Request,
     SeededRandom, SharedView, SubmitOutcome, TakenMessage, WaiterId, Write, decode_reply, decode_request,
     encode_reply, encode_request,

@@ -9,7 +9,7 @@ use types::{QueueId, QueueKey, Timestamp};
 
 use crate::handle::broker::Broker;
 use crate::handle::operators::{PEEK_BYTES_MAX, PeekedMessage, shorten};
-use crate::protocol::{BrokerError, Look, QueueRef, Request, SharedView};
+use crate::protocol::{BrokerError, LocalRead, QueueRef, Request, SharedView};
 
 impl Broker {
     /// Returns a queue's id and a page of its messages without their contents. Returns `None` if finding the page needs
@@ -20,9 +20,9 @@ impl Broker {
         options: PeekOptions,
     ) -> Result<Option<(QueueId, Vec<MessageView>)>, BrokerError> {
         self.settle_home(key.tenant).await?;
-        let look = Look::Messages(QueueRef::Key(key), options);
+        let read = LocalRead::Messages(QueueRef::Key(key), options);
 
-        Ok(self.send_routed(Request::Look(look)).await?.0)
+        Ok(self.send_routed(Request::LocalRead(read)).await?.0)
     }
 
     /// Returns the live messages that wait behind each replay into a queue.
@@ -32,8 +32,8 @@ impl Broker {
         }
 
         self.settle_home(key.tenant).await?;
-        let look = Look::Withheld(key.clone());
-        Ok(self.send_routed(Request::Look(look)).await?.0)
+        let read = LocalRead::Withheld(key.clone());
+        Ok(self.send_routed(Request::LocalRead(read)).await?.0)
     }
 
     /// Returns the number of live messages that wait behind replays into a queue.
@@ -51,8 +51,8 @@ impl Broker {
     ) -> Result<(QueueId, T), BrokerError> {
         let _turn = self.resources().scans.next(key.tenant.as_u64()).await;
         self.settle_home(key.tenant).await?;
-        let look = Request::Look(Look::StateFor(key.tenant));
-        let (SharedView(state), _): (SharedView<PartitionSnapshot>, _) = self.send_routed(look).await?;
+        let read = Request::LocalRead(LocalRead::StateFor(key.tenant));
+        let (SharedView(state), _): (SharedView<PartitionSnapshot>, _) = self.send_routed(read).await?;
 
         let id = state.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
         Ok((id, aside(|| scan(&state, id))))
@@ -70,7 +70,7 @@ impl Broker {
         let mut peeked = self.route().with_contents(queue, messages, None).await?;
 
         // Read the running state clock, because the time stored in the state advances only when an entry is applied.
-        let now: Timestamp = self.route().look(Look::Clock).await?;
+        let now: Timestamp = self.route().read_local(LocalRead::Clock).await?;
         for PeekedMessage { message, .. } in &mut peeked {
             message.visible_in = message.visible_at.map(|at| at.since(now));
             message.age = now.since(message.age_from);

@@ -10,7 +10,7 @@ use turns::{aside, spawn_waiting};
 use types::{MessageId, QueueKey, Sequence, Slot};
 
 use crate::handle::broker::Broker;
-use crate::protocol::{BrokerError, Look, TakenMessage};
+use crate::protocol::{BrokerError, LocalRead, TakenMessage};
 use crate::store::HeldContent;
 
 /// Number of messages that the commit thread looks up in one step.
@@ -49,7 +49,7 @@ impl Broker {
         loop {
             let batch: Vec<LocatedMessage<'_>> = aside(|| rest.by_ref().take(BATCH).collect());
             let slots = batch.iter().map(|message| message.slot).collect();
-            let taken: Vec<TakenMessage> = self.route().look(Look::Slots(slots)).await?;
+            let taken: Vec<TakenMessage> = self.route().read_local(LocalRead::Slots(slots)).await?;
             let payloads = taken
                 .iter()
                 .map(|one| (one.delivery.handle.slot, one.delivery.payload));

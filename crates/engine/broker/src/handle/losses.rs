@@ -7,7 +7,7 @@ use queue_core::{Handle, JobCall, JobChange, LossCause, Losses, OperatorChange, 
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
-use crate::protocol::{BrokerError, Look, Request, SharedView};
+use crate::protocol::{BrokerError, LocalRead, Request, SharedView};
 
 /// Whether a failed delivery counts towards the receives after which a message is dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum AttemptCount {
 impl Broker {
     /// Returns the recorded losses of this handle's partition, as far as this node has applied the log.
     pub async fn losses(&self) -> Result<Arc<Losses>, BrokerError> {
-        let SharedView(losses) = self.route().look(Look::Losses).await?;
+        let SharedView(losses) = self.route().read_local(LocalRead::Losses).await?;
         Ok(losses)
     }
 

@@ -15,7 +15,7 @@ use crate::handle::fetch::{FetchOutcome, Form, fetch};
 use crate::handle::route::Route;
 use crate::owner::PAGE_QUEUES;
 use crate::partition::PartitionHandle;
-use crate::protocol::{BrokerError, Look, QueuePage, QueueRef, Request, SharedView};
+use crate::protocol::{BrokerError, LocalRead, QueuePage, QueueRef, Request, SharedView};
 
 /// Limit on the content bytes of an operator's peek. The page ends with the message that reaches the limit.
 pub const PEEK_BYTES_MAX: u64 = 10 << 20;
@@ -50,7 +50,8 @@ impl Broker {
     /// Returns this node's view of the queues in this handle's partition, sorted by tenant and name.
     pub async fn queues(&self) -> Result<Arc<Vec<QueueView>>, BrokerError> {
         self.route().settle().await;
-        let SharedView(mut queues): SharedView<Vec<QueueView>> = self.route().look(Look::Queues).await?;
+        let SharedView(mut queues): SharedView<Vec<QueueView>> =
+            self.route().read_local(LocalRead::Queues).await?;
 
         let is_at_home = |queue: &QueueView| self.is_home_of(queue.key().tenant);
         if !queues.iter().all(is_at_home) {
@@ -70,7 +71,7 @@ impl Broker {
         loop {
             let after = queues.last().map(|queue| queue.key().clone());
             let SharedView(page): SharedView<Vec<QueueView>> =
-                self.route().look(Look::QueuesAfter(after)).await?;
+                self.route().read_local(LocalRead::QueuesAfter(after)).await?;
 
             let is_last = page.len() < PAGE_QUEUES;
             queues.extend(Arc::unwrap_or_clone(page));
@@ -84,7 +85,7 @@ impl Broker {
     /// Returns a snapshot of this node's whole state.
     pub async fn state(&self) -> Result<Arc<PartitionSnapshot>, BrokerError> {
         self.route().settle().await;
-        let SharedView(state) = self.route().look(Look::State).await?;
+        let SharedView(state) = self.route().read_local(LocalRead::State).await?;
         Ok(state)
     }
 
@@ -112,8 +113,8 @@ impl Broker {
 
     /// Returns the name of an account's queue, or `None` if this node does not know the id.
     pub async fn queue_name(&self, tenant: TenantId, id: QueueId) -> Result<Option<QueueName>, BrokerError> {
-        let look = Request::Look(Look::QueueName(tenant, id));
-        let (QueuePage { mut names, .. }, _) = self.send_routed(look).await?;
+        let read = Request::LocalRead(LocalRead::QueueName(tenant, id));
+        let (QueuePage { mut names, .. }, _) = self.send_routed(read).await?;
         Ok(names.pop())
     }
 
@@ -126,8 +127,8 @@ impl Broker {
 
     /// Returns a page of a queue's messages, using a scan if necessary.
     async fn find_page(&self, queue: QueueRef, options: PeekOptions) -> Result<FoundViews, BrokerError> {
-        let look = Request::Look(Look::Messages(queue.clone(), options));
-        let (found, home): (Option<(QueueId, Vec<MessageView>)>, _) = self.send_routed(look).await?;
+        let read = Request::LocalRead(LocalRead::Messages(queue.clone(), options));
+        let (found, home): (Option<(QueueId, Vec<MessageView>)>, _) = self.send_routed(read).await?;
         match found {
             Some((id, messages)) => Ok((id, messages, home)),
             None => self.scan(&queue, options).await,
@@ -142,8 +143,8 @@ impl Broker {
         options: PeekOptions,
     ) -> Result<FoundViews, BrokerError> {
         let _turn = self.resources().scans.next(queue.tenant().as_u64()).await;
-        let look = Request::Look(Look::StateFor(queue.tenant()));
-        let (SharedView(state), home): (SharedView<PartitionSnapshot>, _) = self.send_routed(look).await?;
+        let read = Request::LocalRead(LocalRead::StateFor(queue.tenant()));
+        let (SharedView(state), home): (SharedView<PartitionSnapshot>, _) = self.send_routed(read).await?;
 
         let id = queue
             .id(|key| state.queue_id(key))
@@ -160,7 +161,7 @@ impl Route<'_> {
         permit: Option<&mut Permit>,
     ) -> Result<Vec<PeekedMessage>, BrokerError> {
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
-        let taken = self.look(Look::Contents(asked)).await?;
+        let taken = self.read_local(LocalRead::Contents(asked)).await?;
         let FetchOutcome { messages: found, .. } =
             fetch(self.partition.resources(), taken, Form::Plain, permit).await?;
 

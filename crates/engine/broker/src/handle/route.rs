@@ -28,8 +28,8 @@ use crate::encryption::DecryptError;
 use crate::handle::call::{self, stop_before};
 use crate::partition::{PartitionHandle, Status, Window};
 use crate::protocol::{
-    Answer, BrokerError, ForwardError, Forwarder, Input, Look, ReadRequest, Reply, Request, decode_outdated,
-    decode_reply, encode_fenced,
+    Answer, BrokerError, ForwardError, Forwarder, Input, LocalRead, ReadRequest, Reply, Request,
+    decode_outdated, decode_reply, encode_fenced,
 };
 
 /// Total time for which a request is retried while no leader accepts it.
@@ -64,8 +64,8 @@ impl<'a> Route<'a> {
     }
 
     /// Reads from this node's state, without involving the leader.
-    pub(super) async fn look<A: Answer>(self, look: Look) -> Result<A, BrokerError> {
-        let reply = self.send_to_local_owner(Request::Look(look)).await;
+    pub(super) async fn read_local<A: Answer>(self, read: LocalRead) -> Result<A, BrokerError> {
+        let reply = self.send_to_local_owner(Request::LocalRead(read)).await;
         Ok(A::from_reply(
             reply.map_err(|error| self.partition.explain(error))?,
         )?)

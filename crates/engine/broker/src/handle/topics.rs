@@ -17,7 +17,7 @@ use types::{QueueId, QueueKey, QueueName, Sequence, TenantId, TopicKey, limits};
 use crate::handle::broker::Broker;
 use crate::handle::route::Route;
 use crate::partition::{Driver, KnownTopic, Tap, TopicTable};
-use crate::protocol::{Answer, BrokerError, Look, QueueRef, ReadRequest, Request, Write};
+use crate::protocol::{Answer, BrokerError, LocalRead, QueueRef, ReadRequest, Request, Write};
 
 /// Timeout for a follower to catch up with the leader.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -182,8 +182,8 @@ impl Broker {
 
             let source = QueueRef::Id(key.tenant, backfill.source);
             let mut options = PeekOptions::after(backfill.after, limits::SUBSCRIPTIONS_MAX);
-            let look = Request::Look(Look::Messages(source.clone(), options));
-            let (found, home): (Option<(QueueId, Vec<MessageView>)>, _) = self.send_routed(look).await?;
+            let read = Request::LocalRead(LocalRead::Messages(source.clone(), options));
+            let (found, home): (Option<(QueueId, Vec<MessageView>)>, _) = self.send_routed(read).await?;
             let (found, home) = match found {
                 Some((_, found)) => (found, home),
                 None => {

@@ -153,11 +153,11 @@ impl<R> Owner<R> {
             } else if let Request::FollowClock { term, at } = request {
                 self.follow_clock(term, at);
                 Reply::Done
-            } else if let Request::Look(look) = request {
-                if self.is_elsewhere(look.account()) {
+            } else if let Request::LocalRead(read) = request {
+                if self.is_elsewhere(read.account()) {
                     elsewhere()
                 } else {
-                    self.look(look)
+                    self.read_local(read)
                 }
             } else {
                 NOT_LEADER

@@ -9,8 +9,8 @@ use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, TopicKey, WallTime
 
 use crate::owner::state::{Owner, Turn, elsewhere, missing};
 use crate::protocol::{
-    ArchiveLook, FoundParts, Look, PartQuery, QueueDescription, QueuePage, ReadRequest, Reply, SharedView,
-    TakenMessage,
+    ArchiveRead, FoundParts, LocalRead, PartQuery, QueueDescription, QueuePage, ReadRequest, Reply,
+    SharedView, TakenMessage,
 };
 
 /// Maximum time that a read across all accounts waits for due timers. One account may have millions of due timers.
@@ -215,9 +215,9 @@ impl<R> Owner<R> {
     }
 
     /// Returns the requested view of the state.
-    pub(super) fn look(&mut self, look: Look) -> Reply {
-        match look {
-            Look::Queues => {
+    pub(super) fn read_local(&mut self, read: LocalRead) -> Reply {
+        match read {
+            LocalRead::Queues => {
                 // Time passes even without entries, so the elapsed time is part of the cache key.
                 let since = self.clock.now(self.monotonic).since(self.partition.clock());
                 let mut last = std::mem::take(&mut self.shown.queues);
@@ -226,17 +226,17 @@ impl<R> Owner<R> {
                 Reply::Queues(shown)
             }
 
-            Look::QueuesAfter(after) => {
+            LocalRead::QueuesAfter(after) => {
                 let queues = self.queue_views(after.as_ref(), PAGE_QUEUES);
                 Reply::Queues(SharedView(Arc::new(queues)))
             }
 
-            Look::Losses => Reply::Losses(SharedView(self.partition.losses())),
-            Look::State | Look::StateFor(_) => {
+            LocalRead::Losses => Reply::Losses(SharedView(self.partition.losses())),
+            LocalRead::State | LocalRead::StateFor(_) => {
                 Reply::State(self.shown.state.at(self.index, || self.partition.snapshot()))
             }
 
-            Look::Messages(queue, options) => {
+            LocalRead::Messages(queue, options) => {
                 let Some(id) = queue.id(|key| self.partition.queue_id(key)) else {
                     return missing();
                 };
@@ -245,13 +245,13 @@ impl<R> Owner<R> {
                 Reply::Messages(messages.flatten().map(|messages| (id, messages)))
             }
 
-            Look::QueueName(tenant, id) => {
+            LocalRead::QueueName(tenant, id) => {
                 let key = self.partition.queue(id).map(Queue::key);
                 let own = key.filter(|key| key.tenant == tenant);
                 Reply::Page(page(own.map(|key| &key.name).into_iter(), 1))
             }
 
-            Look::Contents(messages) => {
+            LocalRead::Contents(messages) => {
                 let there = messages.into_iter().filter_map(|(queue, seen)| {
                     let is_same = |TakenMessage { delivery, .. }: &TakenMessage| {
                         delivery.handle.queue == queue && delivery.payload == seen.payload
@@ -261,27 +261,27 @@ impl<R> Owner<R> {
                 Reply::Received(there.collect())
             }
 
-            Look::Slots(slots) => {
+            LocalRead::Slots(slots) => {
                 Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
             }
-            Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
-            Look::Jobs => Reply::JobsSnapshot(
+            LocalRead::Clock => Reply::Clock(self.clock.now(self.monotonic)),
+            LocalRead::Jobs => Reply::JobsSnapshot(
                 self.shown
                     .jobs
                     .at(self.index, || self.partition.ledger().snapshot()),
             ),
-            Look::Parts(query) => self.parts(&query),
-            Look::Archives(now) => Reply::Archives(self.partition.archive_views(now)),
-            Look::Archive(key, look) => self.look_at_archive(&key, look),
-            Look::Withheld(key) => Reply::Withheld(self.partition.withheld_messages(&key)),
+            LocalRead::Parts(query) => self.parts(&query),
+            LocalRead::Archives(now) => Reply::Archives(self.partition.archive_views(now)),
+            LocalRead::Archive(key, read) => self.read_archive(&key, read),
+            LocalRead::Withheld(key) => Reply::Withheld(self.partition.withheld_messages(&key)),
 
-            Look::JobOutput(key, id) => {
+            LocalRead::JobOutput(key, id) => {
                 let queue = self.partition.queue_id(&key);
                 let slot = queue.and_then(|queue| self.partition.job_output(queue, &id));
                 Reply::Received(slot.and_then(|slot| self.show(slot)).into_iter().collect())
             }
 
-            Look::JobContent(key, id) => {
+            LocalRead::JobContent(key, id) => {
                 let job = self
                     .partition
                     .queue_id(&key)
@@ -291,14 +291,14 @@ impl<R> Owner<R> {
         }
     }
 
-    fn look_at_archive(&self, key: &TopicKey, look: ArchiveLook) -> Reply {
+    fn read_archive(&self, key: &TopicKey, read: ArchiveRead) -> Reply {
         let partition = &self.partition;
-        let reply = match look {
-            ArchiveLook::View(now) => Ok(Reply::Archives(
+        let reply = match read {
+            ArchiveRead::View(now) => Ok(Reply::Archives(
                 partition.archive_view(key, now).into_iter().collect(),
             )),
-            ArchiveLook::Range(times, now) => partition.archived_range(key, times, now).map(Reply::Range),
-            ArchiveLook::Contents(range, bytes_max) => partition
+            ArchiveRead::Range(times, now) => partition.archived_range(key, times, now).map(Reply::Range),
+            ArchiveRead::Contents(range, bytes_max) => partition
                 .archived_slots(key, range, bytes_max)
                 .map(|slots| Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())),
         };

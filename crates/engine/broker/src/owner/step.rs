@@ -254,7 +254,7 @@ impl<R> Owner<R> {
                 let Some(reply) = reply else { return };
                 return self.read(read, reply, at, turn);
             }
-            Request::Look(look) => self.look(look),
+            Request::LocalRead(read) => self.read_local(read),
             Request::AdvanceClock { by } => {
                 self.clock.advance(by);
                 self.schedule_clock.advance(by);

@@ -19,7 +19,7 @@ pub use forwarder::{Arrival, ForwardError, ForwardFuture, Forwarder, Leader, Par
 pub use random::{OsRandom, Random, SeededRandom};
 pub(crate) use request::{Answer, ReplyTo};
 pub use request::{
-    ArchiveLook, FoundParts, Input, JobWait, Look, PartQuery, QueueDescription, QueuePage, QueueRef,
+    ArchiveRead, FoundParts, Input, JobWait, LocalRead, PartQuery, QueueDescription, QueuePage, QueueRef,
     ReadRequest, Receive, ReceivedMessage, Reply, Request, SharedView, SubmitOutcome, TakenMessage, WaiterId,
     Write,
 };

@@ -92,7 +92,7 @@ pub enum Request {
         at: Timestamp,
     },
     /// A read of this node's own state, whether or not this node is the leader. Never forwarded.
-    Look(Look),
+    LocalRead(LocalRead),
     /// A command that the server issues itself. Neither clients nor other nodes can send one.
     Internal(Command),
     /// A request to end every long poll with an empty response, and to prevent new receives from waiting.
@@ -253,8 +253,8 @@ impl Request {
                 .or_else(|| staged_for(&write.command)),
             Self::Receive(receive) => Some(receive.key.tenant),
             Self::Read(read) => read.tenant(),
-            Self::Look(Look::JobContent(key, _) | Look::JobOutput(key, _)) => Some(key.tenant),
-            Self::Look(Look::Parts(query)) => Some(query.key.tenant),
+            Self::LocalRead(LocalRead::JobContent(key, _) | LocalRead::JobOutput(key, _)) => Some(key.tenant),
+            Self::LocalRead(LocalRead::Parts(query)) => Some(query.key.tenant),
             Self::Release(_)
             | Self::Cancel { .. }
             | Self::Undelivered { .. }
@@ -263,7 +263,7 @@ impl Request {
             | Self::MemoryLeft { .. }
             | Self::AdvanceClock { .. }
             | Self::FollowClock { .. }
-            | Self::Look(_)
+            | Self::LocalRead(_)
             | Self::Internal(_)
             | Self::EndPolls => None,
         }
@@ -274,8 +274,8 @@ impl Request {
     pub(crate) fn account(&self) -> Option<TenantId> {
         if let Self::Write(Write { key, command }) = self {
             key.as_ref().map(|key| key.tenant).or_else(|| account_of(command))
-        } else if let Self::Look(look) = self {
-            look.account()
+        } else if let Self::LocalRead(read) = self {
+            read.account()
         } else {
             self.tenant()
         }
@@ -409,9 +409,9 @@ impl ReadRequest {
     }
 }
 
-/// A read of this node's local state. A look changes nothing, and needs no leader.
+/// A read of this node's own state, which changes nothing and needs no leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Look {
+pub enum LocalRead {
     /// All queues.
     Queues,
     /// One page of queues: the page after the given key, or the first page.
@@ -429,39 +429,39 @@ pub enum Look {
     /// The contents of those given messages that still exist. The reply is a `Reply::Received`, but its receipt handles
     /// are not valid.
     Contents(Vec<(QueueId, MessageView)>),
-    /// The contents of the messages in these slots, in the same form as [`Look::Contents`].
+    /// The contents of the messages in these slots, in the same form as [`LocalRead::Contents`].
     Slots(Vec<types::Slot>),
     /// The current time on the state clock.
     Clock,
     /// All jobs.
     Jobs,
-    /// The content of a job's message, in the same form as [`Look::Contents`].
+    /// The content of a job's message, in the same form as [`LocalRead::Contents`].
     JobContent(QueueKey, JobId),
-    /// The output of a job, in the same form as [`Look::Contents`].
+    /// The output of a job, in the same form as [`LocalRead::Contents`].
     JobOutput(QueueKey, JobId),
     /// The workflow parts of a job that match a query.
     Parts(Box<PartQuery>),
     /// The archives of all topics.
     Archives(WallTime),
     /// A part of a topic's archive.
-    Archive(TopicKey, ArchiveLook),
+    Archive(TopicKey, ArchiveRead),
     /// The live messages that wait behind replays into a queue.
     Withheld(QueueKey),
 }
 
 /// A read of a topic's archive. Each time is the reader's current time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ArchiveLook {
+pub enum ArchiveRead {
     /// The archive with its replays, as a list that is empty if the topic has no archive.
     View(WallTime),
     /// The sequence numbers of the messages between two times.
     Range((Option<WallTime>, Option<WallTime>), WallTime),
     /// The contents of the first messages in a range, up to about this many bytes, in the same form as
-    /// [`Look::Contents`].
+    /// [`LocalRead::Contents`].
     Contents(Range<Sequence>, u64),
 }
 
-impl Look {
+impl LocalRead {
     /// Returns the account that the read concerns, if any.
     pub(crate) fn account(&self) -> Option<TenantId> {
         match self {
@@ -568,7 +568,7 @@ pub struct PartQuery {
 pub struct FoundParts {
     pub(crate) parts: Vec<Part>,
     pub(crate) has_more: bool,
-    /// The parts' outputs, in the same form as [`Look::Contents`].
+    /// The parts' outputs, in the same form as [`LocalRead::Contents`].
     pub(crate) outputs: Vec<TakenMessage>,
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admission::Resource;
-use broker::{Look, QueueRef, ReadRequest, Receive, Reply, Request, Write};
+use broker::{LocalRead, QueueRef, ReadRequest, Receive, Reply, Request, Write};
 use queue_core::{
     Command, LEVEL, OperatorChange, PeekOptions, Publish, PublishEntry, QueueError, SharedContent,
 };
@@ -226,7 +226,7 @@ fn a_neighbour_does_not_wait_for_thousands_of_lists_or_refused_publishes() {
 fn looks_that_come_together_share_one_copy_of_the_state() {
     let mut node = Node::with(&[create("q", &[])]);
     let look = |node: &mut Node| {
-        let asked = [(); 2].map(|()| node.submit(Request::Look(Look::State)));
+        let asked = [(); 2].map(|()| node.submit(Request::LocalRead(LocalRead::State)));
         node.turn();
         asked.map(|asked| match node.take_reply(asked) {
             Some(Reply::State(shown)) => shown.0,
@@ -248,7 +248,7 @@ fn a_neighbours_page_needs_no_scan_however_many_another_account_asks_for() {
     let create_theirs = Request::create_queue(theirs.clone(), Vec::new(), Vec::new());
     let mut node = Node::with(&[create("q", &[]), create_theirs]);
     let page = |key| {
-        Request::Look(Look::Messages(
+        Request::LocalRead(LocalRead::Messages(
             QueueRef::Key(key),
             PeekOptions::after(Sequence(0), 10),
         ))

@@ -16,7 +16,9 @@ use types::{LogIndex, QueueKey};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Form, fetch};
-use crate::protocol::{BrokerError, Look, ReadRequest, Request, SharedView, SubmitOutcome, TakenMessage};
+use crate::protocol::{
+    BrokerError, LocalRead, ReadRequest, Request, SharedView, SubmitOutcome, TakenMessage,
+};
 pub use parts::PartPage;
 
 /// Timeout for this node to catch up with the leader before a read.
@@ -92,25 +94,26 @@ impl Broker {
     /// Returns a snapshot of all jobs in this handle's partition, as this node has applied them. Each snapshot makes
     /// the owner copy the index of the copy-on-write job table, so callers should share the result.
     pub async fn jobs_snapshot(&self) -> Result<Arc<JobsSnapshot>, BrokerError> {
-        let SharedView(picture) = self.route().look(Look::Jobs).await?;
+        let SharedView(picture) = self.route().read_local(LocalRead::Jobs).await?;
         Ok(picture)
     }
 
     /// Returns the decrypted content of a job's message. Returns `None` once the job has ended, or if the content is
     /// damaged.
     pub async fn job_content(&self, key: QueueKey, id: JobId) -> Result<Option<JobContent>, BrokerError> {
-        self.content_of_job(key.clone(), Look::JobContent(key, id)).await
+        self.content_of_job(key.clone(), LocalRead::JobContent(key, id))
+            .await
     }
 
-    /// Reads the job content or output that `look` selects in the queue `key`.
+    /// Reads the job content or output that `read` selects in the queue `key`.
     pub(super) async fn content_of_job(
         &self,
         key: QueueKey,
-        look: Look,
+        read: LocalRead,
     ) -> Result<Option<JobContent>, BrokerError> {
         let tenant = key.tenant;
         self.job_summary(key).await?;
-        let (found, _): (Vec<TakenMessage>, _) = self.send_routed(Request::Look(look)).await?;
+        let (found, _): (Vec<TakenMessage>, _) = self.send_routed(Request::LocalRead(read)).await?;
 
         let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
         let pool = &self.resources().contents;

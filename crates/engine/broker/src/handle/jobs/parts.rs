@@ -10,7 +10,7 @@ use types::{QueueId, QueueKey, Slot};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Form, fetch};
-use crate::protocol::{BrokerError, FoundParts, Look, PartQuery, Request};
+use crate::protocol::{BrokerError, FoundParts, LocalRead, PartQuery, Request};
 
 /// A page of a job's workflow parts. The outputs count against the in-flight memory budget until the page is dropped.
 #[derive(Debug)]
@@ -53,8 +53,8 @@ impl Broker {
     pub async fn job_parts(&self, query: PartQuery) -> Result<PartPage, BrokerError> {
         let tenant = query.key.tenant;
         self.job_summary(query.key.clone()).await?;
-        let look = Request::Look(Look::Parts(Box::new(query)));
-        let (found, _): (Box<FoundParts>, _) = self.send_routed(look).await?;
+        let read = Request::LocalRead(LocalRead::Parts(Box::new(query)));
+        let (found, _): (Box<FoundParts>, _) = self.send_routed(read).await?;
 
         let lengths = found
             .outputs

@@ -14,7 +14,7 @@ use crate::handle::jobs::JobContent;
 use crate::handle::route::{FORWARD_TIMEOUT, Retries, Route};
 use crate::partition::PartitionHandle;
 use crate::protocol::{
-    BrokerError, ForwardError, JobWait, Leader, Look, ReadRequest, Reply, Request, WaiterId,
+    BrokerError, ForwardError, JobWait, Leader, LocalRead, ReadRequest, Reply, Request, WaiterId,
 };
 
 impl Broker {
@@ -63,7 +63,8 @@ impl Broker {
 
     /// Returns the output of a job, or `None` if the job has no output or the output is damaged.
     pub async fn job_output(&self, key: QueueKey, id: JobId) -> Result<Option<JobContent>, BrokerError> {
-        self.content_of_job(key.clone(), Look::JobOutput(key, id)).await
+        self.content_of_job(key.clone(), LocalRead::JobOutput(key, id))
+            .await
     }
 
     /// Waits until a job has ended or is quarantined, and returns the job. If `wait` expires or this node starts

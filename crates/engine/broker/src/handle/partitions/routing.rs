@@ -138,10 +138,10 @@ impl Broker {
         answer
     }
 
-    /// Sends a read or a [`Request::Look`] to an account's partition. Returns the response and that partition.
+    /// Sends a read or a [`Request::LocalRead`] to an account's partition. Returns the response and that partition.
     pub(in crate::handle) async fn send_routed<A: Answer>(&self, request: Request) -> RoutedAnswer<A> {
-        let is_look = matches!(request, Request::Look(_));
-        let _pending = (!is_look)
+        let is_local_read = matches!(request, Request::LocalRead(_));
+        let _pending = (!is_local_read)
             .then(|| self.resources().drain.begin_request())
             .transpose()?;
 
@@ -175,11 +175,11 @@ impl Broker {
             };
 
             let route = self.route_in(&home);
-            let is_look = matches!(request, Request::Look(_));
-            if is_look && tries.is_some() {
+            let is_local_read = matches!(request, Request::LocalRead(_));
+            if is_local_read && tries.is_some() {
                 Box::pin(route.settle()).await;
             }
-            let reply = if is_look {
+            let reply = if is_local_read {
                 route.send_to_local_owner(request.clone()).await
             } else {
                 route.send_to_leader(&request).await

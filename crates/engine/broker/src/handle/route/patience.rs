@@ -30,7 +30,7 @@ impl WaitLimit {
         // A single node has no other node to fail over to.
         if partition.forwarder().is_none() || matches!(request, Request::EndPolls) {
             Self::Endless
-        } else if matches!(request, Request::Look(_)) {
+        } else if matches!(request, Request::LocalRead(_)) {
             Self::UntilStalled
         } else {
             let is_read = matches!(request, Request::Read(_));

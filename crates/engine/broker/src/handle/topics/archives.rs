@@ -9,7 +9,7 @@ use types::{Sequence, TopicKey, WallTime};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Form, fetch};
-use crate::protocol::{ArchiveLook, BrokerError, Look, Request, TakenMessage};
+use crate::protocol::{ArchiveRead, BrokerError, LocalRead, Request, TakenMessage};
 
 /// Size of the contents at which a page of archived messages ends.
 const PAGE_BYTES: u64 = 1 << 20;
@@ -28,14 +28,16 @@ pub struct ArchivedMessage {
 impl Broker {
     /// Returns the archives in this handle's partition, as this node has applied them.
     pub async fn archives(&self) -> Result<Vec<ArchiveView>, BrokerError> {
-        self.route().look(Look::Archives(self.wall_now())).await
+        self.route()
+            .read_local(LocalRead::Archives(self.wall_now()))
+            .await
     }
 
     /// Returns the archive of a topic as this node has applied it, or `None` if there is none. Call
     /// [`Broker::current_topic`] first to see every acknowledged change.
     pub async fn archive(&self, key: &TopicKey) -> Result<Option<ArchiveView>, BrokerError> {
-        let look = Look::Archive(key.clone(), ArchiveLook::View(self.wall_now()));
-        let (mut views, _): (Vec<ArchiveView>, _) = self.send_routed(Request::Look(look)).await?;
+        let read = LocalRead::Archive(key.clone(), ArchiveRead::View(self.wall_now()));
+        let (mut views, _): (Vec<ArchiveView>, _) = self.send_routed(Request::LocalRead(read)).await?;
 
         Ok(views.pop())
     }
@@ -48,8 +50,8 @@ impl Broker {
         from: Option<WallTime>,
         to: Option<WallTime>,
     ) -> Result<Range<Sequence>, BrokerError> {
-        let look = Look::Archive(key.clone(), ArchiveLook::Range((from, to), self.wall_now()));
-        Ok(self.send_routed(Request::Look(look)).await?.0)
+        let read = LocalRead::Archive(key.clone(), ArchiveRead::Range((from, to), self.wall_now()));
+        Ok(self.send_routed(Request::LocalRead(read)).await?.0)
     }
 
     /// Reads the first archived messages of a range, in order, up to about 1 MiB. The range should be short, because the
@@ -60,8 +62,8 @@ impl Broker {
         range: Range<Sequence>,
     ) -> Result<Vec<ArchivedMessage>, BrokerError> {
         let mut permit = self.resources().contents.reserve(key.tenant, PAGE_BYTES)?;
-        let look = Look::Archive(key.clone(), ArchiveLook::Contents(range, PAGE_BYTES));
-        let (taken, home): (Vec<TakenMessage>, _) = self.send_routed(Request::Look(look)).await?;
+        let read = LocalRead::Archive(key.clone(), ArchiveRead::Contents(range, PAGE_BYTES));
+        let (taken, home): (Vec<TakenMessage>, _) = self.send_routed(Request::LocalRead(read)).await?;
 
         let listed: Vec<_> = taken
             .iter()

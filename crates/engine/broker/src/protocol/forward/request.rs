@@ -97,7 +97,7 @@ pub(crate) fn encode_fenced(fence: Option<LogIndex>, request: &Request) -> Vec<u
         Request::AdvanceClock { by } => put_duration(out, by),
         Request::Behind
         | Request::FollowClock { .. }
-        | Request::Look(_)
+        | Request::LocalRead(_)
         | Request::Cancel { .. }
         | Request::Internal(_)
         | Request::EndPolls => {}
@@ -141,7 +141,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Read(ReadRequest::TopicTotals { .. }) => kind::TOPIC_TOTALS,
         Request::Read(ReadRequest::Mark { .. }) => kind::MARK,
         Request::FollowClock { .. }
-        | Request::Look(_)
+        | Request::LocalRead(_)
         | Request::Cancel { .. }
         | Request::Internal(_)
         | Request::EndPolls => kind::NONE,
