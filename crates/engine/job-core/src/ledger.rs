@@ -8,6 +8,7 @@
 //! A job belongs to one generation of its queue, the period between two purges ([`Home`]). The jobs of a purged or
 //! deleted queue become invisible immediately, and their rows are swept out incrementally.
 
+mod account_capacity;
 mod adoption;
 mod causes;
 mod continuation;
@@ -15,7 +16,6 @@ mod inbox;
 mod merging;
 mod parts;
 mod purged;
-mod room;
 mod schedule_jobs;
 mod setbacks;
 mod wait_list;
@@ -37,11 +37,11 @@ use crate::row::{Head, Mark};
 use crate::{
     Counts, Home, Job, JobsSnapshot, Moment, Replay, ReplayPlan, ReplayStatus, Row, RowId, State, UniqueKey,
 };
+pub use account_capacity::{Leaders, Precedence};
 pub use adoption::{FamilyRenumbering, JobCounters};
 pub use causes::{AttemptEnd, Causes, ErrorCode, FailingKind, UnsupportedKind};
 pub use parts::FamilyWork;
 pub use purged::PurgedQueue;
-pub use room::{Leaders, Precedence};
 use schedule_jobs::ScheduleJobs;
 use setbacks::Setbacks;
 pub use setbacks::WaitCounts;

@@ -1,9 +1,9 @@
 //! The stored state of a job as a workflow's parent or as one of its parts (step, child, signal or timer). Add new
 //! variants at the end.
 
+mod account_capacity;
 mod cleanup;
 mod inbox;
-mod room;
 mod steps;
 mod waits;
 
@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use types::{QueueName, Timestamp};
 
 use crate::name::{JobId, PartName};
+pub use account_capacity::{ForgetPhase, Seniority};
 pub use cleanup::CANCELLED;
 pub(crate) use cleanup::{CancelledGroup, Cleanup};
 pub(crate) use inbox::Inbox;
 pub use inbox::SendId;
-pub use room::{ForgetPhase, Seniority};
 pub(crate) use steps::RetryDate;
 pub use steps::{PathChange, StepReport, StepRetry, StepState};
 pub(crate) use waits::WaitSet;

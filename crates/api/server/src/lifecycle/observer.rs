@@ -238,7 +238,7 @@ impl Observer for MetricsObserver {
         self.report(|share| share.cached_bytes = bytes);
     }
 
-    fn room(&self, space: Space, is_short: bool, refused: RefusedSenders) {
+    fn disk_space(&self, space: Space, is_short: bool, refused: RefusedSenders) {
         self.report(|share| share.room = Some((space, is_short, refused)));
     }
 }

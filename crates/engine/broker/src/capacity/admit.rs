@@ -14,10 +14,10 @@ use queue_core::{Command, Footprint, JobGrowth, Partition, QueueError, Quota, To
 use types::{QueueId, QueueKey, TenantId};
 
 use crate::capacity::allowance::Allowance;
+use crate::capacity::disk_space::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::footprint::{DiskSample, DiskUsage};
 use crate::capacity::limits::HeldLimits;
 use crate::capacity::memory::ProcessMemory;
-use crate::capacity::room::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::shares::{Shares, State, Totals};
 use crate::protocol::Reply;
 

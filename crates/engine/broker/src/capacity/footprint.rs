@@ -12,9 +12,9 @@ use queue_core::{Command, Footprint, Partition};
 use tracing::warn;
 use types::{Slot, TenantId};
 
-use crate::capacity::backup_room::{BackupRoom, Hold};
+use crate::capacity::backup_space::{BackupSpace, Hold};
+use crate::capacity::disk_space::{Headroom, WARN_EVERY};
 use crate::capacity::peaks::Peaks;
-use crate::capacity::room::{Headroom, WARN_EVERY};
 use crate::capacity::shares::{Shares, State, snapshot_bytes, snapshot_bytes_of};
 use crate::capacity::trimming::Trimming;
 use crate::store::Contents;
@@ -49,7 +49,7 @@ pub(crate) struct DiskUsage {
     /// The part of `written` that the snapshot in progress will free.
     freeing: BTreeMap<TenantId, u64>,
     peaks: Peaks,
-    backup: BackupRoom,
+    backup: BackupSpace,
     trimming: Trimming,
     /// The most recently rejected account. Cleared once the account would be admitted again.
     refused: Option<TenantId>,
@@ -84,7 +84,7 @@ impl DiskUsage {
         self.refused.is_some()
     }
 
-    pub(crate) fn backup(&self) -> &BackupRoom {
+    pub(crate) fn backup(&self) -> &BackupSpace {
         &self.backup
     }
 

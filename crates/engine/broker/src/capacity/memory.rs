@@ -12,7 +12,7 @@ use queue_core::Partition;
 use tracing::warn;
 use types::TenantId;
 
-use crate::capacity::room::WARN_EVERY;
+use crate::capacity::disk_space::WARN_EVERY;
 use crate::capacity::shares::QUARANTINE_BYTES;
 
 /// Interval at which an idle follower reports that its memory is short.

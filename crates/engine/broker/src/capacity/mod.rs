@@ -6,23 +6,23 @@
 
 mod admit;
 mod allowance;
-mod backup_room;
+mod backup_space;
+mod capacity_waits;
+mod disk_space;
 mod footprint;
 mod limits;
 mod memory;
 mod peaks;
-mod room;
-mod room_watch;
 mod shares;
 mod trimming;
 
 pub(crate) use admit::Capacity;
 pub(crate) use admit::shortages::Need;
-pub(crate) use backup_room::Hold;
+pub(crate) use backup_space::Hold;
+pub(crate) use capacity_waits::{CapacityWaits, WaitConditions};
+pub(crate) use disk_space::{CHECK_EVERY, DiskSpace, DiskStatus, SnapshotSpace};
+pub use disk_space::{Fullness, Margin, RefusedSenders, WriteScope, reserve_bytes, segment_bytes_max};
 pub(crate) use footprint::DiskSample;
 pub use limits::{ConfiguredAccounts, HeldLimits, has_room_for_queue};
 pub(crate) use memory::REPORT_EVERY;
-pub(crate) use room::{CHECK_EVERY, Room, RoomStatus, SnapshotRoom};
-pub use room::{Fullness, Margin, RefusedSenders, WriteScope, reserve_bytes, segment_bytes_max};
-pub(crate) use room_watch::{RoomWatch, WaitConditions};
 pub(crate) use shares::{State, Totals, snapshot_bytes};

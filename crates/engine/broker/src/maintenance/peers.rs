@@ -21,7 +21,7 @@ pub trait Peers: Debug + Send + Sync {
     fn raised(&self, level: u32);
 
     /// Records the free space on this node's disk. Returns whether a quorum of the nodes has enough space.
-    fn room(&self, _space: Space, fullness: Fullness) -> bool {
+    fn disk_space(&self, _space: Space, fullness: Fullness) -> bool {
         fullness != Fullness::Short
     }
 

@@ -13,7 +13,7 @@ use tracing::{error, warn};
 use types::LogIndex;
 
 use crate::capacity::{
-    CHECK_EVERY, DiskSample, Fullness, REPORT_EVERY, RefusedSenders, Room, snapshot_bytes,
+    CHECK_EVERY, DiskSample, DiskSpace, Fullness, REPORT_EVERY, RefusedSenders, snapshot_bytes,
 };
 use crate::maintenance::cleaning::Cleaner;
 use crate::maintenance::defragment::{Defragmenter, Relocation};
@@ -43,7 +43,7 @@ pub(crate) struct Maintenance {
     snapshots: Snapshots,
     cleaning: Cleaner,
     erasure: Option<Erasure>,
-    room: Room,
+    disk_space: DiskSpace,
     /// Monotonic time before which no new work is started.
     paused_until: Duration,
     /// Monotonic time before which no segment is prepared. A failure to prepare one must not pause the snapshots and the
@@ -77,7 +77,7 @@ impl Maintenance {
             snapshots: Snapshots::new(snapshot_log_bytes),
             cleaning: Cleaner::default(),
             erasure: erase_after.map(Erasure::new),
-            room: Room::new(reserve_bytes),
+            disk_space: DiskSpace::new(reserve_bytes),
             paused_until: Duration::ZERO,
             prepares_from: Duration::ZERO,
             urgent_until: None,
@@ -122,8 +122,8 @@ impl Maintenance {
     ) -> Option<Duration> {
         let seal = self.unsealed_since.map(|since| since + SEAL_AFTER);
         let pause = Some(self.paused_until).filter(|until| *until > now);
-        let room = self
-            .room
+        let disk_space = self
+            .disk_space
             .next_check(taken_bytes(journal, owner), journal.segment_bytes());
         // Wake up to log a rejected account, because no further request may arrive to trigger the warning.
         let report = owner
@@ -139,7 +139,7 @@ impl Maintenance {
             (self.prepares_from > now).then_some(self.prepares_from),
             seal,
             pause,
-            room,
+            disk_space,
             report,
             replica,
             erasure,
@@ -194,7 +194,7 @@ impl Maintenance {
         has_sampled: bool,
         now: Duration,
     ) -> Result<(), JournalError> {
-        let headroom = self.room.headroom();
+        let headroom = self.disk_space.headroom();
         let waits_for_replica = site.owner.scheduler().delays_maintenance(now);
         // Throttle cleaning while a replica lags, because copies push entries out of the log that is kept in memory for
         // a failover.
@@ -204,7 +204,7 @@ impl Maintenance {
             return Ok(());
         }
 
-        let is_short = self.room.is_short() || self.urgent_until.is_some();
+        let is_short = self.disk_space.is_short() || self.urgent_until.is_some();
         let is_tight = self.is_tight();
         let mut is_wanted = !self.snapshots.is_running() && std::mem::take(&mut self.is_snapshot_requested);
         let mut forced = None;
@@ -254,13 +254,13 @@ impl Maintenance {
     /// Returns whether space must be freed soon, before the largest account is rejected because of data that other
     /// accounts have deleted.
     fn is_tight(&self) -> bool {
-        self.room.fullness() != Fullness::Roomy
-            || self.room.headroom().last_bytes().is_some()
+        self.disk_space.fullness() != Fullness::Roomy
+            || self.disk_space.headroom().last_bytes().is_some()
             || self.urgent_until.is_some()
     }
 
     fn slack(&self, site: &Site<'_>) -> Slack {
-        let free_bytes = self.room.headroom().left();
+        let free_bytes = self.disk_space.headroom().left();
         if site.journal.is_on_disk() && !self.is_tight() {
             free_bytes.map_or_else(Slack::default, Slack::new)
         } else {
@@ -348,7 +348,10 @@ impl Maintenance {
     /// Samples the replica's lag, the memory and the disk, if a sample is due. Returns whether a sample was taken.
     fn sample(&mut self, site: &mut Site<'_>, relocated: &dyn Fn(Relocation<'_>), now: Duration) -> bool {
         let taken_bytes = taken_bytes(site.journal, site.owner);
-        if !self.room.is_due(now, taken_bytes, site.journal.segment_bytes()) {
+        if !self
+            .disk_space
+            .is_due(now, taken_bytes, site.journal.segment_bytes())
+        {
             return false;
         }
 
@@ -380,10 +383,10 @@ impl Maintenance {
     }
 
     fn sample_disk(&mut self, site: &mut Site<'_>, space: Space, now: Duration) {
-        let snapshots = self.snapshots.room(site.owner.partition());
-        self.room.update(space, snapshots);
+        let snapshots = self.snapshots.space(site.owner.partition());
+        self.disk_space.update(space, snapshots);
         site.journal
-            .set_reserve(snapshots.next_bytes, self.room.headroom().reserve_bytes());
+            .set_reserve(snapshots.next_bytes, self.disk_space.headroom().reserve_bytes());
 
         let slack = self.slack(site);
         let live_bytes = site.owner.contents().live_bytes();
@@ -391,11 +394,11 @@ impl Maintenance {
         // Keep the segment files that a snapshot frees, because reuse avoids deleting files and zeroing new ones.
         site.journal.set_spare_bytes(freed_bytes);
 
-        let is_short = self.room.is_short();
+        let is_short = self.disk_space.is_short();
         let leads = site.owner.leads();
         let has_quorum = site
             .peers
-            .is_none_or(|peers| peers.room(space, self.room.fullness()));
+            .is_none_or(|peers| peers.disk_space(space, self.disk_space.fullness()));
         let of_quorum = site
             .peers
             .filter(|_| leads)
@@ -403,7 +406,7 @@ impl Maintenance {
 
         let sample = DiskSample {
             journal: site.journal,
-            headroom: self.room.headroom().at_most(of_quorum),
+            headroom: self.disk_space.headroom().at_most(of_quorum),
             is_full: is_short || !has_quorum,
             leads,
             cleaning_waits: site.owner.scheduler().delays_maintenance(now),
@@ -421,9 +424,9 @@ impl Maintenance {
             RefusedSenders::Nobody
         };
 
-        self.room.set_refused(refused);
+        self.disk_space.set_refused(refused);
         site.disk.refuse(refused);
-        site.observer.room(space, is_short, refused);
+        site.observer.disk_space(space, is_short, refused);
     }
 
     /// Hashes a state in the background, for comparison with the other nodes. Does nothing while another hash is

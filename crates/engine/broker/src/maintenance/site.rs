@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use journal::Journal;
 
-use crate::capacity::RoomStatus;
+use crate::capacity::DiskStatus;
 use crate::maintenance::peers::Peers;
 use crate::maintenance::process::Process;
 use crate::owner::{Observer, Owner};
@@ -22,7 +22,7 @@ pub(crate) struct Site<'a> {
     pub(crate) forwarder: Option<&'a dyn Forwarder>,
     pub(crate) peers: Option<&'a dyn Peers>,
     /// Shared disk status, which readiness checks read to learn whether sends are rejected.
-    pub(crate) disk: &'a RoomStatus,
+    pub(crate) disk: &'a DiskStatus,
     /// The lowest free memory that a follower has reported since the last sample, or `u64::MAX` if there was no report.
     pub(crate) follower_memory_left: &'a AtomicU64,
 }

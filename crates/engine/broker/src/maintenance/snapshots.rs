@@ -10,7 +10,7 @@ use queue_core::{Command, Partition};
 use tracing::{info, warn};
 use types::{LogIndex, WallTime};
 
-use crate::capacity::{SnapshotRoom, snapshot_bytes};
+use crate::capacity::{SnapshotSpace, snapshot_bytes};
 use crate::maintenance::process::Process;
 use crate::maintenance::site::Site;
 use crate::maintenance::slack::Slack;
@@ -134,12 +134,12 @@ impl Snapshots {
         }
     }
 
-    pub(crate) fn room(&self, partition: &Partition) -> SnapshotRoom {
+    pub(crate) fn space(&self, partition: &Partition) -> SnapshotSpace {
         let next = snapshot_bytes(partition);
         // Reserve space for the next snapshot plus the state's growth. Two snapshots exist at once, and removing the
         // older, smaller one frees less than the following snapshot needs.
         let both = next + next.saturating_sub(self.bytes);
-        SnapshotRoom {
+        SnapshotSpace {
             next_bytes: both.saturating_sub(self.writer.written_bytes.load(Ordering::Relaxed)),
             leaving_bytes: self.leaving_bytes,
             is_running: self.is_running,

@@ -135,7 +135,7 @@ pub trait Observer: Debug + Send + Sync {
     /// Reports the bytes of memory used to cache contents that are also on disk.
     fn cached(&self, _bytes: usize) {}
     /// Reports the free disk space, whether the space is below the reserve, and the senders that are rejected.
-    fn room(&self, _space: Space, _is_short: bool, _refused: RefusedSenders) {}
+    fn disk_space(&self, _space: Space, _is_short: bool, _refused: RefusedSenders) {}
     /// Reports the new operator settings. Called before the operator's request gets its reply.
     fn operated(&self, _operations: &Operations) {}
 }

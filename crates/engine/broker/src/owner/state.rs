@@ -15,7 +15,7 @@ use journal::LogLocation;
 use queue_core::{Command, EntryEncoder, Partition, PartitionSnapshot, PayloadId, QueueError, Tenants};
 use types::{BASELINE, LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, WallTime, limits};
 
-use crate::capacity::{Capacity, HeldLimits, RoomWatch, State};
+use crate::capacity::{Capacity, CapacityWaits, HeldLimits, State};
 use crate::deliveries::{Deliveries, JobWaits, TopicTally};
 use crate::encryption::{Encryption, Keyring};
 use crate::owner::agreement::Checkpoint;
@@ -146,7 +146,7 @@ pub struct Owner<R> {
     pub(super) job_log: JobLog,
     pub(super) topic_tally: TopicTally,
     pub(super) ticker: Ticker,
-    pub(super) room_watch: RoomWatch,
+    pub(super) capacity_waits: CapacityWaits,
     pub(super) schedule_clock: ScheduleClock,
     /// The account settings, as stored in the first partition. `None` in the first partition itself.
     pub(super) accounts: Option<Arc<Tenants>>,
@@ -200,7 +200,7 @@ impl<R> Owner<R> {
             job_log: JobLog::default(),
             topic_tally: TopicTally::new(now.wall),
             ticker: Ticker::default(),
-            room_watch: RoomWatch::default(),
+            capacity_waits: CapacityWaits::default(),
             schedule_clock: ScheduleClock::default(),
             accounts: None,
             keyring: Arc::new(Keyring::new(Encryption::default())),

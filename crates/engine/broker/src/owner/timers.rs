@@ -1,7 +1,7 @@
 //! The commands that the owner proposes on its own, and the times at which the owner must wake up to propose them.
 
+mod account_capacity;
 mod eviction;
-mod room;
 
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use types::{LogIndex, PartitionId, QueueId, Timestamp};
 
 use self::departures::Departures;
-use crate::capacity::{RoomStatus, WriteScope};
+use crate::capacity::{DiskStatus, WriteScope};
 use crate::deliveries::{ArrivedAnswers, ForwardedReceives, UnconfirmedTakes};
 use crate::owner::{ClockSample, SharedClock};
 use crate::partition::inbox::Inbox;
@@ -68,7 +68,7 @@ pub(crate) struct PartitionHandle {
     data_key: AtomicU64,
     key_turn: Mutex<()>,
     /// The kinds of write for which the storage has free space.
-    pub(super) disk: RoomStatus,
+    pub(super) disk: DiskStatus,
     pub(super) rights: Rights,
     pub(super) progress: Arc<Progress>,
     pub(super) stall: Stall,
@@ -118,7 +118,7 @@ impl PartitionHandle {
             operations: RwLock::default(),
             data_key: AtomicU64::new(u64::MAX),
             key_turn: Mutex::default(),
-            disk: RoomStatus::default(),
+            disk: DiskStatus::default(),
             rights: Rights::new(resources.right_changes.clone()),
             progress: Arc::default(),
             stall: Stall::default(),

@@ -28,6 +28,8 @@ macro_rules! by_both_drivers {
 }
 
 #[cfg(test)]
+mod account_capacity;
+#[cfg(test)]
 mod archives;
 #[cfg(test)]
 mod backlog;
@@ -80,8 +82,6 @@ mod requests;
 mod restarts;
 #[cfg(test)]
 mod restored;
-#[cfg(test)]
-mod room;
 #[cfg(test)]
 mod routed;
 #[cfg(test)]

@@ -353,7 +353,7 @@ impl Observer for Counts {
 
     fn cached(&self, _bytes: usize) {}
 
-    fn room(&self, _space: Space, is_short: bool, _refused: broker::RefusedSenders) {
+    fn disk_space(&self, _space: Space, is_short: bool, _refused: broker::RefusedSenders) {
         self.state.lock().unwrap().is_short = is_short;
     }
 }

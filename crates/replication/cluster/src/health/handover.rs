@@ -63,7 +63,7 @@ impl Cluster {
         let avoids_leading = is_locked || has_slow_disk || self.0.avoids_leading.load(Ordering::Acquire);
         !avoids_leading
             && self.halted().is_none()
-            && !self.rooms().is_short()
+            && !self.free_space().is_short()
             && !self.handovers().was_unheard()
     }
 

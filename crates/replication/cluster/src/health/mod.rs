@@ -3,8 +3,8 @@
 
 pub(crate) mod agreement;
 pub(crate) mod clocks;
+pub(crate) mod disk_space;
 pub(crate) mod full_follower;
 pub(crate) mod handover;
 pub(crate) mod peer_links;
 pub(crate) mod reachability;
-pub(crate) mod room;

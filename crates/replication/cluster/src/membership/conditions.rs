@@ -158,7 +158,7 @@ impl Cluster {
         if self.is_stopping() {
             return Some(Absence::Drained);
         }
-        self.rooms().is_short().then_some(Absence::LowOnSpace)
+        self.free_space().is_short().then_some(Absence::LowOnSpace)
     }
 
     /// Returns whether this node is drained, is shutting down, or has announced that it will stop.

@@ -116,7 +116,7 @@ impl Cluster {
                 .filter(|leader| *leader == view.id || self.reaches(*leader)),
             term: view.term,
             applied: view.applied,
-            disk_used_percent: self.rooms().used_percent(),
+            disk_used_percent: self.free_space().used_percent(),
         }
     }
 

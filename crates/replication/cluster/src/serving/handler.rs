@@ -4,7 +4,7 @@ use broker::ForwardingNode;
 use bytes::Bytes;
 use link::{DISCOVERY_KINDS_END, Handler, HandlerError, Links, Peer};
 
-use crate::health::{agreement, clocks, full_follower, room};
+use crate::health::{agreement, clocks, disk_space, full_follower};
 use crate::membership::{copies, forming, removal, strangers};
 use crate::protocol::codec::CodecError;
 use crate::protocol::messages::{
@@ -135,7 +135,7 @@ impl Handler for ClusterHandler {
                 };
                 Ok(removal::answer(cluster, asker).encode())
             }
-            ROOM => room::handle_report(cluster, peer.node.as_u64(), &body).map_err(malformed),
+            ROOM => disk_space::handle_report(cluster, peer.node.as_u64(), &body).map_err(malformed),
             CLOCK => clocks::handle_reading(cluster, body).map_err(malformed),
             REVERTED => {
                 cluster.halt_as_rolled_back();

@@ -9,7 +9,7 @@ use link::{LinkError, NodeId, Request, Target};
 use tokio::time::Instant;
 use types::LogIndex;
 
-use crate::health::{agreement, room};
+use crate::health::{agreement, disk_space};
 use crate::protocol::messages::{self, Kind};
 use crate::raft::peer::{CallError, CallFuture, FOLLOWS_WITHIN, Peers};
 use crate::state::cluster::Cluster;
@@ -31,14 +31,14 @@ impl broker::Peers for Cluster {
     }
 
     fn quorum_margin(&self) -> Option<Margin> {
-        self.rooms().quorum_margin()
+        self.free_space().quorum_margin()
     }
 
-    fn room(&self, space: Space, fullness: Fullness) -> bool {
-        self.rooms().measured(space);
+    fn disk_space(&self, space: Space, fullness: Fullness) -> bool {
+        self.free_space().measured(space);
         // During startup there are no links, so only this node's disk is considered.
         self.0.links.get().map_or(fullness != Fullness::Short, |_| {
-            room::on_measurement(self, space, fullness)
+            disk_space::on_measurement(self, space, fullness)
         })
     }
 

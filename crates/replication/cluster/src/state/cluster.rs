@@ -16,13 +16,13 @@ use tracing::{debug, warn};
 use super::agreement::StateComparer;
 use super::conflicts::{Conflict, Conflicts};
 use super::counts::{Counts, LinkCounts};
+use super::free_space::FreeSpace;
 use super::halt::HaltCause;
 use super::handovers::Handovers;
 use super::levels::Levels;
 use super::processes::Processes;
 use super::refresh::Refresh;
 use super::removals::Removals;
-use super::rooms::Rooms;
 use crate::protocol::messages::NodeAddress;
 use crate::raft::log::timings::SyncObserver;
 use crate::raft::node::{ElectionSilence, Node};
@@ -95,7 +95,7 @@ pub(crate) struct ClusterInner {
     /// Member addresses at which an empty node (one that belongs to no cluster) responds.
     empty_nodes: Mutex<BTreeSet<String>>,
     comparing: StateComparer,
-    rooms: Mutex<Rooms>,
+    free_space: Mutex<FreeSpace>,
     refresh: Mutex<Refresh>,
     removals: Mutex<Removals>,
     handovers: Mutex<Handovers>,
@@ -127,7 +127,7 @@ impl Cluster {
             conflicts: Mutex::default(),
             empty_nodes: Mutex::default(),
             comparing: StateComparer::default(),
-            rooms: Mutex::default(),
+            free_space: Mutex::default(),
             refresh: Mutex::default(),
             removals: Mutex::default(),
             handovers: Mutex::default(),
@@ -239,8 +239,8 @@ impl Cluster {
         &self.0.comparing
     }
 
-    pub(crate) fn rooms(&self) -> MutexGuard<'_, Rooms> {
-        self.0.rooms.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn free_space(&self) -> MutexGuard<'_, FreeSpace> {
+        self.0.free_space.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn refresh(&self) -> MutexGuard<'_, Refresh> {

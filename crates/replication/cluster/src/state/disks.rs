@@ -100,7 +100,7 @@ impl Disks {
             }
         };
 
-        let with_room = reached
+        let with_space = reached
             .iter()
             .copied()
             .filter(|node| disk(node) != Disk::Short)
@@ -116,7 +116,7 @@ impl Disks {
             .take(voters / 2 + 1)
             .min()
             .unwrap_or_default();
-        with_room
+        with_space
     }
 }
 
@@ -144,7 +144,7 @@ mod tests {
                 nodes
                     .range(1..)
                     .for_each(|(node, disk)| disks.record_report(*node, *disk, now));
-                let with_room = disks.update_quorum(
+                let with_space = disks.update_quorum(
                     0,
                     &nodes.keys().copied().collect::<Vec<_>>(),
                     voters as usize,
@@ -157,7 +157,7 @@ mod tests {
                     .flatten()
                     .rfind(|least| with_at_least(least) >= needed);
                 assert_eq!(Some(disks.of_quorum), most, "{nodes:?} of {voters}");
-                assert_eq!(with_room.len(), with_at_least(&tight(1)));
+                assert_eq!(with_space.len(), with_at_least(&tight(1)));
             }
         }
     }

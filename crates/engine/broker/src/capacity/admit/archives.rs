@@ -6,7 +6,7 @@ use queue_core::{Command, Partition, REPLAY_BATCH, ReplayDemand};
 use types::{TenantId, TopicKey};
 
 use super::{Capacity, Refusal};
-use crate::capacity::room::SMALL_ACCOUNT_BYTES;
+use crate::capacity::disk_space::SMALL_ACCOUNT_BYTES;
 use crate::capacity::shares::State;
 
 /// Divisor `N`: an archive is trimmed once its account's memory could not grow by `1/N`.

@@ -1,5 +1,6 @@
 //! Rules that connect jobs to messages and queues: attempts, limits, retention, outputs, timers and workflows.
 
+pub(crate) mod account_capacity;
 mod counting;
 pub(crate) mod growth;
 mod holds;
@@ -8,7 +9,6 @@ pub(crate) mod lifecycle;
 mod limits;
 mod outputs;
 mod retention;
-pub(crate) mod room;
 mod timeouts;
 mod timers;
 mod waits;

@@ -19,7 +19,7 @@ pub(crate) type Hold = Arc<()>;
 
 /// The disk space held by the latest backup, tracked until that space is free again.
 #[derive(Debug, Default)]
-pub(crate) struct BackupRoom {
+pub(crate) struct BackupSpace {
     hold: Weak<()>,
     /// The backup's segments, each with a lower bound of its size in bytes.
     segments: BTreeMap<u32, u64>,
@@ -32,7 +32,7 @@ pub(crate) struct BackupRoom {
     added: BTreeMap<TenantId, u64>,
 }
 
-impl BackupRoom {
+impl BackupSpace {
     pub(crate) fn begin(&mut self, contents: &Contents) -> Hold {
         let hold = self.hold.upgrade().unwrap_or_default();
         self.hold = Arc::downgrade(&hold);

@@ -90,14 +90,14 @@ const FULL_FOR: Duration = Duration::from_secs(5);
 
 /// The disk status as last seen by the commit thread, shared with health and status checks.
 #[derive(Debug, Default)]
-pub(crate) struct RoomStatus {
+pub(crate) struct DiskStatus {
     refuses_sends: AtomicBool,
     refuses_account: AtomicBool,
     /// Monotonic time in milliseconds until which the journal is reported as full, or 0 if it is not full.
     full_until: AtomicU64,
 }
 
-impl RoomStatus {
+impl DiskStatus {
     pub(crate) fn refuse(&self, refused: RefusedSenders) {
         self.refuses_sends
             .store(refused == RefusedSenders::All, Ordering::Relaxed);
@@ -132,7 +132,7 @@ fn millis(time: Duration) -> u64 {
 
 /// The free disk space as of the last check, and the schedule of the next check.
 #[derive(Debug, Default)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     chosen: Option<u64>,
     next_check: Duration,
     /// Cumulative storage bytes that requests had used at the last check. `newly_taken_bytes` is the increase since the
@@ -271,7 +271,7 @@ impl Headroom {
 
 /// The disk space that snapshots use.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct SnapshotRoom {
+pub(crate) struct SnapshotSpace {
     /// Bytes that the next snapshot still needs. No space is freed without that snapshot.
     pub(crate) next_bytes: u64,
     /// Size of a replaced snapshot whose file may not be deleted yet.
@@ -279,7 +279,7 @@ pub(crate) struct SnapshotRoom {
     pub(crate) is_running: bool,
 }
 
-impl Room {
+impl DiskSpace {
     pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
         Self {
             chosen: reserve_bytes,
@@ -341,7 +341,7 @@ impl Room {
     }
 
     /// Updates the headroom from a new measurement of the disk, and logs when space runs short or recovers.
-    pub(crate) fn update(&mut self, mut space: Space, snapshots: SnapshotRoom) {
+    pub(crate) fn update(&mut self, mut space: Space, snapshots: SnapshotSpace) {
         if self.chosen == Some(0) {
             return;
         }
@@ -402,10 +402,10 @@ mod tests {
 
     const GIB: u64 = 1 << 30;
 
-    fn next(next_bytes: u64) -> SnapshotRoom {
-        SnapshotRoom {
+    fn next(next_bytes: u64) -> SnapshotSpace {
+        SnapshotSpace {
             next_bytes,
-            ..SnapshotRoom::default()
+            ..SnapshotSpace::default()
         }
     }
 
@@ -537,10 +537,10 @@ mod tests {
             ),
             (0, 0, Fullness::Roomy),
         ] {
-            let mut room = Room::new(Some(reserve));
+            let mut disk_space = DiskSpace::new(Some(reserve));
             let total = 100 * GIB;
-            room.update(Space { total, available }, next(0));
-            assert_eq!(room.fullness(), expected, "{available} beside {reserve}");
+            disk_space.update(Space { total, available }, next(0));
+            assert_eq!(disk_space.fullness(), expected, "{available} beside {reserve}");
         }
     }
 
@@ -553,14 +553,14 @@ mod tests {
 
     #[test]
     fn sends_stop_below_the_reserve_and_begin_again_above_it() {
-        let mut room = Room::new(Some(160));
+        let mut disk_space = DiskSpace::new(Some(160));
         let mut look = |available, state_bytes| {
             let space = Space {
                 total: 1_000,
                 available,
             };
-            room.update(space, next(state_bytes));
-            room.is_short()
+            disk_space.update(space, next(state_bytes));
+            disk_space.is_short()
         };
         assert!(!look(160, 0));
         assert!(look(159, 0));
@@ -572,27 +572,27 @@ mod tests {
             "a large state does not delay the new beginning"
         );
 
-        let mut room = Room::new(Some(0));
+        let mut disk_space = DiskSpace::new(Some(0));
         let space = Space {
             total: 1_000,
             available: 0,
         };
-        room.update(space, next(100));
-        assert!(!room.is_short(), "without a reserve the disk is used up");
+        disk_space.update(space, next(100));
+        assert!(!disk_space.is_short(), "without a reserve the disk is used up");
     }
 
     #[test]
     fn a_snapshot_neither_takes_nor_gives_room_before_it_has_replaced_the_last() {
-        let mut room = Room::new(Some(100));
+        let mut disk_space = DiskSpace::new(Some(100));
         let mut left = |available, next_bytes, leaving_bytes, is_running| {
             let total = 1_000;
-            let snapshots = SnapshotRoom {
+            let snapshots = SnapshotSpace {
                 next_bytes,
                 leaving_bytes,
                 is_running,
             };
-            room.update(Space { total, available }, snapshots);
-            room.headroom().left
+            disk_space.update(Space { total, available }, snapshots);
+            disk_space.headroom().left
         };
         assert_eq!(left(450, 300, 0, false), 50);
         assert_eq!(left(440, 200, 0, true), 50, "it takes less than was written");
@@ -604,12 +604,12 @@ mod tests {
 
     #[test]
     fn a_snapshot_does_not_hide_what_requests_take_meanwhile() {
-        let mut room = Room::new(Some(100));
+        let mut disk_space = DiskSpace::new(Some(100));
         let mut left = |taken_bytes, available, snapshots| {
-            assert!(room.is_due(Duration::ZERO, taken_bytes, 4));
+            assert!(disk_space.is_due(Duration::ZERO, taken_bytes, 4));
             let total = 1_000;
-            room.update(Space { total, available }, snapshots);
-            room.headroom().left
+            disk_space.update(Space { total, available }, snapshots);
+            disk_space.headroom().left
         };
         let is_running = true;
         let leaving_bytes = 200;
@@ -618,7 +618,7 @@ mod tests {
             left(
                 20,
                 420,
-                SnapshotRoom {
+                SnapshotSpace {
                     is_running,
                     ..next(200)
                 }
@@ -629,7 +629,7 @@ mod tests {
             left(
                 30,
                 220,
-                SnapshotRoom {
+                SnapshotSpace {
                     leaving_bytes,
                     ..next(300)
                 }
@@ -640,19 +640,19 @@ mod tests {
 
     #[test]
     fn somebody_looks_again_while_room_is_short() {
-        let mut room = Room::new(Some(160));
+        let mut disk_space = DiskSpace::new(Some(160));
         let now = Duration::from_secs(1);
-        assert!(room.is_due(now, 0, 100));
-        assert!(!room.is_due(now, 24, 100), "it was due just now");
-        assert_eq!(room.next_check(24, 100), None);
-        assert_eq!(room.next_check(25, 100), Some(Duration::ZERO));
+        assert!(disk_space.is_due(now, 0, 100));
+        assert!(!disk_space.is_due(now, 24, 100), "it was due just now");
+        assert_eq!(disk_space.next_check(24, 100), None);
+        assert_eq!(disk_space.next_check(25, 100), Some(Duration::ZERO));
         let space = Space {
             total: 1_000,
             available: 0,
         };
-        room.update(space, next(0));
-        assert!(!room.is_due(now, 24, 100));
-        assert!(room.is_due(now, 25, 100) && !room.is_due(now, 26, 100));
-        assert_eq!(room.next_check(25, 100), Some(now + CHECK_EVERY));
+        disk_space.update(space, next(0));
+        assert!(!disk_space.is_due(now, 24, 100));
+        assert!(disk_space.is_due(now, 25, 100) && !disk_space.is_due(now, 26, 100));
+        assert_eq!(disk_space.next_check(25, 100), Some(now + CHECK_EVERY));
     }
 }

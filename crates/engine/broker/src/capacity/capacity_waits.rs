@@ -25,7 +25,7 @@ const REMEMBERED: Duration = Duration::from_secs(60);
 
 /// The state that an owner keeps between two checks for jobs that wait for capacity.
 #[derive(Debug, Default)]
-pub(crate) struct RoomWatch {
+pub(crate) struct CapacityWaits {
     /// The time of the last check, and the index of the last entry at that time.
     pub(crate) last_check: Option<(Duration, LogIndex)>,
     /// Number of finished workflows that the last check selected for removal, by account.
@@ -56,7 +56,7 @@ pub(crate) struct WaitConditions {
     pub(crate) bytes_max: Option<u64>,
 }
 
-impl RoomWatch {
+impl CapacityWaits {
     /// Records that a job is waiting for capacity. Returns `None` during the job's backoff. Otherwise returns whether
     /// the job has waited so long that capacity for one child is enough to wake it.
     pub(crate) fn record_wait(

@@ -1,4 +1,4 @@
-//! Workflow jobs that wait for capacity ("room") in their account. To avoid deadlock, jobs with precedence (those first
+//! Workflow jobs that wait for capacity in their account. To avoid deadlock, jobs with precedence (those first
 //! on the wait list) may exceed the message and byte quotas by a limited overdraft.
 //!
 //! The partition's owner decides when waiting jobs wake and when workflow parts are removed, because only the owner

@@ -7,12 +7,12 @@ use super::disks::{Disk, Disks};
 
 /// The free-space status of all nodes, and the usage of this node's disk.
 #[derive(Debug, Default)]
-pub(crate) struct Rooms {
+pub(crate) struct FreeSpace {
     pub(crate) disks: Disks,
     used_percent: Option<u8>,
 }
 
-impl Rooms {
+impl FreeSpace {
     /// Records the usage of this node's disk.
     pub(crate) fn measured(&mut self, space: Space) {
         let used = space.total.saturating_sub(space.available);

@@ -1,4 +1,5 @@
-//! Workflows in an account that is short of room: all of them finish, the oldest first, and what the account holds stays bounded.
+//! Workflows in an account that is short of capacity: all of them finish, the oldest first, and the account's size
+//! stays bounded.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

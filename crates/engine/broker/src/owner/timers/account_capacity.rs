@@ -35,13 +35,16 @@ impl<R> Owner<R> {
             return None;
         }
 
-        let due = self.room_watch.last_check.map_or(Duration::ZERO, |(at, index)| {
-            at + if index == self.index {
-                IDLE_INTERVAL
-            } else {
-                BUSY_INTERVAL
-            }
-        });
+        let due = self
+            .capacity_waits
+            .last_check
+            .map_or(Duration::ZERO, |(at, index)| {
+                at + if index == self.index {
+                    IDLE_INTERVAL
+                } else {
+                    BUSY_INTERVAL
+                }
+            });
         Some(due.max(self.quiet_until))
     }
 
@@ -56,12 +59,12 @@ impl<R> Owner<R> {
             return;
         }
 
-        self.room_watch.last_check = Some((now, self.index));
+        self.capacity_waits.last_check = Some((now, self.index));
         if self.batches.unapplied().any(is_about_room) {
             return;
         }
 
-        self.room_watch.forget_old(now);
+        self.capacity_waits.forget_old(now);
         let mut calls = Vec::new();
         for (tenant, homes) in self.partition.by_account(self.partition.ledger().listed_queues()) {
             if self.partition.serves(tenant) && calls.len() < FINISHED_MAX {
@@ -86,7 +89,7 @@ impl<R> Owner<R> {
     fn choose_waiters(&mut self, tenant: TenantId, homes: &[Home]) -> Vec<RoomWaiter> {
         let now = self.monotonic;
         let many = self.partition.children_worth_waking(tenant);
-        let mut reserved = self.room_watch.reserved(self.partition.ledger(), tenant, now);
+        let mut reserved = self.capacity_waits.reserved(self.partition.ledger(), tenant, now);
         let mut chosen = Vec::new();
         for waiter in self.partition.room_waiters(homes, WAITERS_MAX) {
             let terms = WaitConditions {
@@ -95,7 +98,7 @@ impl<R> Owner<R> {
                 has_open_children: waiter.open_children > 0,
                 bytes_max: self.partition.bytes_max(tenant),
             };
-            let Some(is_bulk_wait_over) = self.room_watch.record_wait((tenant, waiter.row), terms, now)
+            let Some(is_bulk_wait_over) = self.capacity_waits.record_wait((tenant, waiter.row), terms, now)
             else {
                 continue;
             };
@@ -115,7 +118,7 @@ impl<R> Owner<R> {
             let (capacity, state) = self.capacity_mut();
             if capacity.has_room_for_waiter(state, tenant, &waiter, need) {
                 reserved = reserved + reserve;
-                self.room_watch.reserve((tenant, waiter.row), reserve);
+                self.capacity_waits.reserve((tenant, waiter.row), reserve);
                 chosen.push(waiter);
             }
         }
@@ -124,7 +127,7 @@ impl<R> Owner<R> {
 
     /// Selects finished workflows whose stored parts are to be forgotten, to free capacity.
     fn choose_finished(&mut self) -> Vec<(TenantId, QueueId, JobId)> {
-        let taken_before = std::mem::take(&mut self.room_watch.taken);
+        let taken_before = std::mem::take(&mut self.capacity_waits.taken);
         if !self.capacity.has_shortages() {
             return Vec::new();
         }
@@ -159,7 +162,7 @@ impl<R> Owner<R> {
             }
 
             if chosen.len() > before {
-                self.room_watch.taken.insert(tenant, chosen.len() - before);
+                self.capacity_waits.taken.insert(tenant, chosen.len() - before);
             }
             if !is_short && !has_begun {
                 self.capacity.end_shortage(tenant);

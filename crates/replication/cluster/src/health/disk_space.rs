@@ -41,9 +41,9 @@ pub(crate) fn on_measurement(cluster: &Cluster, space: Space, fullness: Fullness
 
     let disk = Disk::from_fullness(fullness);
     let now = Instant::now();
-    let mut state = cluster.rooms();
+    let mut state = cluster.free_space();
     let tells = state.disks.measured(disk, now);
-    let with_room = state.disks.update_quorum(view.id, &reached, voters.len(), now);
+    let with_space = state.disks.update_quorum(view.id, &reached, voters.len(), now);
     let has_quorum = state.disks.of_quorum != Disk::Short;
     drop(state);
 
@@ -56,7 +56,7 @@ pub(crate) fn on_measurement(cluster: &Cluster, space: Space, fullness: Fullness
 
     if is_short && has_quorum {
         let reason = "the disk is almost full: leadership goes to a node that has room";
-        hand_over(cluster, reason, move |id| with_room.contains(&id));
+        hand_over(cluster, reason, move |id| with_space.contains(&id));
     }
 
     has_quorum
@@ -65,6 +65,9 @@ pub(crate) fn on_measurement(cluster: &Cluster, space: Space, fullness: Fullness
 /// Records another node's report of its free space.
 pub(crate) fn handle_report(cluster: &Cluster, node: u64, body: &Bytes) -> Result<Bytes, CodecError> {
     let disk = Disk::decode(body)?;
-    cluster.rooms().disks.record_report(node, disk, Instant::now());
+    cluster
+        .free_space()
+        .disks
+        .record_report(node, disk, Instant::now());
     Ok(Bytes::new())
 }
