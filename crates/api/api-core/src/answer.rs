@@ -7,7 +7,7 @@ use http::StatusCode;
 use types::{PartitionId, TenantId};
 use wire::RequestId;
 
-use crate::sequel::{AnswerHold, FollowUpWork};
+use crate::after_response::{AnswerHold, FollowUpWork};
 
 /// The response to one request.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Answer {
     /// return to their queue.
     pub take: Option<Take>,
     /// Follow-up work for the server, such as settling messages, streaming events or relaying the request.
-    pub sequel: Option<Box<FollowUpWork>>,
+    pub after_response: Option<Box<FollowUpWork>>,
     /// The action's name, or `unknown`. The set of values is bounded, so it can be a metric label.
     pub action: &'static str,
     /// Length of the request body in bytes.
@@ -39,7 +39,7 @@ impl Answer {
     /// Calls [`Take::wait_for_client`] for all messages in the response.
     pub fn wait_for_client(&mut self) {
         self.take.iter_mut().for_each(Take::wait_for_client);
-        if let Some(FollowUpWork::Settle(consumed)) = self.sequel.as_deref_mut() {
+        if let Some(FollowUpWork::Settle(consumed)) = self.after_response.as_deref_mut() {
             consumed.takes.iter_mut().for_each(Take::wait_for_client);
         }
     }
@@ -48,7 +48,7 @@ impl Answer {
     /// the caller, if already authenticated.
     #[inline]
     pub fn not_held(&self) -> Option<(PartitionId, Option<&Principal>)> {
-        match self.sequel.as_deref()? {
+        match self.after_response.as_deref()? {
             FollowUpWork::NotHeld(partition, caller) => Some((*partition, caller.as_ref())),
             FollowUpWork::Settle(_) | FollowUpWork::Stream(_) | FollowUpWork::Relayed(..) => None,
         }
@@ -58,7 +58,7 @@ impl Answer {
     /// relayed request, keeps for the response.
     #[inline]
     pub fn kept(&self) -> AnswerHold {
-        match self.sequel.as_deref() {
+        match self.after_response.as_deref() {
             Some(FollowUpWork::Relayed(kept, _)) => *kept,
             Some(FollowUpWork::Stream(_)) => AnswerHold::Events,
             Some(FollowUpWork::Settle(consumed)) if !consumed.to_delete.is_empty() => {
@@ -80,7 +80,7 @@ impl Answer {
     /// Confirms the delivery of the response's messages. Call this once the client has received the whole response.
     pub async fn delivered(&mut self, broker: &Broker) {
         self.take.take().into_iter().for_each(Take::delivered);
-        match self.sequel.take().map(|sequel| *sequel) {
+        match self.after_response.take().map(|after_response| *after_response) {
             Some(FollowUpWork::Settle(consumed)) => consumed.delivered(broker).await,
             Some(FollowUpWork::Relayed(kept, remote)) => {
                 let settled = remote.delivered();
@@ -97,7 +97,7 @@ impl Answer {
     /// the response.
     pub fn abandon(self) {
         self.take.into_iter().for_each(Take::abandon);
-        match self.sequel.map(|sequel| *sequel) {
+        match self.after_response.map(|after_response| *after_response) {
             Some(FollowUpWork::Settle(consumed)) => consumed.takes.into_iter().for_each(Take::abandon),
             Some(FollowUpWork::Relayed(_, remote)) => remote.abandon(),
             Some(FollowUpWork::Stream(_) | FollowUpWork::NotHeld(..)) | None => {}
@@ -136,7 +136,7 @@ impl Answer {
 pub struct Reply {
     pub body: Bytes,
     pub take: Option<Take>,
-    pub sequel: Option<Box<FollowUpWork>>,
+    pub after_response: Option<Box<FollowUpWork>>,
     pub status: StatusCode,
 }
 

@@ -183,7 +183,7 @@ impl<'a> Context<'a> {
         Reply {
             body,
             take: None,
-            sequel: None,
+            after_response: None,
             status: StatusCode::OK,
         }
     }

@@ -54,7 +54,7 @@ impl Exchange {
             more_headers: Vec::new(),
             body,
             take: None,
-            sequel: None,
+            after_response: None,
             action: self.action,
             request_bytes: self.request_bytes,
             tenant: self.tenant,
@@ -71,7 +71,7 @@ impl Exchange {
             "request answered"
         );
 
-        let content_type = match reply.sequel.as_deref() {
+        let content_type = match reply.after_response.as_deref() {
             Some(FollowUpWork::Stream(_)) => EventStream::CONTENT_TYPE,
             Some(FollowUpWork::Settle(_) | FollowUpWork::NotHeld(..) | FollowUpWork::Relayed(..)) | None => {
                 self.protocol.content_type()
@@ -80,7 +80,7 @@ impl Exchange {
         Answer {
             status: reply.status,
             take: reply.take,
-            sequel: reply.sequel,
+            after_response: reply.after_response,
             ..self.answer(content_type, reply.body)
         }
     }
@@ -105,7 +105,7 @@ impl Exchange {
         let answer = Answer {
             status,
             code: wire.query,
-            sequel: self.relay_to(error.not_held()),
+            after_response: self.relay_to(error.not_held()),
             ..self.answer(content_type, body).with_reason(error.reason())
         };
 

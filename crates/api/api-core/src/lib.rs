@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+mod after_response;
 mod aliases;
 mod answer;
 mod api_core;
@@ -30,12 +31,14 @@ mod refusal;
 mod regional_names;
 mod regional_queues;
 mod relay_format;
-mod sequel;
 pub mod tags;
 mod takeover;
 pub mod topic_policy;
 
 pub use access::{Access, Entrance, QUEUE_ACTIONS};
+pub use after_response::{
+    AnswerHold, ConsumedMessages, EventStream, FollowUpWork, RemoteFuture, RemoteHolder,
+};
 pub use aliases::Aliases;
 pub use answer::{Answer, Reply};
 pub use api_core::ApiCore;
@@ -51,6 +54,5 @@ pub use queue_url::{queue_named, topic_named};
 pub use refusal::{OperatorRefusal, Refusal};
 pub use regional_names::RegionalNames;
 pub use relay_format::{RelayReply, RelaySignal, RelayVerb, RelayedCall};
-pub use sequel::{AnswerHold, ConsumedMessages, EventStream, FollowUpWork, RemoteFuture, RemoteHolder};
 pub use takeover::{Claim, Takeover};
 pub use wire::{LongPoll, PARAMETERS_MAX, RelayContext, Request};

@@ -13,8 +13,8 @@ use http::StatusCode;
 use types::TenantId;
 use wire::{RelayContext, Request, RequestId};
 
+use crate::after_response::AnswerHold;
 use crate::answer::Answer;
-use crate::sequel::AnswerHold;
 
 const VERSION: u8 = 1;
 /// Tag bytes that identify the `RelayReply` variants with fields.
@@ -273,7 +273,7 @@ impl RelayReply {
             more_headers: Vec::new(),
             body: Bytes::new(),
             take: None,
-            sequel: None,
+            after_response: None,
             request_bytes: 0,
         });
 

@@ -16,7 +16,6 @@ mod field;
 mod job_fields;
 mod openapi;
 mod part_view;
-mod pictures;
 mod plain;
 #[cfg(test)]
 mod reference_tests;
@@ -25,6 +24,7 @@ mod resources;
 mod routes;
 mod schedules;
 mod shape;
+mod snapshot_cache;
 mod topics;
 mod view;
 

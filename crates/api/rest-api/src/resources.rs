@@ -4,7 +4,7 @@ use admission::{Meters, Permit, Pool, Resource, Shortage};
 use api_core::ApiError;
 use types::TenantId;
 
-use crate::pictures::SnapshotCache;
+use crate::snapshot_cache::SnapshotCache;
 
 /// Maximum number of open event streams on a node.
 const STREAMS_MAX: u64 = 256;

@@ -244,7 +244,7 @@ fn error_answer(dialect: Dialect, exchange: &Exchange, error: &SnsError) -> Answ
         .answer(protocol.content_type(), body)
         .with_reason(error.reason);
     answer.status = StatusCode::from_u16(error.status).expect("the tables hold valid statuses");
-    answer.sequel = exchange.relay_to(error.source.as_deref().and_then(ApiError::not_held));
+    answer.after_response = exchange.relay_to(error.source.as_deref().and_then(ApiError::not_held));
 
     // Use the throttling label that all services share, because the server counts and slows down throttled accounts by
     // that label.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use types::WallTime;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::picture::{Detail, contains};
+use crate::jobs_snapshot::{Detail, contains};
 use crate::row::{Head, Mark};
 use crate::{Home, Job, JobsSnapshot, Row, Selection, State};
 

@@ -21,6 +21,7 @@ mod families;
 mod flags;
 mod free_texts;
 mod job;
+mod jobs_snapshot;
 mod lease;
 mod ledger;
 pub mod legacy;
@@ -29,7 +30,6 @@ mod lineage;
 mod name;
 pub mod options;
 mod outline;
-mod picture;
 mod places;
 mod repack;
 mod replay;
@@ -51,6 +51,7 @@ pub use failure::{ErrorDetail, Failure, FailureClass};
 pub use families::PartSearch;
 pub use job::{CurrentWait, WaitReason};
 pub use job::{EventRefusal, Job, LEASE_EXPIRED, Moment, PartState, Record, ResultRef, State, Verdict};
+pub use jobs_snapshot::{Counts, Group, JobsSnapshot, Quarantine, Search, contains};
 pub use lease::Lease;
 pub use ledger::{
     AttemptEnd, Causes, DamagedLedger, EndedJob, ErrorCode, FailingKind, FamilyRenumbering, FamilyWork,
@@ -59,7 +60,6 @@ pub use ledger::{
 pub use lineage::{Carryover, KeptChild, Lineage};
 pub use name::{JobId, Name, NotAName, PartName, Word};
 pub use outline::{BusyWorker, Outline, Position, Selection};
-pub use picture::{Counts, Group, JobsSnapshot, Quarantine, Search, contains};
 pub use replay::{Filter, Replay, ReplayPlan, ReplayStatus};
 pub use row::{Home, Row, RowId};
 pub use streak::Streak;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 
 use types::WallTime;
 
-use crate::picture::{Detail, Groups, contains};
+use crate::jobs_snapshot::{Detail, Groups, contains};
 use crate::row::Head;
 use crate::{Filter, Home, Job, JobsSnapshot, Quarantine, Row, State};
 
@@ -81,7 +81,7 @@ impl Outline {
     /// further, at the cost of decoding each remaining job.
     pub fn newest(
         &mut self,
-        picture: &JobsSnapshot,
+        snapshot: &JobsSnapshot,
         homes: &BTreeSet<Home>,
         selection: &Selection,
         test: Option<&JobTest<'_>>,
@@ -96,7 +96,7 @@ impl Outline {
             is_by_running_time,
         } = selection;
 
-        let mut chunks = self.chunks(picture, homes, *state);
+        let mut chunks = self.chunks(snapshot, homes, *state);
         chunks.retain(|(_, block, _)| before.is_none_or(|before| block.oldest <= before.created));
         chunks.sort_unstable_by_key(|(_, block, _)| Reverse(block.newest));
 
@@ -148,10 +148,10 @@ impl Outline {
     }
 
     /// Returns the workers that hold the running jobs of a queue. The worker with the longest running job comes first.
-    pub fn busy_workers(&mut self, picture: &JobsSnapshot, home: Home) -> Vec<BusyWorker> {
+    pub fn busy_workers(&mut self, snapshot: &JobsSnapshot, home: Home) -> Vec<BusyWorker> {
         // For each worker: the number of its jobs, and the start and id of its longest running job.
         let mut held = BTreeMap::new();
-        let chunks = self.chunks(picture, &BTreeSet::from([home]), Some(State::Running));
+        let chunks = self.chunks(snapshot, &BTreeSet::from([home]), Some(State::Running));
         for bytes in chunks.into_iter().flat_map(|(.., chunk)| chunk).flatten() {
             let (head, rest) = Head::read(bytes);
             if head.state != State::Running || head.home != home || !head.is_job() {
@@ -183,11 +183,11 @@ impl Outline {
     /// Groups the quarantined jobs of each queue in `homes`, omitting queues without such jobs.
     pub fn quarantines<'a>(
         &mut self,
-        picture: &'a JobsSnapshot,
+        snapshot: &'a JobsSnapshot,
         homes: &BTreeSet<Home>,
     ) -> Vec<(Home, Quarantine<'a>)> {
         let mut found: BTreeMap<Home, Groups<'a>> = BTreeMap::new();
-        let chunks = self.chunks(picture, homes, Some(State::Quarantined));
+        let chunks = self.chunks(snapshot, homes, Some(State::Quarantined));
         for bytes in chunks.into_iter().flat_map(|(.., chunk)| chunk).flatten() {
             let (head, rest) = Head::read(bytes);
             if head.state == State::Quarantined && homes.contains(&head.home) {
@@ -200,10 +200,10 @@ impl Outline {
         found.map(|(home, groups)| (home, groups.finish())).collect()
     }
 
-    /// Updates the summaries of the chunks that have changed in the snapshot `picture`. Every query calls this method
+    /// Updates the summaries of the chunks that have changed in `snapshot`. Every query calls this method
     /// first.
-    pub fn follow(&mut self, picture: &JobsSnapshot) {
-        let chunks = picture.rows.chunks();
+    pub fn follow(&mut self, snapshot: &JobsSnapshot) {
+        let chunks = snapshot.rows.chunks();
         self.blocks.truncate(chunks.len());
         for (number, chunk) in chunks.iter().enumerate() {
             match self.blocks.get_mut(number) {
@@ -217,16 +217,16 @@ impl Outline {
     /// Returns the chunks that may hold jobs of these queues in this state, each with its index and summary.
     fn chunks<'a>(
         &mut self,
-        picture: &'a JobsSnapshot,
+        snapshot: &'a JobsSnapshot,
         homes: &BTreeSet<Home>,
         state: Option<State>,
     ) -> Vec<(usize, &Block, &'a Chunk)> {
-        self.follow(picture);
+        self.follow(snapshot);
 
         let queues = homes.iter().fold(0, |bits, home| bits | queue_bit(*home));
         let states = state.map_or(u8::MAX, state_bit);
 
-        let all = self.blocks.iter().zip(picture.rows.chunks()).enumerate();
+        let all = self.blocks.iter().zip(snapshot.rows.chunks()).enumerate();
         all.filter(|(_, (block, _))| block.queues & queues != 0 && block.states & states != 0)
             .map(|(number, (block, chunk))| (number, block, &**chunk))
             .collect()

@@ -120,7 +120,7 @@ pub use stored::entry::{DecodeError, Entry, EntryEncoder};
 pub use stored::snapshot::PartitionSnapshot;
 pub use topics::archive::{ARCHIVE_GRACE_SECONDS, Audience};
 pub use topics::archive_step::{ARCHIVE_POLICY, ArchiveSettings, ArchiveStep, ReplayBatch, ReplayRequest};
-pub use topics::fate::{Fate, Obstacle, TopicTotals};
+pub use topics::delivery_result::{DeliveryResult, Obstacle, TopicTotals};
 pub use topics::publish::{DeniedQueues, Publish, PublishEntry, PublishOutcome, SharedContent};
 pub use topics::replay::{REPLAY_BATCH, ReplayFailure, TopicReplay, TopicReplayStatus};
 pub use topics::topic::{

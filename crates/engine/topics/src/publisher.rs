@@ -17,9 +17,9 @@ use admission::RateLimit;
 use broker::{Broker, BrokerError, KnownTopic};
 use digests::{Hash, Md5};
 use queue_core::{
-    Audience, COMMAND_BYTES_MAX, Content, DeniedQueues, EncryptedHead, Fate, Obstacle, Publication, Publish,
-    PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent, Subscription, Texts, Topic,
-    TopicError, TopicStep,
+    Audience, COMMAND_BYTES_MAX, Content, DeliveryResult, DeniedQueues, EncryptedHead, Obstacle, Publication,
+    Publish, PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent, Subscription, Texts,
+    Topic, TopicError, TopicStep,
 };
 use turns::LongWork;
 use types::{QueueName, Region, TopicKey, limits};
@@ -388,8 +388,8 @@ impl Publisher {
 
     /// Determines which queues did not accept a message, because the outcome of a publish contains only counts.
     async fn find_failures(&self, key: &TopicKey, publish: &mut RecentPublish) {
-        for (_, subscription, fate) in &mut publish.results {
-            if *fate == Fate::Filtered {
+        for (_, subscription, delivery) in &mut publish.results {
+            if *delivery == DeliveryResult::Filtered {
                 continue;
             }
 
@@ -400,7 +400,7 @@ impl Publisher {
                 }
             }
 
-            *fate = Fate::for_subscription(subscription, publish.needs_envelope, |queue| {
+            *delivery = DeliveryResult::for_subscription(subscription, publish.needs_envelope, |queue| {
                 self.obstacle(key, queue, !missing.contains(queue))
             });
         }

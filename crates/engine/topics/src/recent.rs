@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use queue_core::content::{Attribute, AttributeValue};
-use queue_core::{Fate, PublishEntry, PublishOutcome, Subscription, Topic};
+use queue_core::{DeliveryResult, PublishEntry, PublishOutcome, Subscription, Topic};
 use types::WallTime;
 
 use crate::filter::{Candidate, Filter, Mismatch};
@@ -33,7 +33,7 @@ pub struct RecentPublish {
     pub subscriptions: usize,
     /// Results for up to `RESULTS_MAX` active subscriptions: each subscription's number, its settings at the time of
     /// the publish, and the delivery outcome.
-    pub results: Vec<(u32, Arc<Subscription>, Fate)>,
+    pub results: Vec<(u32, Arc<Subscription>, DeliveryResult)>,
     /// The message's default body.
     pub body: String,
     /// Name, type and value of each attribute. Binary values are not kept.
@@ -64,9 +64,9 @@ impl RecentPublish {
                     *number,
                     one.clone(),
                     if is_chosen {
-                        Fate::Delivered
+                        DeliveryResult::Delivered
                     } else {
-                        Fate::Filtered
+                        DeliveryResult::Filtered
                     },
                 )
             })
@@ -138,7 +138,7 @@ impl RecentPublish {
         let filtered = self
             .results
             .iter()
-            .map(|(_, one, fate)| (*fate == Fate::Filtered).then_some(&**one));
+            .map(|(_, one, delivery)| (*delivery == DeliveryResult::Filtered).then_some(&**one));
         filtered
             .map(|one| one.and_then(explain).unwrap_or_default())
             .collect()

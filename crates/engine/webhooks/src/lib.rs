@@ -20,12 +20,12 @@ mod context;
 mod delivery_policy;
 mod endpoint;
 mod failure;
-mod farewell;
 mod guard;
 mod hook;
 mod pool;
 mod sender;
 mod transport;
+mod unsubscribe_notice;
 
 pub use account::{Account, Priority, SLOTS_MAX, Slot, slots};
 pub use authorities::Authorities;

@@ -20,8 +20,8 @@ use crate::confirmation::wait_for_confirmation;
 use crate::consumer::Consumer;
 use crate::context::{Context, SenderOptions};
 use crate::endpoint::Endpoint;
-use crate::farewell;
 use crate::hook::Hook;
+use crate::unsubscribe_notice;
 
 /// Time for which requests in flight may continue when the server stops. Unfinished requests are repeated after their
 /// lease expires.
@@ -132,7 +132,7 @@ struct Tasks {
     /// The delivery tasks, by subscription number.
     webhooks: HashMap<u32, Task>,
     /// The tasks that notify deleted webhooks, by the name of the undo record (`Cancellation`).
-    farewells: HashMap<Box<str>, Task>,
+    unsubscribe_notices: HashMap<Box<str>, Task>,
 }
 
 /// The handle of a webhook's task. Dropping the handle aborts the task, but deliveries that have already started
@@ -189,7 +189,7 @@ impl Sender {
                 let (revision, mut tasks) = before.remove(&key).unwrap_or_default();
                 if revision != topic.revision {
                     self.update(home, &topic, &mut tasks.webhooks);
-                    self.update_farewells(home, &topic, &mut tasks.farewells);
+                    self.update_unsubscribe_notices(home, &topic, &mut tasks.unsubscribe_notices);
                 }
                 self.topics.insert(key, (topic.revision, tasks));
             }
@@ -216,7 +216,12 @@ impl Sender {
         }
     }
 
-    fn update_farewells(&mut self, home: &Broker, topic: &Topic, tasks: &mut HashMap<Box<str>, Task>) {
+    fn update_unsubscribe_notices(
+        &mut self,
+        home: &Broker,
+        topic: &Topic,
+        tasks: &mut HashMap<Box<str>, Task>,
+    ) {
         tasks.retain(|name, _| topic.attributes.contains_key(name));
         for name in Cancellation::names(topic) {
             if !tasks.contains_key(name)
@@ -231,7 +236,7 @@ impl Sender {
                 && let Some(queue) = &subscription.queue
             {
                 let task = self.spawn(home, topic, number, queue, |hook, _| {
-                    farewell::run(hook, name.into())
+                    unsubscribe_notice::run(hook, name.into())
                 });
                 tasks.insert(name.into(), task);
             }

@@ -82,11 +82,11 @@ impl JobWork {
         broker: &Broker,
         max: usize,
     ) -> Result<Vec<(Pick, QueueKey, JobCall)>, AdminAnswer> {
-        let picture = broker.jobs_snapshot().await.map_err(|error| refused(&error))?;
+        let snapshot = broker.jobs_snapshot().await.map_err(|error| refused(&error))?;
 
         let mut calls = Vec::new();
         for pick in std::iter::from_fn(|| self.picks.pop_front()).take(max) {
-            let found = picture
+            let found = snapshot
                 .picked(pick)
                 .and_then(|row| Some((self.queues.get(&row.home)?, row.job)));
             let Some((key, job)) = found else {

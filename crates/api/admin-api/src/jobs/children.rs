@@ -26,7 +26,7 @@ impl Jobs {
 
         let mut open = BTreeMap::<Family, OpenChildren>::new();
         let all = Selection::default();
-        for (_, row) in self.picture.picks(&all, |home| self.queues.contains_key(&home)) {
+        for (_, row) in self.snapshot.picks(&all, |home| self.queues.contains_key(&home)) {
             if let Some((family, _)) = row.job.part()
                 && row.job.state.is_open()
             {

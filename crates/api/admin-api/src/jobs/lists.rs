@@ -68,7 +68,7 @@ pub(crate) struct JobFilter {
 /// A snapshot of all jobs of a partition, with the keys of the queues that have jobs and belong to the requested
 /// accounts.
 pub(crate) struct Jobs {
-    pub(crate) picture: Arc<JobsSnapshot>,
+    pub(crate) snapshot: Arc<JobsSnapshot>,
     pub(crate) queues: BTreeMap<Home, QueueKey>,
     /// The queues whose due jobs are blocked by a pause or a limit, each with the reason.
     holds: BTreeMap<Home, WaitReason>,
@@ -109,13 +109,13 @@ impl JobIndex {
     pub(crate) async fn jobs_of(&self, scope: &Scope, max_age: Option<u32>) -> Result<Jobs, AdminAnswer> {
         // Take the sample first, because sampling lets a follower catch up with the leader.
         let sample = self.sampler.sample_within(max_age).await?;
-        let picture = self
+        let snapshot = self
             .broker
             .jobs_snapshot()
             .await
             .map_err(|error| refused(&error))?;
 
-        let with_jobs = picture
+        let with_jobs = snapshot
             .counts
             .iter()
             .filter(|(_, counts)| *counts != Counts::default());
@@ -137,7 +137,7 @@ impl JobIndex {
                 .filter_map(|(home, queue)| Some((*home, hold_of(queue)?)))
                 .collect(),
             now: self.broker.wall_now(),
-            picture,
+            snapshot,
         })
     }
 
@@ -159,16 +159,16 @@ impl JobIndex {
         max_age: Option<u32>,
     ) -> Result<(FoundJobs, Duration), AdminAnswer> {
         let jobs = self.jobs_of(&filter.scope, max_age).await?;
-        let picture = &jobs.picture;
+        let snapshot = &jobs.snapshot;
         let homes = jobs.homes(&filter.scope);
         let max = filter.max;
 
-        let (found, cost) = self.with_outline(picture, |outline| {
+        let (found, cost) = self.with_outline(snapshot, |outline| {
             let waits =
                 |home: Home, job: &Job| filter.wait.is_some_and(|wait| jobs.waits_for(wait, home, job));
             let test: &dyn Fn(Home, &Job) -> bool = &waits;
             outline.newest(
-                picture,
+                snapshot,
                 &homes,
                 &filter.selection,
                 filter.wait.map(|_| test),
@@ -177,19 +177,19 @@ impl JobIndex {
         });
 
         let mut counts = Counts::default();
-        for (_, own) in picture.counts.iter().filter(|(home, _)| homes.contains(home)) {
+        for (_, own) in snapshot.counts.iter().filter(|(home, _)| homes.contains(home)) {
             counts.iter_mut().zip(own).for_each(|(sum, count)| *sum += count);
         }
 
         let names: BTreeSet<_> = jobs.queues.values().map(|key| key.name.as_str()).collect();
-        let forgotten = picture.remembers_since.zip(self.broker.time());
+        let forgotten = snapshot.remembers_since.zip(self.broker.time());
         let remembered = forgotten.map_or(u64::MAX, |(since, now)| now.since(since).as_secs());
 
         let with_key = |(position, home, job): (Position, Home, Job)| FoundJob {
             position,
             queue: jobs.queues[&home].clone(),
             hold: jobs.holds.get(&home).copied(),
-            is_held_back: picture.is_held_back(home, &job),
+            is_held_back: snapshot.is_held_back(home, &job),
             job,
         };
         let found = FoundJobs {
@@ -209,10 +209,10 @@ impl JobIndex {
     ) -> Result<Arc<SharedAnswer<FoundGroups>>, AdminAnswer> {
         let compute = async {
             let jobs = self.jobs_of(scope, max_age).await?;
-            let picture = &*jobs.picture;
+            let snapshot = &*jobs.snapshot;
             let homes = jobs.homes(scope);
             let (quarantines, cost) =
-                self.with_outline(picture, |outline| outline.quarantines(picture, &homes));
+                self.with_outline(snapshot, |outline| outline.quarantines(snapshot, &homes));
 
             let mut all = Vec::new();
             for (home, quarantine) in &quarantines {
@@ -263,7 +263,7 @@ impl JobIndex {
     /// The time to bring the outline up to date is excluded, because a repeated query does not repeat that work.
     fn with_outline<T>(
         &self,
-        picture: &JobsSnapshot,
+        snapshot: &JobsSnapshot,
         ask: impl FnOnce(&mut job_core::Outline) -> T,
     ) -> (T, Duration) {
         let mut outline = self
@@ -271,7 +271,7 @@ impl JobIndex {
             .outline
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        outline.follow(picture);
+        outline.follow(snapshot);
         let began = Instant::now();
         (ask(&mut outline), began.elapsed())
     }
@@ -300,7 +300,7 @@ impl FoundGroup {
             };
             all.groups.len() < GROUPS_MAX && all.groups.iter().filter(is_like).count() == 1
         };
-        let replay = jobs.picture.replays.iter().find(|(of, _)| *of == home);
+        let replay = jobs.snapshot.replays.iter().find(|(of, _)| *of == home);
 
         Self {
             queue: jobs.queues[&home].clone(),

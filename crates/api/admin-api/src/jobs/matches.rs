@@ -77,7 +77,7 @@ impl Jobs {
     fn candidates(&self, criteria: &Criteria, action: Option<Action>) -> impl Iterator<Item = Match<'_>> {
         let homes = self.homes(&criteria.scope);
         let wait = criteria.wait;
-        self.picture
+        self.snapshot
             .picks(&criteria.selection, move |home| homes.contains(&home))
             .filter(move |(_, row)| action.is_none_or(|action| action.applies_to(row.job.state)))
             .filter(move |(_, row)| wait.is_none_or(|wait| self.waits_for(wait, row.home, &row.job)))

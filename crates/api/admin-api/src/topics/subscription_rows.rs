@@ -190,8 +190,10 @@ impl SubscriptionRows<'_> {
             blocked_by: blocked_by.map(Into::into),
             dead_letter_queue: one.dead_letter_queue.as_ref().map(ToString::to_string),
             totals: self.totals.get(&topic.key).map(|totals| {
-                let fates = totals.subscriptions.get(&number);
-                fates.map(|fates| delivery_totals(fates)).unwrap_or_default()
+                let by_result = totals.subscriptions.get(&number);
+                by_result
+                    .map(|by_result| delivery_totals(by_result))
+                    .unwrap_or_default()
             }),
             raw: one.is_raw,
             filter_scope: filter.is_some().then_some(scope.into()),

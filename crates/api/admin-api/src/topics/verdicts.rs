@@ -1,7 +1,7 @@
 //! The codes and explanations for the result of delivering a message to a subscription.
 
 use admin_model::topics::{DeliveryCause, DeliveryFailure, DeliveryTotals, DeliveryVerdict, MatchResult};
-use queue_core::{Fate, LossCause, Obstacle};
+use queue_core::{DeliveryResult, LossCause, Obstacle};
 use topics::{Cause, Mismatch};
 
 const WEBHOOK_FAILED: (&str, &str) = ("webhook_failed", "the webhook failed its last retry");
@@ -13,21 +13,23 @@ pub(crate) const ADDRESS_BLOCKED: (&str, &str) = (
 );
 
 /// Converts a delivery result to its API document. `mismatches` explain why a message was filtered out.
-pub(crate) fn verdict(fate: Fate, mismatches: &[Mismatch]) -> DeliveryVerdict {
-    let result = match fate {
-        Fate::Delivered => MatchResult::Delivered,
-        Fate::Filtered => MatchResult::Filtered,
-        Fate::DeadLettered(obstacle) => {
+pub(crate) fn verdict(delivery: DeliveryResult, mismatches: &[Mismatch]) -> DeliveryVerdict {
+    let result = match delivery {
+        DeliveryResult::Delivered => MatchResult::Delivered,
+        DeliveryResult::Filtered => MatchResult::Filtered,
+        DeliveryResult::DeadLettered(obstacle) => {
             return undelivered(MatchResult::DeadLettered, obstacle_reason(obstacle));
         }
-        Fate::GivenUp { is_dead_letter: true } => {
+        DeliveryResult::GivenUp { is_dead_letter: true } => {
             return undelivered(MatchResult::DeadLettered, WEBHOOK_FAILED);
         }
-        Fate::GivenUp {
+        DeliveryResult::GivenUp {
             is_dead_letter: false,
         } => return undelivered(MatchResult::Dropped, WEBHOOK_FAILED),
-        Fate::Dropped(obstacle) => return undelivered(MatchResult::Dropped, obstacle_reason(obstacle)),
-        Fate::Lost(cause) => return undelivered(MatchResult::Dropped, loss_reason(cause)),
+        DeliveryResult::Dropped(obstacle) => {
+            return undelivered(MatchResult::Dropped, obstacle_reason(obstacle));
+        }
+        DeliveryResult::Lost(cause) => return undelivered(MatchResult::Dropped, loss_reason(cause)),
     };
 
     DeliveryVerdict {
@@ -50,31 +52,31 @@ pub(crate) fn undelivered(result: MatchResult, (code, reason): (&str, &str)) -> 
 }
 
 /// Sums one subscription's message counts by delivery result.
-pub(crate) fn delivery_totals(fates: &[(Fate, u64)]) -> DeliveryTotals {
+pub(crate) fn delivery_totals(by_result: &[(DeliveryResult, u64)]) -> DeliveryTotals {
     let mut totals = DeliveryTotals::default();
-    for &(fate, messages) in fates {
-        if fate == Fate::Lost(LossCause::Evicted) {
+    for &(delivery, messages) in by_result {
+        if delivery == DeliveryResult::Lost(LossCause::Evicted) {
             totals.evicted += messages;
             continue;
         }
 
-        match fate {
-            Fate::Delivered => totals.delivered += messages,
-            Fate::Filtered => totals.filtered += messages,
-            Fate::DeadLettered(_) | Fate::GivenUp { is_dead_letter: true } => {
+        match delivery {
+            DeliveryResult::Delivered => totals.delivered += messages,
+            DeliveryResult::Filtered => totals.filtered += messages,
+            DeliveryResult::DeadLettered(_) | DeliveryResult::GivenUp { is_dead_letter: true } => {
                 totals.dead_lettered += messages
             }
-            Fate::Dropped(_)
-            | Fate::Lost(_)
-            | Fate::GivenUp {
+            DeliveryResult::Dropped(_)
+            | DeliveryResult::Lost(_)
+            | DeliveryResult::GivenUp {
                 is_dead_letter: false,
             } => totals.dropped += messages,
         }
 
-        if !matches!(fate, Fate::Delivered | Fate::Filtered) {
+        if !matches!(delivery, DeliveryResult::Delivered | DeliveryResult::Filtered) {
             totals.failures.push(DeliveryFailure {
                 messages,
-                verdict: verdict(fate, &[]),
+                verdict: verdict(delivery, &[]),
             });
         }
     }

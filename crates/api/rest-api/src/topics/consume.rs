@@ -248,7 +248,7 @@ async fn read(context: &Context<'_>, name: &Name, options: &Options) -> Result<R
     };
     let reply = reply.with_take(takes.pop())?;
     Ok(Reply {
-        sequel: Some(Box::new(FollowUpWork::Settle(ConsumedMessages {
+        after_response: Some(Box::new(FollowUpWork::Settle(ConsumedMessages {
             queue,
             takes,
             to_delete,
@@ -400,7 +400,7 @@ fn answer(context: &Context<'_>, messages: &[MessageJson<'_>], limit: Option<usi
             status: StatusCode::NO_CONTENT,
             body: Bytes::new(),
             take: None,
-            sequel: None,
+            after_response: None,
         },
         ([message], None) => context.reply(&OneOrMany::One(message)),
         _ => context.reply(&OneOrMany::Many(messages)),

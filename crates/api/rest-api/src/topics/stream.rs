@@ -71,7 +71,7 @@ impl Call for StreamTopic {
         };
         Ok(Reply {
             body,
-            sequel: Some(Box::new(FollowUpWork::Stream(stream))),
+            after_response: Some(Box::new(FollowUpWork::Stream(stream))),
             ..context.reply(&())
         })
     }

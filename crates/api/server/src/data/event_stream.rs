@@ -56,7 +56,7 @@ pub(crate) async fn write<Room>(
 /// Waits for the next events of a streaming response, locally or from the instance that serves the stream. Returns
 /// `None` when the stream has ended.
 pub(super) async fn next_events(api: &Api, answer: &Answer) -> Option<Bytes> {
-    match answer.sequel.as_deref()? {
+    match answer.after_response.as_deref()? {
         FollowUpWork::Stream(events) => api.rest.next_event(events).await.map(Bytes::from),
         FollowUpWork::Relayed(_, remote) => tokio::select! {
             events = remote.next_events() => events,

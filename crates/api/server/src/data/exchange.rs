@@ -557,7 +557,7 @@ impl DataPlane {
         let account = answer.tenant;
         let keep = move |connection: &Arc<Connection>| self.hold_unread(bytes, connection, account);
 
-        let needs_delivery = answer.take.is_some() || answer.sequel.is_some();
+        let needs_delivery = answer.take.is_some() || answer.after_response.is_some();
         if needs_delivery {
             socket.check_ended();
         }
@@ -578,7 +578,7 @@ impl DataPlane {
         if let Some(take) = answer.take.take() {
             take.delivered();
         }
-        if answer.sequel.is_some() {
+        if answer.after_response.is_some() {
             Box::pin(answer.delivered(self.api.core.broker())).await;
         }
 

@@ -320,7 +320,7 @@ impl OpenCall {
         if kept == AnswerHold::Nothing {
             self.is_closed = true;
         } else {
-            answer.sequel = Some(Box::new(FollowUpWork::Relayed(kept, Box::new(self))));
+            answer.after_response = Some(Box::new(FollowUpWork::Relayed(kept, Box::new(self))));
         }
         Ok(answer)
     }

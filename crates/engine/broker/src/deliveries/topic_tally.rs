@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Command, Effect, Fate, LossCause, Obstacle, Partition, Publish, PublishEntry, PublishOutcome, Topic,
-    TopicTotals,
+    Command, DeliveryResult, Effect, LossCause, Obstacle, Partition, Publish, PublishEntry, PublishOutcome,
+    Topic, TopicTotals,
 };
 use types::{QueueId, QueueKey, TenantId, TopicKey, WallTime};
 
@@ -18,8 +18,8 @@ pub(crate) struct TopicTally {
     /// The time at which each account was moved to this partition or restored, if that was after `since`.
     arrivals: BTreeMap<TenantId, WallTime>,
     topics: BTreeMap<TopicKey, TopicCounts>,
-    /// Number of messages that have left each webhook's queue, by their fate.
-    webhooks: BTreeMap<QueueKey, BTreeMap<Fate, u64>>,
+    /// Number of messages that have left each webhook's queue, by their result.
+    webhooks: BTreeMap<QueueKey, BTreeMap<DeliveryResult, u64>>,
     /// The names of the webhook queues whose deletion is proposed. The state has no name by the time of the effects.
     being_deleted: BTreeMap<QueueId, QueueKey>,
 }
@@ -40,7 +40,7 @@ struct SubscriptionCounts {
     enqueued: u64,
     /// Number of messages that were evicted from the subscription's queue.
     evicted: u64,
-    failed: BTreeMap<Fate, u64>,
+    failed: BTreeMap<DeliveryResult, u64>,
 }
 
 impl TopicTally {
@@ -81,7 +81,7 @@ impl TopicTally {
                     .then(|| failure(partition, topic, publish, message, *number))
                     .flatten()
                 {
-                    Some(fate) => *own.failed.entry(fate).or_default() += 1,
+                    Some(delivery) => *own.failed.entry(delivery).or_default() += 1,
                     None => own.enqueued += 1,
                 }
             }
@@ -103,7 +103,12 @@ impl TopicTally {
         for effect in effects {
             match *effect {
                 Effect::DeadLettered { from } => {
-                    self.count_departures(partition, from, Fate::GivenUp { is_dead_letter: true }, 1);
+                    self.count_departures(
+                        partition,
+                        from,
+                        DeliveryResult::GivenUp { is_dead_letter: true },
+                        1,
+                    );
                 }
                 Effect::Lost {
                     queue,
@@ -120,7 +125,7 @@ impl TopicTally {
                     self.count_departures(
                         partition,
                         queue,
-                        Fate::GivenUp {
+                        DeliveryResult::GivenUp {
                             is_dead_letter: false,
                         },
                         messages.into(),
@@ -131,9 +136,11 @@ impl TopicTally {
                     cause,
                     messages,
                 } => {
-                    self.count_departures(partition, queue, Fate::Lost(cause), messages.into());
+                    self.count_departures(partition, queue, DeliveryResult::Lost(cause), messages.into());
                 }
-                Effect::Delivered(queue) => self.count_departures(partition, queue, Fate::Delivered, 1),
+                Effect::Delivered(queue) => {
+                    self.count_departures(partition, queue, DeliveryResult::Delivered, 1)
+                }
                 // The sender creates a deleted queue again, so its counts last as long as the subscription.
                 Effect::QueueDeleted(id) => {
                     self.being_deleted.remove(&id);
@@ -156,10 +163,16 @@ impl TopicTally {
         }
     }
 
-    fn count_departures(&mut self, partition: &Partition, id: QueueId, fate: Fate, messages: u64) {
+    fn count_departures(
+        &mut self,
+        partition: &Partition,
+        id: QueueId,
+        delivery: DeliveryResult,
+        messages: u64,
+    ) {
         if let Some(key) = webhook_queue(partition, id).or(self.being_deleted.get(&id)) {
-            let fates = self.webhooks.entry(key.clone()).or_default();
-            *fates.entry(fate).or_default() += messages;
+            let by_result = self.webhooks.entry(key.clone()).or_default();
+            *by_result.entry(delivery).or_default() += messages;
         }
     }
 
@@ -200,12 +213,12 @@ impl TopicTally {
 
         let subscriptions = topic.subscriptions.iter().map(|(number, one)| {
             let own = counts.and_then(|counts| counts.subscriptions.get(number));
-            let mut fates = own.map(|own| own.fates(published)).unwrap_or_default();
+            let mut by_result = own.map(|own| own.by_result(published)).unwrap_or_default();
 
             // A webhook's message is delivered once its endpoint has accepted it, and not when it enters the queue.
             if let Some(name) = one.queue.as_ref().filter(|_| one.owns_queue) {
-                fates.retain(|(fate, _)| *fate != Fate::Delivered);
-                fates.extend(
+                by_result.retain(|(delivery, _)| *delivery != DeliveryResult::Delivered);
+                by_result.extend(
                     self.webhooks
                         .get(&topic.key.queue(name))
                         .cloned()
@@ -213,7 +226,7 @@ impl TopicTally {
                 );
             }
 
-            (*number, fates)
+            (*number, by_result)
         });
 
         TopicTotals {
@@ -240,16 +253,20 @@ impl TopicCounts {
 }
 
 impl SubscriptionCounts {
-    /// Returns the number of messages for each delivery outcome (`Fate`). An evicted message also counts as
+    /// Returns the number of messages for each [`DeliveryResult`]. An evicted message also counts as
     /// delivered, because it may have been published before counting began.
-    fn fates(&self, published: u64) -> Vec<(Fate, u64)> {
+    fn by_result(&self, published: u64) -> Vec<(DeliveryResult, u64)> {
         let passed = self.enqueued + self.failed.values().sum::<u64>();
         let filtered = published.saturating_sub(self.published_before + passed);
 
-        let mut fates = vec![(Fate::Delivered, self.enqueued), (Fate::Filtered, filtered)];
-        fates.extend(self.failed.clone());
-        fates.extend((self.evicted > 0).then_some((Fate::Lost(LossCause::Evicted), self.evicted)));
-        fates
+        let mut by_result = vec![
+            (DeliveryResult::Delivered, self.enqueued),
+            (DeliveryResult::Filtered, filtered),
+        ];
+        by_result.extend(self.failed.clone());
+        by_result
+            .extend((self.evicted > 0).then_some((DeliveryResult::Lost(LossCause::Evicted), self.evicted)));
+        by_result
     }
 }
 
@@ -266,9 +283,9 @@ fn failure(
     publish: &Publish,
     message: &PublishEntry,
     number: u32,
-) -> Option<Fate> {
+) -> Option<DeliveryResult> {
     let subscription = topic.subscriptions.get(&number)?;
-    let fate = Fate::for_subscription(subscription, message.needs_envelope, |queue| {
+    let delivery = DeliveryResult::for_subscription(subscription, message.needs_envelope, |queue| {
         let denied = if subscription.queue.as_ref() == Some(queue) {
             &publish.denied.queues
         } else {
@@ -277,5 +294,5 @@ fn failure(
         let exists = partition.queue_id(&topic.key.queue(queue)).is_some();
         Obstacle::for_queue(&topic.key, queue, exists, denied.contains(&number))
     });
-    (fate != Fate::Delivered).then_some(fate)
+    (delivery != DeliveryResult::Delivered).then_some(delivery)
 }

@@ -10,10 +10,10 @@ use broker::{
 };
 use journal::{LogLocation, Replay};
 use queue_core::{
-    AttributeChange, Command, Content, Context, DeniedQueues, EntryEncoder, Fate, MessageView, Obstacle,
-    OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish, PublishEntry, QueueError, Quota,
-    Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription, Texts, TopicChange, TopicError, TopicStep,
-    TopicTotals, entry_hash, legacy,
+    AttributeChange, Command, Content, Context, DeliveryResult, DeniedQueues, EntryEncoder, MessageView,
+    Obstacle, OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish, PublishEntry,
+    QueueError, Quota, Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription, Texts, TopicChange,
+    TopicError, TopicStep, TopicTotals, entry_hash, legacy,
 };
 use simulator::Random;
 use types::{LogIndex, MessageId, Slot, TenantId, Timestamp, WallTime, limits};
@@ -695,13 +695,13 @@ fn a_publish_that_queues_refuse_and_the_count_of_deleted_subscriptions_keep_thei
 #[test]
 fn the_totals_of_a_topic_keep_their_bytes_between_nodes() {
     let fates = [
-        Fate::Delivered,
-        Fate::Filtered,
-        Fate::DeadLettered(Obstacle::QueueMissing),
-        Fate::DeadLettered(Obstacle::Denied),
-        Fate::Dropped(Obstacle::QueueType),
-        Fate::Dropped(Obstacle::NeedsEnvelope),
-        Fate::GivenUp { is_dead_letter: true },
+        DeliveryResult::Delivered,
+        DeliveryResult::Filtered,
+        DeliveryResult::DeadLettered(Obstacle::QueueMissing),
+        DeliveryResult::DeadLettered(Obstacle::Denied),
+        DeliveryResult::Dropped(Obstacle::QueueType),
+        DeliveryResult::Dropped(Obstacle::NeedsEnvelope),
+        DeliveryResult::GivenUp { is_dead_letter: true },
     ];
     let request = Request::Read(ReadRequest::TopicTotals { key: topic("t") });
     let reply = Reply::TopicTotals(Box::new(TopicTotals {

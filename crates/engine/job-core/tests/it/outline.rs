@@ -22,7 +22,7 @@ fn paged(
     homes: &BTreeSet<Home>,
     state: Option<State>,
 ) -> Vec<String> {
-    let picture = ledger.snapshot();
+    let snapshot = ledger.snapshot();
     let mut ids = Vec::new();
     let mut selection = Selection {
         is_unfinished: false,
@@ -30,7 +30,7 @@ fn paged(
         ..Selection::default()
     };
     loop {
-        let page = outline.newest(&picture, homes, &selection, None, 37);
+        let page = outline.newest(&snapshot, homes, &selection, None, 37);
         ids.extend(page.iter().map(|(.., job)| job.spec.id.to_string()));
         selection.before = page.last().map(|(position, ..)| *position);
         if page.is_empty() {
@@ -65,7 +65,7 @@ proptest! {
         }
         own.sort_by(|one, other| other.cmp(one));
         for index in failing {
-            // No picture is held here, so the rows change in place.
+            // No snapshot is held here, so the rows change in place.
             ledger.change(*index.get(&rows), Timestamp::ZERO, |job| {
                 let failure = Failure::new(FailureClass::Permanent, Word::known("broken"), "");
                 job.deliver(true, None, moment(200)).and_then(|()| job.fail(failure, None, moment(200))).is_ok()
@@ -75,8 +75,8 @@ proptest! {
                 let wanted: Vec<_> = wanted.map(|(.., id)| id.clone()).collect();
                 prop_assert_eq!(paged(&mut outline, &ledger, &homes, state), wanted);
             }
-            let picture = ledger.snapshot();
-            let count: u64 = outline.quarantines(&picture, &homes).iter().map(|(_, found)| found.count).sum();
+            let snapshot = ledger.snapshot();
+            let count: u64 = outline.quarantines(&snapshot, &homes).iter().map(|(_, found)| found.count).sum();
             prop_assert_eq!(count, ledger.counts(home(1))[State::Quarantined as usize]);
         }
     }

@@ -2,7 +2,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod archive_step;
-pub(crate) mod fate;
+pub(crate) mod delivery_result;
 pub(crate) mod publish;
 pub(crate) mod replay;
 pub(crate) mod table;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use types::{QueueId, QueueName, Sequence, WallTime};
 
 use super::archive_step::ReplayRequest;
-use super::fate::Obstacle;
+use super::delivery_result::Obstacle;
 
 /// Maximum number of messages that one step of a replay handles. A larger step delays the commits of other accounts.
 pub const REPLAY_BATCH: u64 = 256;

@@ -380,8 +380,8 @@ fn a_quarantine_is_grouped_by_code_kind_and_version() {
                 .or_default()
                 .push(*job);
         }
-        let picture = queue.node.partition.ledger().snapshot();
-        let found = picture.quarantine(queue.summary().home, &filter);
+        let snapshot = queue.node.partition.ledger().snapshot();
+        let found = snapshot.quarantine(queue.summary().home, &filter);
         assert_eq!(
             (found.count, found.groups.len()),
             (jobs.len() as u64, expected.len()),
@@ -422,14 +422,14 @@ fn the_pages_of_a_list_hold_every_matching_job_once_in_the_order_of_ids() {
         let mut expected: Vec<_> = jobs.iter().map(|(job, _)| job.id.to_string()).collect();
         expected.retain(|id| id.starts_with(&search.prefix));
         expected.sort();
-        let picture = queue.node.partition.ledger().snapshot();
+        let snapshot = queue.node.partition.ledger().snapshot();
         let home = queue.summary().home;
-        // A picture does not change with its ledger.
+        // A snapshot does not change with its ledger.
         queue.purge(queue.home);
         queue.node.tick(0);
         let max = 1 + rng.index(6);
         for page in expected.chunks(max) {
-            let found = picture.list(home, &search, max);
+            let found = snapshot.list(home, &search, max);
             assert_eq!(
                 found
                     .iter()
@@ -440,6 +440,6 @@ fn the_pages_of_a_list_hold_every_matching_job_once_in_the_order_of_ids() {
             );
             search.after.clone_from(page.last().unwrap());
         }
-        assert_eq!(picture.list(home, &search, max), [], "seed {seed}");
+        assert_eq!(snapshot.list(home, &search, max), [], "seed {seed}");
     }
 }

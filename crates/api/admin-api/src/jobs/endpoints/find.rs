@@ -292,7 +292,7 @@ impl Search<'_> {
     fn jobs(&mut self, jobs: &Jobs, mut row: usize) -> Option<usize> {
         let homes = jobs.homes(self.scope);
         let until = Instant::now() + TIME_MAX;
-        let rows = if homes.is_empty() { 0 } else { jobs.picture.rows() };
+        let rows = if homes.is_empty() { 0 } else { jobs.snapshot.rows() };
 
         let mut best = BTreeSet::new();
         while row < rows && Instant::now() < until {
@@ -305,7 +305,7 @@ impl Search<'_> {
                     best.pop_last();
                 }
             };
-            jobs.picture
+            jobs.snapshot
                 .find(row..row + ROWS_AT_ONCE, &homes, self.text, &mut keep);
             row += ROWS_AT_ONCE;
         }

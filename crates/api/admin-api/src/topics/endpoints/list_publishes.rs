@@ -51,10 +51,10 @@ impl Endpoint for ListPublishes {
 
 fn record(topic: &Topic, publish: &RecentPublish, sees_secrets: bool) -> PublishRecord {
     let results = publish.results.iter().zip(publish.mismatches());
-    let results = results.map(|((number, subscription, fate), mismatches)| PublishResult {
+    let results = results.map(|((number, subscription, delivery), mismatches)| PublishResult {
         number: *number,
         target: subscriber(topic, *number, subscription, sees_secrets).target,
-        verdict: verdict(*fate, &mismatches),
+        verdict: verdict(*delivery, &mismatches),
     });
     PublishRecord {
         message_id: publish.published.message_id.to_string(),

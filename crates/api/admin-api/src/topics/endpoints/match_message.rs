@@ -9,7 +9,7 @@ use broker::BrokerError;
 use diagnosis::samples::Sample;
 use futures_util::future::join_all;
 use queue_core::content::{Attribute, AttributeValue};
-use queue_core::{Fate, Subscription, Topic};
+use queue_core::{DeliveryResult, Subscription, Topic};
 use tokio::task::spawn_blocking;
 use topics::{Candidate, Filter, Message, Publisher, TooExpensive};
 
@@ -134,7 +134,7 @@ impl Trial<'_> {
         if let Ok(Some(filter)) = Filter::from_attributes(&subscription.attributes) {
             let mismatches = filter.mismatches(&self.candidate)?;
             if !mismatches.is_empty() {
-                return Ok(verdict(Fate::Filtered, &mismatches));
+                return Ok(verdict(DeliveryResult::Filtered, &mismatches));
             }
         }
 
@@ -144,10 +144,10 @@ impl Trial<'_> {
 
         let key = &self.topic.key;
         let needs_envelope = self.message.attributes.len() > RAW_ATTRIBUTES_MAX;
-        let fate = Fate::for_subscription(subscription, needs_envelope, |name| {
+        let delivery = DeliveryResult::for_subscription(subscription, needs_envelope, |name| {
             let exists = self.queues.queue(&key.queue(name)).is_some();
             self.publisher.obstacle(key, name, exists)
         });
-        Ok(verdict(fate, &[]))
+        Ok(verdict(delivery, &[]))
     }
 }

@@ -94,8 +94,8 @@ impl Broker {
     /// Returns a snapshot of all jobs in this handle's partition, as this node has applied them. Each snapshot makes
     /// the owner copy the index of the copy-on-write job table, so callers should share the result.
     pub async fn jobs_snapshot(&self) -> Result<Arc<JobsSnapshot>, BrokerError> {
-        let SharedView(picture) = self.route().read_local(LocalRead::Jobs).await?;
-        Ok(picture)
+        let SharedView(snapshot) = self.route().read_local(LocalRead::Jobs).await?;
+        Ok(snapshot)
     }
 
     /// Returns the decrypted content of a job's message. Returns `None` once the job has ended, or if the content is

@@ -247,11 +247,11 @@ impl World {
 
     /// Returns the jobs in the lists of the queues, after checking that the counts are those of the lists.
     pub(super) fn listed(&self) -> Vec<(Name, State)> {
-        let picture = self.partition().ledger().snapshot();
+        let snapshot = self.partition().ledger().snapshot();
         let mut all = Vec::new();
         for (number, queue) in (0..QUEUES.len()).filter_map(|number| Some((number, self.queue(number)?))) {
             let summary = self.partition().job_summary(queue, Timestamp::ZERO).unwrap();
-            let jobs = picture.list(summary.home, &Search::default(), 100_000);
+            let jobs = snapshot.list(summary.home, &Search::default(), 100_000);
             let count = |state| jobs.iter().filter(|job| job.state == state).count() as u64;
             assert_eq!(
                 summary.counts,

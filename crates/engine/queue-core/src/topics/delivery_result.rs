@@ -1,4 +1,4 @@
-//! The result ("fate") of publishing a message to each subscription, and the totals of these results.
+//! The result of publishing a message to each subscription, and the totals of these results.
 //!
 //! Nothing here is part of the state. The totals are sent between nodes, so new variants must be added at the end.
 
@@ -25,7 +25,7 @@ pub enum Obstacle {
 
 /// The result of publishing a message to one subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Fate {
+pub enum DeliveryResult {
     /// The message was added to the subscription's queue.
     Delivered,
     /// The message does not match the filter policy.
@@ -50,8 +50,8 @@ pub struct TopicTotals {
     pub since: WallTime,
     /// Messages published, without duplicates.
     pub published: u64,
-    /// Message counts per subscription number, broken down by `Fate`.
-    pub subscriptions: BTreeMap<u32, Vec<(Fate, u64)>>,
+    /// Message counts per subscription number, broken down by `DeliveryResult`.
+    pub subscriptions: BTreeMap<u32, Vec<(DeliveryResult, u64)>>,
 }
 
 impl Obstacle {
@@ -67,7 +67,7 @@ impl Obstacle {
     }
 }
 
-impl Fate {
+impl DeliveryResult {
     /// Returns the delivery result for a message that has passed the subscription's filter, using the same rules as the
     /// `Publish` command.
     pub fn for_subscription(
