@@ -7,8 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod advice;
-mod homemade;
 mod host;
+mod lenient_verification;
 mod pem;
 mod provider;
 mod pruning_verifier;

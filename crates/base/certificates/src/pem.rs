@@ -11,7 +11,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_cert::der::Decode;
 
-use crate::homemade::Certificate;
+use crate::lenient_verification::Certificate;
 
 /// Reason why certificates or a key cannot be used.
 #[derive(Debug, Error)]

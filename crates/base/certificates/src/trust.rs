@@ -12,7 +12,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use crate::homemade::{self, Certificate};
+use crate::lenient_verification::{self, Certificate};
 use crate::pruning_verifier::prune;
 
 /// Checks that a client applies to a server's certificate. In every mode, the server must prove that it holds the
@@ -75,16 +75,16 @@ impl ServerCertVerifier for Trust {
             host.map_or(Ok(()), |host| verify_server_name(&parsed, host))
         });
 
-        // Fall back to the lenient checks if the certificate is explicitly trusted, or is homemade (accepted by OpenSSL
-        // but not by the Web PKI rules).
+        // Fall back to the lenient checks if the certificate is explicitly trusted, or breaks only Web PKI rules
+        // that OpenSSL does not enforce.
         if let Err(refusal) = strictly {
             let is_listed = self.authorities.iter().any(|listed| listed == own);
             let own = Certificate::parse(own).ok();
-            let own = own.filter(|own| is_listed || own.is_homemade(host));
+            let own = own.filter(|own| is_listed || own.breaks_web_pki_rules(host));
             let own = own.ok_or(refusal)?;
             own.check_for_servers(now)?;
             if !is_listed {
-                homemade::check_chain(&own, &sent, &self.authorities, algorithms, now)?;
+                lenient_verification::check_chain(&own, &sent, &self.authorities, algorithms, now)?;
             }
             host.map_or(Ok(()), |host| own.check_host(host))?;
         }

@@ -18,7 +18,7 @@ mod state;
 
 pub use health::peer_links::{LinkFailure, PeerLink};
 pub use membership::changes::{Change, ChangeError};
-pub use membership::former::{FormerCluster, Presence};
+pub use membership::former_cluster::{FormerCluster, Presence};
 pub use membership::founding::{FirstNode, first_node, recovered_node};
 pub use membership::quorum::{Absence, Member, Quorum};
 pub use membership::survey::{Report, SurveyedNode};

@@ -12,7 +12,7 @@ use auth::{Headers, UNKNOWN_ADDRESS};
 use types::TenantId;
 
 use crate::net::http1::{Framing, Head};
-use crate::net::{Addresses, Connection, CpuShares, Origin, Tries, is_forwarded, reports_plain_hop};
+use crate::net::{Addresses, Connection, CpuShares, FirstAttempts, Origin, is_forwarded, reports_plain_hop};
 
 /// Maximum size of a request head that is treated as a health probe.
 const PROBE_BYTES_MAX: usize = 512;
@@ -22,7 +22,7 @@ const PROBE_BYTES_MAX: usize = 512;
 pub(super) struct Clients {
     api: ApiCore,
     pub(super) addresses: Addresses,
-    tries: Tries,
+    first_attempts: FirstAttempts,
     pub(super) cpu: CpuShares,
 }
 
@@ -31,7 +31,7 @@ impl Clients {
         Self {
             api,
             addresses,
-            tries: Tries::default(),
+            first_attempts: FirstAttempts::default(),
             cpu: CpuShares::new(),
         }
     }
@@ -87,8 +87,8 @@ impl Clients {
         self.assign(connection, Client { rank, ..client });
     }
 
-    /// Identifies a connection by the access key in a request head. [`Tries`] records the attempt if the key's account
-    /// is not yet known at this address.
+    /// Identifies a connection by the access key in a request head. [`FirstAttempts`] records the attempt if the key's
+    /// account is not yet known at this address.
     pub(super) fn identify(&self, connection: &Connection, head: &Head<'_>) {
         // Ignore the query: parsing a long query is expensive, and no account can be charged for that work yet.
         let account = self.api.claimed_account(&Request {
@@ -103,7 +103,10 @@ impl Clients {
         }
 
         let client = connection.client();
-        let is_first_try = |account| self.tries.is_first(account, client.address, Instant::now());
+        let is_first_try = |account| {
+            self.first_attempts
+                .is_first(account, client.address, Instant::now())
+        };
         self.assign(connection, self.claiming(client, account, is_first_try));
     }
 

@@ -6,6 +6,7 @@ mod connection;
 mod connection_table;
 mod cpu_share;
 mod eviction;
+mod first_attempts;
 pub(crate) mod http1;
 mod listener;
 mod lock;
@@ -14,7 +15,6 @@ mod proxies;
 mod record_pace;
 mod throttle;
 pub(crate) mod tls;
-mod tries;
 
 pub(crate) use addresses::{Addresses, ByRank};
 pub(crate) use certificate_watch::{CertificateWatch, Pem};
@@ -22,6 +22,7 @@ pub(crate) use connection::{Connection, Order};
 pub(crate) use connection_table::{ConnectionTable, WATCHDOG, watch_interval};
 pub(crate) use cpu_share::{CpuShares, Meter, note_idle, wait_for_idle};
 pub(crate) use eviction::{evict_from_control_port, evict_from_data_port};
+pub(crate) use first_attempts::FirstAttempts;
 #[cfg(all(test, target_os = "linux"))]
 pub(crate) use listener::tests as listener_tests;
 pub(crate) use listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, Listener, RECEIVE_BUFFER_BYTES};
@@ -31,4 +32,3 @@ pub(crate) use proxies::{Origin, Proxies, is_forwarded, reports_plain_hop};
 pub(crate) use throttle::{Step, Throttle};
 pub(crate) use tls::Tls;
 pub use tls::TlsError;
-pub(crate) use tries::Tries;

@@ -10,7 +10,7 @@
 //!
 //! No request waits long for a former leader, whether that is this node or another.
 
-mod patience;
+mod wait_limit;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
 
-use self::patience::WaitLimit;
+use self::wait_limit::WaitLimit;
 use crate::encryption::DecryptError;
 use crate::handle::call::{self, stop_before};
 use crate::partition::{PartitionHandle, Status, Window};

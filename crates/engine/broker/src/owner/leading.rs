@@ -9,10 +9,10 @@ use queue_core::Command;
 use types::{Term, Timestamp};
 
 use crate::deliveries::TopicTally;
-use crate::owner::shown::ViewCache;
 use crate::owner::state::{ClockSample, Owner, Turn, elsewhere, queues_with_policy};
 use crate::owner::state_clock::StateClock;
 use crate::owner::ticker::Ticker;
+use crate::owner::view_cache::ViewCache;
 use crate::protocol::{Input, Reply, Request};
 use crate::scheduler::Scheduler;
 use crate::store::RecoveredPartition;

@@ -15,12 +15,12 @@ mod reads;
 mod receives;
 mod schedule_clock;
 mod schedules;
-mod shown;
 mod state;
 mod state_clock;
 mod step;
 mod ticker;
 mod timers;
+mod view_cache;
 
 pub use agreement::Checkpoint;
 pub use observer::{Commit, JobCount, NoObserver, Observer};

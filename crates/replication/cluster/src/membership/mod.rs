@@ -3,7 +3,7 @@
 pub(crate) mod changes;
 mod conditions;
 pub(crate) mod copies;
-pub(crate) mod former;
+pub(crate) mod former_cluster;
 pub(crate) mod forming;
 pub(crate) mod founding;
 mod majority;
@@ -11,6 +11,6 @@ pub(crate) mod promotion;
 pub(crate) mod quorum;
 pub(crate) mod removal;
 mod seeds;
-pub(crate) mod strangers;
 pub(crate) mod survey;
 pub(crate) mod token;
+pub(crate) mod unexpected_nodes;

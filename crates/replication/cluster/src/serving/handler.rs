@@ -5,7 +5,7 @@ use bytes::Bytes;
 use link::{DISCOVERY_KINDS_END, Handler, HandlerError, Links, Peer};
 
 use crate::health::{agreement, clocks, disk_space, full_follower};
-use crate::membership::{copies, forming, removal, strangers};
+use crate::membership::{copies, forming, removal, unexpected_nodes};
 use crate::protocol::codec::CodecError;
 use crate::protocol::messages::{
     self, ADOPT, CHANGE, CLOCK, COMPARE, CONDITION, DESCRIBE, DISCOVER, FORWARD, FULL, JOIN, Kind,
@@ -61,7 +61,7 @@ impl Cluster {
                 let founding = NewCluster::decode(body).map_err(malformed)?;
                 Ok(forming::adopt(self, founding).await.encode())
             }
-            DESCRIBE => strangers::answer(self, &peer.address, body)
+            DESCRIBE => unexpected_nodes::answer(self, &peer.address, body)
                 .await
                 .map_err(malformed),
             PURPOSE => Ok(Bytes::copy_from_slice(&[u8::from(self.settings().is_dev)])),

@@ -9,7 +9,7 @@ use link::{ClusterId, Environment, Identity, Links, NodeId, Options};
 
 use super::handler::ClusterHandler;
 use crate::health::{clocks, full_follower, handover, reachability};
-use crate::membership::{changes, copies, forming, promotion, removal, strangers};
+use crate::membership::{changes, copies, forming, promotion, removal, unexpected_nodes};
 use crate::raft::driver::ClusterJournal;
 use crate::raft::node::{Node, NodeError, NodeOptions};
 use crate::state::cluster::Cluster;
@@ -122,7 +122,7 @@ impl Cluster {
         runtime.spawn(reachability::run(self.node().clone(), self.links().clone()));
         runtime.spawn(copies::admit_answering(self.clone()));
         runtime.spawn(copies::check_own(self.clone()));
-        runtime.spawn(strangers::run(self.clone()));
+        runtime.spawn(unexpected_nodes::run(self.clone()));
         runtime.spawn(promotion::run(self.clone()));
         runtime.spawn(removal::run(self.clone()));
         runtime.spawn(full_follower::run(self.clone()));

@@ -220,21 +220,21 @@ impl RedisLog {
     /// Sets whether this instance waits briefly before taking a released lease, to let another instance take the lease
     /// first. An expired lease is taken immediately in either case.
     pub fn set_defers(&self, defers: bool) {
-        self.shared.lock().deference.is_on = defers;
+        self.shared.lock().takeover_delay.is_on = defers;
     }
 
     /// Marks this instance as the current owner's chosen successor. For the next lease TTL, the instance takes a
     /// released lease without waiting for other instances.
     pub fn invite(&self) {
-        self.shared.lock().deference.invited_until = self.shared.now() + self.shared.options.ttl;
+        self.shared.lock().takeover_delay.invited_until = self.shared.now() + self.shared.options.ttl;
     }
 
     /// Releases the lease once all proposals are committed, and retakes the lease only if no other instance takes it
     /// shortly afterwards.
     pub fn give_way(&self) {
         let mut state = self.shared.lock();
-        state.deference.is_on = true;
-        state.deference.invited_until = Duration::ZERO;
+        state.takeover_delay.is_on = true;
+        state.takeover_delay.invited_until = Duration::ZERO;
         drop(state);
         self.hand_over(Candidacy::AtOnce);
     }

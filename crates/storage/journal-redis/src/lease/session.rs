@@ -636,7 +636,7 @@ impl Session {
 
         let mut state = self.shared.lock();
         state.last_contact = Some(sent);
-        state.deference.see(head.holder.is_none(), sent);
+        state.takeover_delay.see(head.holder.is_none(), sent);
         state.status.term = head.fence.term;
         state.status.holder = head.holder.clone();
         state.status.lag_entries = head.end.index.0.saturating_sub(state.tail.cursor().end.index.0);

@@ -53,7 +53,7 @@ impl Session {
             {
                 true
             }
-            Candidacy::AtOnce => is_vacant && is_calm && !state.deference.waits(now),
+            Candidacy::AtOnce => is_vacant && is_calm && !state.takeover_delay.waits(now),
             Candidacy::IfNobodyElse => is_calm && silence >= 2 * options.ttl,
         })
     }

@@ -1,6 +1,5 @@
 //! Readers and writers of the log, its snapshots and its segments, and their shared state.
 
-pub(crate) mod deference;
 pub(crate) mod eraser;
 pub(crate) mod garbage;
 pub(crate) mod quorum;
@@ -9,4 +8,5 @@ pub(crate) mod segment;
 pub(crate) mod shared;
 pub(crate) mod snapshot;
 pub(crate) mod spill;
+pub(crate) mod takeover_delay;
 pub(crate) mod writer;

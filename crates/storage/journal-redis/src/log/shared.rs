@@ -18,9 +18,9 @@ use crate::format::marker::Marker;
 use crate::format::record::{Cursor, Kind, Record};
 use crate::format::tail::Tail;
 use crate::lock::lock;
-use crate::log::deference::Deference;
 use crate::log::reader::LoadedState;
 use crate::log::spill::Spill;
+use crate::log::takeover_delay::TakeoverDelay;
 use crate::server::caveat::Caveat;
 use crate::server::redis_server::Server;
 
@@ -167,7 +167,7 @@ pub(crate) struct State {
     pub(crate) lease: Option<Lease>,
     pub(crate) handover: Handover,
     pub(crate) candidacy: Candidacy,
-    pub(crate) deference: Deference,
+    pub(crate) takeover_delay: TakeoverDelay,
     pub(crate) neighbours: Neighbours,
     /// Whether the state has to be reloaded from Redis before this instance serves.
     pub(crate) must_load: bool,
@@ -364,7 +364,7 @@ impl JournalInner {
             lease: None,
             handover: Handover::None,
             candidacy: Candidacy::AtOnce,
-            deference: Deference::default(),
+            takeover_delay: TakeoverDelay::default(),
             neighbours: Neighbours::default(),
             must_load: true,
             manifest: Manifest::NONE,

@@ -8,7 +8,7 @@ use std::time::Duration;
 const DEFER_FOR: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(crate) struct Deference {
+pub(crate) struct TakeoverDelay {
     /// Whether this instance defers, because another instance is meant to own the log.
     pub(crate) is_on: bool,
     /// Time until which this instance is the previous owner's chosen successor, and so ignores `is_on`.
@@ -16,7 +16,7 @@ pub(crate) struct Deference {
     released_since: Option<Duration>,
 }
 
-impl Deference {
+impl TakeoverDelay {
     /// Records whether the lease is currently released.
     pub(crate) fn see(&mut self, is_released: bool, now: Duration) {
         self.released_since = is_released.then(|| self.released_since.unwrap_or(now));

@@ -46,7 +46,7 @@ impl<'a> Certificate<'a> {
 
     /// Returns whether the certificate itself breaks the Web PKI rules: it is not version 3, is marked as an authority,
     /// or has no subject alternative name of the host's kind.
-    pub(crate) fn is_homemade(&self, host: Option<&ServerName<'_>>) -> bool {
+    pub(crate) fn breaks_web_pki_rules(&self, host: Option<&ServerName<'_>>) -> bool {
         let is_authority = matches!(self.extension(), Ok(Some(BasicConstraints { ca: true, .. })));
         self.fields().version() != Version::V3
             || is_authority

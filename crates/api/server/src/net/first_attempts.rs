@@ -14,7 +14,7 @@ use types::TenantId;
 
 /// Number of attempts that get priority, provided that they arrive within [`AT_ONCE`] of the first attempt. Several are
 /// allowed because a client may open several connections at once.
-const FIRST_TRIES: u8 = 16;
+const FIRST_ATTEMPTS_MAX: u8 = 16;
 const AT_ONCE: Duration = Duration::from_millis(250);
 /// Length of a counting period. An address is forgotten after one to two periods without an attempt.
 const PERIOD: Duration = Duration::from_secs(600);
@@ -22,7 +22,7 @@ const PERIOD: Duration = Duration::from_secs(600);
 const PERIOD_TRIERS_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
-pub(crate) struct Tries(Mutex<Periods>);
+pub(crate) struct FirstAttempts(Mutex<Periods>);
 
 #[derive(Debug, Default)]
 struct Periods {
@@ -32,7 +32,7 @@ struct Periods {
     previous: HashMap<(TenantId, IpAddr), (Instant, u8)>,
 }
 
-impl Tries {
+impl FirstAttempts {
     /// Counts an attempt, and returns whether the attempt is among the first from this address.
     pub(crate) fn is_first(&self, account: TenantId, address: IpAddr, now: Instant) -> bool {
         // Poisoning can be ignored, because no update can be left half done.
@@ -48,9 +48,9 @@ impl Tries {
 
         let key = (account, counted_as(address));
         let earlier = || periods.previous.remove(&key).unwrap_or((now, 0));
-        let (first, tries) = periods.current.entry(key).or_insert_with(earlier);
-        *tries = tries.saturating_add(1);
-        *tries <= FIRST_TRIES && now - *first < AT_ONCE
+        let (first, attempts) = periods.current.entry(key).or_insert_with(earlier);
+        *attempts = attempts.saturating_add(1);
+        *attempts <= FIRST_ATTEMPTS_MAX && now - *first < AT_ONCE
     }
 }
 
@@ -64,24 +64,28 @@ mod tests {
 
     #[test]
     fn a_forger_loses_its_place_until_it_has_paused() {
-        let tries = Tries::default();
+        let attempts = FirstAttempts::default();
         let start = Instant::now();
         let is_first =
-            |number, periods| tries.is_first(TenantId::DEV, address(number), start + periods * PERIOD);
+            |number, periods| attempts.is_first(TenantId::DEV, address(number), start + periods * PERIOD);
         assert_eq!((0..300).filter(|_| is_first(1, 0)).count(), 16);
         assert!(is_first(2, 0), "another address");
-        assert!(!tries.is_first(TenantId::DEV, address(2), start + AT_ONCE));
-        assert!(tries.is_first("000000000001".parse().unwrap(), address(1), start));
+        assert!(!attempts.is_first(TenantId::DEV, address(2), start + AT_ONCE));
+        assert!(attempts.is_first("000000000001".parse().unwrap(), address(1), start));
         assert!((1..300).all(|periods| !is_first(1, periods)));
         assert!(is_first(1, 301));
     }
 
     #[test]
     fn any_number_of_addresses_take_bounded_memory() {
-        let tries = Tries::default();
+        let attempts = FirstAttempts::default();
         let now = Instant::now();
-        assert!((0..3 * PERIOD_TRIERS_MAX).all(|number| tries.is_first(TenantId::DEV, address(number), now)));
-        let periods = tries.0.lock().unwrap();
+        assert!((0..3 * PERIOD_TRIERS_MAX).all(|number| attempts.is_first(
+            TenantId::DEV,
+            address(number),
+            now
+        )));
+        let periods = attempts.0.lock().unwrap();
         assert_eq!(
             periods.current.len() + periods.previous.len(),
             2 * PERIOD_TRIERS_MAX
