@@ -45,7 +45,7 @@ struct Remainders {
 
 /// The handler for relayed requests to the partitions that this instance holds.
 #[derive(Debug, Clone)]
-struct Holder {
+struct RelayServer {
     state: ServerState,
     router: Router,
     /// The runtime of the control port. Relayed requests run here, because the links between instances run on the
@@ -58,17 +58,17 @@ struct Holder {
 pub(crate) fn serve_relayed(state: &ServerState) {
     let (deployment, views): (Deployment, Arc<Views>) = state.service();
     if let Some(instance) = deployment.instance() {
-        let holder = Holder {
+        let server = RelayServer {
             state: state.clone(),
             router: routes().with_state(state.clone()),
             runtime: views.runtime.get_or_init(Handle::current).clone(),
             remainders: Arc::default(),
         };
-        instance.serve_relayed(Service::Control, Arc::new(holder));
+        instance.serve_relayed(Service::Control, Arc::new(server));
     }
 }
 
-impl RelayHandler for Holder {
+impl RelayHandler for RelayServer {
     fn call(&self, _: u64, request: Bytes) -> BoxFuture<'static, Bytes> {
         let answered = self.spawn(Box::pin(self.clone().answer(request)));
         // An empty response tells the sender that the outcome is unknown.
@@ -102,7 +102,7 @@ async fn send(mut rest: Remainder, mut pieces: PieceSender) -> Option<()> {
     Some(())
 }
 
-impl Holder {
+impl RelayServer {
     /// Runs `work` on the control port's runtime. Dropping the returned future cancels the work, so that a relayed
     /// receive does not lease messages for a client that has disconnected.
     fn spawn<T: Send + 'static>(&self, work: BoxFuture<'static, Option<T>>) -> BoxFuture<'static, Option<T>> {

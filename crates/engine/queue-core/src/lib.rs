@@ -129,8 +129,8 @@ pub use topics::topic::{
 };
 pub use views::archives::{ArchiveView, ReplayView};
 pub use views::blocked_group::{BlockedGroup, HeadState};
-pub use views::holders::Holder;
 pub use views::job_backlog::{Hold, JobBacklog};
+pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};
 pub use views::sources::{SourceCount, Sources, SubscriberCount};
 pub use views::view::{MessageState, MessageView, PeekOptions, QueueView};

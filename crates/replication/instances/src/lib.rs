@@ -42,7 +42,7 @@ pub use date::SKEW_MILLIS_MAX;
 pub use instance::{AcceptedLoss, Instance, Member, Settings, Totals};
 pub use link::{HandlerError, PieceSender};
 pub use orphans::OrphanLog;
-pub use relay::Holder;
+pub use relay::PartitionHolder;
 pub use relay_handler::{RelayHandler, Service};
 pub use shard::{Shard, Storage};
 pub use shards::{Shards, sites_for_restore};

@@ -18,7 +18,7 @@ use crate::report::HeldPartition;
 
 /// Another instance that holds a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct PartitionHolder {
     /// The instance's random id.
     pub instance: u64,
     /// The instance's name, as `<hostname>-<pid>`.
@@ -29,7 +29,7 @@ pub struct Holder {
 impl Instance {
     /// Returns another instance that holds a partition. Prefers the owner, then a standby that follows the log, then
     /// any other holder.
-    pub fn holder_of(&self, partition: PartitionId) -> Option<Holder> {
+    pub fn holder_of(&self, partition: PartitionId) -> Option<PartitionHolder> {
         let rank = |other: &OtherInstance, holding: &HeldPartition| {
             let serves = holding.follows && other.fresh().is_some();
             Some((
@@ -40,7 +40,7 @@ impl Instance {
             ))
         };
 
-        self.0.others.best(partition, rank).map(|other| Holder {
+        self.0.others.best(partition, rank).map(|other| PartitionHolder {
             instance: other.instance,
             name: other.name,
             address: other.address,
@@ -56,7 +56,7 @@ impl Instance {
     /// Relays a call, from any runtime. Dropping the returned future also drops the remote handler's future.
     pub fn relay(
         &self,
-        to: &Holder,
+        to: &PartitionHolder,
         service: Service,
         body: Bytes,
         within: Duration,
@@ -70,7 +70,7 @@ impl Instance {
     /// Relays a call whose response is streamed in pieces. A stream that is cut short ends with an error.
     pub async fn relay_stream(
         &self,
-        to: &Holder,
+        to: &PartitionHolder,
         service: Service,
         body: Bytes,
     ) -> Result<BoxStream<'static, Result<Bytes, ForwardError>>, ForwardError> {

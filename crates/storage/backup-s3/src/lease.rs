@@ -26,7 +26,7 @@ const CONTENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A held lock. A background thread renews the lock, and releases it if a signal ends the process.
 #[derive(Debug)]
 pub(crate) struct Lease {
-    holder: Arc<Mutex<Holder>>,
+    bucket_lock: Arc<Mutex<BucketLock>>,
     host: &'static dyn Host,
 }
 
@@ -48,24 +48,24 @@ impl Lease {
         let id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
 
         // From here on, dropping `lease` after a failure releases any lock object that was written.
-        let holder = Holder::Conditional(ConditionalLock::new(bucket.clone(), id));
+        let bucket_lock = BucketLock::Conditional(ConditionalLock::new(bucket.clone(), id));
         let lease = Self {
-            holder: Arc::new(Mutex::new(holder)),
+            bucket_lock: Arc::new(Mutex::new(bucket_lock)),
             host,
         };
-        let name = locked(&lease.holder).announce(bucket, id, shared.map(|object| object.e_tag))?;
+        let name = locked(&lease.bucket_lock).announce(bucket, id, shared.map(|object| object.e_tag))?;
         wait_until_alone(bucket, &name)?;
 
-        let holder = Arc::downgrade(&lease.holder);
-        thread::spawn(move || renew_until_dropped(&holder, &is_interrupted, host));
+        let bucket_lock = Arc::downgrade(&lease.bucket_lock);
+        thread::spawn(move || renew_until_dropped(&bucket_lock, &is_interrupted, host));
         Ok(lease)
     }
 
     /// Returns the lock if it is a [`ListedLock`], the kind for stores without conditional writes.
     pub(crate) fn listed(&self) -> Option<ListedLock> {
-        match &*locked(&self.holder) {
-            Holder::Conditional(_) => None,
-            Holder::Listed(lock) => Some(lock.clone()),
+        match &*locked(&self.bucket_lock) {
+            BucketLock::Conditional(_) => None,
+            BucketLock::Listed(lock) => Some(lock.clone()),
         }
     }
 }
@@ -73,15 +73,15 @@ impl Lease {
 impl Lock for Lease {
     fn fenced(&self, change: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         // Holding the mutex also stops the renewal thread from releasing the lock on a signal while `change` runs.
-        let mut holder = locked(&self.holder);
-        holder.renew()?;
+        let mut bucket_lock = locked(&self.bucket_lock);
+        bucket_lock.renew()?;
         change()
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        locked(&self.holder).release(self.host);
+        locked(&self.bucket_lock).release(self.host);
     }
 }
 
@@ -101,35 +101,39 @@ fn wait_until_alone(bucket: &Bucket, own: &str) -> io::Result<()> {
     }
 }
 
-fn renew_until_dropped(holder: &Weak<Mutex<Holder>>, is_interrupted: &InterruptCheck, host: &dyn Host) {
+fn renew_until_dropped(
+    bucket_lock: &Weak<Mutex<BucketLock>>,
+    is_interrupted: &InterruptCheck,
+    host: &dyn Host,
+) {
     let mut renewed = Instant::now();
-    while let Some(holder) = holder.upgrade() {
+    while let Some(bucket_lock) = bucket_lock.upgrade() {
         if is_interrupted() {
-            let mut holder = locked(&holder);
-            holder.release(host);
+            let mut bucket_lock = locked(&bucket_lock);
+            bucket_lock.release(host);
             host.exit_interrupted();
         }
         if renewed.elapsed() >= RENEWAL {
             renewed = Instant::now();
             // An error can be ignored here, because `fenced` renews again before the next change and detects a lost
             // lock.
-            let _ = locked(&holder).renew();
+            let _ = locked(&bucket_lock).renew();
         }
         thread::sleep(SIGNAL_POLL_INTERVAL);
     }
 }
 
-fn locked(holder: &Mutex<Holder>) -> MutexGuard<'_, Holder> {
-    holder.lock().unwrap_or_else(PoisonError::into_inner)
+fn locked(bucket_lock: &Mutex<BucketLock>) -> MutexGuard<'_, BucketLock> {
+    bucket_lock.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Debug)]
-enum Holder {
+enum BucketLock {
     Conditional(ConditionalLock),
     Listed(ListedLock),
 }
 
-impl Holder {
+impl BucketLock {
     /// Acquires the shared lock object with conditional writes, or falls back to a [`ListedLock`] if those do not work.
     /// `e_tag` is the shared object's ETag, or `None` if the object is missing. Returns the name of the object that was
     /// written.

@@ -11,7 +11,8 @@ use types::LogIndex;
 
 use crate::contract::options::Machine;
 use crate::contract::store::{
-    Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
+    Append, Connect, Fence, Group, Head, Identity, LeaseOwner, Links, LogName, REPLICA_WAIT, Store,
+    StoreError,
 };
 use crate::format::key::Key;
 use crate::format::marks::Marks;
@@ -311,7 +312,13 @@ impl Store for FakeRedis {
         Ok(())
     }
 
-    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
+    fn take(
+        &mut self,
+        seen: &Head,
+        fence: Fence,
+        holder: &LeaseOwner,
+        ttl: Duration,
+    ) -> Result<(), StoreError> {
         self.call("take", |servers| {
             let head = servers.fenced(seen.fence)?;
             if (head.identity.log, head.beat, head.floor) != (seen.identity.log, seen.beat, seen.floor) {

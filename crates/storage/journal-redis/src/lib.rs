@@ -31,7 +31,7 @@ pub use client::connector::Connector;
 pub use contract::options::{Machine, Mode, NoPeers, Options, OsMachine, Peers, Replicas};
 pub use contract::registry::Registration;
 pub use contract::store::{
-    Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, Sibling, Store, StoreError,
+    Append, Connect, Fence, Group, Head, Identity, LeaseOwner, Links, LogName, Sibling, Store, StoreError,
     Witnesses,
 };
 pub use driver::handle::RedisLog;

@@ -21,7 +21,7 @@ use broker::{BrokerError, ForwardError};
 use futures_util::StreamExt;
 use futures_util::stream;
 use http::{HeaderName, HeaderValue, StatusCode};
-use instances::{Holder, Instance, Service};
+use instances::{Instance, PartitionHolder, Service};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -221,7 +221,12 @@ pub(super) async fn relay(
 
 /// Returns the whole body of a long response, streaming the remainder from the holder. The body ends with an error if
 /// the holder aborts.
-async fn with_rest(beginning: Bytes, instance: &Instance, holder: &Holder, ticket: u64) -> Option<Body> {
+async fn with_rest(
+    beginning: Bytes,
+    instance: &Instance,
+    holder: &PartitionHolder,
+    ticket: u64,
+) -> Option<Body> {
     let ticket = Bytes::copy_from_slice(&ticket.to_le_bytes());
     let until = Instant::now() + RETRY_TIMEOUT;
     loop {

@@ -114,9 +114,9 @@ pub(super) fn describe_stall(queue: &SampledQueue, numbers: &mut Numbers) {
     if view.job_backlog.running > 0 {
         numbers.job_state = Some(State::Running.name().to_owned());
     }
-    if let Some(holder) = &view.holder {
-        numbers.worker.clone_from(&holder.worker);
-        numbers.jobs = holder.jobs.iter().map(ToString::to_string).collect();
+    if let Some(oldest) = &view.oldest_job_worker {
+        numbers.worker.clone_from(&oldest.worker);
+        numbers.jobs = oldest.jobs.iter().map(ToString::to_string).collect();
     }
 }
 

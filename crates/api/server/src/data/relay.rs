@@ -17,7 +17,7 @@ use api_core::{
 use api_router::{Api, failure};
 use axum::body::Bytes;
 use broker::{ForwardError, Retry, Status};
-use instances::{Holder, Instance, Service};
+use instances::{Instance, PartitionHolder, Service};
 use telemetry::Metrics;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -73,7 +73,7 @@ enum TryFailure {
 #[derive(Debug, Clone)]
 struct Ticket {
     instance: Instance,
-    holder: Holder,
+    holder: PartitionHolder,
     number: u64,
 }
 

@@ -3,8 +3,8 @@
 pub(crate) mod archives;
 pub(crate) mod blocked_group;
 mod due;
-pub(crate) mod holders;
 pub(crate) mod job_backlog;
+pub(crate) mod oldest_job_worker;
 pub(crate) mod scan;
 pub(crate) mod sources;
 pub(crate) mod view;

@@ -9,8 +9,8 @@ use job_core::{Causes, Counts, Home, State};
 use types::{LeaseToken, MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
 
 use super::blocked_group::BlockedGroup;
-use super::holders::Holder;
 use super::job_backlog::{Hold, JobBacklog};
+use super::oldest_job_worker::OldestJobWorker;
 use crate::messages::group::Group;
 use crate::messages::header::{Delivery, Header, NO_GROUP};
 use crate::messages::history::{self, History};
@@ -65,7 +65,7 @@ pub struct QueueView {
     /// The message group that is most severely blocked by its first message.
     pub blocked_group: Option<Box<BlockedGroup>>,
     /// The worker that holds the oldest running job, if messages wait and none has been delivered for minutes.
-    pub holder: Option<Box<Holder>>,
+    pub oldest_job_worker: Option<Box<OldestJobWorker>>,
     /// The unfinished jobs, by the reason that they wait.
     pub job_backlog: JobBacklog,
     /// The reason that none of the visible messages can be received, if there is one.
@@ -241,7 +241,7 @@ impl Partition {
         let job_backlog = self.job_backlog(queue, hold, now);
         let held = self.recent_hold(id);
         let blocked_group = self.blocked_group(id).map(Box::new);
-        let holder = self.holder(id, now).map(Box::new);
+        let oldest_job_worker = self.oldest_job_worker(id, now).map(Box::new);
         let due_from = self.oldest_due_from(id);
 
         let Self {
@@ -298,7 +298,7 @@ impl Partition {
             blocked_submissions: jobs.blocked_submissions(home),
             is_expiry_deferred,
             blocked_group,
-            holder,
+            oldest_job_worker,
             job_backlog,
             hold,
             causes: jobs.causes(home),

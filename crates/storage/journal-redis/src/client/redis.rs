@@ -9,7 +9,7 @@ use types::{LogIndex, Term};
 
 use crate::contract::options::{Machine, OsMachine};
 use crate::contract::store::{
-    Append, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
+    Append, Fence, Group, Head, Identity, LeaseOwner, Links, LogName, REPLICA_WAIT, Store, StoreError,
 };
 use crate::format::key::{Key, Names};
 use crate::format::marks::Marks;
@@ -256,7 +256,13 @@ impl Store for Redis {
         self.call(mark.texts(marks.words())).map(drop)
     }
 
-    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
+    fn take(
+        &mut self,
+        seen: &Head,
+        fence: Fence,
+        holder: &LeaseOwner,
+        ttl: Duration,
+    ) -> Result<(), StoreError> {
         // Check with Sentinel first: the lease may be free only because its holder has moved to a new primary, and
         // writes to the old primary would be lost.
         self.route.ask_sentinel();
@@ -477,7 +483,7 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
     let holder = if name.is_empty() {
         None
     } else {
-        Some(Holder {
+        Some(LeaseOwner {
             instance: u64::from_str_radix(&instance, 16).ok()?,
             name,
             address,

@@ -80,7 +80,13 @@ pub trait Store: Debug + Send {
     fn mark(&mut self, log: u128, marks: Marks) -> Result<(), StoreError>;
     /// Takes the lease and begins a term. Fails if the head's `fence`, `beat` or `floor` has changed since `seen` was
     /// read, or if another program holds the lease.
-    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError>;
+    fn take(
+        &mut self,
+        seen: &Head,
+        fence: Fence,
+        holder: &LeaseOwner,
+        ttl: Duration,
+    ) -> Result<(), StoreError>;
     /// Writes metadata into the head: the log's deployment and partition, the shard's replica count, and the start
     /// position of each recent term.
     fn label(
@@ -252,7 +258,7 @@ impl Debug for Identity {
 
 /// The instance that owns the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct LeaseOwner {
     /// The instance's random id.
     pub instance: u64,
     /// The value of the lease: `<hostname>-<pid>`.
@@ -272,7 +278,7 @@ pub struct Head {
     /// The fencing token of the current term.
     pub fence: Fence,
     /// The instance that began the term, or `None` once that instance has released the lease.
-    pub holder: Option<Holder>,
+    pub holder: Option<LeaseOwner>,
     /// The value of the lease key, or `None` if the key has expired.
     pub lease: Option<String>,
     /// A heartbeat counter, incremented by each lease renewal.

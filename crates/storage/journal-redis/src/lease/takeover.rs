@@ -5,7 +5,7 @@ use std::time::Duration;
 use tracing::info;
 use types::{LogIndex, Term};
 
-use crate::contract::store::{Fence, Head, Holder, LogName, Store, StoreError};
+use crate::contract::store::{Fence, Head, LeaseOwner, LogName, Store, StoreError};
 use crate::format::record::Kind;
 use crate::format::tail::LogComparison;
 use crate::format::voucher::{Reach, Voucher};
@@ -245,7 +245,7 @@ impl Session {
             term: Term(term.0 + 1),
             nonce: options.machine.random(),
         };
-        let holder = Holder {
+        let holder = LeaseOwner {
             instance: self.shared.instance,
             name: options.name.clone(),
             address: self

@@ -11,7 +11,7 @@ use tracing::{Span, error_span};
 use types::{LogIndex, PartitionId, Term};
 
 use crate::contract::options::Options;
-use crate::contract::store::{Fence, Holder, Store, StoreError};
+use crate::contract::store::{Fence, LeaseOwner, Store, StoreError};
 use crate::format::excerpt::Excerpt;
 use crate::format::manifest::Manifest;
 use crate::format::marker::Marker;
@@ -47,7 +47,7 @@ pub struct Status {
     /// The current term.
     pub term: Term,
     /// The owner of the current term, unless the owner has released the lease.
-    pub holder: Option<Holder>,
+    pub holder: Option<LeaseOwner>,
     /// Whether this instance owns the log now.
     pub is_owner: bool,
     /// Whether this instance's log matched the log in Redis at the last poll as a follower.

@@ -12,7 +12,7 @@ use types::{LogIndex, Term};
 
 use crate::client::connector::Connector;
 use crate::contract::options::{Machine, OsMachine, fresh_identity};
-use crate::contract::store::{Connect, Fence, Head, Holder, Identity, NO_INSTANCE, Store, StoreError};
+use crate::contract::store::{Connect, Fence, Head, Identity, LeaseOwner, NO_INSTANCE, Store, StoreError};
 use crate::format::key::Key;
 use crate::format::marks::{Marks, Purpose};
 use crate::format::record::Cursor;
@@ -256,7 +256,7 @@ fn take(store: &mut dyn Store, head: &Head) -> Result<Fence, StoreError> {
         nonce: OsMachine.random(),
     };
 
-    let holder = Holder {
+    let holder = LeaseOwner {
         instance: NO_INSTANCE,
         name: "restore".to_owned(),
         address: String::new(),

@@ -13,7 +13,7 @@ use journal::{Journal, JournalError, LogLocation, Replay};
 use journal_redis::StoreError::{Fenced, Length};
 use journal_redis::fake::FakeRedis;
 use journal_redis::{
-    Append, Connect, Connector, Endpoint, Fence, Head, Holder, Identity, Key, Links, Marks, Options,
+    Append, Connect, Connector, Endpoint, Fence, Head, Identity, Key, LeaseOwner, Links, Marks, Options,
     OsMachine, Purpose, RedisLog, Safeguard, Store, StoreError,
 };
 use types::{LogIndex, Term};
@@ -133,8 +133,8 @@ fn identity(log: u128) -> Identity {
     }
 }
 
-fn holder(instance: u64) -> Holder {
-    Holder {
+fn holder(instance: u64) -> LeaseOwner {
+    LeaseOwner {
         instance,
         name: format!("host-{instance}"),
         address: "[::1]:7".to_owned(),

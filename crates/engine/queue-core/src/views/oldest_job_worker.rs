@@ -17,7 +17,7 @@ const JOBS_MAX: usize = 3;
 
 /// The worker that runs the oldest running job of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct OldestJobWorker {
     /// The worker's name, if it sent one.
     pub worker: Option<String>,
     /// The ids of the first few jobs that the worker runs.
@@ -25,8 +25,8 @@ pub struct Holder {
 }
 
 impl Partition {
-    /// Returns the holder, if messages wait and none has been delivered for a while.
-    pub(super) fn holder(&self, id: QueueId, now: Timestamp) -> Option<Holder> {
+    /// Returns the worker of the oldest running job, if messages wait and none has been delivered for a while.
+    pub(super) fn oldest_job_worker(&self, id: QueueId, now: Timestamp) -> Option<OldestJobWorker> {
         let queue = self.queue(id)?;
         let is_quiet = queue
             .totals
@@ -44,7 +44,7 @@ impl Partition {
             self.job_in_hand(slot).filter(|job| job.state == State::Running)
         });
 
-        let mut holder: Option<Holder> = None;
+        let mut found: Option<OldestJobWorker> = None;
         for job in running {
             let delivery = job
                 .events
@@ -53,14 +53,14 @@ impl Partition {
                 .last();
             let worker = delivery.and_then(|event| event.word);
 
-            let holder = holder.get_or_insert_with(|| Holder {
+            let found = found.get_or_insert_with(|| OldestJobWorker {
                 worker: worker.map(str::to_owned),
                 jobs: Vec::new(),
             });
-            if holder.worker.as_deref() == worker && holder.jobs.len() < JOBS_MAX {
-                holder.jobs.push(job.spec.id.clone());
+            if found.worker.as_deref() == worker && found.jobs.len() < JOBS_MAX {
+                found.jobs.push(job.spec.id.clone());
             }
         }
-        holder
+        found
     }
 }
