@@ -12,7 +12,6 @@ mod dry_run;
 mod help;
 mod leading_options;
 mod manual;
-mod meant;
 mod pages;
 #[cfg(test)]
 mod printed_commands;
@@ -20,6 +19,7 @@ mod printed_commands;
 mod reference;
 mod serve;
 mod settings;
+mod suggestions;
 mod synonyms;
 mod verbs;
 
@@ -55,10 +55,10 @@ fn main() -> ExitCode {
 
 fn run(arguments: Vec<OsString>) -> ExitCode {
     let root = command();
-    let arguments = leading_options::moved(&root, meant::with_verb(arguments));
+    let arguments = leading_options::moved(&root, suggestions::with_verb(arguments));
     let matches = root
         .try_get_matches_from(&arguments)
-        .unwrap_or_else(|error| meant::explain(error, &command(), &arguments).exit());
+        .unwrap_or_else(|error| suggestions::explain(error, &command(), &arguments).exit());
 
     cli::invocation::hints::remember_account(&matches, command);
     if dry_run::is_wanted(&matches) {

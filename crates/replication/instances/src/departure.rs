@@ -7,8 +7,8 @@ use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
 use crate::instance::Instance;
+use crate::local_partition::LocalPartition;
 use crate::messages::{RECORDS, request};
-use crate::seat::Seat;
 
 impl Instance {
     /// Passes on the vouchers (each log's acknowledged position) and any records that Redis may lack. Must be called
@@ -16,15 +16,15 @@ impl Instance {
     pub(crate) async fn depart(&self) {
         let mut archives = self.spread_vouchers().await;
 
-        let mut stranded = self.seats();
-        stranded.retain(|seat| self.is_stranded(seat));
-        join_all(stranded.iter().map(|seat| self.pass_to_holders(seat))).await;
+        let mut stranded = self.local_partitions();
+        stranded.retain(|local| self.is_stranded(local));
+        join_all(stranded.iter().map(|local| self.pass_to_holders(local))).await;
 
         let instance = self.clone();
         let deposit = move || {
             stranded
                 .iter()
-                .for_each(|seat| instance.deposit(seat, &mut archives))
+                .for_each(|local| instance.deposit(local, &mut archives))
         };
         if let Err(error) = spawn_blocking(deposit).await {
             error!(%error, "cannot deposit the end of the log");
@@ -32,21 +32,21 @@ impl Instance {
     }
 
     /// Returns whether this instance has records of the partition that Redis may lack.
-    fn is_stranded(&self, seat: &Seat) -> bool {
-        let status = seat.log.status();
-        let is_troubled = status.problem.is_some() || !seat.log.was_stored();
+    fn is_stranded(&self, local: &LocalPartition) -> bool {
+        let status = local.log.status();
+        let is_troubled = status.problem.is_some() || !local.log.was_stored();
         is_troubled && status.index.0 > 0 && self.halted().is_none()
     }
 
     /// Sends the other instances that hold the partition any log records that they have not read.
-    async fn pass_to_holders(&self, seat: &Seat) {
-        let reports = self.reports(seat.partition).await;
+    async fn pass_to_holders(&self, local: &LocalPartition) {
+        let reports = self.reports(local.partition).await;
         for (other, report) in reports.iter().filter(|(_, report)| report.index.0 > 0) {
-            for excerpt in seat.log.records_since(report.index) {
+            for excerpt in local.log.records_since(report.index) {
                 if self
                     .0
                     .others
-                    .ask(other, request(seat.partition, RECORDS, &excerpt.encode()))
+                    .ask(other, request(local.partition, RECORDS, &excerpt.encode()))
                     .await
                     .is_none()
                 {
@@ -58,13 +58,13 @@ impl Instance {
 
     /// Saves the log records that Redis may lack, in another shard and in the data directory, so that the next owner
     /// can recover them. Blocks.
-    fn deposit(&self, seat: &Seat, archives: &mut Vec<Archive>) {
-        let partition = seat.partition;
-        let excerpts = seat.log.unsettled();
+    fn deposit(&self, local: &LocalPartition, archives: &mut Vec<Archive>) {
+        let partition = local.partition;
+        let excerpts = local.log.unsettled();
         if excerpts.is_empty() {
             return;
         }
-        let Some(marker) = seat.log.status().marker else {
+        let Some(marker) = local.log.status().marker else {
             return;
         };
 
@@ -75,7 +75,7 @@ impl Instance {
             archives.remove(0);
         }
 
-        let on_disk = seat.log.deposit(&excerpts).unwrap_or_else(|error| {
+        let on_disk = local.log.deposit(&excerpts).unwrap_or_else(|error| {
             warn!(%partition, %error, "cannot save the end of the log in the data directory");
             false
         });

@@ -13,10 +13,10 @@ use tracing::info;
 use types::PartitionId;
 
 use crate::instance::Instance;
+use crate::local_partition::LocalPartition;
 use crate::messages::{INVITE, request};
 use crate::others::{OtherInstance, lock};
 use crate::report::HeldPartition;
-use crate::seat::Seat;
 
 /// Maximum time that an owner waits for its successor to take the lease.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,39 +29,39 @@ const LOADING_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Instance {
     /// Finds a partition that this instance owns, but that the plan assigns to another instance that is ready to take
-    /// over. Returns the partition's seat (per-partition state) and that instance.
-    pub(crate) fn due_handover(&self, plan: &Plan) -> Option<(Arc<Seat>, Registration)> {
+    /// over. Returns the partition and that instance.
+    pub(crate) fn due_handover(&self, plan: &Plan) -> Option<(Arc<LocalPartition>, Registration)> {
         // Hand over the first partition last, because changes to accounts and keys are blocked during its handover.
-        self.seats().into_iter().rev().find_map(|seat| {
-            let planned = plan.seats.get(&seat.partition)?.owner;
-            let is_recent = lock(&seat.offered).is_some_and(|at| at.elapsed() < OFFER_EVERY);
-            if planned == self.id() || is_recent || !seat.log.status().is_owner {
+        self.local_partitions().into_iter().rev().find_map(|local| {
+            let planned = plan.assignments.get(&local.partition)?.owner;
+            let is_recent = lock(&local.offered).is_some_and(|at| at.elapsed() < OFFER_EVERY);
+            if planned == self.id() || is_recent || !local.log.status().is_owner {
                 return None;
             }
 
             let is_planned = |other: &OtherInstance, holding: &HeldPartition| {
                 (other.registration.instance == planned && can_succeed(other, holding)).then_some(())
             };
-            let successor = self.0.others.best(seat.partition, is_planned)?;
-            Some((seat, successor))
+            let successor = self.0.others.best(local.partition, is_planned)?;
+            Some((local, successor))
         })
     }
 
     /// Invites the successor to take a partition. If the successor accepts, releases the lease and waits briefly for
     /// the takeover.
-    pub(crate) async fn hand_over(self, seat: Arc<Seat>, successor: Registration) {
-        *lock(&seat.offered) = Some(Instant::now());
-        if self.invite(&seat, &successor).await {
-            seat.log.give_way();
-            await_successor(&seat).await;
+    pub(crate) async fn hand_over(self, local: Arc<LocalPartition>, successor: Registration) {
+        *lock(&local.offered) = Some(Instant::now());
+        if self.invite(&local, &successor).await {
+            local.log.give_way();
+            await_successor(&local).await;
         }
     }
 
-    async fn invite(&self, seat: &Seat, successor: &Registration) -> bool {
-        let invitation = request(seat.partition, INVITE, &[]);
+    async fn invite(&self, local: &LocalPartition, successor: &Registration) -> bool {
+        let invitation = request(local.partition, INVITE, &[]);
         let is_accepted = self.0.others.ask(successor, invitation).await.is_some();
         if is_accepted {
-            info!(partition = %seat.partition, to = successor.name, "handing a partition over");
+            info!(partition = %local.partition, to = successor.name, "handing a partition over");
         }
         is_accepted
     }
@@ -92,20 +92,20 @@ impl Instance {
     }
 
     async fn leave_all(&self) {
-        let mut seats = self.seats();
+        let mut locals = self.local_partitions();
         let until = Instant::now() + LOADING_TIMEOUT;
 
         loop {
             self.survey(None).await;
-            let kept = join_all(seats.into_iter().map(|seat| self.leave(seat))).await;
-            seats = kept.into_iter().flatten().collect();
+            let kept = join_all(locals.into_iter().map(|local| self.leave(local))).await;
+            locals = kept.into_iter().flatten().collect();
 
             let others = self.0.others.all();
             let has_successors = others
                 .iter()
                 .filter_map(OtherInstance::recent)
                 .any(|summary| summary.is_fit);
-            if seats.is_empty() || !has_successors || Instant::now() >= until {
+            if locals.is_empty() || !has_successors || Instant::now() >= until {
                 return;
             }
 
@@ -113,24 +113,24 @@ impl Instance {
         }
     }
 
-    /// Gives up a partition's log, handing it over first if this instance is the owner. Returns the seat (per-partition
-    /// state) for a later retry if no successor is ready yet.
-    async fn leave(&self, seat: Arc<Seat>) -> Option<Arc<Seat>> {
-        let is_owner = seat.log.status().is_owner;
+    /// Gives up a partition's log, handing it over first if this instance is the owner. Returns the partition
+    /// for a later retry if no successor is ready yet.
+    async fn leave(&self, local: Arc<LocalPartition>) -> Option<Arc<LocalPartition>> {
+        let is_owner = local.log.status().is_owner;
         if is_owner {
             let rank =
                 |other: &OtherInstance, holding: &HeldPartition| can_succeed(other, holding).then_some(());
-            let Some(successor) = self.0.others.best(seat.partition, rank) else {
-                return Some(seat);
+            let Some(successor) = self.0.others.best(local.partition, rank) else {
+                return Some(local);
             };
-            if !self.invite(&seat, &successor).await {
-                return Some(seat);
+            if !self.invite(&local, &successor).await {
+                return Some(local);
             }
         }
 
-        seat.log.retire();
+        local.log.retire();
         if is_owner {
-            await_successor(&seat).await;
+            await_successor(&local).await;
         }
         None
     }
@@ -140,9 +140,9 @@ fn can_succeed(other: &OtherInstance, holding: &HeldPartition) -> bool {
     other.fresh().is_some() && holding.is_caught_up && holding.report.is_candidate
 }
 
-async fn await_successor(seat: &Seat) {
+async fn await_successor(local: &LocalPartition) {
     let until = Instant::now() + HANDOVER_TIMEOUT;
-    while seat.log.other_owner().is_none() && Instant::now() < until {
+    while local.log.other_owner().is_none() && Instant::now() < until {
         sleep_until(Instant::now() + HANDOVER_POLL_INTERVAL).await;
     }
 }

@@ -17,13 +17,13 @@ use tokio::time::Instant;
 use tracing::warn;
 use types::{LogIndex, PartitionId, QueueKey};
 
+use crate::local_partition::LocalPartition;
 use crate::log_search::LogSearch;
 use crate::messages::{VITALS, request};
 use crate::observation::Observations;
 use crate::others::{OtherInstance, OtherInstances, lock};
 use crate::relay_handler::RelayHandler;
 use crate::report::{HeldPartition, Report, Summary};
-use crate::seat::Seat;
 
 /// Maximum number of state hashes per held partition in a summary (an instance's status report). Small, because a
 /// summary is sent several times a second.
@@ -66,12 +66,11 @@ pub(crate) struct InstanceInner {
     pub(crate) settings: Settings,
     /// The options of the first log.
     pub(crate) options: Options,
-    pub(crate) first: Arc<Seat>,
-    /// The seats (per-partition state) of the held partitions other than the first. No other code is called while this
-    /// lock is held.
-    pub(crate) further: Mutex<BTreeMap<PartitionId, Arc<Seat>>>,
+    pub(crate) first: Arc<LocalPartition>,
+    /// The held partitions other than the first. No other code is called while this lock is held.
+    pub(crate) further: Mutex<BTreeMap<PartitionId, Arc<LocalPartition>>>,
     /// Lock that is held while this instance takes or releases a partition. Always acquired before `further`.
-    pub(crate) seating: Mutex<SeatThreads>,
+    pub(crate) partition_threads: Mutex<PartitionThreads>,
     pub(crate) released: Mutex<Totals>,
     pub(crate) own: Mutex<Registration>,
     pub(crate) broker: OnceLock<Broker>,
@@ -91,7 +90,7 @@ pub(crate) struct InstanceInner {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct SeatThreads {
+pub(crate) struct PartitionThreads {
     /// The commit threads of the partitions other than the first, including released partitions whose threads have not
     /// ended yet.
     pub(crate) threads: BTreeMap<PartitionId, JoinHandle<()>>,
@@ -164,14 +163,14 @@ impl Instance {
 
     /// Returns the log of a partition that this instance holds or is loading.
     pub fn log_of(&self, partition: PartitionId) -> Option<RedisLog> {
-        self.seat(partition).map(|seat| seat.log.clone())
+        self.local_partition(partition).map(|local| local.log.clone())
     }
 
     /// Returns the status of each log that this instance holds or is loading.
     pub fn logs(&self) -> Vec<(PartitionId, Status)> {
-        self.seats()
+        self.local_partitions()
             .iter()
-            .map(|seat| (seat.partition, seat.log.status()))
+            .map(|local| (local.partition, local.log.status()))
             .collect()
     }
 
@@ -225,7 +224,7 @@ impl Instance {
         self.0.broker.get().is_some_and(Broker::is_partitioned)
     }
 
-    pub(crate) fn seat(&self, partition: PartitionId) -> Option<Arc<Seat>> {
+    pub(crate) fn local_partition(&self, partition: PartitionId) -> Option<Arc<LocalPartition>> {
         if partition == PartitionId::FIRST {
             Some(self.0.first.clone())
         } else {
@@ -233,11 +232,11 @@ impl Instance {
         }
     }
 
-    /// Returns the seats (per-partition state) of all held partitions, starting with the first partition.
-    pub(crate) fn seats(&self) -> Vec<Arc<Seat>> {
-        let mut seats = vec![self.0.first.clone()];
-        seats.extend(lock(&self.0.further).values().cloned());
-        seats
+    /// Returns all held partitions, starting with the first partition.
+    pub(crate) fn local_partitions(&self) -> Vec<Arc<LocalPartition>> {
+        let mut locals = vec![self.0.first.clone()];
+        locals.extend(lock(&self.0.further).values().cloned());
+        locals
     }
 
     /// Returns the broker's handle for a partition. Returns `None` if this instance has not loaded the partition yet.
@@ -257,10 +256,10 @@ impl Instance {
     /// the owners' clocks.
     pub(crate) async fn survey(&self, only: Option<u64>) {
         let follow_clocks = |summary: &Summary| {
-            for seat in self.seats() {
-                if let Some((term, at)) = summary.report(seat.partition).and_then(|report| report.clock)
-                    && term == seat.log.status().term
-                    && let Some(broker) = self.broker_of(seat.partition)
+            for local in self.local_partitions() {
+                if let Some((term, at)) = summary.report(local.partition).and_then(|report| report.clock)
+                    && term == local.log.status().term
+                    && let Some(broker) = self.broker_of(local.partition)
                 {
                     broker.follow_time(term, at);
                 }
@@ -309,14 +308,14 @@ impl Instance {
         members
     }
 
-    pub(crate) fn report(&self, seat: &Seat) -> Report {
-        self.holding(seat, usize::MAX).report
+    pub(crate) fn report(&self, local: &LocalPartition) -> Report {
+        self.holding(local, usize::MAX).report
     }
 
     /// Returns this instance's status in a partition, including at most `hashes` of the newest state hashes.
-    pub(crate) fn holding(&self, seat: &Seat, hashes: usize) -> HeldPartition {
-        let status = seat.log.status();
-        let broker = self.broker_of(seat.partition);
+    pub(crate) fn holding(&self, local: &LocalPartition, hashes: usize) -> HeldPartition {
+        let status = local.log.status();
+        let broker = self.broker_of(local.partition);
         let state = if self.halted().is_none() {
             broker.as_ref().map(Broker::status)
         } else {
@@ -328,7 +327,7 @@ impl Instance {
             && status.is_up
             && !has_lost;
 
-        let hashes = lock(&seat.hashes)
+        let hashes = lock(&local.hashes)
             .iter()
             .rev()
             .take(hashes)
@@ -359,7 +358,7 @@ impl Instance {
 
         let space = status.server.as_ref().and_then(|server| server.space);
         let reserve = |total| broker::reserve_bytes(self.0.settings.reserve_bytes, total);
-        let failure = seat.opened.get().and_then(|(_, failure)| failure.clone());
+        let failure = local.opened.get().and_then(|(_, failure)| failure.clone());
 
         HeldPartition {
             report,
@@ -380,11 +379,11 @@ impl Instance {
     }
 
     pub(crate) fn summary(&self) -> Summary {
-        let seats = self.seats();
+        let locals = self.local_partitions();
         let first = self.report(&self.0.first);
-        let held: BTreeMap<_, _> = seats
+        let held: BTreeMap<_, _> = locals
             .iter()
-            .map(|seat| (seat.partition, self.holding(seat, HASHES_IN_SUMMARY)))
+            .map(|local| (local.partition, self.holding(local, HASHES_IN_SUMMARY)))
             .collect();
         let plan = lock(&self.0.plan).clone();
 
@@ -406,12 +405,12 @@ impl Instance {
     /// Resumes service after Redis has lost the log of a partition that this instance holds, like
     /// [`Instance::accept_loss`].
     pub fn accept_loss_of(&self, partition: PartitionId) -> Result<Option<AcceptedLoss>, AcceptError> {
-        let seat = self.seat(partition).ok_or(AcceptError::NoState)?;
+        let local = self.local_partition(partition).ok_or(AcceptError::NoState)?;
         let broker = self.broker_of(partition).ok_or(AcceptError::NoState)?;
 
         let mut accepted = None;
         let sources = self.move_sources(partition)?;
-        seat.log.accept_loss(|read| {
+        local.log.accept_loss(|read| {
             let broker::Salvage {
                 index,
                 segments,
@@ -442,7 +441,7 @@ impl Instance {
             "the loss was accepted"
         );
 
-        seat.note();
+        local.note();
         // Publish the new voucher (the log's acknowledged position). A successor that found only the old voucher would
         // report the same loss again.
         self.0.settings.runtime.block_on(self.spread_vouchers());

@@ -5,17 +5,19 @@
 //! the rest: requests, the owners' clocks, the plan that assigns partitions to instances, and the hashes that reveal
 //! diverged states.
 //!
-//! [`Instance`] is the main type. Start reading at `lifecycle.rs`, then `watch.rs` and `seating.rs`. The formats are in
-//! `docs/internals/formats/redis.md`.
+//! [`Instance`] is the main type. Start reading at `lifecycle.rs`, then `watch.rs` and `assignment.rs`. The formats are
+//! in `docs/internals/formats/redis.md`.
 
 #![forbid(unsafe_code)]
 
 mod agreement;
+mod assignment;
 mod date;
 mod departure;
 mod handover;
 mod instance;
 mod lifecycle;
+mod local_partition;
 mod log_search;
 mod messages;
 mod move_sources;
@@ -29,8 +31,6 @@ mod relay;
 mod relay_handler;
 mod report;
 mod route;
-mod seat;
-mod seating;
 mod serving;
 mod shard;
 mod shards;

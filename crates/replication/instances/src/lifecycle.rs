@@ -10,9 +10,9 @@ use types::PartitionId;
 
 use crate::date::Date;
 use crate::instance::{Instance, InstanceInner, Settings};
+use crate::local_partition::LocalPartition;
 use crate::observation::Observations;
 use crate::others::{OtherInstances, lock};
-use crate::seat::Seat;
 use crate::serving::LogPeers;
 use crate::watch::Watch;
 
@@ -31,7 +31,7 @@ impl Instance {
                 ..options
             };
 
-            let first = Seat::new(0, options.clone());
+            let first = LocalPartition::new(0, options.clone());
             InstanceInner {
                 own: Mutex::new(Registration {
                     instance: first.log.instance(),
@@ -44,7 +44,7 @@ impl Instance {
                 options,
                 first,
                 further: Mutex::default(),
-                seating: Mutex::default(),
+                partition_threads: Mutex::default(),
                 released: Mutex::default(),
                 broker: OnceLock::new(),
                 partition_options: OnceLock::new(),
@@ -86,7 +86,7 @@ impl Instance {
     /// Stops taking partitions, and stops waiting for Redis in partitions that are not loaded yet. Must be called
     /// before the broker stops.
     pub fn close(&self) {
-        lock(&self.0.seating).is_closed = true;
+        lock(&self.0.partition_threads).is_closed = true;
 
         if self
             .0
@@ -98,17 +98,17 @@ impl Instance {
         }
 
         let loading = self
-            .seats()
+            .local_partitions()
             .into_iter()
             .skip(1)
-            .filter(|seat| seat.opened.get().is_none());
-        loading.for_each(|seat| seat.log.close());
+            .filter(|local| local.opened.get().is_none());
+        loading.for_each(|local| local.log.close());
     }
 
     /// Waits for the commit threads of all partitions except the first, after the broker has stopped. Returns an error
     /// if a thread panicked.
     pub fn join(&self) -> thread::Result<()> {
-        let threads = std::mem::take(&mut lock(&self.0.seating).threads);
+        let threads = std::mem::take(&mut lock(&self.0.partition_threads).threads);
         let ends: Vec<_> = threads.into_values().map(thread::JoinHandle::join).collect();
         ends.into_iter().collect()
     }
@@ -116,7 +116,7 @@ impl Instance {
     /// Passes on acknowledged log positions and any records that Redis may lack, then closes the links. Must be called
     /// after the journals have stopped.
     pub async fn shutdown(&self) {
-        self.seats().iter().for_each(|seat| seat.note());
+        self.local_partitions().iter().for_each(|local| local.note());
         self.depart().await;
         self.close_links().await;
     }

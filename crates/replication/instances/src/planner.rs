@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
-use partitions::{Plan, Seats};
+use partitions::{Assignment, Plan};
 use tokio::time::Instant;
 use types::PartitionId;
 
@@ -121,13 +121,13 @@ impl Planner {
                 .get(&id)
                 .map_or(Fitness::Silent, |(fitness, _)| *fitness)
         };
-        let is_deserted = |seats: &Seats| {
-            let mut holders = seats.standbys.iter().chain([&seats.owner]);
+        let is_deserted = |assignment: &Assignment| {
+            let mut holders = assignment.standbys.iter().chain([&assignment.owner]);
             holders.all(|id| fitness(*id) == Fitness::Silent)
         };
 
-        let mut further = self.plan.seats.range(PartitionId::FIRST.next()..);
-        let is_urgent = further.any(|(_, seats)| is_deserted(seats));
+        let mut further = self.plan.assignments.range(PartitionId::FIRST.next()..);
+        let is_urgent = further.any(|(_, assignment)| is_deserted(assignment));
 
         let fit = view
             .instances
@@ -165,9 +165,9 @@ impl Planner {
         // Where the planned owner is gone, prefer the instance that has taken over.
         let mut last = self.plan.clone();
         for (partition, owner) in &view.owners {
-            let seats = last.seats.entry(*partition).or_default();
-            if !inputs.0.contains(&seats.owner) {
-                seats.owner = *owner;
+            let assignment = last.assignments.entry(*partition).or_default();
+            if !inputs.0.contains(&assignment.owner) {
+                assignment.owner = *owner;
             }
         }
 
@@ -190,12 +190,15 @@ fn number(encoded: &[u8]) -> u64 {
 fn encode(number: u64, plan: &Plan) -> Bytes {
     let mut to = Vec::new();
     to.put_u64_le(number);
-    to.put_u32_le(plan.seats.len() as u32);
-    for (partition, seats) in &plan.seats {
+    to.put_u32_le(plan.assignments.len() as u32);
+    for (partition, assignment) in &plan.assignments {
         to.put_u32_le(partition.0);
-        to.put_u64_le(seats.owner);
-        to.put_u8(seats.standbys.len() as u8);
-        seats.standbys.iter().for_each(|standby| to.put_u64_le(*standby));
+        to.put_u64_le(assignment.owner);
+        to.put_u8(assignment.standbys.len() as u8);
+        assignment
+            .standbys
+            .iter()
+            .for_each(|standby| to.put_u64_le(*standby));
     }
     to.into()
 }
@@ -210,7 +213,7 @@ fn decode(mut from: &[u8]) -> Result<Plan, TryGetError> {
         let standbys = (0..count)
             .map(|_| from.try_get_u64_le())
             .collect::<Result<_, _>>()?;
-        plan.seats.insert(partition, Seats { owner, standbys });
+        plan.assignments.insert(partition, Assignment { owner, standbys });
     }
     Ok(plan)
 }
@@ -269,7 +272,10 @@ mod tests {
     }
 
     fn owned(plan: &Plan, id: u64) -> usize {
-        plan.seats.values().filter(|seats| seats.owner == id).count()
+        plan.assignments
+            .values()
+            .filter(|assignment| assignment.owner == id)
+            .count()
     }
 
     #[test]
@@ -279,14 +285,14 @@ mod tests {
         fleet.set(1, FIT);
         let after = fleet.run(1);
         assert_eq!([1, 5, 6].map(|id| owned(&after, id)), [4, 4, 4]);
-        let stays = |(partition, seats): (&PartitionId, &Seats)| {
-            [1, before.seats[partition].owner].contains(&seats.owner)
+        let stays = |(partition, assignment): (&PartitionId, &Assignment)| {
+            [1, before.assignments[partition].owner].contains(&assignment.owner)
         };
-        assert!(after.seats.iter().all(stays));
+        assert!(after.assignments.iter().all(stays));
     }
 
     #[test]
-    fn seats_outlast_a_short_silence_and_an_outage_of_redis_but_not_a_stop() {
+    fn assignments_outlast_a_short_silence_and_an_outage_of_redis_but_not_a_stop() {
         let mut fleet = Fleet::new(&[1, 2, 3], 1);
         let before = fleet.run(1);
         fleet.set(1, Fitness::Silent);
@@ -311,12 +317,12 @@ mod tests {
 
     #[test]
     fn a_plan_keeps_its_bytes() {
-        let seats = Seats {
+        let assignment = Assignment {
             owner: 2,
             standbys: vec![3],
         };
         let plan = Plan {
-            seats: BTreeMap::from([(PartitionId(1), seats)]),
+            assignments: BTreeMap::from([(PartitionId(1), assignment)]),
         };
         let bytes = b"\x07\0\0\0\0\0\0\0\x01\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x01\x03\0\0\0\0\0\0\0";
         assert_eq!(&*encode(7, &plan), bytes);

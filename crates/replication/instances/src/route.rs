@@ -41,10 +41,10 @@ impl Route {
         }
         match self
             .instance
-            .seat(self.partition)
-            .filter(|seat| seat.log.has_recent_contact())
+            .local_partition(self.partition)
+            .filter(|local| local.log.has_recent_contact())
         {
-            Some(seat) => seat.log.other_owner(),
+            Some(local) => local.log.other_owner(),
             None => self
                 .instance
                 .0
@@ -56,8 +56,8 @@ impl Route {
 
     /// Returns the current term, as far as this instance knows.
     fn term(&self) -> Option<Term> {
-        if let Some(seat) = self.instance.seat(self.partition) {
-            return Some(seat.log.status().term);
+        if let Some(local) = self.instance.local_partition(self.partition) {
+            return Some(local.log.status().term);
         }
         let others = self.instance.0.others.all();
         others
@@ -72,8 +72,8 @@ impl Forwarder for Route {
         if let Some((owner, _)) = self.owner() {
             return Some(Leader::Other(NodeId(owner)));
         }
-        let seat = self.instance.seat(self.partition)?;
-        seat.log.status().is_owner.then_some(Leader::Own)
+        let local = self.instance.local_partition(self.partition)?;
+        local.log.status().is_owner.then_some(Leader::Own)
     }
 
     fn forward(&self, body: Bytes, within: Duration, arrival: Option<Arrival>) -> ForwardFuture {
@@ -123,8 +123,8 @@ impl Forwarder for Route {
     }
 
     fn hurry(&self) {
-        if let Some(seat) = self.instance.seat(self.partition) {
-            seat.log.poll_now();
+        if let Some(local) = self.instance.local_partition(self.partition) {
+            local.log.poll_now();
         }
     }
 
@@ -145,10 +145,10 @@ impl Forwarder for Route {
 
 impl Peers for Route {
     fn compare(&self, checkpoint: Checkpoint) {
-        if let Some(seat) = self.instance.seat(self.partition)
+        if let Some(local) = self.instance.local_partition(self.partition)
             && self.instance.halted().is_none()
         {
-            seat.keep_hash(checkpoint);
+            local.keep_hash(checkpoint);
         }
     }
 

@@ -181,26 +181,26 @@ impl Instance {
 
     /// Handles a request that has no body.
     async fn answer(&self, peer: &Peer, kind: u16, partition: PartitionId) -> Result<Bytes, HandlerError> {
-        let seat = self.seat(partition);
+        let local = self.local_partition(partition);
         let from = Some(peer.node.as_u64());
 
         match kind {
             REPORT => {
                 self.0.others.record_peer(peer);
-                let seat = seat.ok_or(HandlerError::Busy)?;
+                let local = local.ok_or(HandlerError::Busy)?;
                 return Ok(Bytes::from(
                     if partition == PartitionId::FIRST && self.is_partitioned() {
                         self.summary().encode()
                     } else {
-                        self.report(&seat).encode()
+                        self.report(&local).encode()
                     },
                 ));
             }
             VITALS => return Ok(lock(&self.0.vitals).clone()),
             OBSERVE => return Ok(self.observation()),
             LOOK => {
-                if let Some(seat) = seat {
-                    seat.log.poll_now();
+                if let Some(local) = local {
+                    local.log.poll_now();
                 }
                 // Instances that do not hold the partition learn its owner only from summaries.
                 if self.is_partitioned() {
@@ -208,7 +208,7 @@ impl Instance {
                 }
             }
             INVITE => {
-                seat.ok_or(HandlerError::Busy)?.log.invite();
+                local.ok_or(HandlerError::Busy)?.log.invite();
                 // Fetch the owner's state clock, so that this instance continues from the same time.
                 self.survey(from).await;
             }

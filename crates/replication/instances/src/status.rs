@@ -40,11 +40,11 @@ impl Instance {
     /// status summaries, which are requested about four times a second.
     pub fn partitions(&self) -> Vec<PartitionStatus> {
         let placement = self.0.broker.get().map(Broker::placement).unwrap_or_default();
-        let seats = self.seats();
+        let locals = self.local_partitions();
         let others = self.0.others.all();
-        let own: BTreeMap<_, _> = seats
+        let own: BTreeMap<_, _> = locals
             .iter()
-            .map(|seat| (seat.partition, self.holding(seat, 0)))
+            .map(|local| (local.partition, self.holding(local, 0)))
             .collect();
 
         let status = |id: PartitionId| {
@@ -70,9 +70,9 @@ impl Instance {
 
     /// Returns the likeliest reason why a request for a partition was not served.
     pub(crate) fn cause_of_outage(&self, partition: PartitionId) -> String {
-        let seat = self.seat(partition);
+        let local = self.local_partition(partition);
         let others = self.0.others.all();
-        let own = seat.as_ref().map(|seat| self.holding(seat, 0));
+        let own = local.as_ref().map(|local| self.holding(local, 0));
 
         let mut holdings = own
             .iter()
@@ -93,7 +93,7 @@ impl Instance {
         let is_loaded = self
             .broker_of(partition)
             .is_some_and(|broker| broker.status() != broker::Status::Recovering);
-        match seat.map(|seat| seat.log.status().holder) {
+        match local.map(|local| local.log.status().holder) {
             None => "this instance does not reach its owner".to_owned(),
             Some(_) if !is_loaded => "this instance is still reading the log".to_owned(),
             Some(Some(holder)) if holder.instance != self.id() => {

@@ -14,10 +14,10 @@ use types::{PartitionId, Term};
 
 use crate::agreement::first_difference;
 use crate::instance::Instance;
+use crate::local_partition::LocalPartition;
 use crate::others::{OtherInstance, lock};
 use crate::planner::{Fitness, Planner, View};
 use crate::report::{HeldPartition, Summary};
-use crate::seat::Seat;
 
 /// Interval at which the other instances' summaries are requested.
 const SURVEY_EVERY: Duration = Duration::from_millis(250);
@@ -68,15 +68,15 @@ impl Watch {
 
             let partitions = self.broker.placement().next_id().0;
             let others = self.instance.0.others.all();
-            for seat in self.instance.seats() {
-                self.check_agreement(&seat, &others);
-                self.maintain_log(&seat, &others);
-                self.leave_if_locked(&seat, &others);
+            for local in self.instance.local_partitions() {
+                self.check_agreement(&local, &others);
+                self.maintain_log(&local, &others);
+                self.leave_if_locked(&local, &others);
             }
 
             self.find_cut_off();
             self.age_keys();
-            if partitions > 1 || self.instance.seats().len() > 1 {
+            if partitions > 1 || self.instance.local_partitions().len() > 1 {
                 self.follow_plan(&others, partitions);
                 self.count_neighbours();
             }
@@ -87,57 +87,60 @@ impl Watch {
 
     /// Reloads a partition if its state differs from the other instances' state, and halts this instance if that
     /// happens again.
-    fn check_agreement(&self, seat: &Seat, others: &[OtherInstance]) {
+    fn check_agreement(&self, local: &LocalPartition, others: &[OtherInstance]) {
         let reports = others
             .iter()
-            .filter_map(|other| other.fresh()?.report(seat.partition));
+            .filter_map(|other| other.fresh()?.report(local.partition));
         let others: Vec<_> = reports
             .map(|report| (&report.hashes, report.clock.is_some()))
             .collect();
 
-        let mut own = lock(&seat.hashes);
+        let mut own = lock(&local.hashes);
         let Some(index) = first_difference(&own, &others) else {
             return;
         };
         own.clear();
         drop(own);
 
-        let partition = self.broker.is_partitioned().then_some(seat.partition.0);
-        if !seat.differs_again() {
+        let partition = self.broker.is_partitioned().then_some(local.partition.0);
+        if !local.differs_again() {
             error!(
                 partition,
                 index,
                 "the state of this instance differs from that of the others: reading it from Redis again"
             );
-            return seat.log.reload();
+            return local.log.reload();
         }
 
         let reason = self.instance.0.halted.get_or_init(|| {
             format!("the state of this instance differs from that of the others again, at entry {index}: check its binary and its memory, then restart it")
         });
         error!(partition, reason, "this instance has halted");
-        self.instance.seats().iter().for_each(|seat| seat.log.halt());
+        self.instance
+            .local_partitions()
+            .iter()
+            .for_each(|local| local.log.halt());
     }
 
-    fn maintain_log(&self, seat: &Seat, others: &[OtherInstance]) {
-        let status = seat.log.status();
+    fn maintain_log(&self, local: &LocalPartition, others: &[OtherInstance]) {
+        let status = local.log.status();
         let mut reports = others
             .iter()
-            .filter_map(|other| other.fresh()?.report(seat.partition));
+            .filter_map(|other| other.fresh()?.report(local.partition));
 
-        let may_help = lock(&seat.helped).is_none_or(|at| at.elapsed() >= HELP_EVERY);
+        let may_help = lock(&local.helped).is_none_or(|at| at.elapsed() >= HELP_EVERY);
         if status.is_owner && may_help && reports.any(|report| report.has_lost) {
-            let partition = self.broker.is_partitioned().then_some(seat.partition.0);
+            let partition = self.broker.is_partitioned().then_some(local.partition.0);
             warn!(
                 partition,
                 "another instance cannot read the log in Redis: writing a new snapshot"
             );
-            seat.log.request_snapshot();
-            *lock(&seat.helped) = Some(Instant::now());
+            local.log.request_snapshot();
+            *lock(&local.helped) = Some(Instant::now());
         }
 
-        if status.marker.is_some_and(|marker| seat.is_note_due(marker)) {
-            block_in_place(|| seat.note());
+        if status.marker.is_some_and(|marker| local.is_note_due(marker)) {
+            block_in_place(|| local.note());
         }
 
         // Accept a loss automatically only without replicas. With replicas, the missing entries may just be on the
@@ -148,22 +151,22 @@ impl Watch {
                 .as_ref()
                 .is_some_and(|server| server.promotable == 0)
             && matches!(status.problem, Some(Problem::Lost(_)))
-            && let Err(error) = block_in_place(|| self.instance.accept_loss_of(seat.partition))
+            && let Err(error) = block_in_place(|| self.instance.accept_loss_of(local.partition))
         {
             debug!(%error, "the loss was not accepted here");
         }
     }
 
     /// Gives up ownership of a log if this instance cannot decrypt the data keys and another instance can take over.
-    fn leave_if_locked(&self, seat: &Seat, others: &[OtherInstance]) {
+    fn leave_if_locked(&self, local: &LocalPartition, others: &[OtherInstance]) {
         let mut reports = others
             .iter()
-            .filter_map(|other| other.fresh()?.report(seat.partition));
+            .filter_map(|other| other.fresh()?.report(local.partition));
         if self.broker.lacks_data_keys()
-            && seat.log.status().is_owner
+            && local.log.status().is_owner
             && reports.any(|report| report.is_candidate)
         {
-            seat.log.give_way();
+            local.log.give_way();
         }
     }
 
@@ -171,23 +174,23 @@ impl Watch {
     /// reachable.
     fn find_cut_off(&mut self) {
         let instance = &self.instance;
-        let is_cut_off = |seat: &Seat| {
+        let is_cut_off = |local: &LocalPartition| {
             let is_loaded = |broker: Broker| broker.status() != broker::Status::Recovering;
             // Require a caught-up owner: an owner that has also lost Redis keeps its lease for a moment.
             let writes = |_: &OtherInstance, holding: &HeldPartition| {
                 if holding.is_caught_up { holding.term } else { None }
             };
-            let owner = || instance.0.others.best(seat.partition, writes);
-            !seat.log.has_recent_contact()
-                && instance.broker_of(seat.partition).is_some_and(is_loaded)
+            let owner = || instance.0.others.best(local.partition, writes);
+            !local.log.has_recent_contact()
+                && instance.broker_of(local.partition).is_some_and(is_loaded)
                 && owner().is_some()
         };
 
         let now: Vec<_> = instance
-            .seats()
+            .local_partitions()
             .iter()
-            .filter(|seat| is_cut_off(seat))
-            .map(|seat| seat.partition)
+            .filter(|local| is_cut_off(local))
+            .map(|local| local.partition)
             .collect();
 
         for partition in now.iter().filter(|partition| !self.cut_off.contains(partition)) {
@@ -245,9 +248,9 @@ impl Watch {
         self.instance.follow_plan(&self.broker, self.planner.plan());
 
         if self.handover.as_ref().is_none_or(JoinHandle::is_finished)
-            && let Some((seat, successor)) = self.instance.due_handover(self.planner.plan())
+            && let Some((local, successor)) = self.instance.due_handover(self.planner.plan())
         {
-            self.handover = Some(tokio::spawn(self.instance.clone().hand_over(seat, successor)));
+            self.handover = Some(tokio::spawn(self.instance.clone().hand_over(local, successor)));
         }
     }
 

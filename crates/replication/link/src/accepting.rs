@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::handshake::{self, EstablishedLink, HandshakeError};
 use crate::hub::{AcceptedLink, Hub};
 use crate::limits::HANDSHAKE_STEPS_MAX;
-use crate::lobby::Seat;
+use crate::lobby::EvictionKey;
 use crate::network::{BoxStream, Listener};
 use crate::outbox::Outbox;
 use crate::served_link::ServedLink;
@@ -116,16 +116,16 @@ impl Drop for EndOnDrop {
 /// A guard that keeps a connection registered in the lobby (the set of unfinished handshakes) until the handshake ends.
 struct HandshakeGuard {
     hub: Arc<Hub>,
-    seat: Seat,
+    key: EvictionKey,
 }
 
 impl HandshakeGuard {
     /// Registers a connection among the unfinished handshakes; see [`Lobby::enter`](crate::lobby::Lobby::enter).
     fn new(hub: &Arc<Hub>, from: &str) -> (Self, oneshot::Receiver<()>, bool) {
         let max = hub.options.limits.unauthenticated_max;
-        let (seat, ends, is_crowded) = hub.state().lobby.enter(ip_of(from), max);
+        let (key, ends, is_crowded) = hub.state().lobby.enter(ip_of(from), max);
         let hub = hub.clone();
-        (Self { hub, seat }, ends, is_crowded)
+        (Self { hub, key }, ends, is_crowded)
     }
 }
 
@@ -135,7 +135,7 @@ fn ip_of(from: &str) -> Option<IpAddr> {
 
 impl Drop for HandshakeGuard {
     fn drop(&mut self) {
-        self.hub.state().lobby.leave(self.seat);
+        self.hub.state().lobby.leave(self.key);
     }
 }
 

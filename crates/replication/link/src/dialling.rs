@@ -8,13 +8,13 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use types::Random;
 
-use crate::asker::{Asker, Phase};
 use crate::condition::Condition;
 use crate::frame::Goodbye;
 use crate::handshake::{self, EstablishedLink, HandshakeError};
 use crate::hub::Hub;
 use crate::limits::HANDSHAKE_STEPS_MAX;
 use crate::outbox::Outbox;
+use crate::requester::{Phase, Requester};
 use crate::{Cause, Reason, Security, Side, Target, Timing};
 
 pub(crate) struct DialState {
@@ -29,7 +29,7 @@ pub(crate) struct DialState {
 
 #[derive(Debug, Default, Clone)]
 struct State {
-    asker: Option<Arc<Asker>>,
+    requester: Option<Arc<Requester>>,
     /// Number of dials started, which is also the latest dial's sequence number. `failed` holds the sequence number of
     /// the latest dial that failed or whose connection ended.
     begun: u64,
@@ -64,10 +64,10 @@ impl DialState {
     }
 
     /// Returns the connection, if there is one.
-    pub(crate) fn asker(&self) -> Option<Arc<Asker>> {
+    pub(crate) fn requester(&self) -> Option<Arc<Requester>> {
         self.state
-            .inspect(|state| state.asker.clone())
-            .filter(|asker| asker.is_open())
+            .inspect(|state| state.requester.clone())
+            .filter(|requester| requester.is_open())
     }
 
     pub(crate) fn last_error(&self) -> Option<Cause> {
@@ -81,10 +81,10 @@ impl DialState {
     }
 
     /// Waits for a connection. Fails if the current dial (or else the next dial) fails, or if the deadline passes.
-    pub(crate) async fn connection(&self, deadline: Instant) -> Result<Arc<Asker>, Cause> {
+    pub(crate) async fn connection(&self, deadline: Instant) -> Result<Arc<Requester>, Cause> {
         // A dial in progress may still succeed, but an earlier failure must not fail this call.
         let awaited = self.state.inspect(|state| {
-            if state.begun > state.failed && state.asker.is_none() {
+            if state.begun > state.failed && state.requester.is_none() {
                 state.begun
             } else {
                 state.begun + 1
@@ -93,10 +93,10 @@ impl DialState {
 
         self.want();
         let settled = self.state.wait(|state| {
-            let open = state.asker.clone().filter(|asker| asker.is_open());
+            let open = state.requester.clone().filter(|requester| requester.is_open());
             match (open, &state.cause) {
                 _ if state.is_forgotten => Some(Err(Cause::ShuttingDown)),
-                (Some(asker), _) => Some(Ok(asker)),
+                (Some(requester), _) => Some(Ok(requester)),
                 (None, Some(cause)) if state.failed >= awaited => Some(Err(cause.clone())),
                 (None, _) => None,
             }
@@ -116,14 +116,14 @@ impl DialState {
     /// Makes the current connection, if any, reject new requests and close after its in-flight requests. The link
     /// remains and can be redialled.
     pub(crate) fn retire(&self, goodbye: Goodbye) {
-        if let Some(asker) = self.asker() {
-            asker.retire(goodbye);
+        if let Some(requester) = self.requester() {
+            requester.retire(goodbye);
         }
     }
 
     /// Reports that the target node is alive, which ends the backoff before the next dial.
     pub(crate) fn notice_alive(&self) {
-        if self.state.inspect(|state| state.asker.is_none()) {
+        if self.state.inspect(|state| state.requester.is_none()) {
             self.alive.notify_one();
         }
     }
@@ -205,30 +205,30 @@ impl DialState {
     async fn keep_connected(&self, hub: &Arc<Hub>, established: EstablishedLink) -> EndReason {
         let outbox = Arc::new(Outbox::default());
         let connection = hub.connect(established, outbox.clone(), Side::Dialled);
-        let asker = Arc::new(Asker::new(
+        let requester = Arc::new(Requester::new(
             connection.peer().clone(),
             outbox,
             hub.options.limits.clone(),
             connection.round_trip(),
         ));
 
-        let running = EndOnDrop(asker.clone());
+        let running = EndOnDrop(requester.clone());
         hub.spawn(async move {
             let lost = connection.run(|frame| running.0.receive(frame)).await;
             running.0.end(&lost);
         });
 
         self.state
-            .change(|state| (state.asker, state.last_error) = (Some(asker.clone()), None));
-        if !self.target.is_guest && hub.has_joined(asker.peer()) {
-            asker.retire(Goodbye::Renew);
+            .change(|state| (state.requester, state.last_error) = (Some(requester.clone()), None));
+        if !self.target.is_guest && hub.has_joined(requester.peer()) {
+            requester.retire(Goodbye::Renew);
         }
 
         let over = loop {
-            let idle_at = self.idle_at(&asker, hub.options.timing.idle_after);
+            let idle_at = self.idle_at(&requester, hub.options.timing.idle_after);
             tokio::select! {
                 biased;
-                phase = asker.wait_until_not_open() => {
+                phase = requester.wait_until_not_open() => {
                     break match phase {
                         Phase::Retired(Goodbye::Renew) => EndReason::DialAgain,
                         Phase::Open | Phase::Retired(_) => EndReason::Pause,
@@ -240,8 +240,8 @@ impl DialState {
                 }
                 () = self.forgotten() => break EndReason::Forgotten,
                 () = sleep_until(idle_at) => {
-                    if self.idle_at(&asker, hub.options.timing.idle_after) <= Instant::now() {
-                        asker.retire(Goodbye::Done);
+                    if self.idle_at(&requester, hub.options.timing.idle_after) <= Instant::now() {
+                        requester.retire(Goodbye::Done);
                         break EndReason::Unused;
                     }
                 }
@@ -249,7 +249,7 @@ impl DialState {
         };
 
         self.state.change(|state| {
-            state.asker = None;
+            state.requester = None;
             // Mark this dial as finished. Clearing the cause keeps waiters from treating the dial as a failure.
             state.failed = state.begun;
             state.cause = None;
@@ -271,8 +271,8 @@ impl DialState {
         })
     }
 
-    fn idle_at(&self, asker: &Asker, idle_after: Duration) -> Instant {
-        match asker.unused_since() {
+    fn idle_at(&self, requester: &Requester, idle_after: Duration) -> Instant {
+        match requester.unused_since() {
             Some(unused) => unused.max(*self.used_at()) + idle_after,
             None => Instant::now() + idle_after,
         }
@@ -284,7 +284,7 @@ impl DialState {
 }
 
 /// A guard that ends a connection's requests even if the connection's task is aborted.
-struct EndOnDrop(Arc<Asker>);
+struct EndOnDrop(Arc<Requester>);
 
 impl Drop for EndOnDrop {
     fn drop(&mut self) {

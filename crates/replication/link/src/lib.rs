@@ -5,14 +5,13 @@
 //! requests and never retries them: a [`LinkError`] shows whether the request may have been executed.
 //!
 //! Start reading at [`Links`]. `handshake` establishes a connection, `seal` protects its frames, and `outbox` orders
-//! them. `asker` is the dialling end of a connection, and `served_link` is the accepting end. The wire format is in
+//! them. `requester` is the dialling end of a connection, and `served_link` is the accepting end. The wire format is in
 //! `docs/internals/formats/link.md`. Tests over a faulty network are in `crates/replication/cluster/tests`, which has
 //! the simulated network.
 
 #![forbid(unsafe_code)]
 
 mod accepting;
-mod asker;
 mod condition;
 mod dialling;
 mod error;
@@ -32,6 +31,7 @@ mod observer;
 mod options;
 mod outbox;
 mod request;
+mod requester;
 mod round_trip;
 mod seal;
 mod secret;

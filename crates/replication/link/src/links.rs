@@ -9,9 +9,9 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use crate::accepting;
-use crate::asker::{Asker, BeginError};
 use crate::dialling::DialState;
 use crate::hub::Hub;
+use crate::requester::{BeginError, Requester};
 use crate::{
     Cause, ClusterId, Environment, Handler, Identity, LinkError, NodeId, Options, Peer, Pieces, Request,
     Security, Target,
@@ -129,7 +129,7 @@ impl Links {
         request: Request,
         deadline: Instant,
     ) -> Result<Bytes, LinkError> {
-        let begin = |asker: &Arc<Asker>| asker.call(&request);
+        let begin = |requester: &Arc<Requester>| requester.call(&request);
         let (ask, answer) = self.begin(target, deadline, begin).await?;
         match timeout_at(deadline, answer).await {
             Ok(Ok(result)) => result,
@@ -150,7 +150,8 @@ impl Links {
         request: Request,
         deadline: Instant,
     ) -> Result<Pieces, LinkError> {
-        self.begin(target, deadline, |asker| asker.stream(&request)).await
+        self.begin(target, deadline, |requester| requester.stream(&request))
+            .await
     }
 
     /// Starts a request, waiting for a new connection if the current connection no longer accepts requests.
@@ -158,14 +159,14 @@ impl Links {
         &self,
         target: &Target,
         deadline: Instant,
-        begin: impl Fn(&Arc<Asker>) -> Result<T, BeginError>,
+        begin: impl Fn(&Arc<Requester>) -> Result<T, BeginError>,
     ) -> Result<T, LinkError> {
         loop {
             let dialling = self
                 .dialling(target)
                 .ok_or(LinkError::NotSent(Cause::ShuttingDown))?;
-            let asker = dialling.connection(deadline).await.map_err(LinkError::NotSent)?;
-            match begin(&asker) {
+            let requester = dialling.connection(deadline).await.map_err(LinkError::NotSent)?;
+            match begin(&requester) {
                 Ok(begun) => return Ok(begun),
                 Err(BeginError::Refused(cause)) => return Err(LinkError::NotSent(cause)),
                 // The next iteration waits for another connection.
@@ -187,7 +188,7 @@ impl Links {
     /// Returns the peer at a target, or `None` if the target is not connected.
     pub fn answering(&self, target: &Target) -> Option<Peer> {
         let dialling = self.hub.state().dialled.get(target).cloned()?;
-        Some(dialling.asker()?.peer().clone())
+        Some(dialling.requester()?.peer().clone())
     }
 
     /// Marks `peer` as the only genuine process with its node id. If process numbers are in use, only that process's
@@ -241,14 +242,14 @@ impl Links {
 
         let status = |dialling: Arc<DialState>| {
             let target = dialling.target().clone();
-            let asker = dialling.asker();
-            let node = asker.as_ref().map(|asker| asker.peer().node);
+            let requester = dialling.requester();
+            let node = requester.as_ref().map(|requester| requester.peer().node);
             let last_heard = node.or(target.node).and_then(|node| self.last_heard(node));
             PeerStatus {
                 target,
                 node,
                 last_heard,
-                round_trip: asker.map(|asker| asker.round_trip()),
+                round_trip: requester.map(|requester| requester.round_trip()),
                 last_error: dialling.last_error(),
             }
         };

@@ -13,14 +13,14 @@ const ADDRESSES_MAX: usize = 256;
 
 /// The eviction key of a connection with an unfinished handshake. The lowest key is evicted first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Seat {
+pub(crate) struct EvictionKey {
     is_from_node: bool,
     number: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Lobby {
-    seats: BTreeMap<Seat, oneshot::Sender<()>>,
+    handshakes: BTreeMap<EvictionKey, oneshot::Sender<()>>,
     next: u64,
     /// Addresses that this node has dialled or from which a node has authenticated, with the most recent at the back.
     nodes: VecDeque<IpAddr>,
@@ -39,24 +39,28 @@ impl Lobby {
 
     /// Admits a connection. Returns its eviction key, a receiver that completes if the connection is evicted, and
     /// whether the limit `max` forced an eviction. The evicted connection can be the new one.
-    pub(crate) fn enter(&mut self, from: Option<IpAddr>, max: usize) -> (Seat, oneshot::Receiver<()>, bool) {
+    pub(crate) fn enter(
+        &mut self,
+        from: Option<IpAddr>,
+        max: usize,
+    ) -> (EvictionKey, oneshot::Receiver<()>, bool) {
         self.next += 1;
-        let seat = Seat {
+        let key = EvictionKey {
             is_from_node: from.is_some_and(|from| self.nodes.contains(&from.to_canonical())),
             number: self.next,
         };
 
         let (stays, ends) = oneshot::channel();
-        self.seats.insert(seat, stays);
-        let is_crowded = self.seats.len() > max;
+        self.handshakes.insert(key, stays);
+        let is_crowded = self.handshakes.len() > max;
         if is_crowded {
-            self.seats.pop_first();
+            self.handshakes.pop_first();
         }
-        (seat, ends, is_crowded)
+        (key, ends, is_crowded)
     }
 
-    pub(crate) fn leave(&mut self, seat: Seat) {
-        self.seats.remove(&seat);
+    pub(crate) fn leave(&mut self, key: EvictionKey) {
+        self.handshakes.remove(&key);
     }
 }
 

@@ -11,9 +11,9 @@ use thiserror::Error;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::LinkError;
-use crate::asker::RequestHandle;
 use crate::frame::{Frame, Head, Kind, STREAM};
 use crate::outbox::{Body, Outbox};
+use crate::requester::RequestHandle;
 
 /// Credit that a piece costs in addition to its length, so that empty pieces are not free.
 pub(crate) const PIECE_COST_BYTES: usize = 64;

@@ -20,6 +20,6 @@ mod restores;
 
 pub use copies::{KeepCopyError, KeptCopy, drop_second_copies, keep_copy, second_copies};
 pub use keeper::keep;
-pub use plan::{Plan, Seats};
+pub use plan::{Assignment, Plan};
 pub use rebalance::{AccountLoad, Proposal, rebalance};
 pub use restores::drop_abandoned_restores;

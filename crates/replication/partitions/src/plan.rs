@@ -10,7 +10,7 @@ use types::PartitionId;
 
 /// The instance ids of one partition's owner and standbys.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Seats {
+pub struct Assignment {
     /// The instance that should own the partition.
     pub owner: u64,
     /// The instances that follow the partition's log, ready to take over at once. Empty for the first partition, which
@@ -18,7 +18,7 @@ pub struct Seats {
     pub standbys: Vec<u64>,
 }
 
-impl Seats {
+impl Assignment {
     /// Returns whether an instance is the owner or a standby.
     pub fn has(&self, instance: u64) -> bool {
         self.owner == instance || self.standbys.contains(&instance)
@@ -30,7 +30,7 @@ impl Seats {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The owner and standbys of each partition.
-    pub seats: BTreeMap<PartitionId, Seats>,
+    pub assignments: BTreeMap<PartitionId, Assignment>,
 }
 
 /// Number of partitions that each instance holds in one role (owner or standby), by instance id.
@@ -53,35 +53,35 @@ impl Plan {
         }
 
         let living = |partition| {
-            let mut seats = self.seats.get(&partition).cloned().unwrap_or_default();
-            let mut seen = BTreeSet::from([seats.owner]);
-            seats
+            let mut assignment = self.assignments.get(&partition).cloned().unwrap_or_default();
+            let mut seen = BTreeSet::from([assignment.owner]);
+            assignment
                 .standbys
                 .retain(|standby| instances.contains(standby) && seen.insert(*standby));
-            (partition, seats)
+            (partition, assignment)
         };
 
         let mut plan = Self {
-            seats: partitions.into_iter().map(living).collect(),
+            assignments: partitions.into_iter().map(living).collect(),
         };
-        plan.seat_owners(instances);
-        plan.seat_standbys(instances, standbys.min(instances.len() - 1));
+        plan.assign_owners(instances);
+        plan.assign_standbys(instances, standbys.min(instances.len() - 1));
         plan
     }
 
-    fn seat_owners(&mut self, instances: &BTreeSet<u64>) {
+    fn assign_owners(&mut self, instances: &BTreeSet<u64>) {
         let mut owned: Counts = instances.iter().map(|instance| (*instance, 0)).collect();
-        for seats in self.seats.values() {
-            owned.entry(seats.owner).and_modify(|count| *count += 1);
+        for assignment in self.assignments.values() {
+            owned.entry(assignment.owner).and_modify(|count| *count += 1);
         }
 
-        for seats in self.seats.values_mut() {
-            if !instances.contains(&seats.owner) {
+        for assignment in self.assignments.values_mut() {
+            if !instances.contains(&assignment.owner) {
                 // The owner is gone. Prefer a standby, which has taken the lease by now or is about to.
-                let standby = seats.standbys.iter().min_by_key(|standby| owned[*standby]);
-                seats.owner = standby.copied().unwrap_or_else(|| extremes(&owned).0);
-                seats.standbys.retain(|standby| *standby != seats.owner);
-                owned.entry(seats.owner).and_modify(|count| *count += 1);
+                let standby = assignment.standbys.iter().min_by_key(|standby| owned[*standby]);
+                assignment.owner = standby.copied().unwrap_or_else(|| extremes(&owned).0);
+                assignment.standbys.retain(|standby| *standby != assignment.owner);
+                owned.entry(assignment.owner).and_modify(|count| *count += 1);
             }
         }
 
@@ -92,46 +92,52 @@ impl Plan {
             }
 
             // Reassign the first partition last, because changes to accounts and keys are blocked during its handover.
-            let given = self.seats.iter_mut().filter(|(_, seats)| seats.owner == most);
-            let given = given.max_by_key(|(partition, seats)| (seats.has(fewest), **partition));
-            let Some((_, seats)) = given else { return };
-            seats.owner = fewest;
+            let given = self
+                .assignments
+                .iter_mut()
+                .filter(|(_, assignment)| assignment.owner == most);
+            let given = given.max_by_key(|(partition, assignment)| (assignment.has(fewest), **partition));
+            let Some((_, assignment)) = given else { return };
+            assignment.owner = fewest;
             // The former owner already has the state, so it is the cheapest choice if another standby is needed.
-            seats.standbys.retain(|standby| *standby != fewest);
-            seats.standbys.push(most);
+            assignment.standbys.retain(|standby| *standby != fewest);
+            assignment.standbys.push(most);
             shift(&mut owned, most, fewest);
         }
     }
 
-    fn seat_standbys(&mut self, instances: &BTreeSet<u64>, wanted: usize) {
+    fn assign_standbys(&mut self, instances: &BTreeSet<u64>, wanted: usize) {
         let mut standing: Counts = instances.iter().map(|instance| (*instance, 0)).collect();
 
         // Also spread each owner's standbys over different instances, so that no single instance inherits all the work
         // of a failed owner.
         let mut pairs = BTreeMap::<(u64, u64), usize>::new();
-        for (partition, seats) in &mut self.seats {
-            seats.standbys.truncate(if *partition == PartitionId::FIRST {
+        for (partition, assignment) in &mut self.assignments {
+            assignment.standbys.truncate(if *partition == PartitionId::FIRST {
                 0
             } else {
                 wanted
             });
-            for standby in &seats.standbys {
+            for standby in &assignment.standbys {
                 *standing.entry(*standby).or_default() += 1;
-                *pairs.entry((seats.owner, *standby)).or_default() += 1;
+                *pairs.entry((assignment.owner, *standby)).or_default() += 1;
             }
         }
 
-        for (_, seats) in self.seats.range_mut(PartitionId::FIRST.next()..) {
-            while seats.standbys.len() < wanted {
-                let free = instances.iter().copied().filter(|instance| !seats.has(*instance));
-                let shared = |instance| pairs.get(&(seats.owner, instance)).copied();
+        for (_, assignment) in self.assignments.range_mut(PartitionId::FIRST.next()..) {
+            while assignment.standbys.len() < wanted {
+                let free = instances
+                    .iter()
+                    .copied()
+                    .filter(|instance| !assignment.has(*instance));
+                let shared = |instance| pairs.get(&(assignment.owner, instance)).copied();
                 let Some(standby) = free.min_by_key(|instance| (shared(*instance), standing[instance]))
                 else {
                     break;
                 };
-                seats.standbys.push(standby);
+                assignment.standbys.push(standby);
                 *standing.entry(standby).or_default() += 1;
-                *pairs.entry((seats.owner, standby)).or_default() += 1;
+                *pairs.entry((assignment.owner, standby)).or_default() += 1;
             }
         }
 
@@ -149,12 +155,15 @@ impl Plan {
 
         for (few, taker) in &order {
             for (_, giver) in order.iter().rev().take_while(|(many, _)| *many > few + 1) {
-                let open = self.seats.values_mut().filter(|seats| !seats.has(*taker));
-                if let Some(seat) = open
-                    .flat_map(|seats| &mut seats.standbys)
-                    .find(|seat| **seat == *giver)
+                let open = self
+                    .assignments
+                    .values_mut()
+                    .filter(|assignment| !assignment.has(*taker));
+                if let Some(standby) = open
+                    .flat_map(|assignment| &mut assignment.standbys)
+                    .find(|standby| **standby == *giver)
                 {
-                    *seat = *taker;
+                    *standby = *taker;
                     shift(standing, *giver, *taker);
                     return true;
                 }

@@ -11,20 +11,25 @@ use crate::Numbers;
 fn next(plan: &Plan, instances: &BTreeSet<u64>, partitions: u32, standbys: usize) -> Plan {
     let ids = || (0..partitions).map(PartitionId);
     let next = plan.next(instances, ids(), standbys);
-    assert!(next.seats.keys().copied().eq(ids()));
-    for (partition, seats) in &next.seats {
-        let holders: BTreeSet<_> = seats.standbys.iter().copied().chain([seats.owner]).collect();
+    assert!(next.assignments.keys().copied().eq(ids()));
+    for (partition, assignment) in &next.assignments {
+        let holders: BTreeSet<_> = assignment
+            .standbys
+            .iter()
+            .copied()
+            .chain([assignment.owner])
+            .collect();
         let wanted = if partition.0 == 0 {
             1
         } else {
             instances.len().min(1 + standbys)
         };
         assert_eq!(
-            (holders.len(), 1 + seats.standbys.len()),
+            (holders.len(), 1 + assignment.standbys.len()),
             (wanted, wanted),
-            "{seats:?}"
+            "{assignment:?}"
         );
-        assert!(holders.is_subset(instances), "{seats:?}");
+        assert!(holders.is_subset(instances), "{assignment:?}");
     }
     let counts: BTreeSet<_> = instances.iter().map(|instance| owned(&next, *instance)).collect();
     assert!(
@@ -40,14 +45,14 @@ fn next(plan: &Plan, instances: &BTreeSet<u64>, partitions: u32, standbys: usize
 }
 
 fn owned(plan: &Plan, instance: u64) -> usize {
-    plan.seats
+    plan.assignments
         .values()
-        .filter(|seats| seats.owner == instance)
+        .filter(|assignment| assignment.owner == instance)
         .count()
 }
 
 fn handovers(before: &Plan, after: &Plan) -> usize {
-    let pairs = before.seats.values().zip(after.seats.values());
+    let pairs = before.assignments.values().zip(after.assignments.values());
     pairs
         .filter(|(before, after)| before.owner != after.owner)
         .count()
@@ -55,7 +60,11 @@ fn handovers(before: &Plan, after: &Plan) -> usize {
 
 /// Returns how many states have to be read from Redis.
 fn loads(before: &Plan, after: &Plan) -> usize {
-    let pairs = before.seats.values().zip(after.seats.values()).skip(1);
+    let pairs = before
+        .assignments
+        .values()
+        .zip(after.assignments.values())
+        .skip(1);
     let new = pairs.map(|(before, after)| {
         let holders = after.standbys.iter().chain([&after.owner]);
         holders.filter(|holder| !before.has(**holder)).count()
@@ -100,7 +109,7 @@ fn the_partitions_of_a_dead_instance_go_to_their_standbys() {
     let before = next(&Plan::default(), &instances, 32, 1);
     instances.remove(&4);
     let after = next(&before, &instances, 32, 1);
-    let pairs = before.seats.values().zip(after.seats.values());
+    let pairs = before.assignments.values().zip(after.assignments.values());
     let orphans: Vec<_> = pairs.filter(|(before, _)| before.owner == 4).collect();
     assert_eq!(orphans.len(), 8);
     assert!(orphans.iter().all(|(before, after)| before.has(after.owner)));

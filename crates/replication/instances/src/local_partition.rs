@@ -1,4 +1,4 @@
-//! A seat: the state that an instance keeps for one partition that it holds.
+//! The state that an instance keeps for one partition that it holds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -20,7 +20,7 @@ const HASHES_MAX: usize = 32;
 const NOTE_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(crate) struct Seat {
+pub(crate) struct LocalPartition {
     pub(crate) partition: PartitionId,
     /// The number in the hash tag of the partition's keys.
     pub(crate) tag: u32,
@@ -41,7 +41,7 @@ pub(crate) struct Seat {
     pub(crate) offered: Mutex<Option<Instant>>,
 }
 
-impl Seat {
+impl LocalPartition {
     pub(crate) fn new(tag: u32, options: Options) -> Arc<Self> {
         Arc::new(Self {
             partition: options.partition,

@@ -38,7 +38,7 @@ pub(crate) enum BeginError {
 }
 
 #[derive(Debug)]
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     peer: Peer,
     outbox: Arc<Outbox>,
     limits: Limits,
@@ -82,12 +82,12 @@ impl fmt::Debug for Answer {
 /// A handle to an in-flight request. Dropping the handle cancels the request.
 #[derive(Debug)]
 pub(crate) struct RequestHandle {
-    asker: Arc<Asker>,
+    requester: Arc<Requester>,
     call: u64,
     sent: Arc<AtomicBool>,
 }
 
-impl Asker {
+impl Requester {
     pub(crate) fn new(peer: Peer, outbox: Arc<Outbox>, limits: Limits, round_trip: Arc<RoundTrip>) -> Self {
         let state = State {
             pending: BTreeMap::new(),
@@ -218,8 +218,12 @@ impl Asker {
         };
 
         self.outbox.push(call, body);
-        let asker = self.clone();
-        Ok(RequestHandle { asker, call, sent })
+        let requester = self.clone();
+        Ok(RequestHandle {
+            requester,
+            call,
+            sent,
+        })
     }
 
     /// Handles a frame from the peer.
@@ -397,18 +401,18 @@ impl RequestHandle {
     }
 
     pub(crate) fn send(&self, frame: Frame) {
-        self.asker.outbox.push_control(frame);
+        self.requester.outbox.push_control(frame);
     }
 
     /// Cancels the request, and returns an error that indicates whether the request may have been delivered.
     pub(crate) fn give_up(self, cause: Cause) -> LinkError {
-        self.asker.cancel(self.call);
+        self.requester.cancel(self.call);
         undelivered(&self.sent, cause)
     }
 }
 
 impl Drop for RequestHandle {
     fn drop(&mut self) {
-        self.asker.cancel(self.call);
+        self.requester.cancel(self.call);
     }
 }

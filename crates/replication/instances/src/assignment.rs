@@ -7,17 +7,17 @@ use std::time::Duration;
 use broker::{Broker, BrokerOptions, JournalOpener, RecoveredPartition};
 use journal::{Disk, JournalError};
 use journal_redis::{Marker, Options};
-use partitions::{Plan, Seats};
+use partitions::{Assignment, Plan};
 use queue_core::PartitionEntry;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 use types::{LogIndex, PartitionId};
 
-use crate::instance::{Instance, SeatThreads};
+use crate::instance::{Instance, PartitionThreads};
+use crate::local_partition::LocalPartition;
 use crate::others::{OtherInstance, lock};
 use crate::partition_disk::PartitionDisk;
-use crate::seat::Seat;
 use crate::serving::LogPeers;
 
 /// Time for which [`Instance::visit`] keeps a partition loaded.
@@ -31,9 +31,9 @@ impl Instance {
     pub fn visit(&self, partition: PartitionId) {
         let Some(broker) = self.0.broker.get() else { return };
         if let Some(entry) = broker.placement().partitions.get(&partition) {
-            let mut seating = lock(&self.0.seating);
-            seating.visits.insert(partition, Instant::now() + VISIT);
-            self.take(&mut seating, broker, partition, entry);
+            let mut partition_threads = lock(&self.0.partition_threads);
+            partition_threads.visits.insert(partition, Instant::now() + VISIT);
+            self.take(&mut partition_threads, broker, partition, entry);
         }
     }
 
@@ -42,77 +42,87 @@ impl Instance {
         let placement = broker.placement();
         let others = self.0.others.all();
         let now = Instant::now();
-        let mut seating = lock(&self.0.seating);
+        let mut partition_threads = lock(&self.0.partition_threads);
         let mut released = Vec::new();
 
-        if seating.is_closed {
+        if partition_threads.is_closed {
             return;
         }
 
-        seating.visits.retain(|_, until| now < *until);
-        for seat in self.seats().into_iter().skip(1) {
-            let is_visited = seating.visits.contains_key(&seat.partition);
-            let is_spare = |seats: &Seats| !is_visited && self.is_spare(&seat, seats, &others);
-            if is_unusable(&seat, placement.partitions.get(&seat.partition))
-                || plan.seats.get(&seat.partition).is_some_and(is_spare)
+        partition_threads.visits.retain(|_, until| now < *until);
+        for local in self.local_partitions().into_iter().skip(1) {
+            let is_visited = partition_threads.visits.contains_key(&local.partition);
+            let is_spare =
+                |assignment: &Assignment| !is_visited && self.is_spare(&local, assignment, &others);
+            if is_unusable(&local, placement.partitions.get(&local.partition))
+                || plan.assignments.get(&local.partition).is_some_and(is_spare)
             {
-                self.release(broker, &seat);
-                released.push(seat);
+                self.release(broker, &local);
+                released.push(local);
             }
         }
 
         for (partition, entry) in &placement.partitions {
             let is_planned = plan
-                .seats
+                .assignments
                 .get(partition)
-                .is_some_and(|seats| seats.has(self.id()));
-            if is_planned || seating.visits.contains_key(partition) {
-                self.take(&mut seating, broker, *partition, entry);
+                .is_some_and(|assignment| assignment.has(self.id()));
+            if is_planned || partition_threads.visits.contains_key(partition) {
+                self.take(&mut partition_threads, broker, *partition, entry);
             }
         }
-        drop(seating);
+        drop(partition_threads);
 
-        for seat in self.seats() {
-            let owner = plan.seats.get(&seat.partition).map(|seats| seats.owner);
-            seat.log.set_defers(owner.is_some_and(|owner| owner != self.id()));
+        for local in self.local_partitions() {
+            let owner = plan
+                .assignments
+                .get(&local.partition)
+                .map(|assignment| assignment.owner);
+            local
+                .log
+                .set_defers(owner.is_some_and(|owner| owner != self.id()));
         }
 
         if !released.is_empty() {
-            block_in_place(|| released.iter().for_each(|seat| seat.note()));
+            block_in_place(|| released.iter().for_each(|local| local.note()));
         }
     }
 
     /// Returns whether a partition can be released: the plan assigns the partition to other instances, and this
     /// instance has no entries to rewrite to Redis and is not needed for a takeover.
-    fn is_spare(&self, seat: &Seat, seats: &Seats, others: &[OtherInstance]) -> bool {
-        if seats.has(self.id()) {
+    fn is_spare(&self, local: &LocalPartition, assignment: &Assignment, others: &[OtherInstance]) -> bool {
+        if assignment.has(self.id()) {
             return false;
         }
         let holding = |id: &u64| {
             let other = others.iter().find(|other| other.registration.instance == *id);
-            other?.fresh()?.held.get(&seat.partition)
+            other?.fresh()?.held.get(&local.partition)
         };
-        let planned = || seats.standbys.iter().chain([&seats.owner]).map(holding);
+        let planned = || assignment.standbys.iter().chain([&assignment.owner]).map(holding);
 
-        let own = self.holding(seat, 0);
+        let own = self.holding(local, 0);
         let is_replaced = own.is_caught_up
             && planned().all(|holding| holding.is_some_and(|holding| holding.is_caught_up))
             && planned().flatten().any(|holding| holding.term.is_some());
-        own.term.is_none() && (is_replaced || seat.opened.get().is_none())
+        own.term.is_none() && (is_replaced || local.opened.get().is_none())
     }
 
     fn take(
         &self,
-        seating: &mut SeatThreads,
+        partition_threads: &mut PartitionThreads,
         broker: &Broker,
         partition: PartitionId,
         entry: &PartitionEntry,
     ) {
-        let is_running = seating
+        let is_running = partition_threads
             .threads
             .get(&partition)
             .is_some_and(|thread| !thread.is_finished());
-        if is_running || seating.is_closed || self.is_leaving() || self.seat(partition).is_some() {
+        if is_running
+            || partition_threads.is_closed
+            || self.is_leaving()
+            || self.local_partition(partition).is_some()
+        {
             return;
         }
 
@@ -125,19 +135,19 @@ impl Instance {
             peers: Some(self.route(partition)),
             ..options()
         };
-        let seat = Seat::new(entry.tag, self.log_options(partition, entry));
-        seat.log.set_defers(true);
-        let log = seat.log.clone();
-        let opening = seat.clone();
+        let local = LocalPartition::new(entry.tag, self.log_options(partition, entry));
+        local.log.set_defers(true);
+        let log = local.log.clone();
+        let opening = local.clone();
 
         let opener: JournalOpener =
             Box::new(move |recovered: &mut RecoveredPartition| Ok(Box::new(log.open(recovered)?)));
         let opened = move |result: Result<(), JournalError>| end_opening(&opening, result);
 
-        lock(&self.0.further).insert(partition, seat);
+        lock(&self.0.further).insert(partition, local);
         match broker.hold(partition, options, opener, opened) {
             Ok(thread) => {
-                seating.threads.insert(partition, thread);
+                partition_threads.threads.insert(partition, thread);
             }
             Err(error) => {
                 lock(&self.0.further).remove(&partition);
@@ -179,46 +189,47 @@ impl Instance {
         }
     }
 
-    fn release(&self, broker: &Broker, seat: &Seat) {
-        broker.release(seat.partition);
-        if seat.opened.get().is_none() {
-            seat.log.close();
+    fn release(&self, broker: &Broker, local: &LocalPartition) {
+        broker.release(local.partition);
+        if local.opened.get().is_none() {
+            local.log.close();
         }
 
         let mut totals = lock(&self.0.released);
-        totals.count(&seat.log.status());
-        lock(&self.0.further).remove(&seat.partition);
-        info!(partition = %seat.partition, "this instance no longer holds the partition");
+        totals.count(&local.log.status());
+        lock(&self.0.further).remove(&local.partition);
+        info!(partition = %local.partition, "this instance no longer holds the partition");
     }
 }
 
-fn end_opening(seat: &Seat, result: Result<(), JournalError>) {
-    let partition = seat.partition;
+fn end_opening(local: &LocalPartition, result: Result<(), JournalError>) {
+    let partition = local.partition;
     match &result {
         Ok(()) => info!(%partition, "this instance holds the partition"),
         Err(JournalError::Io { source, .. }) if source.kind() == io::ErrorKind::Interrupted => {}
         Err(error) => error!(%partition, %error, "cannot load a partition: trying again in a while"),
     }
-    seat.opened
+    local
+        .opened
         .get_or_init(|| (Instant::now(), result.err().map(|error| error.to_string())));
 }
 
 /// Returns whether a partition must be released, and perhaps taken again: the partition failed to open, or the
 /// placement table lists a different log.
-fn is_unusable(seat: &Seat, entry: Option<&PartitionEntry>) -> bool {
-    let Some(entry) = entry.filter(|entry| entry.tag == seat.tag) else {
+fn is_unusable(local: &LocalPartition, entry: Option<&PartitionEntry>) -> bool {
+    let Some(entry) = entry.filter(|entry| entry.tag == local.tag) else {
         return true;
     };
 
-    if let Some((at, Some(_))) = seat.opened.get() {
+    if let Some((at, Some(_))) = local.opened.get() {
         return at.elapsed() >= OPEN_AGAIN_AFTER;
     }
 
-    match (seat.expected_log, entry.log) {
+    match (local.expected_log, entry.log) {
         (_, None) => false,
         (Some(expected), Some(log)) => expected != log,
         // The partition was taken before its log was created. Reopen the partition unless that log has been read,
         // because this instance would otherwise start a new log if it found none.
-        (None, Some(log)) => seat.log.status().marker.is_none_or(|marker| marker.log != log),
+        (None, Some(log)) => local.log.status().marker.is_none_or(|marker| marker.log != log),
     }
 }
