@@ -6,17 +6,13 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::install::{cargo_tool, in_path};
+use crate::clients::cargo_deny;
 use crate::tools::{self, root};
-
-const PROGRAM: &str = "cargo-deny";
-const VERSION: &str = "0.19.0";
 
 /// Runs `cargo xtask advisories`.
 pub fn run() -> Result<()> {
-    let program = in_path(PROGRAM).map_or_else(|| cargo_tool(PROGRAM, VERSION), Ok)?;
     tools::run(
-        Command::new(program)
+        Command::new(cargo_deny()?)
             .args(["--workspace", "check", "advisories"])
             .current_dir(root()),
     )

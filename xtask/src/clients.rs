@@ -133,6 +133,11 @@ pub(crate) fn actionlint() -> Result<PathBuf> {
     conda_program("actionlint", "1.7.12")
 }
 
+/// Returns the path of the linter for third-party crates.
+pub(crate) fn cargo_deny() -> Result<PathBuf> {
+    conda_program("cargo-deny", "0.19.0")
+}
+
 /// Returns a program from `PATH`, or else from conda-forge's package of the same name.
 fn conda_program(name: &str, version: &str) -> Result<PathBuf> {
     if let Some(program) = in_path(name) {

@@ -41,6 +41,20 @@ pub fn cargo() -> Command {
     command
 }
 
+/// Returns the JSON of `cargo metadata` for the workspace in `folder`. It omits the crates of other platforms, which a
+/// build does not download.
+pub(crate) fn host_metadata(folder: &Path, options: &[&str]) -> Result<String> {
+    let version = capture(cargo().arg("-vV"))?;
+    let host = version
+        .lines()
+        .find_map(|line| line.strip_prefix("host: "))
+        .context("cargo names no host")?;
+
+    let mut metadata = cargo();
+    metadata.args(["metadata", "--format-version", "1", "--filter-platform", host]);
+    capture(metadata.args(options).current_dir(folder))
+}
+
 /// Runs git in the repository and returns its stdout.
 pub(crate) fn git(arguments: &[&str]) -> Result<String> {
     capture(Command::new("git").args(arguments).current_dir(root()))

@@ -9,6 +9,7 @@ mod options;
 mod run;
 mod runner;
 mod steps;
+mod third_party;
 mod tier;
 mod timings;
 mod toolset;

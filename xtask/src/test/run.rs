@@ -52,6 +52,7 @@ pub(crate) fn run_with(options: &[&str], variables: Variables) -> Result<()> {
         Selection::Changed(commit) => {
             let reach = changed::reach(commit)?;
             run.steps.check_sources();
+            run.steps.lint_repository();
             if reach.has_scripts {
                 run.steps.lint_scripts();
             }
@@ -112,6 +113,7 @@ impl Run {
         let toolset = self.steps.build_beside(Scope::Workspace, |steps| {
             let toolset = early.or_else(|| steps.install(tiers))?;
             if has_linters {
+                steps.lint_repository();
                 steps.lint_scripts();
             }
             Some(toolset)

@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use super::linters;
 use super::tier::Tier;
 use super::toolset::Toolset;
+use super::{linters, third_party};
 use crate::build::{self, Scope};
 use crate::install::MissingPrerequisite;
 use crate::step::{ElapsedTime, step};
-use crate::tidy;
-use crate::tools::{self, cargo};
+use crate::tools::{self, cargo, root};
+use crate::{clients, tidy};
 
 /// Number of slowest crates that the summary lists.
 const SLOWEST: usize = 8;
@@ -34,11 +34,25 @@ impl Steps {
     }
 
     pub(super) fn lint_scripts(&mut self) {
-        match linters::install() {
+        self.lint("scripts", linters::install(), |()| linters::check());
+    }
+
+    /// Runs the linters that read the whole repository, each in about a second.
+    pub(super) fn lint_repository(&mut self) {
+        self.lint("third-party crates", clients::cargo_deny(), |program| {
+            third_party::check(&program, root())
+        });
+    }
+
+    /// Runs `check` with an installed linter. Without `--strict`, a linter that this machine cannot install is skipped.
+    fn lint<T>(&mut self, name: &'static str, linter: Result<T>, check: impl FnOnce(T) -> Result<()>) {
+        match linter {
             Err(remedy) if remedy.is::<MissingPrerequisite>() && !self.is_strict => {
-                self.summary.push(format!("scripts: skipped; {remedy}"));
+                self.summary.push(format!("{name}: skipped; {remedy}"));
             }
-            Ok(()) | Err(_) => drop(self.step("scripts", linters::check)),
+            Ok(_) | Err(_) => {
+                self.step(name, || check(linter?));
+            }
         }
     }
 

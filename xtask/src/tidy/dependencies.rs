@@ -9,11 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use super::licence::is_allowed;
 use super::{Report, crate_layers};
-use crate::tools::{capture, cargo};
-
-const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
+use crate::tools::{host_metadata, root};
 
 #[derive(Debug, Deserialize)]
 struct Metadata {
@@ -27,10 +24,7 @@ struct Metadata {
 struct Package {
     id: String,
     name: String,
-    version: String,
     manifest_path: PathBuf,
-    license: Option<String>,
-    source: Option<String>,
     dependencies: Vec<Dependency>,
 }
 
@@ -65,35 +59,19 @@ struct EdgeKind {
 }
 
 pub(super) fn check(report: &mut Report) -> Result<()> {
-    let metadata = read()?;
+    let text = host_metadata(root(), &[])?;
+    let metadata: Metadata =
+        serde_json::from_str(&text).context("cannot parse the output of `cargo metadata`")?;
 
-    // Packages of other platforms are listed but never built.
-    let built: BTreeSet<&String> = metadata.resolve.nodes.iter().map(|node| &node.id).collect();
-    for package in metadata
-        .packages
-        .iter()
-        .filter(|package| built.contains(&package.id))
-    {
+    for package in &metadata.packages {
         if metadata.workspace_members.contains(&package.id) {
             check_layer(&metadata.workspace_root, package, report)?;
-        } else {
-            check_third_party(package, report);
         }
     }
 
     check_unreachable(&metadata, report);
     check_reasons(&metadata, report);
     Ok(())
-}
-
-fn read() -> Result<Metadata> {
-    let version = capture(cargo().arg("-vV"))?;
-    let host = version
-        .lines()
-        .find_map(|line| line.strip_prefix("host: "))
-        .context("cargo names no host")?;
-    let text = capture(cargo().args(["metadata", "--format-version", "1", "--filter-platform", host]))?;
-    serde_json::from_str(&text).context("cannot parse the output of `cargo metadata`")
 }
 
 /// Checks the folders of a workspace crate and of its workspace dependencies against the order of the layers.
@@ -143,32 +121,6 @@ fn check_reasons(metadata: &Metadata, report: &mut Report) {
 
     for name in explained.iter().filter(|name| !used.contains_key(*name)) {
         report.find("reasons", name, "has a reason, but no crate uses it");
-    }
-}
-
-/// Checks a third-party crate against the bans, the allowed source and the allowed licences.
-fn check_third_party(package: &Package, report: &mut Report) {
-    let subject = &package.name;
-    if let Some(reason) = report.rules.bans.get(subject).cloned() {
-        report.find("bans", subject, &format!("is banned: {reason}"));
-    }
-
-    if package.source.as_deref() != Some(REGISTRY) {
-        let source = package.source.as_deref().unwrap_or("a path");
-        report.find(
-            "sources",
-            subject,
-            &format!("comes from {source}, not from the registry"),
-        );
-    }
-
-    let licence = package.license.as_deref().unwrap_or_default();
-    if !is_allowed(licence, &report.rules.licences.allowed) {
-        report.find(
-            "licences",
-            subject,
-            &format!("{} has the licence {licence:?}", package.version),
-        );
     }
 }
 

@@ -12,7 +12,6 @@ mod features;
 mod files;
 mod function;
 mod layers;
-mod licence;
 mod links;
 mod modules;
 mod packed_lets;

@@ -18,15 +18,12 @@ pub(super) struct Rules {
     pub(super) unreachable: BTreeMap<String, BTreeSet<String>>,
     /// Crates of the workspace that may touch files.
     pub(super) file_users: BTreeSet<String>,
-    pub(super) licences: Licences,
     /// Number of modules in each crate that are known to be in a dependency cycle.
     pub(super) circles: BTreeMap<String, usize>,
     /// The top-level modules of each crate, in order. A module may use only the modules before it.
     pub(super) layers: BTreeMap<String, Vec<String>>,
     /// Banned words, each with its replacement.
     pub(super) words: BTreeMap<String, String>,
-    /// Crates that nothing may depend on, with the reason.
-    pub(super) bans: BTreeMap<String, String>,
     /// Every direct third-party dependency, with the reason for using it.
     pub(super) dependencies: BTreeMap<String, String>,
     #[serde(default)]
@@ -41,12 +38,6 @@ pub(super) struct Limits {
     pub(super) file_bytes_max: u64,
     /// Maximum number of files in a folder. Applies only to the crates under `[layers]`.
     pub(super) folder_files_max: usize,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Licences {
-    pub(super) allowed: BTreeSet<String>,
 }
 
 /// An exemption of one subject from one rule.
@@ -75,7 +66,7 @@ impl Rules {
             );
         }
 
-        for (name, reason) in rules.bans.iter().chain(&rules.dependencies) {
+        for (name, reason) in &rules.dependencies {
             ensure!(
                 !reason.trim().is_empty(),
                 "{name} has no reason in {}",
