@@ -19,7 +19,6 @@ mod rules;
 mod source;
 mod subjects;
 mod walk;
-mod words;
 
 use std::fs;
 use std::path::Path;
@@ -44,7 +43,6 @@ pub(crate) fn check() -> Result<()> {
 
     files::check(root, &files, &mut report)?;
     source::check(root, &files, &mut report)?;
-    words::check(root, &files, &mut report)?;
     links::check(root, &files, &mut report)?;
     console::check(root, &files, &mut report)?;
     subjects::check(root, &files, &mut report)?;

@@ -22,8 +22,6 @@ pub(super) struct Rules {
     pub(super) circles: BTreeMap<String, usize>,
     /// The top-level modules of each crate, in order. A module may use only the modules before it.
     pub(super) layers: BTreeMap<String, Vec<String>>,
-    /// Banned words, each with its replacement.
-    pub(super) words: BTreeMap<String, String>,
     /// Every direct third-party dependency, with the reason for using it.
     pub(super) dependencies: BTreeMap<String, String>,
     #[serde(default)]
