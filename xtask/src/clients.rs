@@ -138,6 +138,11 @@ pub(crate) fn cargo_deny() -> Result<PathBuf> {
     conda_program("cargo-deny", "0.19.0")
 }
 
+/// Returns the path of the link checker.
+pub(crate) fn lychee() -> Result<PathBuf> {
+    conda_program("lychee", "0.23.0")
+}
+
 /// Returns a program from `PATH`, or else from conda-forge's package of the same name.
 fn conda_program(name: &str, version: &str) -> Result<PathBuf> {
     if let Some(program) = in_path(name) {

@@ -3,6 +3,7 @@
 mod assignment;
 mod changed;
 mod first;
+mod links;
 mod linters;
 mod notes;
 mod options;

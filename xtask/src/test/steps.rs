@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::tier::Tier;
 use super::toolset::Toolset;
-use super::{linters, third_party};
+use super::{links, linters, third_party};
 use crate::build::{self, Scope};
 use crate::install::MissingPrerequisite;
 use crate::step::{ElapsedTime, step};
@@ -39,6 +39,7 @@ impl Steps {
 
     /// Runs the linters that read the whole repository, each in about a second.
     pub(super) fn lint_repository(&mut self) {
+        self.lint("links", clients::lychee(), |program| links::check(&program));
         self.lint("third-party crates", clients::cargo_deny(), |program| {
             third_party::check(&program, root())
         });

@@ -25,6 +25,7 @@ pub(super) const DEFERRED: &[(Tier, &str, &str)] = &[
     (Tier::Server, "smoke", "releases::redis::"),
     (Tier::Server, "smoke", "releases::s3::"),
     (Tier::Server, "smoke", "releases::seal_keys::"),
+    (Tier::Clients, "xtask", "test::links::"),
     (Tier::Clients, "xtask", "test::linters::"),
     (Tier::Clients, "xtask", "test::third_party::"),
     // The first tier opens the data directories of each release. The following tests need several servers per release.

@@ -44,6 +44,7 @@ const TOOLS: &[Tool] = &[
     ("Jest and Vitest", &[Packages], npm::install),
     ("script linters", &[Clients], || linters::install().map(|()| Variables::new())),
     ("cargo-deny", &[Clients], || named("HOLDFAST_TEST_CARGO_DENY", clients::cargo_deny())),
+    ("lychee", &[Clients], || named("HOLDFAST_TEST_LYCHEE", clients::lychee())),
     ("Redis", &[Sim, Server, Clients, Packages], || named("HOLDFAST_TEST_REDIS", clients::redis())),
     ("Valkey", &[Server], || named("HOLDFAST_TEST_VALKEY", clients::valkey())),
     ("SeaweedFS", &[Server, Packages], || named("HOLDFAST_TEST_SEAWEEDFS", clients::seaweedfs())),

@@ -5,6 +5,7 @@
 
 mod actions;
 mod circles;
+mod citations;
 mod console;
 mod crate_layers;
 mod dependencies;
@@ -12,7 +13,6 @@ mod features;
 mod files;
 mod function;
 mod layers;
-mod links;
 mod modules;
 mod packed_lets;
 mod rules;
@@ -43,7 +43,7 @@ pub(crate) fn check() -> Result<()> {
 
     files::check(root, &files, &mut report)?;
     source::check(root, &files, &mut report)?;
-    links::check(root, &files, &mut report)?;
+    citations::check(root, &files, &mut report)?;
     console::check(root, &files, &mut report)?;
     subjects::check(root, &files, &mut report)?;
     actions::check(root, &mut report)?;
