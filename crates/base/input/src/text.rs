@@ -7,7 +7,7 @@ use std::path::Path;
 
 use thiserror::Error;
 
-use crate::encoding::Transcoder;
+use crate::encoding::{Transcoder, transcode};
 
 /// Reason why text cannot be read. The message does not name the file; callers prepend the name.
 #[derive(Debug, Error)]
@@ -15,7 +15,7 @@ pub enum TextError {
     /// The file cannot be opened or read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The bytes are not text in a supported encoding.
+    /// The bytes are not text in a supported encoding, or contain NUL.
     #[error("line {line} is not UTF-8; save it as UTF-8")]
     Encoding {
         /// Number of the first invalid line, counted from 1.
@@ -41,7 +41,7 @@ pub enum TextError {
 /// kept.
 pub fn read(source: impl Read, bytes_max: u64) -> Result<String, TextError> {
     let mut bytes = Vec::new();
-    let mut limited = Transcoder::new(source).take(bytes_max.saturating_add(1));
+    let mut limited = transcode(source).take(bytes_max.saturating_add(1));
     if limited.read_to_end(&mut bytes)? as u64 > bytes_max {
         return Err(TextError::TooLong { bytes_max });
     }
@@ -58,22 +58,19 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
     read(bytes, u64::MAX)
 }
 
+/// Rejects invalid UTF-8 and NUL. No text contains NUL, but other encodings can be valid UTF-8 that is full of it.
 fn validate(bytes: Vec<u8>, first_line: u64) -> Result<String, TextError> {
-    // ASCII text in UTF-16 without a byte order mark is also valid UTF-8, so detect it by the NUL in every second byte.
-    let is_unmarked_utf16 = matches!(
-        bytes[..],
-        [1..=127, 0, 1..=127, 0, ..] | [0, 1..=127, 0, 1..=127, ..]
-    );
-    if is_unmarked_utf16 {
-        return Err(TextError::Encoding { line: first_line });
-    }
+    let bytes = match String::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => return Ok(text),
+        Ok(text) => text.into_bytes(),
+        Err(error) => error.into_bytes(),
+    };
 
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line_ends = valid.iter().filter(|byte| **byte == b'\n').count();
-        TextError::Encoding {
-            line: first_line + line_ends as u64,
-        }
+    let valid_lines = bytes
+        .split(|byte| *byte == b'\n')
+        .take_while(|line| str::from_utf8(line).is_ok_and(|line| !line.contains('\0')));
+    Err(TextError::Encoding {
+        line: first_line + valid_lines.count() as u64,
     })
 }
 
@@ -91,7 +88,7 @@ impl<R: Read> Lines<R> {
     /// Reads lines of at most `bytes_max` bytes each.
     pub fn new(source: R, bytes_max: u64) -> Self {
         Self {
-            source: BufReader::new(Transcoder::new(source)),
+            source: transcode(source),
             bytes_max,
             number: 0,
             has_failed: false,
@@ -187,6 +184,46 @@ mod tests {
         assert!(said(b"\xef\xbb").starts_with("line 1 "));
         let lines: Vec<_> = Lines::new(&b"a\n\xe9\nb"[..], 9).map(|line| line.ok()).collect();
         assert_eq!(lines, [Some("a".to_owned()), None, Some("b".to_owned())]);
+    }
+
+    #[test]
+    fn utf16_without_a_mark_and_utf32_are_rejected() {
+        let utf32 = "\u{feff}a = 1"
+            .chars()
+            .flat_map(|character| u32::from(character).to_le_bytes());
+        for bytes in [
+            utf16("a", u16::to_le_bytes),
+            utf16("\u{4e2d} = 1", u16::to_le_bytes),
+            utf16("a = 1\n", u16::to_be_bytes),
+            utf32.collect(),
+        ] {
+            assert!(
+                matches!(decode(&bytes), Err(TextError::Encoding { line: 1 })),
+                "{bytes:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn utf16_that_is_appended_to_utf8_is_rejected_with_its_line() {
+        let bytes = [b"a = 1\n".to_vec(), utf16("b = 2\n", u16::to_le_bytes)].concat();
+        assert!(matches!(decode(&bytes), Err(TextError::Encoding { line: 2 })));
+    }
+
+    #[test]
+    fn a_lone_surrogate_is_rejected_however_the_input_arrives() {
+        let bytes = b"\xfe\xff\0a\0\n\xdc\0\0b";
+        assert!(matches!(decode(bytes), Err(TextError::Encoding { line: 2 })));
+        assert!(matches!(
+            read(Trickle(bytes), 100),
+            Err(TextError::Encoding { line: 2 })
+        ));
+    }
+
+    #[test]
+    fn a_replacement_character_in_utf8_is_kept() {
+        assert_eq!(decode("a\u{fffd}".as_bytes()).unwrap(), "a\u{fffd}");
+        assert_eq!(decode("\u{feff}a\u{fffd}".as_bytes()).unwrap(), "a\u{fffd}");
     }
 
     #[test]

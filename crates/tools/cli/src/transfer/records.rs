@@ -51,7 +51,7 @@ type Each<'a> = dyn FnMut(Position, Map<String, Value>) -> Result<(), Failure> +
 pub(super) fn for_each(source: &mut dyn Read, each: &mut Each<'_>) -> Result<(), Stop> {
     let meter = Meter::default();
     let mut source = MeteredReader {
-        source: BufReader::new(Transcoder::new(source)),
+        source: input::transcode(source),
         meter: &meter,
     };
     let mut finder = Finder {
@@ -293,6 +293,8 @@ mod tests {
         assert_eq!(said(&mut &torn[..]), "2: expected `,` or `}`, on line 3");
         assert!(said(&mut &b"\n{\"Body\":\"caf\xe9\"}"[..]).starts_with("line 2 is not UTF-8"));
         assert!(said(&mut &b"{\0\"\0B\0"[..]).starts_with("line 1 is not UTF-8"));
+        let lone_surrogate = b"\xff\xfe{\0\"\0B\0\"\0:\0\"\0\0\xd8\"\0}\0";
+        assert!(said(&mut &lone_surrogate[..]).starts_with("line 1 is not UTF-8"));
         let too_long = "line 1 is longer than the limit of 8388608 bytes";
         assert_eq!(said(&mut b"{\"Body\":\"".chain(io::repeat(b'x'))), too_long);
         assert_eq!(said(&mut io::repeat(0)), too_long);
