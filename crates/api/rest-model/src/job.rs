@@ -120,7 +120,6 @@ pub struct ResultView<'a> {
 impl<'a> ResultView<'a> {
     /// Creates the view of the result of a job in this state.
     pub fn new(result: &'a ResultRef, state: State) -> Self {
-        let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
         Self {
             key: (&*result.key).into(),
             state: if result.saved.is_some() || state == State::Succeeded {
@@ -128,7 +127,7 @@ impl<'a> ResultView<'a> {
             } else {
                 "reserved".into()
             },
-            sha256: result.saved.map(|(hash, _)| hex(hash)),
+            sha256: result.saved.map(|(hash, _)| hex::encode(hash)),
             size: result.saved.map(|(_, size)| size),
         }
     }

@@ -57,8 +57,7 @@ pub(crate) fn arn(context: &Context<'_>, topic: &Topic, number: u32) -> String {
 /// confirmation request may name the wrong topic.
 pub(crate) fn new_token(context: &Context<'_>, topic: &TopicName) -> String {
     let random = [(); 2].map(|()| *context.broker().new_message_id().as_bytes());
-    let bytes = random.into_iter().flatten().chain(topic.as_str().bytes());
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(random.as_flattened()) + &hex::encode(topic.as_str())
 }
 
 /// Returns a new token with a checksum, so that [`was_issued`] recognises the token after its subscription is deleted.
@@ -87,13 +86,8 @@ fn checksum(token: &str) -> String {
 
 /// Returns the topic that a token names.
 pub(crate) fn topic_of_token(token: &str) -> Option<TopicName> {
-    let byte = |at| {
-        u8::from_str_radix(token.get(at..at + 2)?, 16)
-            .ok()
-            .map(char::from)
-    };
-    let name: Option<String> = (TOKEN_RANDOM_DIGITS..token.len()).step_by(2).map(byte).collect();
-    name?.parse().ok()
+    let name = hex::decode(token.get(TOKEN_RANDOM_DIGITS..)?).ok()?;
+    str::from_utf8(&name).ok()?.parse().ok()
 }
 
 /// Returns whether `text` is long enough to be a token.

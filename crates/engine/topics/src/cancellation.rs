@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{Timestamp, TopicKey};
 
-use crate::signer::hex;
-
 const PREFIX: &str = "holdfast:cancelled:";
 /// Time during which the endpoint can restore its subscription. This matches the lifetime of a token at AWS.
 const LIFETIME: Duration = Duration::from_secs(2 * 24 * 3_600);
@@ -122,5 +120,5 @@ impl Cancellation {
 }
 
 fn digest(bytes: &[u8]) -> String {
-    hex(&Sha256::digest(bytes)[..16])
+    hex::encode(&Sha256::digest(bytes)[..16])
 }

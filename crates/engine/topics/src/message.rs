@@ -7,8 +7,6 @@ use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{QueueError, Topic};
 use sha2::{Digest, Sha256};
 
-use crate::signer::hex;
-
 /// A message to publish. The texts may contain only characters that SQS allows, and the size must be within
 /// [`message_bytes_max`](crate::message_bytes_max).
 #[derive(Debug, Clone, Default)]
@@ -87,7 +85,7 @@ impl<'a> Message<'a> {
             (_, Some(id)) => id.into(),
             (false, None) => return Ok((None, None)),
             (true, None) if is("ContentBasedDeduplication", "true") => {
-                hex(&Sha256::digest(self.all_bodies().collect::<String>())).into()
+                hex::encode(Sha256::digest(self.all_bodies().collect::<String>())).into()
             }
             (true, None) => return Err(QueueError::MissingDeduplicationId),
         };

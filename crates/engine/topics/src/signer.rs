@@ -248,9 +248,5 @@ fn split(stored: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 fn id_of(certificate: &[u8]) -> String {
-    hex(&Sha256::digest(certificate)[..16])
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(certificate)[..16])
 }

@@ -235,8 +235,7 @@ impl Hook {
             let mac =
                 Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
             let tag = mac.chain_update(&body).finalize().into_bytes();
-            let hex: String = tag.iter().map(|byte| format!("{byte:02x}")).collect();
-            headers.push(("x-tinymq-signature", format!("sha256={hex}")));
+            headers.push(("x-tinymq-signature", format!("sha256={}", hex::encode(tag))));
         }
 
         Ok(Post { headers, body })

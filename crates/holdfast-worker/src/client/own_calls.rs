@@ -104,7 +104,7 @@ pub(crate) fn is_own_call(name: &str) -> bool {
 
 fn short_hash(text: &str) -> String {
     let hash = Sha256::digest(text);
-    hash[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&hash[..8])
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -84,10 +84,7 @@ async fn insert_postgres(
 #[cfg(feature = "postgres")]
 fn repeat_check(key: &[Option<String>]) -> String {
     // A `do` block takes no parameters, and hexadecimal text needs no quoting.
-    let literal = |text: &String| {
-        let digits: Vec<_> = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-        format!("convert_from(decode('{}', 'hex'), 'UTF8')", digits.concat())
-    };
+    let literal = |text: &String| format!("convert_from(decode('{}', 'hex'), 'UTF8')", hex::encode(text));
     let key = key.iter().flatten().map(literal).collect::<Vec<_>>().join(", ");
 
     format!(

@@ -428,7 +428,7 @@ impl Claimed {
             .clone()
             .unwrap_or_else(|| [self.queue(), self.id()].join("\n"));
         let hash = Sha256::digest([&job, &self.claim.digest, name].join("\n"));
-        hash[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&hash[..16])
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {

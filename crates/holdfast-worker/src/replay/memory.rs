@@ -176,9 +176,8 @@ pub(crate) fn result_of(job: &Job) -> Option<ResultRef> {
 
 fn stored(result: &ResultRef) -> job_core::ResultRef {
     let saved = result.saved.as_ref().map(|saved| {
-        let byte =
-            |at| u8::from_str_radix(&saved.sha256()[2 * at..][..2], 16).expect("a checksum is hexadecimal");
-        (std::array::from_fn(byte), saved.size())
+        let hash: [u8; 32] = hex::FromHex::from_hex(saved.sha256()).expect("a checksum is hexadecimal");
+        (hash, saved.size())
     });
     job_core::ResultRef {
         key: result.key.as_str().into(),

@@ -224,10 +224,7 @@ pub(crate) fn marker_name(name: &str) -> String {
     if name.len() <= MARKED_NAME_BYTES_MAX {
         return format!("{name}.{ABANDONED}");
     }
-    let hash: String = Sha256::digest(name)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hash = hex::encode(Sha256::digest(name));
     format!("{hash}.{ABANDONED}")
 }
 

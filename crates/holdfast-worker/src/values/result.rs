@@ -23,7 +23,7 @@ pub struct Saved {
 impl Saved {
     /// Creates a value from a checksum that was computed elsewhere, for example while streaming.
     pub fn new(sha256: [u8; 32], size: u64) -> Self {
-        let sha256 = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
+        let sha256 = hex::encode(sha256);
         Self { sha256, size }
     }
 

@@ -28,18 +28,17 @@ impl Key {
 
     /// Returns the key's non-secret id. Manifests record the id, so that a wrong key is not mistaken for damage.
     pub fn id(&self) -> String {
-        hex(&hmac::sign(&self.mac_key(b"id"), b"").as_ref()[..ID_BYTES])
+        hex::encode(&hmac::sign(&self.mac_key(b"id"), b"").as_ref()[..ID_BYTES])
     }
 
     /// Returns the HMAC of a manifest.
     pub(crate) fn sign(&self, manifest: &str) -> String {
-        hex(hmac::sign(&self.mac_key(b"manifest"), manifest.as_bytes()).as_ref())
+        hex::encode(hmac::sign(&self.mac_key(b"manifest"), manifest.as_bytes()))
     }
 
     pub(crate) fn has_signed(&self, manifest: &str, mac: &str) -> bool {
-        let byte = |at: usize| u8::from_str_radix(mac.get(at..at + 2)?, 16).ok();
-        let mac: Option<Vec<u8>> = (0..mac.len()).step_by(2).map(byte).collect();
-        mac.is_some_and(|mac| hmac::verify(&self.mac_key(b"manifest"), manifest.as_bytes(), &mac).is_ok())
+        hex::decode(mac)
+            .is_ok_and(|mac| hmac::verify(&self.mac_key(b"manifest"), manifest.as_bytes(), &mac).is_ok())
     }
 
     /// Derives the key of a file from the payload of its first frame. The salt in the payload makes the key unique, and
@@ -95,8 +94,4 @@ fn nonce(offset: u64) -> Nonce {
     let mut nonce = [0; NONCE_LEN];
     nonce[..8].copy_from_slice(&offset.to_le_bytes());
     Nonce::assume_unique_for_key(nonce)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

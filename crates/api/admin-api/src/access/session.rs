@@ -9,8 +9,6 @@
 //! valid only for same-origin requests, and the console binds the cookie to a proof: a random text, sent in a header,
 //! that no other origin can read.
 
-use std::fmt::Write;
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::{Extensions, HeaderMap, header};
@@ -244,11 +242,7 @@ impl SessionKey {
     }
 
     pub(super) fn tag(&self, purpose: &[u8], text: &[u8]) -> String {
-        let tag = hmac::sign(&self.0, &[purpose, text].concat());
-        tag.as_ref().iter().fold(String::new(), |mut hex, byte| {
-            write!(hex, "{byte:02x}").expect("a string takes any text");
-            hex
-        })
+        hex::encode(hmac::sign(&self.0, &[purpose, text].concat()))
     }
 
     /// Verifies a tag in constant time. `ring` only compares HMAC tags in constant time, so both hex strings are signed

@@ -158,16 +158,7 @@ impl ResultInput {
 }
 
 fn parse_sha256(text: &str) -> Option<[u8; 32]> {
-    let digits = text.as_bytes();
-    let mut hash = [0; 32];
-    for (byte, pair) in hash.iter_mut().zip(digits.chunks(2)) {
-        let pair = std::str::from_utf8(pair).ok()?;
-        if pair.starts_with('+') {
-            return None;
-        }
-        *byte = u8::from_str_radix(pair, 16).ok()?;
-    }
-    (digits.len() == 64).then_some(hash)
+    hex::FromHex::from_hex(text).ok()
 }
 
 /// Applies a worker's report on a leased job, and responds with the job.

@@ -160,10 +160,7 @@ fn digest(child: &NewChild) -> String {
 
     let version = child.job["payload_version"].as_u64().unwrap_or(1);
     let hash = Sha256::digest(json!([child.job["kind"], version, payload]).to_string());
-    hash[..DIGEST_DIGITS / 2]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&hash[..DIGEST_DIGITS / 2])
 }
 
 /// Converts whole floats to integers. JavaScript cannot tell `1.0` from `1`, and all libraries must compute the same

@@ -289,7 +289,7 @@ async fn form_cluster(cluster: &Cluster, fresh: BTreeMap<String, u64>) -> Result
         .form(members)
         .await
         .map_err(|error| error.to_string())?;
-    info!(cluster = %hex(founding.cluster), "formed the cluster");
+    info!(cluster = %hex::encode(founding.cluster), "formed the cluster");
     Ok(())
 }
 
@@ -374,7 +374,7 @@ async fn join(cluster: &Cluster, id: [u8; 16], seed: &str) -> Result<(), String>
         let answer = ask(cluster, &address, request, JOIN_TIMEOUT).await?;
         match Answer::decode(answer).map_err(|error| error.to_string())? {
             Answer::Done => {
-                info!(cluster = %hex(id), "joined the cluster");
+                info!(cluster = %hex::encode(id), "joined the cluster");
                 return Ok(());
             }
             Answer::Elsewhere(Some(leader)) => address = leader,
@@ -475,10 +475,6 @@ async fn replace_voter(cluster: &Cluster, place: NodeAddress) -> Answer {
         "a node has taken the place of another at its address"
     );
     Answer::Done
-}
-
-fn hex(id: [u8; 16]) -> String {
-    id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -135,7 +135,7 @@ fn converted(matches: &ArgMatches) -> Result<String, Failure> {
     };
     warn_of_root_files(&stopped.root);
 
-    let cluster: String = id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let cluster = hex::encode(id);
     let advice = listen_advice(&listen);
     Ok(format!(
         "{directory} is now node {node:016x}, the first of cluster {cluster}, with all data up to entry {index}; its cluster \

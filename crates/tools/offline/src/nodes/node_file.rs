@@ -54,7 +54,7 @@ pub(crate) fn listen_advice(listen: &str) -> String {
 pub(crate) fn secret(random: &dyn Random) -> String {
     let mut bytes = [0; 32];
     random.fill(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(bytes)
 }
 
 /// Rejects an address that has no valid host and port, or a wildcard address given as `--advertise`.

@@ -35,7 +35,7 @@ impl Endpoint for ListNodes {
         Ok(NodeList {
             schema: "holdfast.cluster.status/v1".to_owned(),
             cluster: match cluster.name() {
-                "" => id.iter().map(|byte| format!("{byte:02x}")).collect(),
+                "" => hex::encode(id),
                 name => name.to_owned(),
             },
             term: reports().map(|report| report.term).max().unwrap_or(0),

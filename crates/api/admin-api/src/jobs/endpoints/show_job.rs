@@ -234,7 +234,6 @@ async fn reveal(
         .and_then(|stored| Content::decode(&stored.bytes).ok());
     let message = job.error.as_ref().map(|error| error.message());
     let detail = extras.error_detail.as_deref();
-    let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
     let metadata = content.iter().flat_map(metadata_of);
 
     Ok(JobContents {
@@ -257,7 +256,7 @@ async fn reveal(
         checkpoint: job.checkpoint.as_ref().map(|checkpoint| checkpoint.0.to_string()),
         result: job.result.as_ref().map(|result| JobResult {
             key: result.key.to_string(),
-            sha256: result.saved.map(|(hash, _)| hex(hash)),
+            sha256: result.saved.map(|(hash, _)| hex::encode(hash)),
             size: result.saved.map(|(_, size)| size),
         }),
     })

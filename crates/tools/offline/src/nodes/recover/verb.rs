@@ -164,6 +164,5 @@ fn convert(
     node_file::replace(&stopped.root, file)?;
     warn_of_root_files(&stopped.root);
 
-    let cluster = first.cluster.iter().map(|byte| format!("{byte:02x}"));
-    Ok((format!("{:016x}", first.node), cluster.collect()))
+    Ok((format!("{:016x}", first.node), hex::encode(first.cluster)))
 }
