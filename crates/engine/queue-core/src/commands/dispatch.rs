@@ -4,7 +4,7 @@ use types::{LeaseToken, QueueId, Sequence, Slot};
 
 use super::accounts::operate;
 use super::jobs::{job, limit_jobs, replay_jobs, schedule, succeed, workflow};
-use super::messages::{change_leases, change_visibility, delete, discard, give_back, receive};
+use super::messages::{change_leases, change_visibility, delete, discard, enqueue, give_back, receive};
 use super::placement::{host, place};
 use super::queues::{
     create_queue, delete_queue, dispose, move_task, purge_queue, set_queue_attributes, tags,
@@ -33,7 +33,10 @@ pub(super) fn apply(
             queue,
             purge_wait_seconds,
         } => purge_queue::apply(partition, *queue, *purge_wait_seconds),
-        Command::Enqueue { queue, entries } => schedule::enqueue(partition, context, *queue, entries),
+        Command::Enqueue { queue, entries } => match schedule::scheduled_job(entries) {
+            None => enqueue::apply(partition, context, *queue, entries),
+            Some(job) => schedule::submit(partition, context, (*queue, entries), job),
+        },
         Command::Receive {
             queue,
             max,

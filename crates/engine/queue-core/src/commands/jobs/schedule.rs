@@ -1,4 +1,4 @@
-//! Schedule: creates, changes or deletes a schedule. Also wraps Enqueue, because enqueuing a scheduled job advances its
+//! Schedule: creates, changes or deletes a schedule. Also submits scheduled jobs, because each one advances its
 //! schedule.
 
 use std::collections::BTreeMap;
@@ -152,29 +152,15 @@ fn check_revision(schedule: &Schedule, advance: Advance) -> Result<(), ScheduleE
 
 /// Returns the job and its schedule's name if `entries` is a single job that belongs to a schedule.
 #[inline]
-fn scheduled_job(entries: &[EnqueueEntry]) -> Option<(&NewJob, &Word)> {
+pub(in crate::commands) fn scheduled_job(entries: &[EnqueueEntry]) -> Option<(&NewJob, &Word)> {
     let [entry] = entries else { return None };
     let job = entry.job.as_deref()?;
     Some((job, job.extras.schedule.as_ref()?))
 }
 
-/// Handles an Enqueue: adds the messages, and updates the schedule if the message is a scheduled job.
-#[inline]
-pub(in crate::commands) fn enqueue(
-    partition: &mut Partition,
-    context: Context,
-    queue: QueueId,
-    entries: &[EnqueueEntry],
-) -> Result<Outcome, QueueError> {
-    match scheduled_job(entries) {
-        Some(job) => submit(partition, context, (queue, entries), job),
-        None => enqueue::apply(partition, context, queue, entries),
-    }
-}
-
 /// Submits a scheduled job. If the job is rejected, the schedule does not change, so the scheduled run stays due.
 #[cold]
-fn submit(
+pub(in crate::commands) fn submit(
     partition: &mut Partition,
     context: Context,
     (queue, entries): (QueueId, &[EnqueueEntry]),
