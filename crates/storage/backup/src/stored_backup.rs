@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::content::Content;
 use crate::directory::{ids, no_such_backup};
@@ -117,7 +118,7 @@ impl StoredBackup {
 
         let damaged = self.manifest.files();
         let damaged = damaged.filter_map(|stored| Some((stored.file.clone(), of(stored)?.clone())));
-        self.exceptions().damaged.extend(damaged);
+        self.exceptions.lock().damaged.extend(damaged);
 
         let Manifest { others, left_out, .. } = &mut self.manifest;
         let lost = others.extract_if(.., |part| of(&part.state).is_some());
@@ -152,20 +153,21 @@ impl StoredBackup {
 
             let key = (part.partition, stored.file.clone());
             if needed.is_empty() || !is_needed {
-                self.exceptions().unneeded.insert(key);
+                self.exceptions.lock().unneeded.insert(key);
                 read(stored.bytes);
                 continue;
             }
 
-            self.exceptions().unneeded.remove(&key);
+            self.exceptions.lock().unneeded.remove(&key);
             match self.damage_of(stored, read) {
                 Ok(damage) => self
-                    .exceptions()
+                    .exceptions
+                    .lock()
                     .damaged
                     .extend(damage.map(|damage| (key.1, damage))),
                 // A pack that the store refuses to serve matters only if the other packs lack a needed content.
                 Err(error) if error.may_affect_only_one_file() => {
-                    self.exceptions().unneeded.insert(key);
+                    self.exceptions.lock().unneeded.insert(key);
                     refusal = Some(error);
                     continue;
                 }
@@ -184,11 +186,7 @@ impl StoredBackup {
 
     /// Returns the damage found so far, which later reads skip.
     pub fn known_damage(&self) -> Vec<Damage> {
-        self.exceptions().damaged.values().cloned().collect()
-    }
-
-    fn exceptions(&self) -> MutexGuard<'_, ReadExceptions> {
-        self.exceptions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.exceptions.lock().damaged.values().cloned().collect()
     }
 
     /// Returns a reader for the state of a part. The reader verifies checksums as it reads.
@@ -215,7 +213,7 @@ impl StoredBackup {
     }
 
     fn listed_in(&self, stored: &StoredFile) -> Result<Vec<Content>, Error> {
-        if !self.exceptions().damaged.contains_key(&stored.file) {
+        if !self.exceptions.lock().damaged.contains_key(&stored.file) {
             return Ok(Pack::open(&self.location, &stored.file)?.contents);
         }
         let mut intact = Vec::new();
@@ -234,14 +232,15 @@ impl StoredBackup {
     ) -> Result<(), E> {
         for stored in &part.packs {
             if self
-                .exceptions()
+                .exceptions
+                .lock()
                 .unneeded
                 .contains(&(part.partition, stored.file.clone()))
             {
                 continue;
             }
 
-            let is_damaged = self.exceptions().damaged.contains_key(&stored.file);
+            let is_damaged = self.exceptions.lock().damaged.contains_key(&stored.file);
             if is_damaged {
                 salvage::read(&self.location, stored, each)?;
             } else {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{LogLocation, Space};
+use parking_lot::{Mutex, MutexGuard};
 use types::LogIndex;
 
 use crate::contract::options::Machine;
@@ -151,7 +152,7 @@ impl FakeRedis {
 
     /// Locks the servers, so that a test can inspect them or inject faults.
     pub fn servers(&self) -> MutexGuard<'_, Servers> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.servers.lock()
     }
 
     fn call<T>(

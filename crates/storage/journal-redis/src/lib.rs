@@ -19,7 +19,6 @@ mod driver;
 pub mod fake;
 mod format;
 mod lease;
-mod lock;
 mod log;
 mod protocol;
 mod repair;

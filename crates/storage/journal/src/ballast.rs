@@ -5,7 +5,9 @@
 //! again in the background. Its bytes have no meaning, and it is never synced.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::disk::{Disk, File, Space};
 
@@ -86,9 +88,9 @@ impl Ballast {
 
     /// Returns the space of the file system, with the ballast counted as free.
     pub(crate) fn space(&self) -> io::Result<Option<Space>> {
-        let before = *lock(&self.sizes);
+        let before = *self.sizes.lock();
         let space = self.disk.space()?;
-        let after = *lock(&self.sizes);
+        let after = *self.sizes.lock();
 
         // A reading that overlaps a resize is wrong by up to the size of the change, which does not alter the sum.
         if before.is_resizing || before.resizes != after.resizes {
@@ -103,7 +105,7 @@ impl Ballast {
     /// Runs `resize`, which returns the file's new length. The caller must hold the lock of the file.
     fn resizing(&self, resize: impl FnOnce() -> u64) {
         let space = self.space().ok().flatten();
-        let mut sizes = lock(&self.sizes);
+        let mut sizes = self.sizes.lock();
         sizes.resizes += 1;
         sizes.is_resizing = true;
         sizes.space_before = space;
@@ -111,20 +113,20 @@ impl Ballast {
 
         let held = resize();
 
-        let mut sizes = lock(&self.sizes);
+        let mut sizes = self.sizes.lock();
         sizes.held = held;
         sizes.is_resizing = false;
     }
 
     /// Returns the bytes of the ballast that only a snapshot may take.
     pub(crate) fn snapshot_bytes(&self) -> u64 {
-        let sizes = *lock(&self.sizes);
+        let sizes = *self.sizes.lock();
         sizes.held.min(sizes.for_snapshot)
     }
 
     /// Sets the sizes of the parts. Returns whether [`Ballast::resize`] has work to do.
     pub(crate) fn set_wanted(&self, for_snapshot: u64, margin: u64, for_log: u64) -> bool {
-        let mut guard = lock(&self.sizes);
+        let mut guard = self.sizes.lock();
         guard.for_snapshot = for_snapshot + margin;
         guard.margin = margin;
         guard.for_log = for_log;
@@ -137,8 +139,8 @@ impl Ballast {
     /// Brings the file as close to the wanted size as the free space allows. A failure leaves the space unprotected
     /// until the next attempt, and harms nothing else.
     pub(crate) fn resize(&self) {
-        let mut file = lock(&self.file);
-        let sizes = *lock(&self.sizes);
+        let mut file = self.file.lock();
+        let sizes = *self.sizes.lock();
         let Some(target) = sizes.target(self.free_bytes()) else {
             return;
         };
@@ -161,7 +163,7 @@ impl Ballast {
                 Ok(false) => {
                     *file = None;
                     drop(self.disk.remove(NAME));
-                    lock(&self.sizes).is_unsupported = true;
+                    self.sizes.lock().is_unsupported = true;
                     0
                 }
                 Err(_) => {
@@ -175,9 +177,9 @@ impl Ballast {
 
     /// Releases space for a write of `bytes` that has found the disk full. Returns whether the write should be retried.
     pub(crate) fn release(&self, bytes: u64, purpose: Purpose) -> bool {
-        let file = lock(&self.file);
+        let file = self.file.lock();
         let Some(file) = file.as_ref() else { return false };
-        let sizes = *lock(&self.sizes);
+        let sizes = *self.sizes.lock();
 
         let lacking = bytes.saturating_sub(self.free_bytes());
         let spare = match purpose {
@@ -198,16 +200,11 @@ impl Ballast {
                 sizes.held
             }
         });
-        lock(&self.sizes).held == held
+        self.sizes.lock().held == held
     }
 
     fn free_bytes(&self) -> u64 {
         let space = self.disk.space().ok().flatten();
         space.map_or(0, |space| space.available)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No update leaves a value half changed, so a poisoned lock is safe to use.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::disk::{Disk, File, Lock, LockError, Space};
 
@@ -29,12 +31,8 @@ impl Overlay {
         }
     }
 
-    fn names(&self) -> MutexGuard<'_, BTreeMap<String, Option<Arc<OverlayFile>>>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn find(&self, name: &str) -> io::Result<Arc<OverlayFile>> {
-        if let Some(known) = self.names().get(name) {
+        if let Some(known) = self.names.lock().get(name) {
             return known.clone().ok_or_else(|| io::ErrorKind::NotFound.into());
         }
 
@@ -46,7 +44,7 @@ impl Overlay {
             }),
             below: Some(below),
         });
-        self.names().insert(name.to_owned(), Some(Arc::clone(&file)));
+        self.names.lock().insert(name.to_owned(), Some(Arc::clone(&file)));
         Ok(file)
     }
 }
@@ -66,13 +64,13 @@ impl Disk for Overlay {
             below: None,
             changes: Mutex::default(),
         });
-        self.names().insert(name.to_owned(), Some(Arc::clone(&file)));
+        self.names.lock().insert(name.to_owned(), Some(Arc::clone(&file)));
         Ok(file)
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut listed = self.below.list()?;
-        let names = self.names();
+        let names = self.names.lock();
         listed.retain(|name| !names.contains_key(name));
         let there = names.iter().filter(|(_, file)| file.is_some());
         let there = there.filter(|(name, _)| !name.contains('/'));
@@ -83,7 +81,7 @@ impl Disk for Overlay {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let file = self.find(from)?;
-        let mut names = self.names();
+        let mut names = self.names.lock();
         names.insert(from.to_owned(), None);
         names.insert(to.to_owned(), Some(file));
         Ok(())
@@ -91,7 +89,7 @@ impl Disk for Overlay {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.find(name)?;
-        self.names().insert(name.to_owned(), None);
+        self.names.lock().insert(name.to_owned(), None);
         Ok(())
     }
 
@@ -147,10 +145,6 @@ struct Changes {
 }
 
 impl OverlayFile {
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read_below(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.below
             .as_ref()
@@ -160,7 +154,7 @@ impl OverlayFile {
 
 impl File for OverlayFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let changes = self.changes();
+        let changes = self.changes.lock();
         let there = changes.length.saturating_sub(offset).min(buffer.len() as u64);
         let buffer = &mut buffer[..there as usize];
         let read = self.read_below(buffer, offset)?;
@@ -177,7 +171,7 @@ impl File for OverlayFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         let end = offset + bytes.len() as u64;
 
         for number in offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES) {
@@ -204,7 +198,7 @@ impl File for OverlayFile {
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().length)
+        Ok(self.changes.lock().length)
     }
 }
 

@@ -11,8 +11,9 @@ mod reader;
 mod restore;
 mod snapshots;
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use types::LogIndex;
 
 pub use self::reader::{LogReader, StoredEntry};
@@ -128,10 +129,6 @@ impl ReplicatedLog {
         Ok((log, ReplicatedRecovery { report, copies }))
     }
 
-    fn index(&self) -> RwLockWriteGuard<'_, Index> {
-        self.index.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the log can still be used. If not, the state of the disk is unknown, and the process must exit.
     pub fn is_usable(&self) -> bool {
         self.log.is_usable()
@@ -192,7 +189,7 @@ impl ReplicatedLog {
         self.log.count_entries(entries.len() as u64);
 
         let mut places = Vec::with_capacity(entries.len());
-        let mut index = self.index.write().unwrap_or_else(PoisonError::into_inner);
+        let mut index = self.index.write();
         for (entry, record) in entries.iter().zip(&records) {
             let bytes = entry.bytes.len() as u32;
             index.push(entry.id, PayloadLocation { place, bytes });
@@ -244,7 +241,7 @@ impl ReplicatedLog {
             id,
             payload: [&[], &[]],
         }])?;
-        self.index().truncate(id);
+        self.index.write().truncate(id);
         self.take_new_segment();
         Ok(())
     }
@@ -298,7 +295,7 @@ impl ReplicatedLog {
         }
 
         if index > self.purged_id().index {
-            self.index().purge(index);
+            self.index.write().purge(index);
             self.log.drop_obsolete(self.log.snapshot_index().min(index.0));
             self.take_segments();
         }
@@ -313,7 +310,7 @@ impl ReplicatedLog {
     }
 
     fn take_segments(&self) {
-        self.index().set_segments(self.log.readable_segments());
+        self.index.write().set_segments(self.log.readable_segments());
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 
+use parking_lot::Mutex;
 use tracing::info;
 
 use crate::client::redis::Redis;
@@ -13,7 +14,6 @@ use crate::contract::store::{Connect, Sibling, SiblingConnector, Store, StoreErr
 use crate::format::excerpt::Excerpt;
 use crate::format::key::Names;
 use crate::format::voucher::Vouchers;
-use crate::lock::lock;
 use crate::protocol::address::{redirect, slot_of};
 use crate::protocol::commands;
 use crate::protocol::dialer::Endpoint;
@@ -143,7 +143,7 @@ impl Connector {
     /// Connects to a standalone primary, preferring a primary that has the log. An empty primary is the last choice,
     /// because it may be a new server at an old address.
     fn open_plain(&self) -> Result<Redis, StoreError> {
-        let hosts = lock(&self.hosts).clone();
+        let hosts = self.hosts.lock().clone();
         let mut empty = None;
         let mut failures = Vec::new();
         let inspect = |mut redis: Redis| {
@@ -154,7 +154,7 @@ impl Connector {
         for host in hosts {
             match self.open(&host).and_then(inspect) {
                 Ok((Some(_), redis)) => {
-                    lock(&self.hosts).sort_by_key(|other| *other != host);
+                    self.hosts.lock().sort_by_key(|other| *other != host);
                     return Ok(redis);
                 }
                 Ok((None, redis)) => empty = empty.or(Some(redis)),

@@ -2,13 +2,12 @@
 //! vouchers, so a voucher outlives both the owner and the log's shard.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
+use parking_lot::Mutex;
 use types::{LogIndex, Term};
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::lock::lock;
 
 const VERSION: u8 = 1;
 
@@ -126,12 +125,12 @@ pub struct Vouchers(Arc<Mutex<BTreeMap<u128, Voucher>>>);
 impl Vouchers {
     /// Encodes all vouchers for sending to another instance.
     pub fn encode(&self) -> Vec<u8> {
-        lock(&self.0).values().flat_map(Voucher::encode).collect()
+        self.0.lock().values().flat_map(Voucher::encode).collect()
     }
 
     /// Merges the output of [`Vouchers::encode`], keeping the newer voucher for each log.
     pub fn merge(&self, mut from: &[u8]) {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         while let Some(received) = Voucher::decode(&mut from) {
             if all
                 .get(&received.log)
@@ -143,17 +142,17 @@ impl Vouchers {
     }
 
     pub(crate) fn get(&self, log: u128) -> Option<Voucher> {
-        lock(&self.0).get(&log).copied()
+        self.0.lock().get(&log).copied()
     }
 
     pub(crate) fn all(&self) -> Vec<Voucher> {
-        lock(&self.0).values().copied().collect()
+        self.0.lock().values().copied().collect()
     }
 
     /// Stores a voucher from this instance, ordered after the log's previous voucher. Returns whether the term or the
     /// `Reach` has changed.
     pub(crate) fn issue(&self, mut new: Voucher) -> bool {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let known = all.get(&new.log).copied();
 
         let own = known.filter(|known| (known.owner, known.term) == (new.owner, new.term));
@@ -168,7 +167,9 @@ impl Vouchers {
     /// Finalizes an owner's voucher at the end of its term, with the last entry that the owner acknowledged. Does
     /// nothing if a successor has issued a voucher since.
     pub(crate) fn close(&self, log: u128, (owner, term): (u64, Term), index: LogIndex, chain: Option<u64>) {
-        if let Some(own) = lock(&self.0)
+        if let Some(own) = self
+            .0
+            .lock()
             .get_mut(&log)
             .filter(|known| (known.owner, known.term) == (owner, term))
         {

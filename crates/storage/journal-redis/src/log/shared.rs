@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 use journal::{Counters, Disk, Event, File, Lag, LogLocation, Source, Ticket, Waker};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tracing::{Span, error_span};
 use types::{LogIndex, PartitionId, Term};
 
@@ -17,7 +18,6 @@ use crate::format::manifest::Manifest;
 use crate::format::marker::Marker;
 use crate::format::record::{Cursor, Kind, Record};
 use crate::format::tail::Tail;
-use crate::lock::lock;
 use crate::log::reader::LoadedState;
 use crate::log::spill::Spill;
 use crate::log::takeover_delay::TakeoverDelay;
@@ -403,12 +403,12 @@ impl JournalInner {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Appends the records trimmed from the tail to the spill file, and returns the locked spill.
     pub(crate) fn spill(&self) -> MutexGuard<'_, Spill> {
-        let mut spill = lock(&self.spill);
+        let mut spill = self.spill.lock();
         let trimmed = self.lock().tail.take_trimmed(spill.is_active());
         spill.append(trimmed);
         spill
@@ -500,10 +500,10 @@ impl JournalInner {
 
     /// Waits until `nudge` is called or `pause` has elapsed. Returns whether the journal is still open.
     pub(crate) fn pause(&self, pause: Duration) -> bool {
-        let waited = self
-            .nudged
-            .wait_timeout_while(self.lock(), pause, |state| !state.is_nudged);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock();
+        self.nudged
+            .wait_while_for(&mut state, |state| !state.is_nudged, pause);
+
         state.is_nudged = false;
         !state.is_closed
     }
@@ -514,11 +514,10 @@ impl JournalInner {
         read: impl Fn(&mut dyn Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let is_full = |readers: &mut Readers| readers.busy >= READERS_MAX;
-        let waited = self
-            .reader_returned
-            .wait_timeout_while(self.readers(), self.options.timeout, is_full);
-        let (mut readers, waited) = waited.unwrap_or_else(PoisonError::into_inner);
-        if waited.timed_out() {
+        let mut readers = self.readers.lock();
+        self.reader_returned
+            .wait_while_for(&mut readers, is_full, self.options.timeout);
+        if is_full(&mut readers) {
             return Err(StoreError::Unavailable(
                 "Redis does not answer reads in time".to_owned(),
             ));
@@ -536,7 +535,7 @@ impl JournalInner {
             Some(Err(_)) | None => self.options.connect.connect().and_then(attempt),
         };
 
-        let mut readers = self.readers();
+        let mut readers = self.readers.lock();
         readers.busy -= 1;
         self.reader_returned.notify_one();
 
@@ -548,12 +547,8 @@ impl JournalInner {
     }
 
     pub(crate) fn close_readers(&self) {
-        let mut readers = self.readers();
+        let mut readers = self.readers.lock();
         readers.generation += 1;
         readers.idle.clear();
-    }
-
-    fn readers(&self) -> MutexGuard<'_, Readers> {
-        lock(&self.readers)
     }
 }

@@ -1,14 +1,14 @@
 //! Connects to one Redis address, verifies the server's certificate if TLS is enabled, and logs in.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use certificates::RenewableValue;
+use parking_lot::Mutex;
 use tokio_rustls::rustls::{ClientConfig, Error as TlsError};
 
 use crate::contract::store::StoreError;
-use crate::lock::lock;
 use crate::protocol::address::host_of;
 use crate::protocol::password::Password;
 use crate::protocol::refusal::{refusal, unreachable};
@@ -134,7 +134,7 @@ impl Dialer {
             if opened.as_ref().is_err_and(is_certificate_error) {
                 opened = open(Some((config, name)));
                 if opened.is_ok() {
-                    *lock(&self.certified) = (address.to_owned(), name.to_owned());
+                    *self.certified.lock() = (address.to_owned(), name.to_owned());
                 }
             }
         }
@@ -158,7 +158,7 @@ impl Dialer {
         };
 
         names.dedup();
-        let certified = lock(&self.certified);
+        let certified = self.certified.lock();
         names.sort_by_key(|name| certified.0 != address || certified.1 != *name);
         names
     }

@@ -1,8 +1,9 @@
 //! A password for Redis or Sentinel, which may be replaced while the instance runs.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 type PasswordReader = dyn Fn() -> Option<Zeroizing<String>> + Send + Sync;
@@ -29,7 +30,7 @@ impl Password {
 
     pub(crate) fn current(&self) -> Zeroizing<String> {
         let new = (self.reread)();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some(new) = new {
             *last = new;
         }

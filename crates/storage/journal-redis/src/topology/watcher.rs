@@ -5,15 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Shutdown, TcpStream};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tracing::info;
 
 use crate::contract::options::{Machine, OsMachine};
 use crate::contract::store::{StoreError, Witnesses};
-use crate::lock::lock;
 use crate::protocol::dialer::{CONNECT_TIMEOUT, Dialer, Endpoint, ServerConnection};
 use crate::topology::map::Map;
 use crate::topology::view::{Site, View, foreign};
@@ -89,12 +89,12 @@ impl Topology {
     }
 
     pub(crate) fn is_cluster(&self) -> bool {
-        !self.is_sentinel() && lock(&self.state).view.has_group()
+        !self.is_sentinel() && self.state.lock().view.has_group()
     }
 
     /// Returns the address to connect to for a log, or `None` if the URL names standalone servers.
     pub(crate) fn entrance(self: &Arc<Self>, tag: u32, slot: u16) -> Result<Option<String>, StoreError> {
-        lock(&self.state).tags.insert(tag);
+        self.state.lock().tags.insert(tag);
         let state = self.consult(FRESH_FOR, |view, since| {
             view.is_plain() || view.is_informed(slot, since)
         });
@@ -117,7 +117,7 @@ impl Topology {
 
         let asked = OsMachine.now();
         let map = self.ask(&mut remote)?;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.view.record(address, asked, Ok(map.clone()));
 
         let map = map.filter(|map| state.view.admits(map));
@@ -128,7 +128,7 @@ impl Topology {
     /// Registers a connection to be closed when its server is replaced. Closing also interrupts a call that is blocked
     /// on the connection.
     pub(crate) fn watch(&self, slot: u16, remote: &ServerConnection) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let socket = Arc::downgrade(&remote.connection.socket());
         if state.view.has_group() {
             state.watched.push((slot, remote.address.clone(), socket));
@@ -138,7 +138,7 @@ impl Topology {
     /// Returns the number of replicas listed for a primary, and the kind of witnesses (servers that can confirm the
     /// primary) available.
     pub(crate) fn describe(&self, site: &Site) -> (Option<u32>, Witnesses) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         (state.view.replicas(site), state.view.quorum().1)
     }
 
@@ -160,7 +160,7 @@ impl Topology {
             ROTATION
         };
 
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.view.has_group() {
             self.spawn_questions(&mut state, OsMachine.now().saturating_sub(age), count);
         }
@@ -174,7 +174,7 @@ impl Topology {
         mut is_enough: impl FnMut(&View, Duration) -> bool,
     ) -> MutexGuard<'_, State> {
         let began = OsMachine.now();
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let timeout = if state.view.has_group() {
             CONNECT_TIMEOUT
         } else {
@@ -187,11 +187,7 @@ impl Topology {
             && !state.view.unasked(since).is_empty()
         {
             self.spawn_questions(&mut state, since, usize::MAX);
-            state = self
-                .answered
-                .wait_timeout(state, left)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            self.answered.wait_for(&mut state, left);
         }
         state
     }
@@ -224,7 +220,7 @@ impl Topology {
             }
         });
 
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         let map = answer.map(|(map, remote)| {
             state.idle.insert(address.to_owned(), remote);
             map
@@ -242,7 +238,7 @@ impl Topology {
     fn ask(&self, remote: &mut ServerConnection) -> Result<Option<Map>, StoreError> {
         let now = OsMachine.now();
         let endpoint = &self.dialer.endpoint;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.unlisted.retain(|_, until| now < *until);
         let may_list = !state.unlisted.contains_key(&remote.address);
         let tags = state.tags.clone();
@@ -254,7 +250,8 @@ impl Topology {
         };
 
         if may_list && map.as_ref().is_some_and(|map| map.ids.is_empty()) {
-            lock(&self.state)
+            self.state
+                .lock()
                 .unlisted
                 .insert(remote.address.clone(), now + LIST_AGAIN_AFTER);
         }

@@ -1,7 +1,8 @@
 //! Reads entries of a replicated log, on any thread.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use types::LogIndex;
 
 use crate::disk::{Disk, File};
@@ -39,51 +40,47 @@ impl LogReader {
         Self { disk, index }
     }
 
-    fn index(&self) -> RwLockReadGuard<'_, Index> {
-        self.index.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn stored(&self, index: LogIndex) -> Option<PayloadLocation> {
-        self.index().stored(index)
+        self.index.read().stored(index)
     }
 
     pub(super) fn has_segment(&self, id: u64) -> bool {
-        self.index().has_segment(number(id))
+        self.index.read().has_segment(number(id))
     }
 
     /// Returns the id of the last entry, even if that entry was purged.
     pub fn last_id(&self) -> LogId {
-        self.index().last()
+        self.index.read().last()
     }
 
     /// Returns the id of the last purged entry. The index is 0 if no entry was ever purged.
     pub fn purged_id(&self) -> LogId {
-        self.index().purged()
+        self.index.read().purged()
     }
 
     /// Returns the id of an entry in the log, or of the last purged entry. Does not read from the disk.
     pub fn id(&self, index: LogIndex) -> Option<LogId> {
-        self.index().id(index)
+        self.index.read().id(index)
     }
 
     /// Returns the length of an entry. Does not read from the disk.
     pub fn entry_bytes(&self, index: LogIndex) -> Option<u32> {
-        self.index().stored(index).map(|stored| stored.bytes)
+        self.index.read().stored(index).map(|stored| stored.bytes)
     }
 
     /// Returns the location of an entry's payload. Does not read from the disk.
     pub fn place(&self, index: LogIndex) -> Option<LogLocation> {
-        self.index().stored(index).map(|stored| stored.place)
+        self.index.read().stored(index).map(|stored| stored.place)
     }
 
     /// Returns the file of a segment, for reading contents. The file is not reused while a caller holds it.
     pub fn file(&self, segment: u32) -> Option<Arc<dyn File>> {
-        self.index().segment(segment).map(|segment| segment.file)
+        self.index.read().segment(segment).map(|segment| segment.file)
     }
 
     /// Reads and verifies an entry. Returns `None` if the entry was purged or truncated, or is not written yet.
     pub fn entry(&self, index: LogIndex) -> Result<Option<StoredEntry>, JournalError> {
-        let Some((id, stored, segment)) = self.index().find(index) else {
+        let Some((id, stored, segment)) = self.index.read().find(index) else {
             return Ok(None);
         };
 
@@ -121,7 +118,7 @@ impl LogReader {
             place: copies.place,
             bytes: copies.bytes,
         };
-        let Some(segment) = self.index().segment(copies.place.segment) else {
+        let Some(segment) = self.index.read().segment(copies.place.segment) else {
             return Ok(None);
         };
 

@@ -173,7 +173,7 @@ impl ReplicatedLog {
             .restart(Layout::Replicated, snapshot.id, &mark, receipt)?;
 
         self.snapshot = Some(snapshot.clone());
-        *self.index() = Index::after(snapshot.id);
+        *self.index.write() = Index::after(snapshot.id);
         self.take_segments();
         Ok(())
     }
