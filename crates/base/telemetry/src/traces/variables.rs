@@ -11,6 +11,7 @@ use opentelemetry::KeyValue;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{BatchConfig, BatchConfigBuilder, Sampler};
+use percent_encoding::percent_decode_str;
 
 /// Valid numbers of spans in the queue or in a batch. The SDK allocates both in full at startup.
 const SPANS: RangeInclusive<u32> = 1..=65_536;
@@ -148,15 +149,11 @@ fn pair(entry: &str) -> Option<(&str, &str)> {
     Some((key.trim(), value.trim()))
 }
 
+/// Decodes a key or a value. The specification treats a `%` without two hexadecimal digits as an error.
 fn percent_decode(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok()
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    let is_well_formed = decoded.len() + 2 * text.matches('%').count() == text.len();
+    is_well_formed.then(|| decoded.into_owned())
 }
 
 #[cfg(test)]

@@ -7,13 +7,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use client::jobs::encode;
 use client::{CallError, Client, Credentials, Element, Endpoint, TokenSource};
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use super::operations::{ASSUME_ROLE, Operation, Protocol, Service};
 use super::shape::Shape;
-use crate::connection::operator::part;
 use crate::connection::refusal::kind_of;
 use crate::invocation::failure::Kind;
 
@@ -191,13 +191,13 @@ fn add_to_form(form: &mut String, path: &str, value: &Value, shape: Shape) {
                 ["key", "value"]
             };
             for (number, (key, item)) in (1..).zip(value.as_object().into_iter().flatten()) {
-                form.push_str(&format!("&{path}.entry.{number}.{key_name}={}", part(key)));
+                form.push_str(&format!("&{path}.entry.{number}.{key_name}={}", encode(key)));
                 add_to_form(form, &format!("{path}.entry.{number}.{value_name}"), item, *inner);
             }
         }
 
         Shape::Text | Shape::Integer | Shape::Boolean | Shape::Blob => {
-            let text = value.as_str().map_or_else(|| value.to_string(), part);
+            let text = value.as_str().map_or_else(|| value.to_string(), encode);
             form.extend(["&", path, "=", &text]);
         }
     }

@@ -15,7 +15,6 @@ use crate::connection::control::{REQUEST_TIMEOUT, call, call_in, call_within, re
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe::Readiness;
-pub(crate) use crate::connection::request::part;
 use crate::connection::request::{Answer, ClientRoute, PREFIX, Request};
 use crate::connection::token::resolve;
 use crate::display::output::complain;

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use admin_model::encoded_json::EncodedJson;
 use admin_model::route::{self, Route};
 use client::Method;
+use client::jobs::encode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -63,7 +64,7 @@ impl Request {
         let mut target = template.strip_prefix(PREFIX).unwrap_or(template).to_owned();
         for (name, value) in path.as_object().into_iter().flatten() {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            target = target.replace(&format!("{{{name}}}"), &part(&value));
+            target = target.replace(&format!("{{{name}}}"), &encode(&value));
         }
 
         if !query.is_empty() {
@@ -87,7 +88,7 @@ fn changed_parameters(query: &Value, defaults: &Value) -> String {
     for (name, value) in query.as_object().into_iter().flatten() {
         if *value != defaults[name] {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            pairs.push(format!("{name}={}", part(&text)));
+            pairs.push(format!("{name}={}", encode(&text)));
         }
     }
     pairs.join("&")
@@ -162,18 +163,6 @@ fn unreadable(error: &serde_json::Error) -> Failure {
         error.to_string(),
         "check that the endpoint is a Holdfast server, and use a command line of its version",
     )
-}
-
-/// Percent-encodes a path segment, since names may be arbitrary user input.
-pub(crate) fn part(name: &str) -> String {
-    let encode = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    name.bytes().map(encode).collect()
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use admin_model::paths::AccountPath;
 use admin_model::queues::QueuesQuery;
 use admin_model::route::Nothing;
 use clap::Args;
+use client::jobs::encode;
 use client::{
     Action, CallError, Client, Credentials, Endpoint, Method, TokenSource, UNUSABLE_TOKEN_FILE, role_code,
 };
@@ -24,7 +25,7 @@ use types::Reason;
 use crate::connection::access::{Access, Target};
 use crate::connection::call_input::{CallInput, last_name};
 use crate::connection::control;
-use crate::connection::operator::{Operator, OperatorOptions, parameters, part};
+use crate::connection::operator::{Operator, OperatorOptions, parameters};
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe;
@@ -417,7 +418,7 @@ impl Session {
 
     fn exchange_rest(&mut self, method: Method, path: &str) -> Result<Value, Failure> {
         if let Some((operator, tenant)) = &self.tenant {
-            return operator.call(method, &format!("/tenants/{}{path}", part(tenant)));
+            return operator.call(method, &format!("/tenants/{}{path}", encode(tenant)));
         }
 
         control::stop_dry_run(&self.endpoint, &method, path)?;
@@ -519,7 +520,7 @@ impl Session {
 
     /// Returns the account that an operator acts for, encoded as a path segment.
     pub(crate) fn tenant(&self) -> Option<String> {
-        self.tenant.as_ref().map(|(_, tenant)| part(tenant))
+        self.tenant.as_ref().map(|(_, tenant)| encode(tenant))
     }
 
     /// Returns the failure for a call that the server would reject with this code and message.
@@ -676,7 +677,7 @@ fn first_queue_hint(operator: &Operator) -> String {
 pub(crate) fn form(action: &str, input: &Value) -> String {
     let mut form = format!("Action={action}");
     for (name, value) in parameters(input) {
-        form.extend(["&", name, "=", &part(value)]);
+        form.extend(["&", name, "=", &encode(value)]);
     }
     form
 }

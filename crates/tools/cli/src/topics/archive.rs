@@ -3,11 +3,12 @@
 use std::ops::RangeInclusive;
 
 use client::Method;
+use client::jobs::encode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::sns::name_in;
-use crate::connection::request::{Answer, part};
+use crate::connection::request::Answer;
 use crate::connection::session::{Session, confirm};
 use crate::display::output::{counted, or_dash};
 use crate::display::quantity::size;
@@ -84,7 +85,7 @@ pub(super) fn retention_or_off(text: &str) -> Result<Retention, String> {
 
 /// Calls a path below `/api/topics/TOPIC/`.
 pub(super) fn call(session: &mut Session, method: Method, topic: &str, rest: &str) -> Result<Value, Failure> {
-    let path = format!("/api/topics/{}/{rest}", part(topic));
+    let path = format!("/api/topics/{}/{rest}", encode(topic));
     session.rest(method, &path)
 }
 

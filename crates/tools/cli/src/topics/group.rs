@@ -3,11 +3,11 @@
 
 use clap::{Args, Subcommand};
 use client::Method;
+use client::jobs::encode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::sns::{add_optional, name_in, stored_name};
-use crate::connection::request::part;
 use crate::connection::session::{Session, confirm};
 use crate::display::output::{counted, or_dash};
 use crate::display::shell::quote;
@@ -207,13 +207,13 @@ fn delete(session: &mut Session, topic: &str, group: &str, yes: bool) -> Result<
     confirm(&format!("This will delete {meant}"), yes)?;
     session.rest(
         Method::Delete,
-        &format!("/api/groups?topic={}&group={}", part(topic), part(group)),
+        &format!("/api/groups?topic={}&group={}", encode(topic), encode(group)),
     )?;
     Ok((schedules.add_to(json!(item)), format!("deleted {meant}\n")))
 }
 
 fn names(session: &mut Session, topic: &str) -> Result<Vec<String>, Failure> {
-    let path = format!("/api/groups?topic={}", part(topic));
+    let path = format!("/api/groups?topic={}", encode(topic));
     Ok(session.rest_as::<GroupList>(Method::Get, &path)?.reply.groups)
 }
 
