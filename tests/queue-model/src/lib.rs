@@ -4,7 +4,11 @@
 //! the outcome of the command, and [`shrink::shrink`] reduces a failing sequence. Start reading at `model.rs`.
 
 #![forbid(unsafe_code)]
-#![allow(clippy::unwrap_used, reason = "the model is part of the tests")]
+#![allow(
+    clippy::too_many_lines,
+    clippy::unwrap_used,
+    reason = "the model is part of the tests"
+)]
 #![allow(
     clippy::new_without_default,
     clippy::should_implement_trait,

@@ -11,8 +11,10 @@ mod crate_layers;
 mod dependencies;
 mod features;
 mod files;
-mod function;
+#[cfg(test)]
+mod function_length;
 mod layers;
+mod mask;
 mod modules;
 mod packed_lets;
 mod rules;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::function::mask;
+use super::mask::mask;
 use super::read;
 use super::source::{code_part, is_test, test_modules};
 

@@ -32,7 +32,6 @@ pub(super) struct Rules {
 #[serde(deny_unknown_fields)]
 pub(super) struct Limits {
     pub(super) file_lines_max: usize,
-    pub(super) function_lines_max: usize,
     pub(super) file_bytes_max: u64,
     /// Maximum number of files in a folder. Applies only to the crates under `[layers]`.
     pub(super) folder_files_max: usize,

@@ -1,11 +1,11 @@
-//! Rules about Rust files: module docs, lengths, and which crates may access the file system.
+//! Rules about Rust files: module docs, file lengths, and which crates may access the file system.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
 
-use super::function::{code_lines, functions, mask};
+use super::mask::{code_lines, mask};
 use super::modules::{crate_name, source_file};
 use super::{Report, packed_lets, read};
 
@@ -36,7 +36,6 @@ pub(super) fn check(root: &Path, files: &[String], report: &mut Report) -> Resul
 
         let code = code_part(text);
         check_file_length(path, code_lines(code), report);
-        check_functions(path, code, report);
         check_file_users(path, code, report);
     }
     Ok(())
@@ -67,18 +66,6 @@ fn check_file_length(path: &str, lines: usize, report: &mut Report) {
             path,
             &format!("{lines} lines of code without tests, more than {most}"),
         );
-    }
-}
-
-fn check_functions(path: &str, code: &str, report: &mut Report) {
-    let most = report.rules.limits.function_lines_max;
-    for function in functions(code).iter().filter(|function| function.lines > most) {
-        let subject = format!("{path}::{}", function.name);
-        let text = format!(
-            "{} lines of code from line {}, more than {most}",
-            function.lines, function.line
-        );
-        report.find("function-length", &subject, &text);
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::function::mask;
+use super::mask::mask;
 use super::{Report, read};
 
 const FOLDER: &str = "tests/compat/tests/it/";

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::function::functions;
 use super::modules::{crate_name, source_file};
 use super::{Report, read};
 
@@ -40,9 +39,9 @@ fn check_names(root: &Path, page: &str, files: &[String], report: &mut Report) -
         };
 
         let text = read(root, path)?;
-        let there = functions(&text);
         for name in names {
-            if !there.iter().any(|function| function.name == name) {
+            let is_defined = text.contains(&format!("fn {name}(")) || text.contains(&format!("fn {name}<"));
+            if !is_defined {
                 report.find(
                     "walk",
                     page,

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "a list of cases")]
 fn every_refusal_of_the_state_machine_has_the_recorded_code_and_text() {
     let subject = Subject {
         queue: "q",

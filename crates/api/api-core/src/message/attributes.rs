@@ -402,6 +402,7 @@ mod tests {
     }
 
     #[test]
+    #[allow(clippy::too_many_lines, reason = "a list of cases")]
     fn types_and_values_follow_the_recorded_rules() {
         check("a", input("String.label", Some("v"), None), Ok(()));
         check("a", input("Number.java.lang.Long", Some("-1.5e10"), None), Ok(()));

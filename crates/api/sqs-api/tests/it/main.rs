@@ -1,5 +1,6 @@
 //! The API as its clients see it: whole requests in, whole answers out, over a real broker on a simulated disk.
 #![allow(clippy::unwrap_used, reason = "a helper of a test is part of the test")]
+#![allow(clippy::too_many_lines, reason = "a test lists its steps or cases in full")]
 
 mod answer;
 mod aws_cases;

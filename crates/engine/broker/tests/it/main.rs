@@ -1,4 +1,5 @@
 //! What an owner promises, played by hand turn by turn, and what the running broker makes of it.
+#![allow(clippy::too_many_lines, reason = "a test lists its steps or cases in full")]
 
 /// Runs each case twice: the commit thread takes the commit turns, or the reactor does. With `+ redis`, also over Redis.
 #[cfg(test)]

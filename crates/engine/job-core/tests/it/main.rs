@@ -1,5 +1,6 @@
 //! Random events against what the rules say of the whole history of a job.
 #![allow(clippy::unwrap_used, reason = "a helper of a test is part of the test")]
+#![allow(clippy::too_many_lines, reason = "a test lists its steps or cases in full")]
 
 mod causes;
 mod free_texts;

@@ -1,5 +1,6 @@
 //! The rules of delivery, tested against a model of them.
 #![allow(clippy::unwrap_used, reason = "a helper of a test is part of the test")]
+#![allow(clippy::too_many_lines, reason = "a test lists its steps or cases in full")]
 
 mod additions;
 mod agreement;

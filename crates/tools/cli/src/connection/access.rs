@@ -456,6 +456,7 @@ mod tests {
     }
 
     #[test]
+    #[allow(clippy::too_many_lines, reason = "a list of cases")]
     fn the_nearest_place_counts() {
         let ours = ("HOLDFAST_ENDPOINT", "http://ours:1");
         let named = ("HOLDFAST_CONTEXT", "two");

@@ -1,16 +1,4 @@
-//! Just enough of Rust's grammar to measure functions: text without comments and literals, and matching braces.
-//!
-//! This is not a parser: it scans the text before macro expansion, as a human reader does.
-
-/// A function with a body.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Function {
-    pub(super) name: String,
-    /// The line of `fn`, counted from 1.
-    pub(super) line: usize,
-    /// Lines of code from `fn` to the closing brace.
-    pub(super) lines: usize,
-}
+//! Hides the comments and literals of Rust source, so that the rules search only code.
 
 /// Counts the lines of masked text that have code. Blank lines and comments are free, so that no limit rewards compression.
 pub(super) fn code_lines(masked: &str) -> usize {
@@ -127,116 +115,29 @@ fn follows_word(characters: &[char], at: usize) -> bool {
     is_word(before) && !is_prefix
 }
 
-/// Returns the functions of masked text, inner ones included.
-pub(super) fn functions(masked: &str) -> Vec<Function> {
-    let mut found = Vec::new();
-    for (start, word) in words(masked) {
-        if word != "fn" {
-            continue;
-        }
-
-        let rest = &masked[start + word.len()..];
-        // `fn(` is a type.
-        let Some((_, name)) = words(rest).next().filter(|(at, _)| rest[..*at].trim().is_empty()) else {
-            continue;
-        };
-
-        let Some(length) = body_end(rest) else { continue };
-        let line = 1 + masked[..start].matches('\n').count();
-        let lines = code_lines(&rest[..=length]);
-        found.push(Function {
-            name: name.to_owned(),
-            line,
-            lines,
-        });
-    }
-    found
-}
-
-/// Returns each word with its position.
-fn words(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    text.split(move |c| !is_word(c))
-        .filter(|word| !word.is_empty())
-        .map(|word| {
-            // `word` is a slice of `text`, so the difference of the addresses is the word's offset.
-            (word.as_ptr().addr() - text.as_ptr().addr(), word)
-        })
-}
-
-/// Returns the offset of a function's closing brace in the text after `fn`, or `None` if the function has no body.
-fn body_end(text: &str) -> Option<usize> {
-    let mut brackets = 0_usize;
-    let mut braces = 0_usize;
-    for (at, character) in text.char_indices() {
-        match character {
-            '(' | '[' => brackets += 1,
-            ')' | ']' => brackets = brackets.checked_sub(1)?,
-            ';' if brackets == 0 && braces == 0 => return None,
-            '{' => braces += 1,
-            '}' => {
-                braces = braces.checked_sub(1)?;
-                if braces == 0 && brackets == 0 {
-                    return Some(at);
-                }
-            }
-            _ => {}
-        }
-    }
-    None
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn check(text: &str, expected: &[(&str, usize, usize)]) {
-        let found = functions(&mask(text));
-        let found: Vec<_> = found.iter().map(|f| (f.name.as_str(), f.line, f.lines)).collect();
-        assert_eq!(found, expected, "in {text}");
+    #[test]
+    fn comments_and_literals_are_hidden() {
+        assert_eq!(mask("a // }"), "a     ");
+        assert_eq!(mask("/* /* */ */a"), "           a");
+        assert_eq!(mask(r#"f("}\"}")"#), "f(######)");
+        assert_eq!(mask(r##"br#"}"}"#;"##), "b########;");
+        assert_eq!(mask(r"['}', '\'', '\u{7d}']"), "[###, ####, ########]");
     }
 
     #[test]
-    fn functions_are_measured_from_fn_to_brace() {
-        check(
-            "fn a() {}\n\nfn b(x: [u8; 2]) -> [u8; 4] {\n  x\n}\n",
-            &[("a", 1, 1), ("b", 3, 3)],
-        );
-        check(
-            "trait T {\n  fn none(&self);\n  fn some(&self) {\n  }\n}\n",
-            &[("some", 3, 2)],
-        );
-        check(
-            "fn outer() {\n  fn inner() {\n  }\n}\n",
-            &[("outer", 1, 4), ("inner", 2, 2)],
-        );
-        check(
-            "type F = fn(u8) -> u8;\nfn g(f: impl Fn() -> u8) where u8: Copy {\n}\n",
-            &[("g", 2, 2)],
-        );
-    }
-
-    #[test]
-    fn comments_and_literals_hide_braces() {
-        check("fn a() {\n  // }\n  /* } /* } */ } */\n}\n", &[("a", 1, 2)]);
-        check("fn a() {\n  let s = \"}\\\"}\"; // \"\n}\n", &[("a", 1, 3)]);
-        check("fn a() {\n  let s = br#\"}\"}\"#;\n}\n", &[("a", 1, 3)]);
-        check(
-            "fn a<'x>(s: &'x str) {\n  let c = ['}', '\\'', '\\u{7d}'];\n}\n",
-            &[("a", 1, 3)],
-        );
-        check(
-            "// fn not() {}\nfn a() { let hr = \"fn b() {}\"; }\n",
-            &[("a", 2, 1)],
-        );
+    fn a_lifetime_is_not_a_literal() {
+        let text = "fn a<'x>(s: &'x str) {}";
+        assert_eq!(mask(text), text);
     }
 
     #[test]
     fn only_lines_of_code_count() {
-        check(
-            "fn a() {\n  one();\n\n  // Why.\n  two(\n    \"text\"\n  );\n}\n",
-            &[("a", 1, 6)],
-        );
+        let text = "fn a() {\n  one();\n\n  // Why.\n  two(\n    \"text\"\n  );\n}\n";
+        assert_eq!(code_lines(&mask(text)), 6);
     }
 
     #[test]
