@@ -7,9 +7,10 @@ use auth::Headers;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_path_to_error::{Path as FieldPath, Segment};
 use wire::{Family, rest_path};
 
-use crate::field::{field_at, last_path};
+use crate::field::field_at;
 use crate::resources::Resources;
 use crate::shape::Shape;
 
@@ -226,12 +227,20 @@ pub(crate) fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError
     if !text.trim_start().starts_with('{') {
         return Err(unreadable("body", &"expected a JSON object"));
     }
-    serde_json::from_str(text).map_err(|error| unreadable_json(text, &error))
+    serde_json::from_str(text).map_err(|error| unreadable_json(&error, failing_path::<T>(text)))
+}
+
+/// Parses an invalid body again to find the field that fails. Tracking the path would slow down valid requests.
+#[cold]
+fn failing_path<'a, T: Deserialize<'a>>(text: &'a str) -> Option<FieldPath> {
+    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let error = serde_path_to_error::deserialize::<_, T>(&mut deserializer).err()?;
+    Some(error.path().clone())
 }
 
 /// Converts a JSON error into an API error that names the offending field. For a wrong type, serde reports only the
 /// line and column.
-fn unreadable_json(text: &str, error: &serde_json::Error) -> ApiError {
+fn unreadable_json(error: &serde_json::Error, path: Option<FieldPath>) -> ApiError {
     let mut reason = error.to_string();
     if reason.starts_with("lone leading surrogate") || reason.starts_with("unexpected end of hex escape") {
         "it has half of a surrogate pair, which only a payload or an output can hold".clone_into(&mut reason);
@@ -239,9 +248,11 @@ fn unreadable_json(text: &str, error: &serde_json::Error) -> ApiError {
         return unreadable("body", &reason);
     }
 
-    let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1));
-    let end = lines_before.map(str::len).sum::<usize>() + error.column();
-    let path = last_path(&text.as_bytes()[..end.min(text.len())]);
+    let keys = path.iter().flatten().filter_map(|segment| match segment {
+        Segment::Map { key } => Some(key.as_str()),
+        Segment::Seq { .. } | Segment::Enum { .. } | Segment::Unknown => None,
+    });
+    let path = keys.collect::<Vec<_>>().join(".");
 
     let refusal = unreadable("body", &format_args!("{path:.100}: {reason}"));
     match field_at(&path) {

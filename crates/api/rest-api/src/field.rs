@@ -49,40 +49,6 @@ pub(crate) fn bad_field(name: &str, rule: &str, example: &str) -> ApiError {
     ApiError::InvalidParameterValue(format!("{name} must be {rule}. Example: \"{key}\": {example}"))
 }
 
-/// Returns the dotted path, such as `backoff.factor`, of the field that is being parsed at the end of a truncated JSON
-/// text.
-pub(crate) fn last_path(json: &[u8]) -> String {
-    // Track only three levels, because deeper fields belong to a payload.
-    let mut keys: [&[u8]; 3] = Default::default();
-    let mut depth = 0_usize;
-    let mut text = 0..0;
-    let mut at = 0;
-
-    while let Some(byte) = json.get(at) {
-        at += 1;
-        match byte {
-            b'"' => {
-                text.start = at;
-                while json.get(at).is_some_and(|byte| *byte != b'"') {
-                    at += if json[at] == b'\\' { 2 } else { 1 };
-                }
-                text.end = at.min(json.len());
-                at += 1;
-            }
-            b':' if (1..=keys.len()).contains(&depth) => {
-                keys[depth - 1..].fill(&[]);
-                keys[depth - 1] = &json[text.clone()];
-            }
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-    }
-
-    let keys: Vec<_> = keys.into_iter().filter(|key| !key.is_empty()).collect();
-    String::from_utf8_lossy(&keys.join(&b'.')).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use job_core::limits;
