@@ -174,7 +174,6 @@ pub struct ProgressJson {
     pub total: Option<u64>,
     /// Up to 256 bytes
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
     pub text: Option<LossyText>,
 }
 
@@ -228,6 +227,5 @@ pub struct CancelInput {
 #[serde(deny_unknown_fields)]
 pub struct DiscardInput<'a> {
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     pub code: Option<Text<'a>>,
 }

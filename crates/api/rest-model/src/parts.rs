@@ -118,7 +118,6 @@ pub struct InboxInput<Output> {
     #[schemars(with = "Option<serde_json::Value>")]
     pub output: Option<Output>,
     /// 1 to 128 printable ASCII characters; with an id, the call can be repeated. The job remembers its last 256
-    #[schemars(with = "Option<String>")]
     pub id: Option<String>,
 }
 

@@ -20,13 +20,11 @@ pub struct ReplayInput<'a> {
     pub payload: Option<&'a RawValue>,
     /// Any text, instead of `payload`
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     pub body: Option<Text<'a>>,
     /// Only with `payload` or `body`
     pub payload_version: Option<u32>,
     /// Only with `payload` or `body`
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     pub group: Option<Text<'a>>,
     /// Drops its steps, signals and children, and cancels the open children
     pub fresh: Option<bool>,

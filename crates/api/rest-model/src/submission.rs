@@ -69,12 +69,10 @@ job_fields! {
     submission {
         /// In a list of jobs; otherwise it must be the id in the path
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub id: Option<Text<'a>>,
     }
     both {
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub kind: Option<Text<'a>>,
         /// Any JSON. A schedule has up to 16 KiB, with the metadata
         #[serde(borrow)]
@@ -82,7 +80,6 @@ job_fields! {
         pub payload: Option<&'a RawValue>,
         /// Any text, instead of `payload`
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub body: Option<Text<'a>>,
         /// From 0 to 4294967295
         pub payload_version: Option<u32>,
@@ -92,7 +89,6 @@ job_fields! {
     submission {
         /// RFC 3339, up to 400 days ahead; instead of `delay_seconds`
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub run_at: Option<Text<'a>>,
         /// Up to 400 days
         pub delay_seconds: Option<u32>,
@@ -100,19 +96,15 @@ job_fields! {
     both {
         /// 1 to 128 ASCII letters, digits and punctuation marks
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub group: Option<Text<'a>>,
     }
     submission {
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub source: Option<Text<'a>>,
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub created: Option<Text<'a>>,
         /// The queue of a follow-up; in other calls it must be the queue in the path
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub queue: Option<Text<'a>>,
     }
     both {
@@ -121,12 +113,11 @@ job_fields! {
         pub backoff: Option<BackoffJson>,
         /// Up to 256 bytes. While another job of the queue holds this key, a submission returns that job, and a tick is skipped
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub unique_key: Option<Text<'a>>,
         /// The moment at which the job frees its `unique_key`: at its end (the default), at its first delivery, or also
         /// when it is quarantined
         #[serde(borrow)]
-        #[schemars(with = "Option<String>", extend("enum" = ["ended", "started", "failed", null]))]
+        #[schemars(extend("enum" = ["ended", "started", "failed", null]))]
         pub unique_until: Option<Text<'a>>,
         /// Up to 7 texts for the handler, which are not empty
         pub metadata: Option<Metadata>,
@@ -134,7 +125,6 @@ job_fields! {
     submission {
         /// Only for a follow-up or a child: 32 hexadecimal digits, which stand for its queue and id in idempotency keys
         #[serde(borrow)]
-        #[schemars(with = "Option<String>")]
         pub key: Option<Text<'a>>,
         /// Only for a child: tells the child's worker to store the output
         pub returns: Option<bool>,

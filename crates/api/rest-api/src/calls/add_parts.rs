@@ -34,7 +34,6 @@ const FIRST_RESULTS_BYTES_MAX: u64 = 2 * limits::BATCH_BYTES_MAX;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     /// Up to 100 steps and children, of 1 MiB in all; at least one, unless the call has another report
     #[serde(borrow)]
@@ -55,7 +54,6 @@ pub(crate) struct Body<'a> {
 #[serde(deny_unknown_fields)]
 struct PartInput<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     name: Text<'a>,
     /// A step's result: any JSON of up to 1 MiB. A part has either an `output` or a `job`
     #[serde(borrow, default, deserialize_with = "present")]
@@ -71,7 +69,6 @@ struct PartInput<'a> {
     seen: Option<u32>,
     /// The code of the step's error; the `output` then describes the error
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     failed: Option<Text<'a>>,
     /// Whether the step records the outcome of the gather with the same name. Such a step does not count against the
     /// job's limit of parts

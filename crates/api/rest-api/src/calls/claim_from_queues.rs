@@ -22,7 +22,6 @@ pub(crate) struct Body<'a> {
     queues: Option<Vec<Text<'a>>>,
     /// The worker's name
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     worker: Option<Text<'a>>,
     /// From 1 to 100
     max: Option<u32>,

@@ -24,7 +24,6 @@ pub(crate) struct ClaimJobs;
 pub(crate) struct Body<'a> {
     /// The worker's name
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     pub(super) worker: Option<Text<'a>>,
     /// From 1 to 100
     pub(super) max: Option<u32>,

@@ -21,24 +21,18 @@ pub(crate) struct FailJob;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     class: Class,
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     code: Option<Text<'a>>,
     /// Its first 256 bytes are kept
-    #[schemars(with = "Option<String>")]
     message: Option<LossyText>,
     /// The name of the error's type; its first 128 bytes are kept
-    #[schemars(with = "Option<String>")]
     error_type: Option<LossyText>,
     /// The stack trace; its first 4096 bytes are kept
-    #[schemars(with = "Option<String>")]
     stack: Option<LossyText>,
     /// The name of the step that the error came from
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     failed_step: Option<Text<'a>>,
     /// The wait before the next attempt, up to 7 days, instead of any backoff
     retry_after_seconds: Option<u32>,

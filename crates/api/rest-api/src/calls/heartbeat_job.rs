@@ -25,7 +25,6 @@ const CHECKPOINT_BYTES_MAX: usize = 1024;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     lease_seconds: Option<u32>,
     /// Up to 1 KiB of text for the next worker

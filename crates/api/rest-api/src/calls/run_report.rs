@@ -23,13 +23,10 @@ pub(super) struct RetryInput {
     seconds: u32,
     code: Option<String>,
     /// Its first 256 bytes are kept
-    #[schemars(with = "Option<String>")]
     message: Option<LossyText>,
     /// The name of the error's type; its first 128 bytes are kept
-    #[schemars(with = "Option<String>")]
     error_type: Option<LossyText>,
     /// The stack trace; its first 4096 bytes are kept
-    #[schemars(with = "Option<String>")]
     stack: Option<LossyText>,
 }
 

@@ -16,7 +16,6 @@ pub(crate) struct SetJobResult;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     key: Box<str>,
     /// In hexadecimal; given with `size`, once the result is saved

@@ -16,7 +16,6 @@ pub(crate) struct SnoozeJob;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     /// Up to 7 days
     seconds: u32,

@@ -31,7 +31,6 @@ pub(crate) struct SucceedJob;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     result: Option<ResultInput>,
     /// The job's return value: any JSON of up to 1 MiB, less the size of `jobs`
@@ -47,7 +46,6 @@ pub(crate) struct Body<'a> {
     continues: Option<bool>,
     /// The signals that a job drops when it continues; it keeps the others
     #[serde(borrow)]
-    #[schemars(with = "Option<Vec<String>>")]
     read_signals: Option<Vec<Text<'a>>>,
     /// Lets the continuation keep the job's group, unique key, metadata and other options, except those that it names
     keep_options: Option<bool>,

@@ -29,14 +29,12 @@ pub(crate) struct SuspendJob;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     lease: Text<'a>,
     /// The name of a single wait
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     name: Option<Text<'a>>,
     #[serde(borrow, rename = "for")]
-    #[schemars(with = "Option<String>", extend("enum" = ["time", "signal", "message", "children", "gather", "retry", "room", null]))]
+    #[schemars(extend("enum" = ["time", "signal", "message", "children", "gather", "retry", "room", null]))]
     target: Option<Text<'a>>,
     /// Up to 400 days, which is the default
     // Accepts any JSON, so that the error for a wrong type quotes this call's rule for `seconds`, and not the rule of a
@@ -46,7 +44,6 @@ pub(crate) struct Body<'a> {
     seconds: Option<&'a RawValue>,
     /// The signal to wait for, which the time-out then leaves open, or the channel of a message
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     of: Option<Text<'a>>,
     /// For a wait for `room`: the length of the result to store; omitted for a child
     bytes: Option<u32>,
@@ -69,16 +66,14 @@ pub(crate) struct Body<'a> {
 #[serde(deny_unknown_fields)]
 struct WaitInput<'a> {
     #[serde(borrow)]
-    #[schemars(with = "String")]
     name: Text<'a>,
     #[serde(borrow, rename = "for")]
-    #[schemars(with = "String", extend("enum" = TARGETS))]
+    #[schemars(extend("enum" = TARGETS))]
     target: Text<'a>,
     #[serde(borrow)]
     #[schemars(with = "Option<u32>")]
     seconds: Option<&'a RawValue>,
     #[serde(borrow)]
-    #[schemars(with = "Option<String>")]
     of: Option<Text<'a>>,
     bytes: Option<u32>,
 }
