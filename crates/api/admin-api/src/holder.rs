@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::Router;
@@ -17,6 +17,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use instances::{HandlerError, PieceSender, RelayHandler, Service};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -82,7 +83,7 @@ impl RelayHandler for RelayServer {
         pieces: PieceSender,
     ) -> BoxFuture<'static, Result<(), HandlerError>> {
         let ticket = <[u8; 8]>::try_from(&ticket[..]).ok().map(u64::from_le_bytes);
-        let rest = ticket.and_then(|ticket| self.remainders.lock().remove(&ticket));
+        let rest = ticket.and_then(|ticket| self.remainders.waiting.lock().remove(&ticket));
         let sent = self.spawn(Box::pin(async move { send(rest?, pieces).await }));
         Box::pin(async move {
             let broken = || HandlerError::Failed("the rest of the answer was not sent completely".to_owned());
@@ -167,18 +168,14 @@ impl Remainders {
     /// Stores the remainder of a body for a limited time, and returns the ticket for fetching it.
     fn keep(self: Arc<Self>, rest: Remainder) -> u64 {
         let ticket = self.last_ticket.fetch_add(1, Ordering::Relaxed);
-        self.lock().insert(ticket, rest);
+        self.waiting.lock().insert(ticket, rest);
         tokio::spawn(async move {
             timeout(REMAINDER_LIFETIME, pending::<()>())
                 .await
                 .unwrap_or_default();
-            drop(self.lock().remove(&ticket));
+            drop(self.waiting.lock().remove(&ticket));
         });
         ticket
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Remainder>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

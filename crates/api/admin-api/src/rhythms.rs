@@ -1,9 +1,10 @@
 //! The rhythms of queues, which outlast a restart so that a periodic consumer raises no false alarm after it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use diagnosis::samples::{Rhythms, Sample};
+use parking_lot::Mutex;
 
 /// A function that stores the rhythms for the next process. It may block.
 type Save = Box<dyn Fn(&Rhythms) + Send>;
@@ -25,7 +26,7 @@ impl RhythmMemory {
     }
 
     pub(crate) fn known(&self) -> Arc<Rhythms> {
-        Arc::clone(&lock(&self.known))
+        Arc::clone(&self.known.lock())
     }
 
     /// Takes over the rhythms of a partition's sample, and stores them in the background if they have changed.
@@ -35,7 +36,7 @@ impl RhythmMemory {
             return;
         }
 
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         let mut updated = if is_whole {
             Rhythms::new()
         } else {
@@ -50,7 +51,7 @@ impl RhythmMemory {
             *known = Arc::new(updated);
             let memory = Arc::clone(self);
             tokio::task::spawn_blocking(move || {
-                let save = lock(&memory.save);
+                let save = memory.save.lock();
                 save(&memory.known());
             });
         }
@@ -61,8 +62,4 @@ impl fmt::Debug for RhythmMemory {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("RhythmMemory").finish_non_exhaustive()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

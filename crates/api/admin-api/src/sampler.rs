@@ -1,11 +1,12 @@
 //! The task that samples a partition's queues: every 10 seconds, and whenever a caller needs a newer sample than the
 //! last.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::{Broker, BrokerError, Status};
 use diagnosis::samples::{BrokerReading, History, Point, Sample, SampledQueue, Subject, Window};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
@@ -76,7 +77,7 @@ impl Sampler {
             let is_due = timeout_at(due.into(), self.asked.notified()).await.is_err();
 
             let mut requests = Vec::new();
-            let waiting = std::mem::take(&mut *lock(&self.requests));
+            let waiting = std::mem::take(&mut *self.requests.lock());
             for request in waiting {
                 match self.last_within(request.max_age) {
                     Some(sample) => request.answer(Ok(sample)),
@@ -101,7 +102,7 @@ impl Sampler {
             }
 
             due = Instant::now()
-                + if lock(&self.last).is_some() {
+                + if self.last.lock().is_some() {
                     EVERY
                 } else {
                     STARTING_EVERY
@@ -133,7 +134,7 @@ impl Sampler {
 
     fn ask(&self, max_age: Duration) -> oneshot::Receiver<SampleResult> {
         let (reply, replied) = oneshot::channel();
-        let mut requests = lock(&self.requests);
+        let mut requests = self.requests.lock();
         // Drop abandoned requests, which would otherwise pile up while the disk hangs.
         requests.retain(|request| !request.reply.is_closed());
         requests.push(SampleRequest { max_age, reply });
@@ -149,7 +150,7 @@ impl Sampler {
         window: Window,
     ) -> Vec<Option<Point>> {
         let subject = (Subject::Queue(queue.view.id), queue.course);
-        lock(&self.history).read(&[subject], window, sample.at)
+        self.history.lock().read(&[subject], window, sample.at)
     }
 
     /// Returns the history of the totals of `accounts`, or of all accounts for `None`.
@@ -159,7 +160,9 @@ impl Sampler {
         accounts: Option<&[TenantId]>,
         window: Window,
     ) -> Vec<Option<Point>> {
-        lock(&self.history).read(&sample.sums(accounts), window, sample.at)
+        self.history
+            .lock()
+            .read(&sample.sums(accounts), window, sample.at)
     }
 
     fn last_within(&self, max_age: Duration) -> Option<Arc<Sample>> {
@@ -167,13 +170,13 @@ impl Sampler {
     }
 
     fn last_of_epoch(&self) -> Option<Arc<Sample>> {
-        let (_, since) = *lock(&self.epoch);
-        lock(&self.last).clone().filter(|sample| sample.taken >= since)
+        let (_, since) = *self.epoch.lock();
+        self.last.lock().clone().filter(|sample| sample.taken >= since)
     }
 
     /// Records the current epoch of the placement table. Returns whether the epoch changed.
     pub(crate) fn enter_epoch(&self, epoch: u64) -> bool {
-        let mut known = lock(&self.epoch);
+        let mut known = self.epoch.lock();
         let is_new = known.0 != epoch;
         if is_new {
             *known = (epoch, Instant::now());
@@ -182,7 +185,7 @@ impl Sampler {
     }
 
     pub(crate) fn epoch(&self) -> u64 {
-        lock(&self.epoch).0
+        self.epoch.lock().0
     }
 
     /// Returns whether this instance has released the sampler's partition.
@@ -192,7 +195,9 @@ impl Sampler {
 
     /// Limits the history to an equal share of the memory budget among `partitions` partitions.
     pub(crate) fn share_history(&self, partitions: usize) {
-        lock(&self.history).limit(self.history_bytes / partitions.max(1) as u64);
+        self.history
+            .lock()
+            .limit(self.history_bytes / partitions.max(1) as u64);
     }
 
     /// Returns a sample that is younger than `max_age_seconds` (the value of `?max_age=`), or somewhat older if the
@@ -254,15 +259,17 @@ impl Sampler {
     /// Builds a sample from a reading, and stores the sample if `is_kept`. A node that is still catching up stores no
     /// sample, because the log entries it has yet to apply would then be counted as new traffic.
     fn enter(&self, found: BrokerReading, is_kept: bool) -> Arc<Sample> {
-        let before = lock(&self.last).clone();
+        let before = self.last.lock().clone();
         let (mut sample, news) = Sample::new(before.as_deref(), found);
         if self.broker.is_partitioned() {
             sample.align(before.as_deref());
         }
         let sample = Arc::new(sample);
         if is_kept {
-            lock(&self.history).record(&news, sample.previous_time(), sample.at);
-            *lock(&self.last) = Some(Arc::clone(&sample));
+            self.history
+                .lock()
+                .record(&news, sample.previous_time(), sample.at);
+            *self.last.lock() = Some(Arc::clone(&sample));
             self.rhythms
                 .update(before.as_deref(), &sample, !self.broker.is_partitioned());
         }
@@ -302,10 +309,6 @@ fn reuse(age: Duration, max_age: Duration, shared_for: Duration) -> Reuse {
     } else {
         Reuse::No
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

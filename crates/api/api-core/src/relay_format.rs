@@ -3,13 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use admission::Client;
 use auth::{Header, Headers, Principal, UNKNOWN_ADDRESS};
 use bytes::Bytes;
 use http::StatusCode;
+use parking_lot::Mutex;
 use types::TenantId;
 use wire::{RelayContext, Request, RequestId};
 
@@ -304,7 +305,7 @@ impl RelaySignal {
 /// label once [`LABELS_MAX`] is reached.
 fn label(text: &str) -> Option<&'static str> {
     static LABELS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut labels = LABELS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut labels = LABELS.lock();
     if !labels.contains(text) && labels.len() < LABELS_MAX {
         labels.insert(Box::leak(Box::<str>::from(text)));
     }

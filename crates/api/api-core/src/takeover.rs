@@ -6,7 +6,9 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Maximum number of recorded names, so that a script that never ends cannot grow the set without limit.
 const NAMES_MAX: usize = 100_000;
@@ -28,33 +30,29 @@ impl Takeover {
     /// Starts the takeover period, in which create calls may overwrite existing settings. Does nothing if already
     /// started.
     pub fn begin(&self) {
-        self.created().get_or_insert_default();
+        self.0.lock().get_or_insert_default();
     }
 
     /// Ends the takeover period, and forgets the recorded names.
     pub fn end(&self) {
-        *self.created() = None;
+        *self.0.lock() = None;
     }
 
     /// Returns permission to overwrite the named resource's settings, if init scripts are running, have not created
     /// this name yet, and have created fewer than `NAMES_MAX` names. The name must include the kind of resource, as in
     /// `queue KEY`.
     pub fn claim(&self, name: impl Display) -> Option<Claim<'_>> {
-        let guard = self.created();
+        let guard = self.0.lock();
         let created = guard.as_ref().filter(|created| created.len() < NAMES_MAX)?;
         let name = name.to_string();
         (!created.contains(&name)).then_some(Claim { takeover: self, name })
-    }
-
-    fn created(&self) -> MutexGuard<'_, Option<BTreeSet<String>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Claim<'_> {
     /// Records that the named resource now has the settings from this run of the scripts.
     pub fn complete(self) {
-        if let Some(created) = self.takeover.created().as_mut() {
+        if let Some(created) = self.takeover.0.lock().as_mut() {
             created.insert(self.name);
         }
     }

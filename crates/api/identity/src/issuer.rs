@@ -1,9 +1,10 @@
 //! The configured issuers, each with its last successfully fetched keys and the task that refreshes them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use auth::IssuerSettings;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -179,7 +180,7 @@ impl Issuer {
     /// fetch instead. The fetch continues even if the caller is cancelled.
     async fn fetch_again(&self) -> FetchState {
         let awaited = {
-            let mut demands = self.demands();
+            let mut demands = self.demands.lock();
             match demands.last {
                 _ if self.known.borrow().ended == 0 => 1,
                 Some((at, number)) if at.elapsed() < DEMAND_INTERVAL => number,
@@ -211,7 +212,7 @@ impl Issuer {
     async fn refresh_keys(self: Arc<Self>) {
         let mut retry_after = RETRY_AFTER;
         loop {
-            self.demands().begun += 1;
+            self.demands.lock().begun += 1;
             let pause = if self.record(Box::pin(discover(&self.settings)).await) {
                 retry_after = RETRY_AFTER;
                 FETCH_INTERVAL
@@ -251,9 +252,5 @@ impl Issuer {
         let is_good = known.failure.is_none();
         self.known.send_replace(known);
         is_good
-    }
-
-    fn demands(&self) -> MutexGuard<'_, Demands> {
-        self.demands.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

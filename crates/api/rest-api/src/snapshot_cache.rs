@@ -2,11 +2,12 @@
 //! read runs at a time, and accounts take turns.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use broker::{Broker, BrokerError};
 use job_core::JobsSnapshot;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use turns::{Turns, aside};
 use types::{PartitionId, TenantId};
@@ -52,12 +53,7 @@ impl SnapshotCache {
         let _turn = self.turns.next(account.as_u64()).await;
         let home = broker.for_account(account)?;
 
-        let shared = self
-            .shared
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&source(&home))
-            .and_then(Weak::upgrade);
+        let shared = self.shared.lock().get(&source(&home)).and_then(Weak::upgrade);
         let snapshot = match shared {
             Some(snapshot) => snapshot,
             None => self.take(&home).await?,
@@ -84,7 +80,7 @@ impl SnapshotCache {
         let snapshot = home.jobs_snapshot().await?;
 
         if snapshot.rows() >= SHARED_ROWS_MIN {
-            let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shared = self.shared.lock();
             shared.retain(|_, snapshot| snapshot.strong_count() > 0);
             shared.insert(source, Arc::downgrade(&snapshot));
 

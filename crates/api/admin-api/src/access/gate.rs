@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use auth::IssuerSettings;
@@ -12,6 +12,7 @@ use broker::Broker;
 use config::AdminToken;
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, StatusCode};
+use parking_lot::Mutex;
 use queue_core::{Operators, SAFE_DEFAULTS_LEVEL, SIGN_OUTS_MAX};
 use tokio::time::timeout;
 use types::WallTime;
@@ -265,7 +266,7 @@ impl Gate {
     /// Records a sign-in cookie as used, so that this node rejects the cookie until its expiry. Records nothing if the
     /// list is full. Returns false if the cookie was already recorded.
     pub(crate) fn retire(&self, cookie: &str, expires: WallTime, now: WallTime) -> bool {
-        let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut retired = self.retired.lock();
         retired.retain(|_, expires| *expires > now);
         let is_new = !retired.contains_key(cookie);
         if retired.len() < RETIRED_MAX {

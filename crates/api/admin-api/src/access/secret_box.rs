@@ -7,7 +7,8 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 pub(crate) use admin_model::deployment::seal::KeyId;
 use broker::{KeyWrap, OsRandom, Random};
@@ -89,7 +90,7 @@ impl SecretBox {
     /// Records whether most nodes can decrypt the secrets that this node seals (`None` if unknown), for
     /// [`KeyWrap::is_shared`] to return.
     pub(crate) fn set_shared(&self, is_shared: Option<bool>) {
-        *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner) = is_shared;
+        *self.is_shared.lock() = is_shared;
     }
 
     /// Records whether another node has no seal key, for [`KeyWrap::has_keyless_peer`] to return.
@@ -241,7 +242,7 @@ impl KeyWrap for SecretBox {
     }
 
     fn is_shared(&self) -> Option<bool> {
-        *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.is_shared.lock()
     }
 
     fn has_keyless_peer(&self) -> bool {

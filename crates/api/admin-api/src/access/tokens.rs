@@ -1,8 +1,8 @@
 //! Personal tokens: prefix, hashing and times of last use.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use queue_core::{Operator, Operators};
 use ring::digest::{SHA256, digest};
 use types::WallTime;
@@ -16,24 +16,20 @@ pub(crate) struct TokenUses(Mutex<HashMap<[u8; 32], WallTime>>);
 
 impl TokenUses {
     pub(crate) fn set(&self, operator: &Operator, now: WallTime) {
-        self.lock().insert(operator.token_hash, now);
+        self.0.lock().insert(operator.token_hash, now);
     }
 
     pub(crate) fn get(&self, operator: &Operator) -> Option<WallTime> {
-        self.lock().get(&operator.token_hash).copied()
+        self.0.lock().get(&operator.token_hash).copied()
     }
 
     /// Removes the entries of all operators that are not in `operators`.
     pub(crate) fn keep(&self, operators: &Operators) {
-        let mut seen = self.lock();
+        let mut seen = self.0.lock();
         let kept = operators
             .values()
             .filter_map(|one| seen.remove_entry(&one.token_hash));
         *seen = kept.collect();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<[u8; 32], WallTime>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

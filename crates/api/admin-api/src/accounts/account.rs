@@ -1,7 +1,7 @@
 //! Accounts as the API returns them, with their quotas, usage and request rates on this node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use admin_model::accounts::activity::Activity;
 use admin_model::accounts::quotas::{AccountQuotas, Limit};
@@ -271,7 +271,7 @@ impl AccountStore {
 
 /// Returns the usage of all accounts that have queues or topics. The result is computed once per sample and cached.
 fn usages(broker: &Broker, lookups: &Lookups, sample: &Arc<Sample>) -> Arc<Usages> {
-    let mut last = lookups.usages.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = lookups.usages.lock();
     if last.0.ptr_eq(&Arc::downgrade(sample)) {
         return Arc::clone(&last.1);
     }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::Broker;
@@ -266,11 +266,7 @@ impl JobIndex {
         snapshot: &JobsSnapshot,
         ask: impl FnOnce(&mut job_core::Outline) -> T,
     ) -> (T, Duration) {
-        let mut outline = self
-            .lookups
-            .outline
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut outline = self.lookups.outline.lock();
         outline.follow(snapshot);
         let began = Instant::now();
         (ask(&mut outline), began.elapsed())

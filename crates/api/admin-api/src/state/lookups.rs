@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use diagnosis::findings::{OnsetTimes, QueueFindings};
 use diagnosis::samples::Sample;
 use job_core::{BusyWorker, Outline};
+use parking_lot::Mutex;
 use queue_core::{Retries, Usage};
 use types::{QueueId, TenantId};
 

@@ -2,10 +2,11 @@
 //! result by passing `max_age`.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use admin_model::messages::{MessageList, Publishers};
+use parking_lot::Mutex;
 use queue_core::{MoveTask, Schedule, Sources};
 use types::{QueueId, QueueKey};
 
@@ -65,7 +66,7 @@ impl<V> ResultCache<V> {
     ) -> Result<(Duration, Arc<V>), AdminAnswer> {
         let max_age = Duration::from_secs(max_age.unwrap_or_default().into());
         let entry = if max_age.is_zero() {
-            self.entries().remove(&asked);
+            self.0.lock().remove(&asked);
             Entry::default()
         } else {
             self.entry(asked)
@@ -85,11 +86,11 @@ impl<V> ResultCache<V> {
     }
 
     pub(crate) fn forget(&self) {
-        self.entries().clear();
+        self.0.lock().clear();
     }
 
     fn entry(&self, asked: String) -> Entry<V> {
-        let mut entries = self.entries();
+        let mut entries = self.0.lock();
         entries.retain(|_, entry| {
             let made = entry.try_lock().ok().and_then(|last| Some(last.as_ref()?.0));
             Arc::strong_count(entry) > 1 || made.is_some_and(|made| made.elapsed() < KEPT)
@@ -99,9 +100,5 @@ impl<V> ResultCache<V> {
             return Entry::default();
         }
         Arc::clone(entries.entry(asked).or_default())
-    }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<String, Entry<V>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

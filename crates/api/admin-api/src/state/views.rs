@@ -2,10 +2,11 @@
 //! partitions are away (unavailable for longer than a change of leader takes).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use broker::Broker;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use types::PartitionId;
@@ -57,7 +58,7 @@ impl Views {
         history_bytes: u64,
         rhythms: &Arc<RhythmMemory>,
     ) -> View {
-        let mut held = lock(&self.held);
+        let mut held = self.held.lock();
         let known = held.get(&broker.partition_id());
         if let Some(view) = known.filter(|view| !view.sampler.has_ended()) {
             return view.clone();
@@ -71,12 +72,14 @@ impl Views {
 
     /// Drops the views of all partitions that are not in `partitions`.
     pub(crate) fn keep(&self, partitions: &[PartitionId]) {
-        lock(&self.held).retain(|partition, _| partitions.contains(partition));
+        self.held
+            .lock()
+            .retain(|partition, _| partitions.contains(partition));
     }
 
     /// Records the currently unavailable partitions, and updates the set of partitions that are away.
     pub(crate) fn note_unavailable(&self, partitions: impl Iterator<Item = PartitionId>) {
-        let mut since = lock(&self.unavailable_since);
+        let mut since = self.unavailable_since.lock();
         let now = Instant::now();
         let before = std::mem::take(&mut *since);
         since.extend(partitions.map(|id| (id, before.get(&id).copied().unwrap_or(now))));
@@ -98,8 +101,4 @@ impl Views {
                 .await,
         );
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

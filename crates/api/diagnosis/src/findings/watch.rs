@@ -1,8 +1,9 @@
 //! The state that a node keeps between health checks of itself and the other nodes.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use types::TenantId;
 
 use super::finding::{Finding, OnsetTimes};
@@ -67,7 +68,7 @@ impl Watch {
     /// Records a metrics scrape that allowed at most `wanted` queues while `queues` queues existed. Only the recent
     /// scrape with the highest `wanted` is kept, and a scrape that requests no queues is ignored.
     pub fn note_scrape(&self, queues: usize, wanted: usize) {
-        let mut widest = self.widest_scrape.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut widest = self.widest_scrape.lock();
         let recent = widest.filter(|(at, ..)| at.elapsed() < SCRAPE_AGE_MAX);
         if wanted >= recent.map_or(1, |(_, most, _)| most) {
             *widest = Some((Instant::now(), wanted, queues.saturating_sub(wanted) as u64));
@@ -75,11 +76,11 @@ impl Watch {
     }
 
     pub fn locked_topics(&self) -> MutexGuard<'_, Vec<LockedTopic>> {
-        self.locked_topics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.locked_topics.lock()
     }
 
     pub fn unwatched_queues(&self) -> u64 {
-        let widest = *self.widest_scrape.lock().unwrap_or_else(PoisonError::into_inner);
+        let widest = *self.widest_scrape.lock();
         let recent = widest.filter(|(at, ..)| at.elapsed() < SCRAPE_AGE_MAX);
         recent.map_or(0, |(.., left_out)| left_out)
     }
@@ -89,22 +90,22 @@ impl Watch {
     }
 
     pub fn meters(&self) -> MutexGuard<'_, Meters> {
-        self.meters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.meters.lock()
     }
 
     /// Locks the list of unserved duplicates (second copies) of accounts, as pairs of an owned partition and an
     /// account.
     pub fn second_copies(&self) -> MutexGuard<'_, Vec<(u32, TenantId)>> {
-        self.second_copies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.second_copies.lock()
     }
 
     /// Records that a backup has been sent completely.
     pub fn backup_sent(&self) {
-        *self.last_backup.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.last_backup.lock() = Some(Instant::now());
     }
 
     pub fn backup_age(&self) -> Option<Duration> {
-        let last = self.last_backup.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.last_backup.lock();
         last.map(|sent| sent.elapsed())
     }
 }

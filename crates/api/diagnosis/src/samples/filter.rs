@@ -2,9 +2,10 @@
 //! the filters.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use admin_model::queues::{Order, QueueCounts, QueueSums, Show, Sort};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use types::TenantId;
 
@@ -54,7 +55,7 @@ impl Filter {
 
 impl Selections {
     pub(super) fn find_or_make(&self, filter: &Filter, make: impl FnOnce() -> Selection) -> Arc<Selection> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         if let Some((_, selection)) = known.iter().find(|(asked, _)| asked == filter) {
             return Arc::clone(selection);
         }

@@ -6,12 +6,10 @@
 use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, ReadBuf};
-
-use crate::net::lock;
 
 /// Maximum number of bytes that are read ahead of hyper.
 const AHEAD_BYTES_MAX: usize = 4 * 1024;
@@ -27,7 +25,7 @@ impl<R: AsyncRead + Unpin> WatchedReader<R> {
 
     /// Returns `Ready` once the client has stopped sending. Must be polled by the task that reads the stream.
     pub(crate) fn poll_end(&self, context: &mut Context<'_>) -> Poll<()> {
-        let (reader, ahead) = &mut *lock(&self.0);
+        let (reader, ahead) = &mut *self.0.lock();
         let mut room = [0; AHEAD_BYTES_MAX];
         let mut read = ReadBuf::new(&mut room[ahead.len()..]);
         if read.remaining() > 0 {
@@ -48,7 +46,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for &WatchedReader<R> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (reader, ahead) = &mut *lock(&self.0);
+        let (reader, ahead) = &mut *self.0.lock();
         if ahead.is_empty() {
             return Pin::new(reader).poll_read(context, buffer);
         }

@@ -8,14 +8,15 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use admission::{Client, EvictionKey, MeteredPool, Proof, Resource, Usage, counted_as, evicted_first};
+use parking_lot::Mutex;
 use telemetry::{Metrics, RefusalReason};
 use tracing::debug;
 
-use crate::net::{Connection, lock};
+use crate::net::Connection;
 
 /// Size up to which a body is not tracked as a transfer. Most requests are smaller.
 const SMALL_BYTES: u64 = 8 * 1024;
@@ -228,7 +229,7 @@ impl BodyPermit<'_> {
             return true;
         }
 
-        let state = &mut *lock(&pool.state);
+        let state = &mut *pool.state.lock();
         let (mut key, before) = match &self.held {
             PermitState::Transfer(key) => match state.remove(**key) {
                 Some(transfer) => (**key, transfer.bytes),
@@ -265,7 +266,7 @@ impl BodyPermit<'_> {
 
     /// Returns whether the permit's transfer was evicted.
     pub(super) fn is_evicted(&self) -> bool {
-        matches!(&self.held, PermitState::Transfer(key) if !lock(&self.pool.state).has(key))
+        matches!(&self.held, PermitState::Transfer(key) if !self.pool.state.lock().has(key))
     }
 
     /// Converts the permit into one for a complete body. Returns `None` if the transfer was evicted, or if the body
@@ -274,7 +275,7 @@ impl BodyPermit<'_> {
         let pool = self.pool;
         let bytes = bytes as u64;
         let more = match &self.held {
-            PermitState::Transfer(key) => bytes - lock(&pool.state).remove(**key)?.bytes,
+            PermitState::Transfer(key) => bytes - pool.state.lock().remove(**key)?.bytes,
             PermitState::Bytes(_) | PermitState::Complete { .. } => bytes,
         };
         self.held = PermitState::Bytes(bytes);
@@ -286,7 +287,7 @@ impl BodyPermit<'_> {
 
         let holder = holder_of(sender());
         let rule = Resource::RequestBodies.rule(pool.capacity);
-        let state = &mut *lock(&pool.state);
+        let state = &mut *pool.state.lock();
         let is_admitted = (fits || pool.evict_for(&holder, state))
             && rule
                 .admit(state.complete.all(), state.complete_of(&holder), bytes)
@@ -313,11 +314,16 @@ impl Drop for BodyPermit<'_> {
         let bytes = match &self.held {
             PermitState::Bytes(0) => return,
             PermitState::Bytes(bytes) => *bytes,
-            PermitState::Transfer(key) => lock(&self.pool.state)
+            PermitState::Transfer(key) => self
+                .pool
+                .state
+                .lock()
                 .remove(**key)
                 .map_or(0, |transfer| transfer.bytes),
             PermitState::Complete { bytes, share } => {
-                lock(&self.pool.state)
+                self.pool
+                    .state
+                    .lock()
                     .complete
                     .subtract(*share, u64::from(*bytes));
                 u64::from(*bytes)
@@ -423,7 +429,7 @@ mod tests {
         let bodies = [1, 2].map(|last| hold_all(&pool, 128, account(last)));
         assert_eq!(bodies.each_ref().map(Vec::len), [4, 2]);
         drop(bodies);
-        assert_eq!((used_kib(&pool), lock(&pool.state).complete.all()), (0, 0));
+        assert_eq!((used_kib(&pool), pool.state.lock().complete.all()), (0, 0));
     }
 
     #[test]
@@ -542,7 +548,7 @@ mod tests {
         );
         assert!(stalled[0].is_evicted() && !stalled[11].is_evicted());
         drop((honest, stalled, whole));
-        assert_eq!((used_kib(&pool), lock(&pool.state).holders.len()), (0, 0));
+        assert_eq!((used_kib(&pool), pool.state.lock().holders.len()), (0, 0));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::future::ready;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use admission::{Client, Permit, Proof, Resource};
@@ -19,6 +19,7 @@ use axum::body::Bytes;
 use broker::{Broker, Status};
 use futures_util::future::BoxFuture;
 use instances::{HandlerError, PieceSender, RelayHandler, Service};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout};
@@ -29,7 +30,7 @@ use super::departure::may_wait_by_default;
 use super::event_stream::next_events;
 use super::exchange::DataPlane;
 use super::relay::{SHORT_BYTES, Windows, windows};
-use crate::net::{Meter, lock};
+use crate::net::Meter;
 use crate::node::drain::InFlight;
 
 /// Maximum number of response body bytes in one reply to the relaying instance. Bodies are split because an escaped
@@ -115,7 +116,7 @@ impl RelayHandler for Handler {
 
         let name = (from, ticket);
         let (reply, replied) = oneshot::channel();
-        let listed = || lock(&self.calls).get(&name).cloned();
+        let listed = || self.calls.lock().get(&name).cloned();
 
         match verb {
             RelayVerb::Call => {
@@ -158,7 +159,7 @@ impl Handler {
             poll: Arc::clone(&poll),
             orders: sender,
         };
-        lock(&self.calls).insert(name, listed);
+        self.calls.lock().insert(name, listed);
 
         let call = Call {
             plane,
@@ -281,7 +282,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        lock(&self.calls).remove(&self.name);
+        self.calls.lock().remove(&self.name);
     }
 }
 

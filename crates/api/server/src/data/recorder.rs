@@ -1,14 +1,13 @@
 //! Records the data port's responses and rejections in the metrics, the traces and the log.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
 use admission::Resource;
 use api_core::{Answer, Request};
+use parking_lot::Mutex;
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
 use tracing::warn;
-
-use crate::net::lock;
 
 /// The metrics and trace recorder that all connections share.
 #[derive(Debug)]
@@ -40,13 +39,13 @@ impl Recorder {
     pub(super) fn count_refusal(&self, reason: RefusalReason) {
         self.metrics.backpressure_refusals.increment(reason);
         self.metrics.resources.count_refusal(Resource::Connections);
-        let mut refused = lock(&self.refused);
+        let mut refused = self.refused.lock();
         *refused = Some((refused.map_or(0, |(count, _)| count) + 1, reason));
     }
 
     /// Logs one line with the number of connections rejected since the last call, if there were any.
     pub(super) fn log_refusals(&self) {
-        let refused = lock(&self.refused).take();
+        let refused = self.refused.lock().take();
         if let Some((refused, last)) = refused {
             warn!(
                 refused,
@@ -151,11 +150,8 @@ mod tests {
                 .get(RefusalReason::Connections),
             2
         );
-        assert_eq!(
-            *recorder.refused.lock().unwrap(),
-            Some((2, RefusalReason::Connections))
-        );
+        assert_eq!(*recorder.refused.lock(), Some((2, RefusalReason::Connections)));
         recorder.log_refusals();
-        assert_eq!(*recorder.refused.lock().unwrap(), None);
+        assert_eq!(*recorder.refused.lock(), None);
     }
 }

@@ -1,8 +1,8 @@
 //! Turns the events of the commit threads into metrics, and passes operator changes on to the [`Directory`].
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use admin_api::{Directory, SecretBox};
@@ -10,6 +10,7 @@ use broker::{Commit, JobCount, Observer, RefusedSenders};
 use cluster::{Cluster, SyncObserver};
 use config::Options;
 use journal::Space;
+use parking_lot::Mutex;
 use queue_core::Operations;
 use telemetry::Metrics;
 
@@ -68,7 +69,7 @@ impl MetricsObserver {
 
     /// Creates the observer of an additional partition.
     pub(crate) fn further(&self) -> Self {
-        let mut shares = self.shares();
+        let mut shares = self.shares.lock();
         let number = shares.last_key_value().map_or(0, |(last, _)| last + 1);
         shares.insert(number, Share::default());
         Self {
@@ -83,13 +84,8 @@ impl MetricsObserver {
         }
     }
 
-    fn shares(&self) -> MutexGuard<'_, BTreeMap<u64, Share>> {
-        // Poisoning can be ignored, because no update can be left half done.
-        self.shares.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn report(&self, change: impl FnOnce(&mut Share)) {
-        let mut shares = self.shares();
+        let mut shares = self.shares.lock();
         change(shares.entry(self.number).or_default());
         self.show(&shares);
     }
@@ -140,7 +136,7 @@ impl SyncObserver for MetricsObserver {
 impl Drop for MetricsObserver {
     fn drop(&mut self) {
         self.parked(0);
-        let mut shares = self.shares();
+        let mut shares = self.shares.lock();
         shares.remove(&self.number);
         self.show(&shares);
     }

@@ -4,15 +4,15 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use admission::{Client, HashedRateLimits, Proof, Rank, counted_as};
 use ipnet::IpNet;
 use listen_queue::KnownClients;
+use parking_lot::Mutex;
 use types::TenantId;
 
-use super::lock::lock;
 use super::proxies::Proxies;
 
 /// Maximum number of remembered addresses in one set. The least recently seen address is evicted first.
@@ -161,7 +161,7 @@ impl Addresses {
         }
 
         let address = counted_as(address);
-        let mut regulars = lock(&self.regulars.0);
+        let mut regulars = self.regulars.0.lock();
         regulars.retain(|_, noted| now - *noted < REGULAR_FOR);
         if regulars.len() < REGULARS_MAX || regulars.contains_key(&address) {
             regulars.insert(address, now);
@@ -195,7 +195,7 @@ struct KnownAddresses(Mutex<HashMap<IpAddr, Instant>>);
 impl KnownAddresses {
     fn add(&self, address: IpAddr) {
         let address = counted_as(address);
-        let mut addresses = lock(&self.0);
+        let mut addresses = self.0.lock();
         if addresses.len() >= KNOWN_MAX && !addresses.contains_key(&address) {
             let oldest = addresses.iter().min_by_key(|(_, noted)| **noted);
             if let Some(oldest) = oldest.map(|(address, _)| *address) {
@@ -207,17 +207,17 @@ impl KnownAddresses {
 
     /// Returns the addresses, most recently seen first.
     fn all(&self) -> Vec<IpAddr> {
-        let mut all: Vec<_> = lock(&self.0).clone().into_iter().collect();
+        let mut all: Vec<_> = self.0.lock().clone().into_iter().collect();
         all.sort_unstable_by_key(|(_, noted)| Reverse(*noted));
         all.into_iter().map(|(address, _)| address).collect()
     }
 
     fn remove(&self, address: IpAddr) {
-        lock(&self.0).remove(&counted_as(address));
+        self.0.lock().remove(&counted_as(address));
     }
 
     fn has(&self, address: IpAddr) -> bool {
-        lock(&self.0).contains_key(&counted_as(address))
+        self.0.lock().contains_key(&counted_as(address))
     }
 }
 
@@ -228,17 +228,17 @@ pub(crate) struct AccountAddresses(Mutex<HashMap<TenantId, KnownAddresses>>);
 
 impl AccountAddresses {
     pub(crate) fn add(&self, account: TenantId, address: IpAddr) {
-        lock(&self.0).entry(account).or_default().add(address);
+        self.0.lock().entry(account).or_default().add(address);
     }
 
     /// Returns the addresses of each account.
     fn all(&self) -> Vec<Vec<IpAddr>> {
-        lock(&self.0).values().map(KnownAddresses::all).collect()
+        self.0.lock().values().map(KnownAddresses::all).collect()
     }
 
     /// Returns an account that has used an address.
     fn account_at(&self, address: IpAddr) -> Option<TenantId> {
-        let accounts = lock(&self.0);
+        let accounts = self.0.lock();
         accounts
             .iter()
             .find(|(_, known)| known.has(address))
@@ -246,7 +246,7 @@ impl AccountAddresses {
     }
 
     pub(crate) fn has(&self, account: TenantId, address: IpAddr) -> bool {
-        let accounts = lock(&self.0);
+        let accounts = self.0.lock();
         accounts.get(&account).is_some_and(|known| known.has(address))
     }
 }

@@ -6,17 +6,17 @@
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use admission::{Client, Permit, Proof};
+use parking_lot::Mutex;
 use tracing::debug;
 
 use super::addresses::Addresses;
 use super::cpu_share::Meter;
-use super::lock::lock;
 
 /// Maximum time to receive a request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -160,11 +160,11 @@ impl Connection {
 
     /// Returns the sender of the latest request, to whom limits apply.
     pub(crate) fn client(&self) -> Client {
-        *lock(&self.client)
+        *self.client.lock()
     }
 
     pub(crate) fn set_client(&self, client: Client) {
-        *lock(&self.client) = client;
+        *self.client.lock() = client;
     }
 
     /// Returns the client guessed from the peer's address. The result is cached, because eviction needs it repeatedly.
@@ -175,7 +175,7 @@ impl Connection {
     /// Starts a request from a trusted proxy, on behalf of `address` or, if `None`, of the proxy itself. The request
     /// does not inherit the previous request's key.
     pub(crate) fn forward_for(&self, address: Option<IpAddr>) {
-        lock(&self.client).address = address.unwrap_or(self.peer);
+        self.client.lock().address = address.unwrap_or(self.peer);
         self.is_forwarded.store(address.is_some(), Ordering::Relaxed);
         self.set_has_known_key(false);
     }
@@ -256,12 +256,12 @@ impl Connection {
 
     /// Closes the connection, and frees its slot immediately.
     pub(super) fn evict(&self) {
-        lock(&self.slot).take();
+        self.slot.lock().take();
         self.close();
     }
 
     pub(super) fn is_evicted(&self) -> bool {
-        lock(&self.slot).is_none()
+        self.slot.lock().is_none()
     }
 
     /// Orders the connection to close, in any phase.
@@ -283,7 +283,7 @@ impl Connection {
 
     /// Registers the waker for later orders. Must be called before [`Self::order`] is read.
     pub(super) fn wake_with(&self, waker: &Waker) {
-        let mut known = lock(&self.waker);
+        let mut known = self.waker.lock();
         if !known.as_ref().is_some_and(|known| known.will_wake(waker)) {
             *known = Some(waker.clone());
         }
@@ -331,7 +331,7 @@ impl Connection {
 
     /// Wakes the connection's task.
     fn wake(&self) {
-        let waker = lock(&self.waker).clone();
+        let waker = self.waker.lock().clone();
         waker.iter().for_each(Waker::wake_by_ref);
     }
 

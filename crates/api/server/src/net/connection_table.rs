@@ -4,14 +4,14 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use admission::{Meters, Permit, Pool, Resource, counted_as};
+use parking_lot::Mutex;
 use telemetry::RefusalReason;
 
 use super::connection::{Connection, Order, Phase};
-use super::lock::lock;
 
 /// Default interval of the watchdog. Connection timeouts are only as precise as this interval.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ impl ConnectionTable {
         let connection = Arc::new(Connection::new(peer, (of_all, of_address), is_one_of_few));
         self.touch(&connection);
 
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if open.len() >= 2 * self.max {
             open.retain(|connection| connection.strong_count() > 0);
         }
@@ -87,7 +87,7 @@ impl ConnectionTable {
 
     /// Returns the open connections, the oldest first.
     pub(super) fn open(&self) -> Vec<Arc<Connection>> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         open.retain(|connection| connection.strong_count() > 0);
         open.iter().filter_map(Weak::upgrade).collect()
     }
@@ -172,6 +172,6 @@ mod tests {
     fn a_port_without_a_watchdog_forgets_closed_connections() {
         let table = ConnectionTable::with_max(3);
         (0..100).for_each(|_| drop(table.connect([10, 0, 0, 1])));
-        assert!(lock(&table.open).len() <= 6);
+        assert!(table.open.lock().len() <= 6);
     }
 }

@@ -13,19 +13,18 @@ use std::future::poll_fn;
 use std::net::IpAddr;
 use std::num::NonZero;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use admission::{Client, Proof, Rank, counted_as};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use turns::TurnsHeld;
-
-use super::lock::lock;
 
 /// CPU time that a payer may use before yielding to other payers.
 const SLICE: Duration = Duration::from_millis(5);
@@ -111,7 +110,7 @@ impl CpuShares {
             ..Client::ANONYMOUS.with(client.proof, client.account)
         };
 
-        let mut charged = lock(&meter.shares);
+        let mut charged = meter.shares.lock();
         charged.address = Some(counted_as(client.address));
         if charged.current.as_ref().is_none_or(|share| share.payer != payer) {
             let new = || {
@@ -125,7 +124,7 @@ impl CpuShares {
                     runnable_max: self.runnable_max,
                 })
             };
-            let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
+            let share = self.shares.lock().entry(payer).or_insert_with(new).clone();
 
             let previous = charged.current.replace(share);
             charged.polls_ahead = 0;
@@ -137,8 +136,8 @@ impl CpuShares {
 
     /// Removes the payers that have no connection.
     pub(crate) fn prune(&self) {
-        lock(&self.shares).retain(|_, share| {
-            lock(&share.lanes).retain(|_, lane| Arc::strong_count(lane) > 1);
+        self.shares.lock().retain(|_, share| {
+            share.lanes.lock().retain(|_, lane| Arc::strong_count(lane) > 1);
             Arc::strong_count(share) > 1
         });
     }
@@ -152,7 +151,7 @@ impl Share {
     async fn wait(self: Arc<Self>, address: Option<IpAddr>) {
         // Each address may queue twice the runnable limit, so that `line` stays full while connections are waiting.
         let new = || Arc::new(Semaphore::new(2 * self.runnable_max));
-        let lane = lock(&self.lanes).entry(address).or_insert_with(new).clone();
+        let lane = self.lanes.lock().entry(address).or_insert_with(new).clone();
         let _in_line = lane.acquire().await.expect("the semaphore is never closed");
         let _runnable = self.line.acquire().await.expect("the semaphore is never closed");
 
@@ -181,12 +180,12 @@ impl Meter {
     /// Lets a new connection read its first request without waiting. Behind a flood, the connection would be evicted
     /// before it could identify itself.
     pub(crate) fn read_first(&self) {
-        lock(&self.shares).polls_ahead = FIRST_POLLS;
+        self.shares.lock().polls_ahead = FIRST_POLLS;
     }
 
     /// Returns the future that the connection must await before its next poll, if any. Boxed, because delays are rare.
     fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
-        let charged = lock(&self.shares);
+        let charged = self.shares.lock();
         if charged.polls_ahead > 0 {
             return None;
         }
@@ -202,7 +201,7 @@ impl Meter {
     }
 
     fn charge(&self, time: Duration) {
-        let mut charged = lock(&self.shares);
+        let mut charged = self.shares.lock();
         charged.polls_ahead = charged.polls_ahead.saturating_sub(1);
         for share in charged.admitted_by.take().iter().chain(&charged.current) {
             let idle_times = IDLE_TIMES.load(Ordering::Relaxed);
@@ -296,7 +295,7 @@ mod tests {
         async fn place_of_neighbour(self) -> usize {
             let order = self.tasks.join_all().await;
             self.shares.prune();
-            assert!(lock(&self.shares.shares).is_empty());
+            assert!(self.shares.shares.lock().is_empty());
             order.iter().position(|name| *name == "neighbour").unwrap()
         }
     }

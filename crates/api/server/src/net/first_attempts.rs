@@ -6,10 +6,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use admission::counted_as;
+use parking_lot::Mutex;
 use types::TenantId;
 
 /// Number of attempts that get priority, provided that they arrive within [`AT_ONCE`] of the first attempt. Several are
@@ -35,8 +35,7 @@ struct Periods {
 impl FirstAttempts {
     /// Counts an attempt, and returns whether the attempt is among the first from this address.
     pub(crate) fn is_first(&self, account: TenantId, address: IpAddr, now: Instant) -> bool {
-        // Poisoning can be ignored, because no update can be left half done.
-        let periods = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let periods = &mut *self.0.lock();
         let age = now - *periods.began.get_or_insert(now);
         if age >= PERIOD || periods.current.len() >= PERIOD_TRIERS_MAX {
             periods.began = Some(now);
@@ -85,7 +84,7 @@ mod tests {
             address(number),
             now
         )));
-        let periods = attempts.0.lock().unwrap();
+        let periods = attempts.0.lock();
         assert_eq!(
             periods.current.len() + periods.previous.len(),
             2 * PERIOD_TRIERS_MAX

@@ -9,7 +9,6 @@ mod eviction;
 mod first_attempts;
 pub(crate) mod http1;
 mod listener;
-mod lock;
 mod open_files;
 mod proxies;
 mod record_pace;
@@ -26,7 +25,6 @@ pub(crate) use first_attempts::FirstAttempts;
 #[cfg(all(test, target_os = "linux"))]
 pub(crate) use listener::tests as listener_tests;
 pub(crate) use listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, Listener, RECEIVE_BUFFER_BYTES};
-pub(crate) use lock::lock;
 pub(crate) use open_files::OpenFiles;
 pub(crate) use proxies::{Origin, Proxies, is_forwarded, reports_plain_hop};
 pub(crate) use throttle::{Step, Throttle};

@@ -10,12 +10,13 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use api_core::Takeover;
 use config::{CompatOptions, Options, OtherServicesUrl, Preset};
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -93,7 +94,7 @@ impl InitScripts {
             None => None,
         };
 
-        let progress = self.0.progress();
+        let progress = self.0.progress.lock();
         let scripts: Vec<Value> = (self.0.scripts.iter().zip(&progress.states))
             .filter(|((stage, _), _)| wanted.is_none_or(|wanted| wanted == *stage))
             .map(|((stage, path), state)| {
@@ -116,12 +117,12 @@ impl InitScripts {
 
     /// Returns whether the startup scripts have finished.
     pub(crate) fn have_run(&self) -> bool {
-        self.0.progress().completed[READY]
+        self.0.progress.lock().completed[READY]
     }
 
     /// Returns whether the target of `server.other_services_url` has accepted a connection.
     pub(crate) fn has_other_services(&self) -> bool {
-        self.0.progress().has_other_services
+        self.0.progress.lock().has_other_services
     }
 
     /// Runs the startup scripts in the background, and then prints the preset's ready line.
@@ -174,12 +175,8 @@ impl InitScripts {
 }
 
 impl ScriptsInner {
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn skip_to(&self, stage: usize) {
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.first_stage = stage;
         self.takeover.end();
         if let Some(group) = progress.running.take() {
@@ -197,9 +194,9 @@ impl ScriptsInner {
 
         info!(%url, "waiting for server.other_services_url to accept connections");
         let mut logged_at = Instant::now();
-        while self.progress().first_stage < SHUTDOWN {
+        while self.progress.lock().first_stage < SHUTDOWN {
             let Err(reason) = connect(url) else {
-                self.progress().has_other_services = true;
+                self.progress.lock().has_other_services = true;
                 return true;
             };
 
@@ -218,13 +215,13 @@ impl ScriptsInner {
         for (index, (_, path)) in scripts.filter(|(_, (of, _))| *of == stage) {
             let script = path.display();
             info!(%script, "running an init script");
-            self.progress().states[index] = "RUNNING";
+            self.progress.lock().states[index] = "RUNNING";
             if stage < SHUTDOWN {
                 self.takeover.begin();
             }
 
             let ended = self.run(stage, path);
-            let mut progress = self.progress();
+            let mut progress = self.progress.lock();
             if stage < progress.first_stage {
                 progress.states[index] = "ERROR";
                 return false;
@@ -246,7 +243,7 @@ impl ScriptsInner {
         if stage == READY {
             self.takeover.end();
         }
-        self.progress().completed[stage] = true;
+        self.progress.lock().completed[stage] = true;
         true
     }
 
@@ -255,7 +252,7 @@ impl ScriptsInner {
         let _clients = environment::prepare(&mut command, path, &self.url, &self.region)?;
 
         // Spawn under the lock, so that a shutdown either sees the running script or prevents its start.
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         if stage < progress.first_stage {
             return Err(io::ErrorKind::Interrupted.into());
         }
@@ -265,7 +262,7 @@ impl ScriptsInner {
         drop(progress);
 
         let status = child.wait();
-        self.progress().running.take_if(|running| *running == group);
+        self.progress.lock().running.take_if(|running| *running == group);
         status
     }
 }

@@ -4,12 +4,13 @@
 //! A partitioned node keeps believing in its last known leader. So the leader is polled, over the same path that client
 //! requests take.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use broker::Broker;
 use cluster::Cluster;
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -88,9 +89,9 @@ impl Leadership {
             // Polls run concurrently, so that a lost poll does not hold up the next one.
             tokio::spawn(async move {
                 if timeout(SILENCE_MAX, broker.is_answered()).await == Ok(true) {
-                    *leadership.answered.lock() = Some(Instant::now());
+                    *leadership.answered.0.lock() = Some(Instant::now());
                     if timeout(BEHIND_MAX, broker.has_caught_up()).await == Ok(Ok(())) {
-                        *leadership.caught_up.lock() = Some(Instant::now());
+                        *leadership.caught_up.0.lock() = Some(Instant::now());
                     }
                 }
             });
@@ -100,12 +101,9 @@ impl Leadership {
 
 impl LastTime {
     fn is_recent(&self, now: Instant) -> bool {
-        self.lock()
+        self.0
+            .lock()
             .is_some_and(|last| now.saturating_duration_since(last) < SILENCE_MAX)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -118,7 +116,7 @@ mod tests {
         let last = LastTime::default();
         let answered = Instant::now();
         assert!(!last.is_recent(answered));
-        *last.lock() = Some(answered);
+        *last.0.lock() = Some(answered);
         for (millis, has_leader) in [(0, true), (2_900, true), (3_000, false), (60_000, false)] {
             let now = answered + Duration::from_millis(millis);
             assert_eq!(last.is_recent(now), has_leader, "{millis} ms");

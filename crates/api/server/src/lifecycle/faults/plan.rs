@@ -1,9 +1,9 @@
 //! The faults file, which is reloaded while the process runs.
 
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::Deserialize;
 use tracing::warn;
 
@@ -104,7 +104,7 @@ impl Plan {
     /// Returns the state, first reloading the file if [`RELOAD_INTERVAL`] has passed. A missing file means no faults, and an
     /// unreadable file leaves the faults unchanged.
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state
             .looked
             .is_some_and(|looked| looked.elapsed() < RELOAD_INTERVAL)
@@ -156,7 +156,7 @@ mod tests {
         // A look may be as old as this.
         let say = |text: &str| {
             std::fs::write(&file, text).unwrap();
-            plan.state.lock().unwrap().looked = None;
+            plan.state.lock().looked = None;
         };
         say("fail_sync = 2\nfree_bytes = 10\nwall_clock_millis = -5");
         assert!(!plan.next_sync_fails());
@@ -177,7 +177,7 @@ mod tests {
         assert!(plan.next_sync_fails());
         assert_eq!(plan.wall_clock_millis(), 0);
         std::fs::remove_file(&file).unwrap();
-        plan.state.lock().unwrap().looked = None;
+        plan.state.lock().looked = None;
         assert!(!plan.next_sync_fails());
     }
 }
