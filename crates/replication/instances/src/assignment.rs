@@ -16,7 +16,7 @@ use types::{LogIndex, PartitionId};
 
 use crate::instance::{Instance, PartitionThreads};
 use crate::local_partition::LocalPartition;
-use crate::others::{OtherInstance, lock};
+use crate::others::OtherInstance;
 use crate::partition_disk::PartitionDisk;
 use crate::serving::LogPeers;
 
@@ -31,7 +31,7 @@ impl Instance {
     pub fn visit(&self, partition: PartitionId) {
         let Some(broker) = self.0.broker.get() else { return };
         if let Some(entry) = broker.placement().partitions.get(&partition) {
-            let mut partition_threads = lock(&self.0.partition_threads);
+            let mut partition_threads = self.0.partition_threads.lock();
             partition_threads.visits.insert(partition, Instant::now() + VISIT);
             self.take(&mut partition_threads, broker, partition, entry);
         }
@@ -42,7 +42,7 @@ impl Instance {
         let placement = broker.placement();
         let others = self.0.others.all();
         let now = Instant::now();
-        let mut partition_threads = lock(&self.0.partition_threads);
+        let mut partition_threads = self.0.partition_threads.lock();
         let mut released = Vec::new();
 
         if partition_threads.is_closed {
@@ -144,13 +144,13 @@ impl Instance {
             Box::new(move |recovered: &mut RecoveredPartition| Ok(Box::new(log.open(recovered)?)));
         let opened = move |result: Result<(), JournalError>| end_opening(&opening, result);
 
-        lock(&self.0.further).insert(partition, local);
+        self.0.further.lock().insert(partition, local);
         match broker.hold(partition, options, opener, opened) {
             Ok(thread) => {
                 partition_threads.threads.insert(partition, thread);
             }
             Err(error) => {
-                lock(&self.0.further).remove(&partition);
+                self.0.further.lock().remove(&partition);
                 warn!(%partition, %error, "cannot start a thread for a partition: trying again");
             }
         }
@@ -195,9 +195,9 @@ impl Instance {
             local.log.close();
         }
 
-        let mut totals = lock(&self.0.released);
+        let mut totals = self.0.released.lock();
         totals.count(&local.log.status());
-        lock(&self.0.further).remove(&local.partition);
+        self.0.further.lock().remove(&local.partition);
         info!(partition = %local.partition, "this instance no longer holds the partition");
     }
 }

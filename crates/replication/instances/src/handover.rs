@@ -15,7 +15,7 @@ use types::PartitionId;
 use crate::instance::Instance;
 use crate::local_partition::LocalPartition;
 use crate::messages::{INVITE, request};
-use crate::others::{OtherInstance, lock};
+use crate::others::OtherInstance;
 use crate::report::HeldPartition;
 
 /// Maximum time that an owner waits for its successor to take the lease.
@@ -34,7 +34,7 @@ impl Instance {
         // Hand over the first partition last, because changes to accounts and keys are blocked during its handover.
         self.local_partitions().into_iter().rev().find_map(|local| {
             let planned = plan.assignments.get(&local.partition)?.owner;
-            let is_recent = lock(&local.offered).is_some_and(|at| at.elapsed() < OFFER_EVERY);
+            let is_recent = local.offered.lock().is_some_and(|at| at.elapsed() < OFFER_EVERY);
             if planned == self.id() || is_recent || !local.log.status().is_owner {
                 return None;
             }
@@ -50,7 +50,7 @@ impl Instance {
     /// Invites the successor to take a partition. If the successor accepts, releases the lease and waits briefly for
     /// the takeover.
     pub(crate) async fn hand_over(self, local: Arc<LocalPartition>, successor: Registration) {
-        *lock(&local.offered) = Some(Instant::now());
+        *local.offered.lock() = Some(Instant::now());
         if self.invite(&local, &successor).await {
             local.log.give_way();
             await_successor(&local).await;

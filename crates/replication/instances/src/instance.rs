@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use broker::{Broker, BrokerOptions, Clock};
@@ -12,6 +12,7 @@ use journal_redis::{
     AcceptError, Connector, Mode, Options, Problem, RedisLog, Registration, SalvagedState, Status,
 };
 use link::Security;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tracing::warn;
@@ -21,7 +22,7 @@ use crate::local_partition::LocalPartition;
 use crate::log_search::LogSearch;
 use crate::messages::{VITALS, request};
 use crate::observation::Observations;
-use crate::others::{OtherInstance, OtherInstances, lock};
+use crate::others::{OtherInstance, OtherInstances};
 use crate::relay_handler::RelayHandler;
 use crate::report::{HeldPartition, Report, Summary};
 
@@ -177,7 +178,7 @@ impl Instance {
     /// Returns the counters summed over all logs, including logs that this instance no longer holds.
     pub fn totals(&self) -> Totals {
         // Hold the lock throughout, or a log that is released meanwhile would be counted twice or not at all.
-        let released = lock(&self.0.released);
+        let released = self.0.released.lock();
         let mut totals = released.clone();
         self.logs().iter().for_each(|(_, status)| totals.count(status));
         totals
@@ -228,14 +229,14 @@ impl Instance {
         if partition == PartitionId::FIRST {
             Some(self.0.first.clone())
         } else {
-            lock(&self.0.further).get(&partition).cloned()
+            self.0.further.lock().get(&partition).cloned()
         }
     }
 
     /// Returns all held partitions, starting with the first partition.
     pub(crate) fn local_partitions(&self) -> Vec<Arc<LocalPartition>> {
         let mut locals = vec![self.0.first.clone()];
-        locals.extend(lock(&self.0.further).values().cloned());
+        locals.extend(self.0.further.lock().values().cloned());
         locals
     }
 
@@ -272,7 +273,7 @@ impl Instance {
     /// Sets the vitals (health data for operators) that this instance returns to other instances. The bytes are opaque
     /// to this crate.
     pub fn set_vitals(&self, vitals: Vec<u8>) {
-        *lock(&self.0.vitals) = vitals.into();
+        *self.0.vitals.lock() = vitals.into();
     }
 
     /// Requests another instance's vitals (health data for operators). Returns `None` if the instance does not respond,
@@ -295,7 +296,7 @@ impl Instance {
             index: report.map(|report| report.index),
         };
 
-        let own = lock(&self.0.own).clone();
+        let own = self.0.own.lock().clone();
         let report = self.report(&self.0.first);
         let mut members = vec![member(own, Some(&report))];
 
@@ -327,7 +328,9 @@ impl Instance {
             && status.is_up
             && !has_lost;
 
-        let hashes = lock(&local.hashes)
+        let hashes = local
+            .hashes
+            .lock()
             .iter()
             .rev()
             .take(hashes)
@@ -385,7 +388,7 @@ impl Instance {
             .iter()
             .map(|local| (local.partition, self.holding(local, HASHES_IN_SUMMARY)))
             .collect();
-        let plan = lock(&self.0.plan).clone();
+        let plan = self.0.plan.lock().clone();
 
         Summary {
             first,

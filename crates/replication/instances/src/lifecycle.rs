@@ -1,18 +1,19 @@
 //! Startup and shutdown of an instance.
 
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use broker::{Broker, BrokerOptions};
 use journal_redis::{Options, Registration};
+use parking_lot::Mutex;
 use types::PartitionId;
 
 use crate::date::Date;
 use crate::instance::{Instance, InstanceInner, Settings};
 use crate::local_partition::LocalPartition;
 use crate::observation::Observations;
-use crate::others::{OtherInstances, lock};
+use crate::others::OtherInstances;
 use crate::serving::LogPeers;
 use crate::watch::Watch;
 
@@ -86,7 +87,7 @@ impl Instance {
     /// Stops taking partitions, and stops waiting for Redis in partitions that are not loaded yet. Must be called
     /// before the broker stops.
     pub fn close(&self) {
-        lock(&self.0.partition_threads).is_closed = true;
+        self.0.partition_threads.lock().is_closed = true;
 
         if self
             .0
@@ -108,7 +109,7 @@ impl Instance {
     /// Waits for the commit threads of all partitions except the first, after the broker has stopped. Returns an error
     /// if a thread panicked.
     pub fn join(&self) -> thread::Result<()> {
-        let threads = std::mem::take(&mut lock(&self.0.partition_threads).threads);
+        let threads = std::mem::take(&mut self.0.partition_threads.lock().threads);
         let ends: Vec<_> = threads.into_values().map(thread::JoinHandle::join).collect();
         ends.into_iter().collect()
     }

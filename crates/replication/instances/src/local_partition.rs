@@ -1,18 +1,18 @@
 //! The state that an instance keeps for one partition that it holds.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::Checkpoint;
 use journal::Disk;
 use journal_redis::{Marker, Options, RedisLog};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 use types::PartitionId;
 
 use crate::agreement::{Hashes, Point};
-use crate::others::lock;
 
 /// Number of state hashes kept for comparison with other instances.
 const HASHES_MAX: usize = 32;
@@ -60,7 +60,7 @@ impl LocalPartition {
 
     /// Stores a state hash for comparison with other instances.
     pub(crate) fn keep_hash(&self, Checkpoint { index, since, hash }: Checkpoint) {
-        let mut hashes = lock(&self.hashes);
+        let mut hashes = self.hashes.lock();
         let Some(chain) = self.log.chain_at(index) else {
             return;
         };
@@ -86,7 +86,7 @@ impl LocalPartition {
     }
 
     pub(crate) fn is_note_due(&self, now: Marker) -> bool {
-        lock(&self.noted).is_none_or(|(noted, at)| {
+        self.noted.lock().is_none_or(|(noted, at)| {
             let is_misleading = noted.log != now.log || noted.index > now.index || noted.index.0 == 0;
             noted != now && (is_misleading || at.elapsed() >= NOTE_EVERY)
         })
@@ -94,7 +94,7 @@ impl LocalPartition {
 
     /// Saves the log's position in the data directory. Blocks.
     pub(crate) fn note(&self) {
-        let mut noted = lock(&self.noted);
+        let mut noted = self.noted.lock();
         let Some(marker) = self.log.status().marker else {
             return;
         };

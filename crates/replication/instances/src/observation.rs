@@ -6,15 +6,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use journal_redis::{Machine, OsMachine};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::date::{Date, Reading, SKEW_MILLIS_MAX};
-use crate::others::lock;
 use crate::shard::Shard;
 
 /// Time for which a silent instance's last clock reading still counts towards the deployment's date, if the reading
@@ -67,7 +67,7 @@ impl Observations {
     }
 
     pub(crate) fn forget_silent(&self, is_live: impl Fn(u64) -> bool) {
-        lock(&self.others).retain(|id, (said, clock)| {
+        self.others.lock().retain(|id, (said, clock)| {
             if is_live(*id) {
                 return true;
             }
@@ -81,8 +81,8 @@ impl Observations {
     /// Recomputes the deployment's date as the median of all clocks. A tie is decided by the Redis clock or, if Redis
     /// hides its clock, by the longest-running instance.
     pub(crate) fn vote(&self, redis: Option<Reading>) {
-        let mut last = lock(&self.redis);
-        let others = lock(&self.others);
+        let mut last = self.redis.lock();
+        let others = self.others.lock();
         *last = redis.or(last.take());
 
         let others = others

@@ -16,7 +16,7 @@ use crate::date::{Reading, SKEW_MILLIS_MAX};
 use crate::instance::Instance;
 use crate::messages::{OBSERVE, request};
 use crate::observation::{Observation, View};
-use crate::others::{OtherInstance, lock};
+use crate::others::OtherInstance;
 use crate::shard::Shard;
 
 const OBSERVE_EVERY: Duration = Duration::from_millis(500);
@@ -45,7 +45,7 @@ impl Instance {
                 (0..2).find_map(|_| store.server().ok()?.date)
             };
             let redis = self.redis_date().or_else(ask);
-            *lock(&self.0.observations.redis) = redis;
+            *self.0.observations.redis.lock() = redis;
             self.0.settings.runtime.block_on(self.observe());
         });
     }
@@ -85,7 +85,11 @@ impl Instance {
             Some((other.registration.instance, (said, clock)))
         });
         let answers = join_all(asked).await;
-        lock(&self.0.observations.others).extend(answers.into_iter().flatten());
+        self.0
+            .observations
+            .others
+            .lock()
+            .extend(answers.into_iter().flatten());
 
         let known = self.0.others.all();
         let is_live = |id| {
@@ -117,7 +121,10 @@ impl Instance {
     pub(crate) fn views(&self) -> Vec<View> {
         let mut views = self.own_views();
         views.extend(
-            lock(&self.0.observations.others)
+            self.0
+                .observations
+                .others
+                .lock()
                 .values()
                 .flat_map(|(said, _)| said.shards.clone()),
         );
@@ -126,7 +133,7 @@ impl Instance {
 
     /// Returns the reason, if any, that another instance cannot use a partition's log.
     pub(crate) fn problem_of_others(&self, partition: PartitionId) -> Option<String> {
-        let others = lock(&self.0.observations.others);
+        let others = self.0.observations.others.lock();
         let views = others.values().flat_map(|(said, _)| &said.shards);
         views
             .filter(|view| view.shard.partitions.contains(&partition.0))

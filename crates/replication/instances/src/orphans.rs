@@ -15,7 +15,6 @@ use tokio::time::{Instant, timeout};
 use tracing::debug;
 
 use crate::instance::Instance;
-use crate::others::lock;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between searches of Redis.
@@ -52,7 +51,7 @@ impl Instance {
     /// Searches Redis for orphan logs (logs that the placement table does not list) now. From now on, every orphan is
     /// added to the table, even without a deployment id, unless it belongs to another deployment.
     pub async fn claim_orphans(&self) {
-        lock(&self.0.orphans).takes_nameless = true;
+        self.0.orphans.lock().takes_nameless = true;
         if let Err(reason) = self.search().await {
             debug!(%reason, "Redis was not searched for logs");
         }
@@ -81,7 +80,7 @@ impl Instance {
             if searched != occasion || Instant::now() >= due {
                 let done = self.search().await;
                 let done = done.inspect_err(|reason| debug!(%reason, "Redis was not searched for logs"));
-                let is_alone = done.is_ok() && lost_at.is_none() && lock(&self.0.orphans).found.is_empty();
+                let is_alone = done.is_ok() && lost_at.is_none() && self.0.orphans.lock().found.is_empty();
                 let pause = if is_alone {
                     SEARCH_ALONE_EVERY
                 } else {
@@ -115,10 +114,10 @@ impl Instance {
         if is_blank(broker).await {
             // Also attach logs without a deployment id. A blank first partition next to other logs means that a loss
             // was accepted, by an instance that stopped before attaching those logs.
-            lock(&self.0.orphans).takes_nameless = true;
+            self.0.orphans.lock().takes_nameless = true;
         }
 
-        let takes_nameless = lock(&self.0.orphans).takes_nameless;
+        let takes_nameless = self.0.orphans.lock().takes_nameless;
         broker.set_awaits_logs(!self.own_orphans(broker, takes_nameless || was_lost).is_empty());
         if self.own_orphans(broker, takes_nameless).is_empty() {
             return Ok(());
@@ -144,7 +143,7 @@ impl Instance {
             let partition = name.map(|name| name.partition);
             (FoundLog { tag, log, partition }, name.map(|name| name.deployment))
         };
-        lock(&self.0.orphans).found = siblings.iter().map(describe).collect();
+        self.0.orphans.lock().found = siblings.iter().map(describe).collect();
         Ok(())
     }
 
@@ -163,7 +162,7 @@ impl Instance {
             .collect();
 
         let own = self.log().status().marker.map(|marker| marker.log);
-        let search = lock(&self.0.orphans);
+        let search = self.0.orphans.lock();
         let lacking = search
             .found
             .iter()

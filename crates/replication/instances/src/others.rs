@@ -1,7 +1,7 @@
 //! The other instances, and the links to them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::ForwardError;
@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use journal_redis::Registration;
 use link::{LinkError, Links, NodeId, Peer, Pieces, Request, Target};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;
 use types::{BASELINE, PartitionId};
@@ -79,18 +80,18 @@ pub(crate) struct OtherInstances {
 
 impl OtherInstances {
     pub(crate) fn links(&self) -> Option<Links> {
-        lock(&self.links).clone()
+        self.links.lock().clone()
     }
 
     pub(crate) fn set_links(&self, links: Links, address: &str) {
-        address.clone_into(&mut lock(&self.address));
-        *lock(&self.links) = Some(links);
+        address.clone_into(&mut self.address.lock());
+        *self.links.lock() = Some(links);
     }
 
     /// Updates the known instances from the registry. An unregistered instance stays known while it responds, because
     /// Redis may have lost its registration.
     pub(crate) fn registered(&self, registry: Vec<Registration>) {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         known.retain(|id, other| {
             !other.is_silent() || registry.iter().any(|registered| registered.instance == *id)
         });
@@ -112,7 +113,8 @@ impl OtherInstances {
             version: String::new(),
             level: peer.level,
         };
-        lock(&self.known)
+        self.known
+            .lock()
             .entry(instance)
             .or_insert(OtherInstance::new(registration));
     }
@@ -135,8 +137,8 @@ impl OtherInstances {
     }
 
     pub(crate) fn all(&self) -> Vec<OtherInstance> {
-        let own = lock(&self.address).clone();
-        let known = lock(&self.known);
+        let own = self.address.lock().clone();
+        let known = self.known.lock();
         let answering = known.values().filter(|other| other.fresh().is_some());
         let taken: Vec<_> = answering
             .map(|other| &other.registration.address)
@@ -160,7 +162,7 @@ impl OtherInstances {
         partition: PartitionId,
         rank: impl Fn(&OtherInstance, &HeldPartition) -> Option<R>,
     ) -> Option<Registration> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let ranked = known
             .values()
             .filter_map(|other| Some((rank(other, other.holding(partition)?)?, other)));
@@ -175,15 +177,15 @@ impl OtherInstances {
 
     /// Returns the lowest feature level of the instances that can take part, which are those at the baseline or above.
     pub(crate) fn lowest_level(&self) -> Option<u32> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let levels = known.values().map(|other| other.registration.level);
         levels.filter(|level| *level >= BASELINE).min()
     }
 
     /// Returns a registered instance below the baseline. An instance that had this instance's address has stopped.
     pub(crate) fn below_baseline(&self) -> Option<Registration> {
-        let own = lock(&self.address).clone();
-        let known = lock(&self.known);
+        let own = self.address.lock().clone();
+        let known = self.known.lock();
         let mut registered = known.values().map(|other| &other.registration);
         registered
             .find(|other| other.level < BASELINE && other.address != own)
@@ -243,7 +245,7 @@ impl OtherInstances {
                 let summary = answer
                     .and_then(|answer| Summary::decode(&answer).ok())
                     .inspect(on_summary);
-                if let Some(other) = lock(&self.known).get_mut(&registration.instance) {
+                if let Some(other) = self.known.lock().get_mut(&registration.instance) {
                     match summary {
                         Some(summary) => (other.summary, other.misses) = (Some(Arc::new(summary)), 0),
                         None => other.misses = other.misses.saturating_add(1),
@@ -270,9 +272,4 @@ fn target(id: u64, address: String) -> Target {
         node: NodeId::new(id),
         ..Target::anyone(address)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No update leaves a value half changed, so a poisoned lock is safe to use.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

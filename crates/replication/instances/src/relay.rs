@@ -12,7 +12,7 @@ use types::PartitionId;
 
 use crate::instance::Instance;
 use crate::messages::request;
-use crate::others::{OtherInstance, lock, loss};
+use crate::others::{OtherInstance, loss};
 use crate::relay_handler::{RelayHandler, Service};
 use crate::report::HeldPartition;
 
@@ -50,7 +50,7 @@ impl Instance {
     /// Sets the handler for calls that other instances relay to this instance. Until then, callers get
     /// [`ForwardError::NotSent`].
     pub fn serve_relayed(&self, service: Service, handler: Arc<dyn RelayHandler>) {
-        lock(&self.0.relay_handlers).insert(service.kind(), handler);
+        self.0.relay_handlers.lock().insert(service.kind(), handler);
     }
 
     /// Relays a call, from any runtime. Dropping the returned future also drops the remote handler's future.

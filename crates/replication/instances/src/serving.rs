@@ -21,7 +21,7 @@ use crate::messages::{
     self, CATCH_UP, FORWARD, INVITE, LOOK, OBSERVE, RECORDS, RELAY_CONTROL, RELAY_DATA, REPORT, VITALS,
     VOUCHERS,
 };
-use crate::others::{ASK_TIMEOUT, lock};
+use crate::others::ASK_TIMEOUT;
 use crate::relay_handler::RelayHandler;
 use crate::report::Report;
 
@@ -46,7 +46,7 @@ impl Peers for LogPeers {
         let instance = self.instance().ok_or("the instance has stopped")?;
         if self.partition != PartitionId::FIRST {
             // All partitions share the first partition's links.
-            let address = lock(&instance.0.own).address.clone();
+            let address = instance.0.own.lock().address.clone();
             return Ok(address);
         }
 
@@ -173,7 +173,9 @@ impl Handler for InstanceHandler {
 
 impl Instance {
     fn relay_handler(&self, kind: u16) -> Result<Arc<dyn RelayHandler>, HandlerError> {
-        lock(&self.0.relay_handlers)
+        self.0
+            .relay_handlers
+            .lock()
             .get(&kind)
             .cloned()
             .ok_or(HandlerError::Busy)
@@ -196,7 +198,7 @@ impl Instance {
                     },
                 ));
             }
-            VITALS => return Ok(lock(&self.0.vitals).clone()),
+            VITALS => return Ok(self.0.vitals.lock().clone()),
             OBSERVE => return Ok(self.observation()),
             LOOK => {
                 if let Some(local) = local {
@@ -294,7 +296,7 @@ impl Instance {
         );
 
         info!(address = advertise, "listening for other instances");
-        lock(&self.0.own).address.clone_from(&advertise);
+        self.0.own.lock().address.clone_from(&advertise);
         Ok(advertise)
     }
 }

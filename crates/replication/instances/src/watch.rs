@@ -15,7 +15,7 @@ use types::{PartitionId, Term};
 use crate::agreement::first_difference;
 use crate::instance::Instance;
 use crate::local_partition::LocalPartition;
-use crate::others::{OtherInstance, lock};
+use crate::others::OtherInstance;
 use crate::planner::{Fitness, Planner, View};
 use crate::report::{HeldPartition, Summary};
 
@@ -95,7 +95,7 @@ impl Watch {
             .map(|report| (&report.hashes, report.clock.is_some()))
             .collect();
 
-        let mut own = lock(&local.hashes);
+        let mut own = local.hashes.lock();
         let Some(index) = first_difference(&own, &others) else {
             return;
         };
@@ -128,7 +128,7 @@ impl Watch {
             .iter()
             .filter_map(|other| other.fresh()?.report(local.partition));
 
-        let may_help = lock(&local.helped).is_none_or(|at| at.elapsed() >= HELP_EVERY);
+        let may_help = local.helped.lock().is_none_or(|at| at.elapsed() >= HELP_EVERY);
         if status.is_owner && may_help && reports.any(|report| report.has_lost) {
             let partition = self.broker.is_partitioned().then_some(local.partition.0);
             warn!(
@@ -136,7 +136,7 @@ impl Watch {
                 "another instance cannot read the log in Redis: writing a new snapshot"
             );
             local.log.request_snapshot();
-            *lock(&local.helped) = Some(Instant::now());
+            *local.helped.lock() = Some(Instant::now());
         }
 
         if status.marker.is_some_and(|marker| local.is_note_due(marker)) {
@@ -244,7 +244,7 @@ impl Watch {
         }
 
         self.planner.update(&view, Instant::now());
-        *lock(&self.instance.0.plan) = self.planner.encoded();
+        *self.instance.0.plan.lock() = self.planner.encoded();
         self.instance.follow_plan(&self.broker, self.planner.plan());
 
         if self.handover.as_ref().is_none_or(JoinHandle::is_finished)

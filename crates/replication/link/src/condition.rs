@@ -1,8 +1,8 @@
 //! A shared value whose changes tasks can wait for.
 
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// A shared value whose changes tasks can wait for. Waiters wake in FIFO order, which keeps simulations deterministic.
@@ -20,18 +20,14 @@ impl<T> Condition<T> {
         Self { value, changed }
     }
 
-    fn value(&self) -> MutexGuard<'_, T> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Calls a function with a reference to the current value.
     pub(crate) fn inspect<R>(&self, inspect: impl FnOnce(&T) -> R) -> R {
-        inspect(&self.value())
+        inspect(&self.value.lock())
     }
 
     /// Changes the value, and wakes all waiters.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let result = change(&mut self.value());
+        let result = change(&mut self.value.lock());
         self.changed.notify_waiters();
         result
     }

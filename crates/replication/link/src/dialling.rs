@@ -1,9 +1,10 @@
 //! Maintains the link to one target: dials on demand, closes an idle connection, and redials a lost connection.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use types::Random;
@@ -76,7 +77,7 @@ impl DialState {
 
     /// Marks the link as used, and triggers a dial if the link is not connected.
     pub(crate) fn want(&self) {
-        *self.used_at() = Instant::now();
+        *self.used_at.lock() = Instant::now();
         self.wanted.notify_one();
     }
 
@@ -138,7 +139,7 @@ impl DialState {
             }
 
             // Do not dial for a stale wake-up, left over from a request that was served long ago.
-            if self.used_at().elapsed() >= hub.options.timing.idle_after {
+            if self.used_at.lock().elapsed() >= hub.options.timing.idle_after {
                 continue;
             }
 
@@ -189,7 +190,7 @@ impl DialState {
                 }
             }
 
-            if self.used_at().elapsed() >= timing.idle_after {
+            if self.used_at.lock().elapsed() >= timing.idle_after {
                 return;
             }
             tokio::select! {
@@ -273,13 +274,9 @@ impl DialState {
 
     fn idle_at(&self, requester: &Requester, idle_after: Duration) -> Instant {
         match requester.unused_since() {
-            Some(unused) => unused.max(*self.used_at()) + idle_after,
+            Some(unused) => unused.max(*self.used_at.lock()) + idle_after,
             None => Instant::now() + idle_after,
         }
-    }
-
-    fn used_at(&self) -> MutexGuard<'_, Instant> {
-        self.used_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::process::nice;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
@@ -49,7 +49,7 @@ impl Handshakes {
             return handshake.await;
         };
 
-        let proven = || self.proven.lock().unwrap_or_else(PoisonError::into_inner);
+        let proven = || self.proven.lock();
         let is_proven = proven().contains(&address);
         let thread = if is_proven {
             &self.nodes

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use admission::RateLimit;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -105,16 +106,12 @@ impl Hub {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Spawns a task that is aborted when the links end.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        let mut tasks = self.tasks();
+        let mut tasks = self.tasks.lock();
         while let Some(ended) = tasks.try_join_next() {
             if let Err(error) = ended
                 && error.is_panic()
@@ -127,22 +124,17 @@ impl Hub {
 
     /// Spawns the task that accepts connections.
     pub(crate) fn spawn_accepting(&self, task: impl Future<Output = ()> + Send + 'static) {
-        *self.accepting.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.spawn(task));
+        *self.accepting.lock() = Some(self.spawn(task));
     }
 
     pub(crate) fn stop_accepting(&self) {
-        if let Some(task) = self
-            .accepting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
-        {
+        if let Some(task) = self.accepting.lock().take() {
             task.abort();
         }
     }
 
     pub(crate) fn abort_tasks(&self) {
-        self.tasks().abort_all();
+        self.tasks.lock().abort_all();
     }
 
     /// Returns this node's current state, for use in a handshake.

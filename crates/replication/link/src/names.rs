@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::condition::Condition;
@@ -50,7 +51,7 @@ impl Names {
         if address.parse::<SocketAddr>().is_ok() {
             return None;
         }
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         if names.len() >= NAMES_MAX && !names.contains_key(address) {
             names.pop_first();
         }

@@ -4,10 +4,11 @@
 //! interleaved piece by piece. The pieces of a stream keep their order.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::frame::{FIRST, Frame, Head, Kind, LAST, PRIORITY, UNASKED};
@@ -74,13 +75,9 @@ pub(crate) enum FillOutcome {
 }
 
 impl Outbox {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a control frame ahead of all bodies.
     pub(crate) fn push_control(&self, frame: Frame) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !state.is_closed {
             state.control.push_back(frame);
             self.ready.notify_one();
@@ -89,7 +86,7 @@ impl Outbox {
 
     /// Queues a pong. If a pong is already queued, it is updated to answer the latest ping.
     pub(crate) fn push_pong(&self, number: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(waiting) = state.control.iter_mut().find(|frame| frame.kind == Kind::Pong) {
             if number != UNASKED {
                 waiting.call = number;
@@ -102,7 +99,7 @@ impl Outbox {
 
     /// Queues a body behind the other bodies of its priority.
     pub(crate) fn push(&self, call: u64, body: Body) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.is_closed {
             return;
         }
@@ -113,31 +110,31 @@ impl Outbox {
 
     /// Removes the unwritten data of a call.
     pub(crate) fn remove(&self, call: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let freed = state.priority.remove(call) + state.normal.remove(call);
         state.queued_bytes -= freed;
     }
 
     /// Returns the total size of the queued bodies.
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.state().queued_bytes
+        self.state.lock().queued_bytes
     }
 
     /// Returns the number of queued calls and control frames.
     pub(crate) fn len(&self) -> usize {
-        let state = self.state();
+        let state = self.state.lock();
         state.control.len() + state.priority.len() + state.normal.len()
     }
 
     /// Ends the connection once everything is written.
     pub(crate) fn finish(&self) {
-        self.state().is_finishing = true;
+        self.state.lock().is_finishing = true;
         self.ready.notify_one();
     }
 
     /// Ends the connection immediately. Queued data is dropped, and further data is ignored.
     pub(crate) fn close(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         *state = State {
             is_closed: true,
             ..State::default()
@@ -152,7 +149,7 @@ impl Outbox {
 
     /// Moves the frames for the next write into `frames`.
     pub(crate) fn fill(&self, frames: &mut Vec<Frame>) -> FillOutcome {
-        let mut guard = self.state();
+        let mut guard = self.state.lock();
         let state = &mut *guard;
         frames.extend(state.control.drain(..));
 

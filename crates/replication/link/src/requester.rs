@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -104,10 +105,6 @@ impl Requester {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn peer(&self) -> &Peer {
         &self.peer
     }
@@ -129,7 +126,7 @@ impl Requester {
 
     /// Returns the time at which the connection became idle, or `None` while requests are in flight.
     pub(crate) fn unused_since(&self) -> Option<Instant> {
-        let state = self.state();
+        let state = self.state.lock();
         state.pending.is_empty().then_some(state.used_at)
     }
 
@@ -181,7 +178,7 @@ impl Requester {
             return Err(BeginError::Refused(Cause::NotMember));
         }
 
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if !self.is_open() {
             return Err(BeginError::Retired);
         }
@@ -247,7 +244,7 @@ impl Requester {
     }
 
     fn receive_response(&self, mut frame: ReceivedFrame) -> Result<(), LossReason> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let call = frame.call;
         // A response may still arrive for a cancelled request.
         let Some(pending) = state.pending.get_mut(&call) else {
@@ -267,7 +264,7 @@ impl Requester {
         drop(state);
         let whole = assembly.add(frame.payload, is_last)?;
 
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(body) = whole else {
             if let Some(pending) = state.pending.get_mut(&call) {
                 pending.body = assembly;
@@ -294,7 +291,7 @@ impl Requester {
     }
 
     fn receive_piece(&self, mut frame: ReceivedFrame) -> Result<(), LossReason> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(pending) = state.pending.get_mut(&frame.call) else {
             return Ok(());
         };
@@ -336,7 +333,7 @@ impl Requester {
     }
 
     fn finish_if_done(&self) {
-        let is_done = self.state().pending.is_empty();
+        let is_done = self.state.lock().pending.is_empty();
         if is_done && self.phase.inspect(|phase| matches!(phase, Phase::Retired(_))) {
             self.outbox
                 .push_control(Frame::control(Kind::Goodbye, 0, &[Goodbye::Done.code()]));
@@ -348,7 +345,7 @@ impl Requester {
     pub(crate) fn end(&self, lost: &LossReason) {
         self.phase.change(|phase| *phase = Phase::Ended(lost.clone()));
         self.outbox.close();
-        let pending = std::mem::take(&mut self.state().pending);
+        let pending = std::mem::take(&mut self.state.lock().pending);
         for pending in pending.into_values() {
             let error = undelivered(&pending.sent, Cause::Lost(lost.clone()));
             match pending.answer {
@@ -359,7 +356,7 @@ impl Requester {
     }
 
     fn cancel(&self, call: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.pending.remove(&call).is_none() {
             return;
         }

@@ -1,8 +1,8 @@
 //! Measures the round-trip time of one connection with pings.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Number of recent samples whose minimum is reported. A single ping may be delayed by a long body or a busy CPU.
@@ -29,13 +29,9 @@ impl RoundTrip {
         }))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Allocates the number of the next ping, and times the ping unless another is being timed.
     pub(crate) fn ping(&self) -> u64 {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let number = state.next_ping;
         state.next_ping += 1;
         state.timed.get_or_insert((number, Instant::now()));
@@ -44,7 +40,7 @@ impl RoundTrip {
 
     /// Handles a pong. A pong for a later ping ends the current measurement without a sample.
     pub(crate) fn pong(&self, number: u64) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if let Some((timed, sent_at)) = state.timed.take_if(|(timed, _)| *timed <= number)
             && timed == number
         {
@@ -54,6 +50,6 @@ impl RoundTrip {
     }
 
     pub(crate) fn current(&self) -> Duration {
-        self.state().samples.into_iter().min().unwrap_or_default()
+        self.0.lock().samples.into_iter().min().unwrap_or_default()
     }
 }

@@ -1,9 +1,10 @@
 //! The accepting end of a connection, which serves requests.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
 use crate::frame::{
@@ -60,10 +61,6 @@ impl ServedLink {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn peer(&self) -> &Peer {
         &self.peer
     }
@@ -78,7 +75,7 @@ impl ServedLink {
             }
             Kind::Credit => {
                 let bytes = frame.take_u32()? as usize;
-                let state = self.state();
+                let state = self.state.lock();
                 let credit = state
                     .running
                     .get(&frame.call)
@@ -102,7 +99,7 @@ impl ServedLink {
     }
 
     fn receive_request(self: &Arc<Self>, mut frame: ReceivedFrame) -> Result<(), LossReason> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let call = frame.call;
         if frame.has(FIRST) {
             let kind = frame.take_u16()?;
@@ -245,7 +242,7 @@ impl ServedLink {
 
     /// Sends a request's response, unless the request was cancelled.
     fn finish(&self, call: u64, result: Result<Bytes, HandlerError>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let Some(running) = state.running.remove(&call) else {
             return;
         };
@@ -285,7 +282,7 @@ impl ServedLink {
     }
 
     fn cancel(&self, call: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.incoming.remove(&call);
         if let Some(running) = state.running.remove(&call) {
             state.running_bytes -= running.bytes;
@@ -304,13 +301,13 @@ impl ServedLink {
 
     /// Rejects new requests, and closes the connection once the running requests finish.
     pub(crate) fn drain(&self) {
-        self.state().is_draining = true;
+        self.state.lock().is_draining = true;
         self.say_goodbye(Goodbye::ShuttingDown);
         self.finish_if_drained();
     }
 
     fn finish_if_drained(&self) {
-        let state = self.state();
+        let state = self.state.lock();
         if state.is_draining && state.running.is_empty() {
             self.outbox.finish();
         }
@@ -319,7 +316,7 @@ impl ServedLink {
     /// Aborts all requests because the connection is lost.
     pub(crate) fn end(&self) {
         self.outbox.close();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.incoming.clear();
         for running in std::mem::take(&mut state.running).into_values() {
             running.task.abort();

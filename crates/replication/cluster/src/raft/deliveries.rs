@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use journal::{LogLocation, Ticket, Waker};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use types::{LogIndex, Term};
 
@@ -72,7 +73,7 @@ impl Deliveries {
     pub(crate) async fn push(&self, delivery: Delivery) {
         loop {
             let taken = self.taken.notified();
-            if self.lock().bytes < WAITING_BYTES_MAX {
+            if self.waiting.lock().bytes < WAITING_BYTES_MAX {
                 break;
             }
             taken.await;
@@ -91,7 +92,7 @@ impl Deliveries {
         };
 
         let was_empty = {
-            let mut waiting = self.lock();
+            let mut waiting = self.waiting.lock();
             waiting.bytes += bytes;
             waiting.deliveries.push_back(delivery);
             waiting.deliveries.len() == 1
@@ -105,7 +106,7 @@ impl Deliveries {
     /// Records that an entry of this node's own term was committed. Queues [`Delivery::Leads`] once per term.
     pub(crate) fn leads(&self, term: u64) {
         let is_new = {
-            let mut waiting = self.lock();
+            let mut waiting = self.waiting.lock();
             let is_new = waiting.led < term;
             if is_new {
                 waiting.led = term;
@@ -121,12 +122,12 @@ impl Deliveries {
 
     /// Records the encoded membership that applies from `index`.
     pub(crate) fn member(&self, index: LogIndex, stored: Vec<u8>) {
-        self.lock().memberships.push_back((index, stored));
+        self.waiting.lock().memberships.push_back((index, stored));
     }
 
     /// Returns the membership at a snapshot's index. Snapshots only move forward, so earlier memberships are discarded.
     pub(super) fn membership_at(&self, index: LogIndex) -> Vec<u8> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         while waiting.memberships.get(1).is_some_and(|(from, _)| *from <= index) {
             waiting.memberships.pop_front();
         }
@@ -156,7 +157,7 @@ impl Deliveries {
     }
 
     pub(super) fn take(&self) -> VecDeque<Delivery> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.bytes = 0;
         let deliveries = std::mem::take(&mut waiting.deliveries);
         drop(waiting);
@@ -166,15 +167,10 @@ impl Deliveries {
 
     /// Puts deliveries back at the front of the queue.
     pub(super) fn put_back(&self, mut deliveries: VecDeque<Delivery>) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         deliveries.append(&mut waiting.deliveries);
         waiting.deliveries = deliveries;
         drop(waiting);
         self.wake();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, DeliveryQueue> {
-        // No update leaves the queue half changed, so a poisoned lock is safe to use.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

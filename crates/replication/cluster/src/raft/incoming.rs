@@ -5,8 +5,8 @@
 //! data is kept, so that a sender of the same state can resume.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use broker::{Import, Process};
@@ -50,14 +50,14 @@ pub(crate) struct IncomingState {
     /// The transfer. The lock is held while a part is processed, so that parts are handled in order.
     receiving: Arc<Mutex<Option<PartialState>>>,
     /// The size of the contents that the leader announced last.
-    announced: std::sync::Mutex<Option<BytesAt>>,
+    announced: parking_lot::Mutex<Option<BytesAt>>,
     begun: AtomicU64,
 }
 
 impl IncomingState {
     /// Records the size of the contents of the transfer that begins next.
     pub(crate) fn announce(&self, size: BytesAt) {
-        *self.announced.lock().unwrap_or_else(PoisonError::into_inner) = Some(size);
+        *self.announced.lock() = Some(size);
     }
 
     /// Returns how often a transfer has begun or resumed.
@@ -68,7 +68,7 @@ impl IncomingState {
     /// Handles the first message of a transfer, and returns the encoded response.
     pub(crate) async fn begin(&self, store: &Arc<shared::SharedLog>, begin: SyncBegin) -> io::Result<Bytes> {
         self.begun.fetch_add(1, Ordering::Relaxed);
-        let announced = *self.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let announced = *self.announced.lock();
 
         let mut receiving = Arc::clone(&self.receiving).lock_owned().await;
         let log = Arc::clone(store);

@@ -1,8 +1,8 @@
 //! This node's leadership, and the lease during which the leader may respond from its own state.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Maximum time that a leader with an expired lease pauses requests while waiting for a renewal. After that the leader
@@ -34,7 +34,7 @@ struct LeadershipState {
 impl Leadership {
     /// Records the term in which openraft reports this node as the leader, and the end of its current lease, if any.
     pub(crate) fn set(&self, leads: Option<u64>, lease_until: Option<Instant>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let before = if state.leads == leads {
             state.lease_until
         } else {
@@ -46,7 +46,7 @@ impl Leadership {
 
     /// Records the current leader.
     pub(crate) fn set_leader(&self, leader: Option<u64>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if std::mem::replace(&mut state.leader, leader) != leader {
             let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let millis = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
@@ -56,7 +56,7 @@ impl Leadership {
 
     /// Records the last entry stored by a quorum of responsive voters. `None` means that the quorum has all entries.
     pub(crate) fn set_replicated(&self, last: Option<u64>, now: Instant) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let unchanged = state.waiting.filter(|(before, _)| Some(*before) >= last);
         state.waiting = last.map(|last| (last, unchanged.map_or(now, |(_, since)| since)));
     }
@@ -65,22 +65,19 @@ impl Leadership {
     /// disk. `usual` returns the typical time to store an entry.
     pub(crate) fn is_stalled(&self, now: Instant, usual: impl FnOnce() -> Duration) -> bool {
         const STALLED_AFTER: Duration = Duration::from_secs(1);
-        let state = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = *self.state.lock();
         state
             .waiting
             .is_some_and(|(_, since)| now - since >= STALLED_AFTER + 2 * usual())
     }
 
     pub(crate) fn leader_since_millis(&self) -> u64 {
-        self.state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .leader_since_millis
+        self.state.lock().leader_since_millis
     }
 
     /// Gives up the current term. A successor may then be elected at any time, regardless of the lease.
     pub(crate) fn step_down(&self) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.stepped_down = state.leads;
     }
 
@@ -95,7 +92,7 @@ impl Leadership {
     }
 
     fn term_with_slack(&self, now: Instant, slack: Duration) -> Option<u64> {
-        let state = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = *self.state.lock();
         let has_lease = state.lease_until.is_some_and(|until| now < until + slack);
         if has_lease && state.leads != state.stepped_down {
             state.leads

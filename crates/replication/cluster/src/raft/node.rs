@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::Process;
@@ -10,6 +10,7 @@ use bytes::Bytes;
 use journal::{ReplicatedLog, StoredCopies};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Config, ServerState, SnapshotPolicy};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
 use types::LogIndex;

@@ -1,11 +1,12 @@
 //! Handling of Raft requests from other nodes.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 
@@ -88,7 +89,7 @@ impl Requests {
     /// any append that contradicts its committed entries, instead of deposing the sender by responding with a later
     /// term.
     pub(super) fn has_leader(&self) -> bool {
-        let followed_at = *self.followed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let followed_at = *self.followed_at.lock();
         followed_at.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
             || self.leadership.term(Instant::now()).is_some()
     }
@@ -123,7 +124,7 @@ impl Requests {
                 .map_err(io::Error::other)?
             {
                 Ok(_) => {
-                    *self.followed_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+                    *self.followed_at.lock() = Some(Instant::now());
                     if_accepted
                 }
                 Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,

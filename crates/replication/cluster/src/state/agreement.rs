@@ -1,8 +1,8 @@
 //! The state hashes that nodes computed from the same entries, and the decision whether this node has diverged.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use types::LogIndex;
 
 /// Number of checkpoints to remember, which covers the last million entries.
@@ -70,16 +70,16 @@ pub(crate) struct StateComparer(Mutex<Agreement>);
 
 impl StateComparer {
     pub(crate) fn note(&self, point: Point, node: u64, hash: u64) {
-        let mut agreement = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut agreement = self.0.lock();
         agreement.note(point, node, hash);
     }
 
     pub(crate) fn known(&self, point: Point) -> BTreeMap<u64, u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).known(point)
+        self.0.lock().known(point)
     }
 
     pub(crate) fn verdict(&self, point: Point, own: u64, voters: &BTreeSet<u64>) -> Verdict {
-        let agreement = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let agreement = self.0.lock();
         agreement.verdict(point, own, voters)
     }
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::{Broker, Clock, Process, Random};
 use bytes::Bytes;
 use link::{Links, Network, NodeId, Request, Security, Target};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -224,15 +225,15 @@ impl Cluster {
     }
 
     pub(crate) fn conflicts_met(&self) -> MutexGuard<'_, Conflicts> {
-        self.0.conflicts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.conflicts.lock()
     }
 
     pub(crate) fn processes(&self) -> MutexGuard<'_, Processes> {
-        self.0.processes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.processes.lock()
     }
 
     pub(crate) fn empty_nodes(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.0.empty_nodes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.empty_nodes.lock()
     }
 
     pub(crate) fn comparing(&self) -> &StateComparer {
@@ -240,19 +241,19 @@ impl Cluster {
     }
 
     pub(crate) fn free_space(&self) -> MutexGuard<'_, FreeSpace> {
-        self.0.free_space.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.free_space.lock()
     }
 
     pub(crate) fn refresh(&self) -> MutexGuard<'_, Refresh> {
-        self.0.refresh.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.refresh.lock()
     }
 
     pub(crate) fn removals(&self) -> MutexGuard<'_, Removals> {
-        self.0.removals.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.removals.lock()
     }
 
     pub(crate) fn handovers(&self) -> MutexGuard<'_, Handovers> {
-        self.0.handovers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.handovers.lock()
     }
 
     pub(crate) fn runtime(&self) -> &Handle {

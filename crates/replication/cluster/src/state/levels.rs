@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The feature levels that this node knows of.
 #[derive(Debug, Default)]
@@ -26,19 +27,19 @@ impl Levels {
 
     /// Records the level that a node has announced.
     pub(crate) fn announced(&self, node: u64, level: u32) {
-        let mut levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.announced.lock();
         levels.insert(node, level);
     }
 
     /// Returns the level that a node has announced.
     pub(crate) fn of(&self, node: u64) -> Option<u32> {
-        let levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.announced.lock();
         levels.get(&node).copied()
     }
 
     /// Returns the lowest level among `nodes`. A node that has announced no level is assumed to be at level `unheard`.
     pub(crate) fn lowest(&self, nodes: impl Iterator<Item = u64>, unheard: u32) -> Option<u32> {
-        let levels = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
+        let levels = self.announced.lock();
         nodes
             .map(|node| levels.get(&node).copied().unwrap_or(unheard))
             .min()

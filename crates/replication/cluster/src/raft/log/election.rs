@@ -3,9 +3,9 @@
 //! openraft's election timeout is fixed, but an election takes three syncs in a row: the candidate's vote, a voter's, and the winner's.
 //! On slow disks each round would be cut short by the next. So a node that has stored a vote sends no pre-votes for a while.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Number of syncs in an election. Each is assumed to take as long as this node's own sync.
@@ -29,11 +29,11 @@ pub(crate) struct ElectionBackoff(Mutex<Option<Instant>>);
 impl ElectionBackoff {
     /// Starts a backoff, replacing any earlier backoff.
     pub(crate) fn begin(&self, wait: Duration) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + wait);
+        *self.0.lock() = Some(Instant::now() + wait);
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        let until = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = *self.0.lock();
         until.is_some_and(|until| Instant::now() < until)
     }
 }

@@ -3,12 +3,13 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker::{Export, ExportIndex};
 use journal::{LogReader, StoredSnapshot};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -50,7 +51,7 @@ pub(crate) struct Outgoings {
 impl Outgoings {
     /// Returns the metadata of the retained state.
     pub(crate) fn meta(&self) -> Option<SnapshotMeta> {
-        self.lock().as_ref().map(|held| held.state.meta.clone())
+        self.held.lock().as_ref().map(|held| held.state.meta.clone())
     }
 
     /// Returns the state that matches `meta`: the retained state, or else the latest snapshot, which is read from disk
@@ -64,7 +65,7 @@ impl Outgoings {
         reader: &LogReader,
         meta: &SnapshotMeta,
     ) -> io::Result<Arc<OutgoingState>> {
-        if let Some(held) = self.lock().as_ref().filter(|held| held.state.meta == *meta) {
+        if let Some(held) = self.held.lock().as_ref().filter(|held| held.state.meta == *meta) {
             return Ok(Arc::clone(&held.state));
         }
 
@@ -91,7 +92,7 @@ impl Outgoings {
             export,
             segments: segments.take(),
         });
-        *self.lock() = Some(HeldState {
+        *self.held.lock() = Some(HeldState {
             state: Arc::clone(&state),
             used_at: Instant::now(),
             is_given_up: false,
@@ -102,7 +103,7 @@ impl Outgoings {
     /// Releases the state if it has been unused for [`HELD_FOR`], or was marked for release. Returns whether the state
     /// was released, so that Raft can see later snapshots.
     pub(crate) fn settle(&self, now: Instant) -> bool {
-        let mut held = self.lock();
+        let mut held = self.held.lock();
         if let Some(held) = held.as_mut().filter(|held| Arc::strong_count(&held.state) > 1) {
             held.used_at = now;
         }
@@ -112,7 +113,7 @@ impl Outgoings {
 
     /// Marks the state for release, because the log after the state uses disk space that is needed.
     pub(crate) fn give_up(&self) {
-        if let Some(held) = self.lock().as_mut().filter(|held| !held.is_given_up) {
+        if let Some(held) = self.held.lock().as_mut().filter(|held| !held.is_given_up) {
             held.is_given_up = true;
             if Arc::strong_count(&held.state) > 1 {
                 warn!(
@@ -125,17 +126,14 @@ impl Outgoings {
 
     /// Marks the state for release unless it is being sent, so that its segments can be erased.
     pub(crate) fn give_up_unused(&self) {
-        if let Some(held) = self.lock().as_mut() {
+        if let Some(held) = self.held.lock().as_mut() {
             held.is_given_up |= Arc::strong_count(&held.state) == 1;
         }
     }
 
     /// Sets or removes the limit on segments kept only for a state transfer.
     pub(crate) fn limit_pinned(&self, bytes_max: Option<u64>) {
-        *self
-            .pinned_bytes_max
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = bytes_max;
+        *self.pinned_bytes_max.lock() = bytes_max;
     }
 
     /// Returns whether the segments that are kept only for sending `state` exceed the byte limit set by
@@ -146,10 +144,7 @@ impl Outgoings {
         segment_bytes: u64,
         state: &OutgoingState,
     ) -> bool {
-        let bytes_max = *self
-            .pinned_bytes_max
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let bytes_max = *self.pinned_bytes_max.lock();
         bytes_max.is_some_and(|bytes_max| {
             let pinned = state.segments.iter().filter(|id| reader.file(**id).is_none());
             pinned.count() as u64 * segment_bytes > bytes_max
@@ -168,7 +163,7 @@ impl Outgoings {
 
     /// Releases the state at once, because a state from another node has replaced this node's log.
     pub(crate) fn forget(&self) {
-        *self.lock() = None;
+        *self.held.lock() = None;
     }
 
     /// Records that a message content could not be read intact.
@@ -179,10 +174,5 @@ impl Outgoings {
     /// Returns whether damage was recorded since the last call.
     pub(crate) fn take_damaged(&self) -> bool {
         self.is_damaged.swap(false, Ordering::Relaxed)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<HeldState>> {
-        // No update leaves the value half changed, so a poisoned lock is safe to use.
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use broker::Process;
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use journal::{
     EntryKind, JournalError, LogLocation, LogReader, PendingSync, ReplicatedLog, SnapshotReceipt, Ticket,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tracing::error;
@@ -199,16 +200,12 @@ impl SharedLog {
 
     /// Locks the log. Release the guard quickly, because the log writer needs the same lock.
     pub(crate) fn log(&self) -> MutexGuard<'_, ReplicatedLog> {
-        lock(&self.log)
+        self.log.lock()
     }
 
     /// Locks the log, or returns `None` if another thread holds the lock, possibly while waiting for the disk.
     pub(crate) fn try_log(&self) -> Option<MutexGuard<'_, ReplicatedLog>> {
-        match self.log.try_lock() {
-            Ok(log) => Some(log),
-            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.log.try_lock()
     }
 
     /// Runs `work` on a thread that may block. Falls back to the current thread if no thread can be spawned, because an
@@ -238,12 +235,13 @@ impl SharedLog {
 
     /// Returns the entries that a follower has acknowledged since this node started.
     pub(crate) fn acknowledged(&self, node: u64) -> Acknowledgement {
-        lock(&self.acknowledged).get(&node).copied().unwrap_or_default()
+        self.acknowledged.lock().get(&node).copied().unwrap_or_default()
     }
 
     /// Records a follower's acknowledgement.
     pub(crate) fn acknowledge(&self, node: u64, vote: Vote, last: Option<u64>, committed: Option<u64>) {
-        lock(&self.acknowledged)
+        self.acknowledged
+            .lock()
             .entry(node)
             .or_default()
             .add(vote, last, committed);
@@ -303,22 +301,22 @@ impl SharedLog {
 
     /// Returns a copy of the current [`Mark`].
     pub(crate) fn mark(&self) -> Mark {
-        lock(&self.mark).clone()
+        self.mark.lock().clone()
     }
 
     /// Changes the mark (persistent Raft metadata), and passes a copy to `store` under the same lock, so that marks are
     /// written in the order of their changes.
     pub(crate) fn change_mark<T>(&self, change: impl FnOnce(&mut Mark), store: impl FnOnce(Mark) -> T) -> T {
-        let mut mark = lock(&self.mark);
+        let mut mark = self.mark.lock();
         change(&mut mark);
         store(mark.clone())
     }
 
     /// Returns the committed prefix if a write of the prefix to disk is due, and otherwise `None`.
     pub(crate) fn committed_to_store(&self) -> Option<CommittedPrefix> {
-        let (committed, stored_at) = &mut *lock(&self.committed);
+        let (committed, stored_at) = &mut *self.committed.lock();
         let is_due = stored_at.is_none_or(|at| at.elapsed() >= NOTE_COMMITTED_EVERY)
-            && committed.last != lock(&self.mark).committed.last;
+            && committed.last != self.mark.lock().committed.last;
         is_due.then(|| {
             *stored_at = Some(Instant::now());
             committed.clone()
@@ -326,12 +324,12 @@ impl SharedLog {
     }
 
     pub(crate) fn last_committed(&self) -> Option<LogId> {
-        lock(&self.committed).0.last
+        self.committed.lock().0.last
     }
 
     /// Returns the id of an entry, or of the last purged one, without reading the disk.
     pub(crate) fn id(&self, index: u64) -> Option<LogId> {
-        let recent = lock(&self.recent).get(index).map(|entry| entry.log_id);
+        let recent = self.recent.lock().get(index).map(|entry| entry.log_id);
         recent.or_else(|| from_journal(self.reader.id(journal_index(index))?))
     }
 
@@ -339,8 +337,8 @@ impl SharedLog {
     pub(crate) fn accept(&self, entries: &[Entry]) {
         self.note_late(entries);
 
-        let mut recent = lock(&self.recent);
-        let mut own = lock(&self.own);
+        let mut recent = self.recent.lock();
+        let mut own = self.own.lock();
         for entry in entries {
             if let Payload::Normal(Batch {
                 ticket: Some(ticket), ..
@@ -354,7 +352,7 @@ impl SharedLog {
 
     /// Records that the entries up to `index` can be read from the segments.
     pub(crate) fn set_written(&self, index: u64) {
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         recent.unwritten = index + 1;
         recent.trim();
         drop(recent);
@@ -363,18 +361,18 @@ impl SharedLog {
 
     /// Removes the entries from index `next` onwards from memory. openraft notifies the proposers of these entries.
     pub(crate) fn forget_from(&self, next: u64) {
-        lock(&self.recent).truncate_from(next);
-        drop(lock(&self.own).0.split_off(&next));
+        self.recent.lock().truncate_from(next);
+        drop(self.own.lock().0.split_off(&next));
     }
 
     /// Removes the entries before index `first` from memory.
     pub(crate) fn forget_before(&self, first: u64) {
-        lock(&self.recent).forget_before(first);
+        self.recent.lock().forget_before(first);
     }
 
     /// Returns the vote of this node.
     pub(crate) fn vote(&self) -> Option<Vote> {
-        lock(&self.mark).vote
+        self.mark.lock().vote
     }
 
     /// Installs a received snapshot. The log restarts after the snapshot, unless the log contains the snapshot's last
@@ -387,7 +385,7 @@ impl SharedLog {
         log.install_snapshot(receipt)?;
         let last = log.last_id().index.0;
 
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         // Cached entries after the end of the log were queued after the install, and must stay.
         if recent.first_index().is_some_and(|first| first < last) {
             recent.forget_before(last);
@@ -424,8 +422,8 @@ impl SharedLog {
 
     /// Records that an entry is committed. Returns the proposal's ticket, if this node proposed the entry.
     pub(crate) fn committed(&self, id: LogId) -> Option<Ticket> {
-        lock(&self.committed).0.add(id);
-        let (proposed, ticket) = lock(&self.own).0.remove(&id.index)?;
+        self.committed.lock().0.add(id);
+        let (proposed, ticket) = self.own.lock().0.remove(&id.index)?;
         (proposed == id).then_some(ticket)
     }
 
@@ -436,7 +434,7 @@ impl SharedLog {
         loop {
             // Register for the notification before checking, so that no wake-up is missed.
             written.as_mut().enable();
-            if index < lock(&self.recent).unwritten {
+            if index < self.recent.lock().unwritten {
                 return;
             }
             written.as_mut().await;
@@ -446,11 +444,11 @@ impl SharedLog {
 
     /// Returns whether an entry is cached in memory, which implies that all later entries are too.
     pub(crate) fn is_recent(&self, index: u64) -> bool {
-        lock(&self.recent).get(index).is_some()
+        self.recent.lock().get(index).is_some()
     }
 
     fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
-        if let Some(entry) = lock(&self.recent).get(index) {
+        if let Some(entry) = self.recent.lock().get(index) {
             return Ok(Some(entry.clone()));
         }
 
@@ -484,9 +482,4 @@ fn entry_of(stored: journal::StoredEntry) -> io::Result<Entry> {
     };
     let log_id = from_journal(stored.id).ok_or_else(|| io::Error::other("an entry has no log position"))?;
     Ok(Entry { log_id, payload })
-}
-
-/// Locks a mutex, ignoring poisoning. A panic on another thread ends the process anyway.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Number of samples whose median is the typical duration. With five samples, two outliers have no effect.
@@ -84,27 +85,27 @@ impl Timings {
     }
 
     pub(crate) fn set_writing(&self, is_writing: bool) {
-        self.lock().own.began = is_writing.then(Instant::now);
+        self.state.lock().own.began = is_writing.then(Instant::now);
     }
 
     pub(crate) fn set_waiting_for_space(&self, is_waiting: bool) {
-        self.lock().is_waiting_for_space = is_waiting;
+        self.state.lock().is_waiting_for_space = is_waiting;
     }
 
     /// Records whether the log had space for data from the leader. Returns whether the previous data did not fit.
     pub(crate) fn record_space(&self, has_space: bool) -> bool {
-        std::mem::replace(&mut self.lock().full_at, (!has_space).then(Instant::now)).is_some()
+        std::mem::replace(&mut self.state.lock().full_at, (!has_space).then(Instant::now)).is_some()
     }
 
     pub(crate) fn record_sync(&self, took: Duration) {
-        self.lock().own.record(took);
+        self.state.lock().own.record(took);
         if let Some(observer) = self.observer.get() {
             observer.synced(took);
         }
     }
 
     pub(crate) fn disk(&self) -> DiskHealth {
-        let state = self.lock();
+        let state = self.state.lock();
         DiskHealth {
             last_sync: state.own.recent.back().copied().unwrap_or_default(),
             typical_sync: state.own.typical(),
@@ -118,7 +119,7 @@ impl Timings {
     /// Starts timing a request that requires a sync on the other node.
     pub(crate) fn begin_request(&self, node: u64) -> TimedRequest<'_> {
         let began = Instant::now();
-        self.lock().peers.entry(node).or_default().began = Some(began);
+        self.state.lock().peers.entry(node).or_default().began = Some(began);
         TimedRequest {
             timings: self,
             node,
@@ -133,20 +134,21 @@ impl Timings {
             let latest = series.recent.back().copied().max(series.under_way());
             series.typical().max(latest.unwrap_or_default())
         };
-        self.lock().peers.get(&node).map(latency).unwrap_or_default()
+        self.state
+            .lock()
+            .peers
+            .get(&node)
+            .map(latency)
+            .unwrap_or_default()
     }
 
     /// Returns the longest typical duration among this node and `nodes`.
     pub(crate) fn slowest(&self, nodes: impl Iterator<Item = u64>) -> Duration {
-        let state = self.lock();
+        let state = self.state.lock();
         let others = nodes.filter_map(|node| state.peers.get(&node));
         others
             .map(Series::typical)
             .fold(state.own.typical(), Duration::max)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -159,7 +161,7 @@ pub(crate) struct TimedRequest<'a> {
 
 impl TimedRequest<'_> {
     pub(crate) fn answered(self) {
-        let mut state = self.timings.lock();
+        let mut state = self.timings.state.lock();
         state
             .peers
             .entry(self.node)
@@ -170,7 +172,7 @@ impl TimedRequest<'_> {
 
 impl Drop for TimedRequest<'_> {
     fn drop(&mut self) {
-        if let Some(series) = self.timings.lock().peers.get_mut(&self.node) {
+        if let Some(series) = self.timings.state.lock().peers.get_mut(&self.node) {
             series.began.take_if(|began| *began == self.began);
         }
     }
