@@ -8,8 +8,7 @@
     reason = "the C library's function can be replaced by one of its name alone"
 )]
 
-use std::sync::Mutex;
-
+use parking_lot::Mutex;
 use simulator::Random;
 
 static RANDOM: Mutex<Option<Random>> = Mutex::new(None);
@@ -19,8 +18,8 @@ pub(crate) fn seed(seed: u64) {
     *lock() = Some(Random::new(seed));
 }
 
-fn lock() -> std::sync::MutexGuard<'static, Option<Random>> {
-    RANDOM.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+fn lock() -> parking_lot::MutexGuard<'static, Option<Random>> {
+    RANDOM.lock()
 }
 
 /// Fills a buffer, as the C library's function of this name does.

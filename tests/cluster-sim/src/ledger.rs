@@ -1,8 +1,9 @@
 //! What must hold inside of a cluster at any time, whatever is broken: one leader after the other, one log, one state.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::invariants;
@@ -50,7 +51,7 @@ impl Ledger {
 
     /// A node was told that an entry is committed.
     pub(crate) fn committed(&self, node: usize, index: u64, term: u64, bytes: &[u8]) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let hash = xxh3_64(bytes);
         if self.keeps_log {
             state.log.entry(index).or_insert_with(|| bytes.to_vec());
@@ -66,14 +67,14 @@ impl Ledger {
 
     /// Returns the last entry that anybody was told is committed: its index and term.
     pub(crate) fn last_committed(&self) -> Option<(u64, u64)> {
-        let state = self.state();
+        let state = self.state.lock();
         let (index, (term, _, _)) = state.entries.last_key_value()?;
         Some((*index, *term))
     }
 
     /// A node says that it may propose in this term.
     pub(crate) fn leads(&self, node: usize, term: u64, id: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.leaders.insert((term, id));
         let leader = (term, id);
         let latest = state.leader;
@@ -89,7 +90,7 @@ impl Ledger {
 
     /// A node has this state.
     pub(crate) fn state_is(&self, node: usize, index: u64, hash: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let (first, other) = *state.states.entry(index).or_insert((hash, node));
         if first != hash {
             self.trace.find(format!(
@@ -100,7 +101,7 @@ impl Ledger {
 
     /// Checks the invariants of the states that the committed entries give, up to the last state that a node had.
     pub(crate) fn check_invariants(&self) {
-        let state = self.state();
+        let state = self.state.lock();
         if let Some((index, (hash, _))) = state.states.last_key_value()
             && let Err(finding) = invariants::check(&state.log, (*index, *hash))
         {
@@ -110,7 +111,7 @@ impl Ledger {
 
     /// A node is in this term and has applied so much.
     pub(crate) fn sees(&self, node: usize, term: u64, applied: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let (last_term, last_applied) = state.seen.insert(node, (term, applied)).unwrap_or_default();
         if term < last_term || applied < last_applied {
             self.trace.find(format!(
@@ -129,7 +130,7 @@ impl Ledger {
                 "clock: node {node} shows {micros} us after {now} us of the run"
             ));
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let late = now.saturating_sub(micros);
         let before = std::mem::replace(&mut state.late, late);
         let without_leader = now - std::mem::replace(&mut state.clock_seen, now);
@@ -143,7 +144,7 @@ impl Ledger {
     /// Takes note of whether a node serves, or does not lead. Returns for how long that was not so.
     pub(crate) fn serves(&self, node: usize, is_so: bool) -> u64 {
         let now = self.trace.now();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if is_so {
             state.silent.remove(&node);
             return 0;
@@ -153,15 +154,11 @@ impl Ledger {
 
     /// A node begins anew: what it has applied it applies again, and its term too if its disk is another.
     pub(crate) fn restarts(&self, node: usize) {
-        self.state().seen.remove(&node);
+        self.state.lock().seen.remove(&node);
     }
 
     /// Returns how many terms there were.
     pub(crate) fn leaders(&self) -> usize {
-        self.state().leaders.len()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().leaders.len()
     }
 }

@@ -7,12 +7,13 @@ use std::fmt;
 use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use link::{BoxFuture, BoxStream, Listener, Network};
+use parking_lot::Mutex;
 use simulator::Random;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, sleep_until};
@@ -146,7 +147,7 @@ impl SimNetwork {
 
     /// Cuts one direction between two nodes, or heals it.
     pub(crate) fn set_cut(&self, from: usize, to: usize, is_cut: bool) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if is_cut {
             state.cut.insert((from, to));
         } else {
@@ -156,35 +157,35 @@ impl SimNetwork {
 
     /// Whether bytes pass between two nodes, both ways.
     pub(crate) fn connects(&self, a: usize, b: usize) -> bool {
-        let cut = &self.state().cut;
+        let cut = &self.state.lock().cut;
         !cut.contains(&(a, b)) && !cut.contains(&(b, a))
     }
 
     pub(crate) fn set_line(&self, node: usize, line: Line) {
-        self.state().lines.insert(node, line);
+        self.state.lock().lines.insert(node, line);
     }
 
     pub(crate) fn names(&self) -> Names {
-        self.state().names
+        self.state.lock().names
     }
 
     pub(crate) fn set_names(&self, names: Names) {
-        self.state().names = names;
+        self.state.lock().names = names;
     }
 
     /// Heals every cut.
     pub(crate) fn heal(&self) {
-        self.state().cut.clear();
+        self.state.lock().cut.clear();
     }
 
     /// Changes how it behaves from now on.
     pub(crate) fn set_weather(&self, weather: Weather) {
-        self.state().weather = weather;
+        self.state.lock().weather = weather;
     }
 
     /// Ends all connections between two nodes; both hear of it.
     pub(crate) fn reset(&self, a: usize, b: usize) {
-        for pipe in self.state().pipes.values_mut() {
+        for pipe in self.state.lock().pipes.values_mut() {
             if [(a, b), (b, a)].contains(&(pipe.from, pipe.to)) {
                 pipe.is_reset = true;
                 pipe.wake();
@@ -194,7 +195,7 @@ impl SimNetwork {
 
     /// Ends all connections of a node whose power went: nobody hears of it.
     pub(crate) fn silence(&self, node: usize) {
-        for pipe in self.state().pipes.values_mut() {
+        for pipe in self.state.lock().pipes.values_mut() {
             pipe.is_silent |= pipe.from == node || pipe.to == node;
         }
     }
@@ -202,7 +203,7 @@ impl SimNetwork {
     /// Hands over what has arrived by now.
     pub(crate) fn deliver(&self) {
         let now = self.trace.now();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let State { pipes, cut, .. } = &mut *state;
         for (number, pipe) in pipes.iter_mut() {
             if pipe.is_silent || pipe.is_reset || cut.contains(&(pipe.from, pipe.to)) {
@@ -227,12 +228,8 @@ impl SimNetwork {
         pipes.retain(|_, pipe| !(pipe.is_ended && pipe.is_unread));
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn connect(self: &Arc<Self>, from: usize, to: usize) -> Option<io::Result<SimStream>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.cut.contains(&(from, to)) || state.cut.contains(&(to, from)) {
             return None;
         }
@@ -344,7 +341,7 @@ impl Network for Port {
     fn dial<'a>(&'a self, endpoint: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
         Box::pin(async move {
             let to = node_in(endpoint, "10.0.0.").ok_or(io::ErrorKind::HostUnreachable)?;
-            let round_trip = self.network.state().line_between(self.node, to).round_trip;
+            let round_trip = self.network.state.lock().line_between(self.node, to).round_trip;
             wait_for(Duration::from_micros(round_trip)).await;
             match self.network.connect(self.node, to) {
                 Some(connected) => Ok(Box::new(connected?) as BoxStream),
@@ -368,7 +365,7 @@ impl Network for Port {
 
     fn listen<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let mut state = self.network.state();
+            let mut state = self.network.state.lock();
             state.next_listener += 1;
             let listener = state.next_listener;
             let accepting = Acceptor {
@@ -396,7 +393,7 @@ struct SimListener {
 impl Listener for SimListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, String)>> {
         Box::pin(poll_fn(|context| {
-            let mut state = self.network.state();
+            let mut state = self.network.state.lock();
             let accepting = state.listeners.get_mut(&self.node);
             let Some(accepting) = accepting.filter(|accepting| accepting.listener == self.listener) else {
                 return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
@@ -418,7 +415,7 @@ impl Listener for SimListener {
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        let mut state = self.network.state();
+        let mut state = self.network.state.lock();
         let accepting = state.listeners.remove(&self.node);
         match accepting {
             Some(accepting) if accepting.listener != self.listener => {
@@ -446,7 +443,7 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut state = self.network.state();
+        let mut state = self.network.state.lock();
         let Some(pipe) = state.pipes.get_mut(&self.read) else {
             return Poll::Ready(Ok(()));
         };
@@ -475,7 +472,7 @@ impl AsyncRead for SimStream {
 impl AsyncWrite for SimStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let now = self.network.trace.now();
-        let mut state = self.network.state();
+        let mut state = self.network.state.lock();
         let Some(pipe) = state.pipes.get_mut(&self.write) else {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
@@ -502,7 +499,7 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Some(pipe) = self.network.state().pipes.get_mut(&self.write) {
+        if let Some(pipe) = self.network.state.lock().pipes.get_mut(&self.write) {
             pipe.is_ended = true;
         }
         Poll::Ready(Ok(()))
@@ -511,7 +508,7 @@ impl AsyncWrite for SimStream {
 
 impl Drop for SimStream {
     fn drop(&mut self) {
-        let mut state = self.network.state();
+        let mut state = self.network.state.lock();
         if let Some(pipe) = state.pipes.get_mut(&self.write) {
             pipe.is_ended = true;
         }

@@ -2,12 +2,13 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use broker::{Process, Work};
+use parking_lot::Mutex;
 use simulator::Random;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until};
@@ -82,7 +83,7 @@ impl SimProcess {
 }
 
 fn draw(random: &Mutex<Random>, speed: Speed) -> Duration {
-    let mut random = random.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut random = random.lock();
     let mut micros = random.below(speed.work_max + 1);
     if random.below(1_000) < speed.stall_permille {
         micros += random.below(1_000_000);

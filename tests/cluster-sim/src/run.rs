@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::HaltCause;
 use history::jobs::{Drain, FEATURE_QUEUES, PLAIN_QUEUES, Worker};
 use history::{History, Recorder, Report, Verdict, check, workflows};
+use parking_lot::Mutex;
 use simulator::Random;
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -480,7 +481,7 @@ impl Run {
 
     /// Lets clients find the nodes that run.
     fn publish(&self) {
-        let mut directory = self.directory.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut directory = self.directory.lock();
         for (place, machine) in directory.iter_mut().zip(&self.machines) {
             let there = machine.running.as_ref();
             *place = there.map(|running| (running.broker.clone(), running.runtime.handle().clone()));

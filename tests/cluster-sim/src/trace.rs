@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
 /// What everybody in a run shares: its time, its trace and its findings.
@@ -35,7 +35,7 @@ impl fmt::Debug for Trace {
 impl Trace {
     /// Prints every line from now on.
     pub(crate) fn print(&self) {
-        self.state().prints = true;
+        self.state.lock().prints = true;
     }
 
     /// Returns the time of the run in microseconds.
@@ -51,7 +51,7 @@ impl Trace {
     /// Takes note of something.
     pub(crate) fn note(&self, what: fmt::Arguments<'_>) {
         let now = self.now();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let mut line = std::mem::take(&mut state.line);
         line.clear();
         // A string takes whatever is written to it.
@@ -68,31 +68,27 @@ impl Trace {
     /// Takes note of a broken promise.
     pub(crate) fn find(&self, finding: String) {
         self.note(format_args!("FOUND {finding}"));
-        self.state().findings.push(finding);
+        self.state.lock().findings.push(finding);
     }
 
     /// Counts something that a run needs in order to prove anything.
     pub(crate) fn count(&self, what: &'static str) {
-        *self.state().counts.entry(what).or_default() += 1;
+        *self.state.lock().counts.entry(what).or_default() += 1;
     }
 
     /// Returns what was found.
     pub(crate) fn findings(&self) -> Vec<String> {
-        self.state().findings.clone()
+        self.state.lock().findings.clone()
     }
 
     /// Returns what was counted.
     pub(crate) fn counts(&self) -> BTreeMap<&'static str, u64> {
-        self.state().counts.clone()
+        self.state.lock().counts.clone()
     }
 
     /// Returns the hash and the number of lines so far.
     pub(crate) fn hash(&self) -> (u64, u64) {
-        let state = self.state();
+        let state = self.state.lock();
         (state.hash.digest(), state.lines)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use journal::{Disk, File, Lock, LockError, Space};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::random::Random;
 
@@ -185,7 +186,7 @@ impl SimDisk {
     }
 
     fn next_process(&self, step: impl FnOnce(&mut Machine)) -> Self {
-        let mut machine = self.machine();
+        let mut machine = self.machine.lock();
         step(&mut machine);
         machine.process += 1;
         machine.is_halted = false;
@@ -202,7 +203,7 @@ impl SimDisk {
     #[must_use]
     pub fn fork(&self) -> Self {
         let copy = Self {
-            machine: Arc::new(Mutex::new(self.machine().clone())),
+            machine: Arc::new(Mutex::new(self.machine.lock().clone())),
             process: self.process,
         };
         copy.kill()
@@ -210,17 +211,17 @@ impl SimDisk {
 
     /// Arms a failure.
     pub fn arm(&self, fault: Fault) {
-        self.machine().faults.push(fault);
+        self.machine.lock().faults.push(fault);
     }
 
     /// Disarms all failures that were not met.
     pub fn disarm(&self) {
-        self.machine().faults.clear();
+        self.machine.lock().faults.clear();
     }
 
     /// Limits the sum of all lengths; a write beyond it is cut short, then refused.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        self.machine().capacity = bytes;
+        self.machine.lock().capacity = bytes;
     }
 
     /// Changes bits of a stored byte, as a rotting disk does.
@@ -230,7 +231,7 @@ impl SimDisk {
 
     /// Changes the stored content of a file, durably.
     pub fn alter(&self, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
-        let mut machine = self.machine();
+        let mut machine = self.machine.lock();
         let file = machine.names[name];
         let content = machine.files.get_mut(&file).expect("a named file exists");
         change(&mut content.now);
@@ -239,7 +240,7 @@ impl SimDisk {
 
     /// Puts a file on the disk, durably.
     pub fn put(&self, name: &str, bytes: &[u8]) {
-        let mut machine = self.machine();
+        let mut machine = self.machine.lock();
         let file = machine.add_file();
         machine.names.insert(name.to_owned(), file);
         machine.durable_names.insert(name.to_owned(), file);
@@ -250,33 +251,28 @@ impl SimDisk {
 
     /// Returns the content of a file.
     pub fn content(&self, name: &str) -> Vec<u8> {
-        let machine = self.machine();
+        let machine = self.machine.lock();
         machine.files[&machine.names[name]].now.clone()
     }
 
     /// Returns all names.
     pub fn names(&self) -> Vec<String> {
-        self.machine().names.keys().cloned().collect()
+        self.machine.lock().names.keys().cloned().collect()
     }
 
     /// Returns the sum of all lengths.
     pub fn bytes_used(&self) -> u64 {
-        self.machine().bytes_used()
+        self.machine.lock().bytes_used()
     }
 
     /// Returns what was counted since the disk was made.
     pub fn counters(&self) -> DiskCounters {
-        self.machine().counters
-    }
-
-    fn machine(&self) -> MutexGuard<'_, Machine> {
-        // A test that failed elsewhere must not hide its own message behind a poisoned lock.
-        self.machine.lock().unwrap_or_else(PoisonError::into_inner)
+        self.machine.lock().counters
     }
 
     /// Returns the machine if this handle's process still runs on it.
     fn running(&self) -> io::Result<MutexGuard<'_, Machine>> {
-        let machine = self.machine();
+        let machine = self.machine.lock();
         if machine.process != self.process {
             return Err(io::Error::other("the process that held this has ended"));
         }
@@ -583,7 +579,7 @@ impl Disk for SimDisk {
     }
 
     fn boot(&self) -> u64 {
-        self.machine().boot
+        self.machine.lock().boot
     }
 
     fn nonce(&self) -> io::Result<u64> {
@@ -612,7 +608,7 @@ impl Lock for SimLock {}
 
 impl Drop for SimLock {
     fn drop(&mut self) {
-        let mut machine = self.disk.machine();
+        let mut machine = self.disk.machine.lock();
         if machine.process == self.disk.process {
             machine.is_locked = false;
         }

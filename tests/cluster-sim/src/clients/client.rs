@@ -1,11 +1,12 @@
 //! Clients that send, receive, delete and change visibility through any node, and write down what they were told.
 
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{Broker, BrokerError, ReceiveOptions, ReceivedBatch, ReceivedMessage};
 use history::{Call, DeadLetters, Delivery, Queue, Recorder, Reply, Ticket};
+use parking_lot::Mutex;
 use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{AttributeChange, Content, Deduplication, EnqueueEntry, Handle, RedrivePolicy};
 use simulator::Random;
@@ -176,11 +177,7 @@ impl Client {
     }
 
     pub(crate) fn draw_node(&mut self) -> usize {
-        let nodes = self
-            .directory
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .len();
+        let nodes = self.directory.lock().len();
         usize::try_from(self.random.below(nodes as u64)).unwrap_or(0)
     }
 
@@ -190,7 +187,7 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = Result<T, BrokerError>> + Send + 'static,
     {
-        let there = self.directory.lock().unwrap_or_else(PoisonError::into_inner)[node].clone();
+        let there = self.directory.lock()[node].clone();
         let Some((broker, runtime)) = there else {
             return CallOutcome::Down;
         };
