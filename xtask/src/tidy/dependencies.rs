@@ -176,3 +176,46 @@ fn reachable<'a>(start: &'a str, nodes: &BTreeMap<&'a str, &'a Node>) -> BTreeSe
     }
     seen
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::tidy::rules::Rules;
+
+    /// Returns the findings if `cli` depends on `client`, and `client` on `broker` with a dependency of this kind.
+    fn findings(kind: Option<&str>) -> Vec<String> {
+        let package = |name| json!({ "id": name, "name": name, "manifest_path": "", "dependencies": [] });
+        let metadata = json!({
+            "workspace_root": "",
+            "packages": [package("cli"), package("client"), package("broker")],
+            "workspace_members": ["cli"],
+            "resolve": { "nodes": [
+                { "id": "cli", "deps": [{ "pkg": "client", "dep_kinds": [{ "kind": null }] }] },
+                { "id": "client", "deps": [{ "pkg": "broker", "dep_kinds": [{ "kind": kind }] }] },
+            ] },
+        });
+
+        let mut rules: Rules = toml::from_str(include_str!("../../tidy.toml")).unwrap();
+        rules.exception.clear();
+        rules.unreachable.retain(|member, _| member == "cli");
+        let mut report = Report::new(rules);
+
+        check_unreachable(&serde_json::from_value(metadata).unwrap(), &mut report);
+        report.finish()
+    }
+
+    #[test]
+    fn a_forbidden_crate_is_found_behind_another_crate() {
+        assert_eq!(
+            findings(None),
+            ["cli: must not see broker, however indirectly [unreachable]"]
+        );
+    }
+
+    #[test]
+    fn the_dependencies_of_tests_are_not_followed() {
+        assert!(findings(Some("dev")).is_empty());
+    }
+}
