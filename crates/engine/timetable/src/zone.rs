@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 use jiff::tz::TimeZone;
+use parking_lot::Mutex;
 
 const SYSTEM_DIRECTORY: &str = "/usr/share/zoneinfo";
 /// Maximum length of a zone name. The longest current name has 32 bytes.
@@ -22,7 +22,7 @@ pub(crate) fn find(name: &str) -> Option<TimeZone> {
     }
 
     let key = name.to_ascii_lowercase();
-    let zones = || ZONES.lock().unwrap_or_else(PoisonError::into_inner);
+    let zones = || ZONES.lock();
     if let Some(zone) = zones().get(&key) {
         return Some(zone.clone());
     }

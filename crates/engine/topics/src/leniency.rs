@@ -6,7 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Maximum number of warnings per leniency. Test suites can create any number of queues with random names.
 const WARNINGS_MAX: usize = 200;
@@ -161,7 +163,7 @@ impl Leniencies {
     }
 
     fn is_new(&self, leniency: Leniency, subject: &str) -> bool {
-        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warned = self.warned.lock();
         let subjects = warned.entry(leniency).or_default();
         subjects.len() < WARNINGS_MAX && subjects.insert(subject.to_owned())
     }

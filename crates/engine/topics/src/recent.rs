@@ -4,8 +4,9 @@
 //! the policy from the time of the publish.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{DeliveryResult, PublishEntry, PublishOutcome, Subscription, Topic};
 use types::WallTime;
@@ -160,7 +161,7 @@ struct KeptPublishes {
 
 impl RecentPublishes {
     pub(crate) fn add(&self, publish: RecentPublish) {
-        let kept = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = &mut *self.0.lock();
         let seed = publish.seed;
         let serial = kept.all.keys().next_back().map_or(0, |last| last + 1);
         kept.bytes += publish.bytes;
@@ -181,7 +182,7 @@ impl RecentPublishes {
 
     /// Returns the publishes of a topic, newest first.
     pub(crate) fn for_topic(&self, topic: &Topic) -> Vec<Arc<RecentPublish>> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.0.lock();
         let serials = kept.by_topic.get(&topic.seed).into_iter().flatten().rev();
         serials.map(|serial| kept.all[serial].clone()).collect()
     }

@@ -7,11 +7,12 @@
 
 use std::error::Error;
 use std::fmt::{self, Debug};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{Broker, BrokerError};
 use getrandom::SysRng;
+use parking_lot::RwLock;
 use queue_core::{
     Content, OperatorChange, Publication, ResealedSecret, SealChange, SealedSecret, Topic, TopicStep,
 };
@@ -113,11 +114,7 @@ impl Signer {
     /// Returns the cached signing key without waiting, if the key was already decrypted and the stored keys have not
     /// changed since.
     pub fn known(&self) -> Option<Arc<SigningKey>> {
-        let (stored, key) = self
-            .opened
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()?;
+        let (stored, key) = self.opened.read().clone()?;
         Arc::ptr_eq(&stored, &self.broker.topics().signing_keys()).then_some(key)
     }
 
@@ -140,7 +137,7 @@ impl Signer {
 
         loop {
             if let Some(key) = self.newest(&stored) {
-                *self.opened.write().unwrap_or_else(PoisonError::into_inner) = Some((stored, key.clone()));
+                *self.opened.write() = Some((stored, key.clone()));
                 *unstored = None;
                 return Ok(key);
             }

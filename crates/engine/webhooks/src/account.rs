@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ pub struct Account {
     started: Instant,
     /// The account's budget of thread time. Tasks queue for the lock in order, so only one task sleeps during a pause.
     thread_time: Mutex<RateLimit>,
-    log_lines: std::sync::Mutex<RateLimits<&'static str>>,
+    log_lines: parking_lot::Mutex<RateLimits<&'static str>>,
 }
 
 /// Creates the pool of request slots that all accounts share.
@@ -148,7 +148,7 @@ impl Account {
 
     /// Returns whether a line of this kind may be logged now.
     pub(crate) fn may_log(&self, kind: &'static str) -> bool {
-        let mut lines = self.log_lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lines = self.log_lines.lock();
         lines.is_due(kind, self.started.elapsed())
     }
 }

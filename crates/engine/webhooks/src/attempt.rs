@@ -1,9 +1,10 @@
 //! One attempt to deliver a message: the request, and the decision what happens to the message afterwards.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{AttemptCount, BrokerError, ReceivedMessage};
+use parking_lot::Mutex;
 use queue_core::{Delivery, Handle};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
@@ -55,12 +56,12 @@ impl Deliverer {
     /// Returns the time until the webhook may send its next request.
     pub(crate) fn wait(&self) -> Duration {
         let now = self.hook.now();
-        self.backoff().wait(now).max(self.endpoint.wait(now))
+        self.backoff.lock().wait(now).max(self.endpoint.wait(now))
     }
 
     /// Returns whether the webhook may only send single requests at intervals.
     pub(crate) fn is_paced(&self) -> bool {
-        self.backoff().is_paced()
+        self.backoff.lock().is_paced()
     }
 
     /// Returns a message to the queue without a request, if it has been tried before and it is the turn of new messages.
@@ -69,7 +70,7 @@ impl Deliverer {
         if !is_retry(delivery) {
             return Ok(false);
         }
-        let Some(delay) = self.backoff().postpone_retry(self.hook.now()) else {
+        let Some(delay) = self.backoff.lock().postpone_retry(self.hook.now()) else {
             return Ok(false);
         };
 
@@ -80,7 +81,7 @@ impl Deliverer {
 
     /// Starts a task that makes one delivery attempt. The task continues if the webhook's consumer is stopped.
     pub(crate) fn start(self: &Arc<Self>, message: ReceivedMessage, permits: RequestPermits) {
-        self.backoff().record_start(self.hook.now());
+        self.backoff.lock().record_start(self.hook.now());
 
         let attempt = Box::pin(self.clone().deliver(message, permits));
         tokio::spawn(self.hook.account.clone().pace(attempt));
@@ -124,7 +125,7 @@ impl Deliverer {
 
     fn fate(&self, delivery: &Delivery, result: &Result<(), Failure>, latency: Duration) -> MessageFate {
         let Err(failure) = result else {
-            self.backoff().record_success();
+            self.backoff.lock().record_success();
             return MessageFate::Delete;
         };
 
@@ -146,7 +147,7 @@ impl Deliverer {
             }
             Failure::Rejected(_) | Failure::Timeout | Failure::Io(_) => {
                 // A webhook with a retry policy follows only that policy, even if it was paced before.
-                *self.backoff() = Backoff::default();
+                *self.backoff.lock() = Backoff::default();
                 self.follow_policy(&settings, delivery.attempts, failure)
             }
         }
@@ -181,7 +182,8 @@ impl Deliverer {
             latency,
         };
         let delay_min = self
-            .backoff()
+            .backoff
+            .lock()
             .record_failure(delays, request, self.hook.now(), jitter);
         delays.for_message(delivery.receive_count, jitter).max(delay_min)
     }
@@ -237,10 +239,6 @@ impl Deliverer {
                 broker.retry_undelivered(queue, handle, seconds, retry).await
             }
         }
-    }
-
-    fn backoff(&self) -> MutexGuard<'_, Backoff> {
-        self.backoff.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! The state that all webhooks of an account with the same URL share: the concurrency limit, and the pause that the
 //! endpoint has requested with `Retry-After`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use types::Timestamp;
 
@@ -83,18 +84,18 @@ impl Endpoint {
 
     /// Pauses all requests to the endpoint until `until`.
     pub(crate) fn hold(&self, until: Timestamp) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.held_until = state.held_until.max(until);
     }
 
     /// Returns the remaining time of the pause that the endpoint has requested.
     pub(crate) fn wait(&self, now: Timestamp) -> Duration {
-        self.state().held_until.since(now)
+        self.state.lock().held_until.since(now)
     }
 
     /// Returns the priority of the next request, or `None` if the endpoint is at its limit.
     fn next_priority(&self) -> Option<Priority> {
-        let state = self.state();
+        let state = self.state.lock();
         if state.permits >= state.concurrency.limit() {
             None
         } else if state.permits > 0 {
@@ -107,29 +108,25 @@ impl Endpoint {
     }
 
     fn permit(self: &Arc<Self>) -> EndpointPermit {
-        self.state().permits += 1;
+        self.state.lock().permits += 1;
         EndpointPermit {
             endpoint: self.clone(),
             position: 0,
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl EndpointPermit {
     /// Records that the request is being sent.
     pub(crate) fn start(&mut self) {
-        let mut state = self.endpoint.state();
+        let mut state = self.endpoint.state.lock();
         state.requests += 1;
         self.position = state.requests;
     }
 
     /// Reports the result of the request to the endpoint's controller, and releases the permit.
     pub(crate) fn finish(self, response: Response) {
-        let mut state = self.endpoint.state();
+        let mut state = self.endpoint.state.lock();
         let in_use = state.permits;
         state.concurrency.record(response, self.position, in_use);
     }
@@ -137,7 +134,7 @@ impl EndpointPermit {
 
 impl Drop for EndpointPermit {
     fn drop(&mut self) {
-        let mut state = self.endpoint.state();
+        let mut state = self.endpoint.state.lock();
         state.permits -= 1;
         state.requests -= u32::from(self.position > 0);
         drop(state);

@@ -1,9 +1,10 @@
 //! The idle connections that later requests can reuse.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use types::TenantId;
 
@@ -67,7 +68,7 @@ impl Pool {
 
     /// Registers a request, and returns the most recently used idle connection to its origin, if there is one.
     pub(crate) fn check_out(&self, origin: Origin) -> (Checkout<'_>, Option<Connection>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let position = state.idle.iter().rposition(|(idle, ..)| *idle == origin);
         let idle = position.and_then(|position| state.idle.remove(position));
 
@@ -93,14 +94,10 @@ impl Pool {
 
     /// Closes the connections that have been idle for too long, and returns the time at which the next one will be.
     fn close_expired(&self) -> Option<Instant> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         state.idle.retain(|(_, since, _)| since.elapsed() < IDLE_TIMEOUT);
         state.has_closing_task = !state.idle.is_empty();
         state.idle.front().map(|(_, since, _)| *since + IDLE_TIMEOUT)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -110,14 +107,15 @@ impl Checkout<'_> {
         let now = Instant::now();
         self.connecting_since = Some(now);
         self.pool
-            .state()
+            .0
+            .lock()
             .on_new_connections
             .push((self.origin.clone(), now));
     }
 
     /// Stops reusing the connections to the origin, because its server does not keep requests and responses apart.
     pub(crate) fn distrust(&self) {
-        let mut state = self.pool.state();
+        let mut state = self.pool.0.lock();
         state.idle.retain(|(origin, ..)| *origin != self.origin);
 
         state.distrusted.retain(|(origin, _)| *origin != self.origin);
@@ -131,7 +129,7 @@ impl Checkout<'_> {
 
     /// Returns whether the connections to the origin may be reused.
     pub(crate) fn is_trusted(&self) -> bool {
-        let state = self.pool.state();
+        let state = self.pool.0.lock();
         let mut distrusted = state.distrusted.iter();
         !distrusted.any(|(origin, until)| *origin == self.origin && *until > Instant::now())
     }
@@ -150,7 +148,7 @@ impl Checkout<'_> {
         let origin = self.origin.clone();
         drop(self);
 
-        let mut state = pool.state();
+        let mut state = pool.0.lock();
         let mut waiting = state.on_new_connections.iter();
         if waiting.any(|(other, since)| *other == origin && since.elapsed() >= STARVATION_TIMEOUT) {
             return;
@@ -165,7 +163,7 @@ impl Checkout<'_> {
 
 impl Drop for Checkout<'_> {
     fn drop(&mut self) {
-        let mut state = self.pool.state();
+        let mut state = self.pool.0.lock();
         state.requests -= 1;
 
         let is_own = |(origin, since): &(Origin, Instant)| {

@@ -5,9 +5,9 @@
 //! the node confirms the delivery, and the messages keep their increased receive count.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use queue_core::Handle;
 
 use crate::protocol::WaiterId;
@@ -41,7 +41,7 @@ impl ForwardedReceives {
     /// Records the messages taken for a receive whose response is about to be sent. Returns the handles to give back if
     /// the forwarding node has stopped waiting.
     pub(crate) fn answered(&self, waiter: WaiterId, handles: Vec<Handle>, now: Duration) -> Vec<Handle> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         match state.receives.remove(&waiter) {
             Some(ReceiveState::Undelivered) => handles,
             Some(ReceiveState::Answered(_)) | None => {
@@ -54,7 +54,7 @@ impl ForwardedReceives {
     /// Records that the response to a receive was lost or is no longer awaited. Returns the handles taken for the
     /// receive.
     pub(crate) fn undelivered(&self, waiter: WaiterId, now: Duration) -> Vec<Handle> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         match state.receives.remove(&waiter) {
             Some(ReceiveState::Answered(handles)) => handles,
             Some(ReceiveState::Undelivered) | None => {
@@ -67,7 +67,7 @@ impl ForwardedReceives {
     /// Records that the responses to these receives have reached their clients. Returns the handles taken for the
     /// receives.
     pub(crate) fn delivered(&self, waiters: &[WaiterId]) -> Vec<Handle> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let mut delivered = Vec::new();
         for waiter in waiters {
             if let Some(ReceiveState::Answered(handles)) = state.receives.remove(waiter) {
@@ -75,11 +75,6 @@ impl ForwardedReceives {
             }
         }
         delivered
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // No change leaves the state half updated, so a poisoned lock is safe to use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -90,17 +85,13 @@ pub(crate) struct ArrivedAnswers(Mutex<Vec<WaiterId>>);
 impl ArrivedAnswers {
     /// Adds a receive. Returns whether it is the first since the last call to [`Self::take`].
     pub(crate) fn add(&self, waiter: WaiterId) -> bool {
-        let mut waiters = self.lock();
+        let mut waiters = self.0.lock();
         waiters.push(waiter);
         waiters.len() == 1
     }
 
     pub(crate) fn take(&self) -> Vec<WaiterId> {
-        std::mem::take(&mut *self.lock())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<WaiterId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
@@ -176,7 +167,7 @@ mod tests {
             receives.answered(WaiterId(waiter), vec![handle(waiter)], now);
             assert_eq!(receives.delivered(&[WaiterId(waiter)]), [handle(waiter)]);
         }
-        assert!(receives.lock().order.len() <= 2 * KEPT_MAX);
+        assert!(receives.0.lock().order.len() <= 2 * KEPT_MAX);
         assert_eq!(receives.undelivered(WaiterId(0), now), [handle(0)]);
     }
 
@@ -190,6 +181,6 @@ mod tests {
         assert_eq!(receives.undelivered(WaiterId(0), Duration::ZERO), []);
         receives.answered(WaiterId(1 << 40), vec![handle(5)], KEPT_FOR);
         assert_eq!(receives.undelivered(WaiterId(2), KEPT_FOR), []);
-        assert_eq!(receives.lock().receives.len(), 2);
+        assert_eq!(receives.0.lock().receives.len(), 2);
     }
 }

@@ -9,8 +9,8 @@
 use std::cmp::Ordering;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use queue_core::Handle;
 use types::{LeaseToken, Timestamp};
 
@@ -55,7 +55,7 @@ impl PartialOrd for TakeByEnd {
 impl UnconfirmedTakes {
     /// Remembers a take whose response is about to be sent, until the take is confirmed or the deadline `until` passes.
     pub(crate) fn add(&self, handle: Handle, until: Timestamp) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         // A repeated receive attempt returns the same handles, so the take may be known already.
         state.remove(handle.token);
         state.ends.insert(handle.token, until);
@@ -69,12 +69,12 @@ impl UnconfirmedTakes {
             .map(|(handle, until)| TakeByEnd(handle, until))
             .collect();
         let removed = HashSet::new();
-        self.lock().inherited = Some(InheritedTakes { takes, last, removed });
+        self.0.lock().inherited = Some(InheritedTakes { takes, last, removed });
     }
 
     /// Forgets takes whose responses have arrived, or that are being given back.
     pub(crate) fn remove(&self, handles: &[Handle]) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !state.ends.is_empty() || state.inherited.is_some() {
             handles.iter().for_each(|handle| state.remove(handle.token));
         }
@@ -82,7 +82,7 @@ impl UnconfirmedTakes {
 
     /// Removes and returns the takes that were not confirmed in time.
     pub(crate) fn overdue(&self, at: Timestamp) -> Vec<Handle> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let mut overdue = Vec::new();
 
         if let Some(InheritedTakes { takes, removed, .. }) = &mut state.inherited {
@@ -105,12 +105,12 @@ impl UnconfirmedTakes {
 
     /// Returns the lease tokens of the unconfirmed takes, excluding takes inherited from an earlier leader.
     pub(crate) fn pending(&self) -> Vec<LeaseToken> {
-        self.lock().takes.keys().map(|(_, token)| *token).collect()
+        self.0.lock().takes.keys().map(|(_, token)| *token).collect()
     }
 
     /// Returns whether any of these takes is still unconfirmed.
     pub(crate) fn has_any(&self, tokens: &[LeaseToken]) -> bool {
-        let state = self.lock();
+        let state = self.0.lock();
         let is_inherited = |token: &LeaseToken| {
             let inherited = state.inherited.as_ref();
             inherited.is_some_and(|earlier| *token <= earlier.last && !earlier.removed.contains(token))
@@ -122,12 +122,7 @@ impl UnconfirmedTakes {
 
     /// Forgets all takes, because another owner is now the leader and receives the confirmations.
     pub(crate) fn clear(&self) {
-        *self.lock() = State::default();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // No change leaves the state half updated, so a poisoned lock is safe to use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock() = State::default();
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use queue_core::{Command, DataKey, DeploymentKeys, EncryptedHead, SAFE_DEFAULTS_LEVEL, SealChange};
 
 use crate::encryption::cipher::{Cipher, KEY_BYTES};
@@ -83,7 +84,7 @@ impl Keyring {
             let opened = self.unwrap(key).ok();
 
             has_all &= opened.is_some();
-            let mut ciphers = self.ciphers.write().unwrap_or_else(PoisonError::into_inner);
+            let mut ciphers = self.ciphers.write();
             ciphers.extend(opened.map(|bytes| (key.id, Cipher::new(key.id, &bytes))));
         }
         has_all
@@ -181,7 +182,7 @@ impl Keyring {
     }
 
     pub(super) fn cipher(&self, id: u32) -> Option<Cipher> {
-        let ciphers = self.ciphers.read().unwrap_or_else(PoisonError::into_inner);
+        let ciphers = self.ciphers.read();
         ciphers.get(&id).cloned()
     }
 

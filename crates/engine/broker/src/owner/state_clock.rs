@@ -3,10 +3,10 @@
 //! The state clock follows the monotonic clocks of running machines, across restarts and changes of leader, and never
 //! follows the date. `docs/internals/decisions/0007` explains why.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use journal::ClockReading;
+use parking_lot::Mutex;
 use types::{Term, Timestamp};
 
 /// Maximum time by which the clock advances across a period without a leader. After a longer outage, leases and delays
@@ -215,21 +215,17 @@ pub(crate) struct SharedClock(Mutex<Option<StateClock>>);
 
 impl SharedClock {
     pub(crate) fn store(&self, clock: StateClock) {
-        *self.lock() = Some(clock);
+        *self.0.lock() = Some(clock);
     }
 
     /// Returns the current time of the state clock. If no leader is serving (`serves` is false), returns the time at
     /// which the clock would resume. Returns `None` before the first turn.
     pub(crate) fn now(&self, monotonic: Duration, serves: bool) -> Option<Timestamp> {
-        let mut clock = (*self.lock())?;
+        let mut clock = (*self.0.lock())?;
         if !serves {
             clock.resume(monotonic);
         }
         Some(clock.now(monotonic))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<StateClock>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,11 +4,12 @@
 //! [`Resource::Contents`] defines the sharing rule. This module keeps receives small enough to satisfy that rule.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use admission::{Meters, Permit, Pool, Resource};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use turns::Turns;
 use types::TenantId;
@@ -119,7 +120,7 @@ impl ContentsPool {
     /// Records that a whole response was rejected or lost. If the response was longer than `LONG_BYTES`, the account's
     /// receives request fewer messages for `SHORT_FOR`.
     pub(crate) fn record_rejected_response(&self, tenant: TenantId, bytes: u64) {
-        let mut short_until = self.short_until();
+        let mut short_until = self.short_until.lock();
         let now = Instant::now();
         if bytes > LONG_BYTES && short_until.insert(tenant, now + SHORT_FOR).is_none() {
             short_until.retain(|_, until| now < *until);
@@ -129,17 +130,13 @@ impl ContentsPool {
     /// Returns how many of the `wanted` messages to request, for a receive whose response can only be accepted or
     /// rejected whole.
     pub(crate) fn messages_max(&self, tenant: TenantId, wanted: u32) -> u32 {
-        let until = self.short_until().get(&tenant).copied();
+        let until = self.short_until.lock().get(&tenant).copied();
         if until.is_none_or(|until| until <= Instant::now()) {
             return wanted;
         }
 
         let fitting = (self.share_left(tenant, 0) / ESCAPED_BYTES_MAX).max(1);
         wanted.min(fitting.try_into().unwrap_or(wanted))
-    }
-
-    fn short_until(&self) -> MutexGuard<'_, BTreeMap<TenantId, Instant>> {
-        self.short_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Deployment-wide state from the first partition, published for the reactors and the other commit threads.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use queue_core::{MovePhase, Partition, PartitionEntry, Placement, Tenants};
 use tokio::sync::watch;
 use types::{PartitionId, TenantId};
@@ -31,7 +32,7 @@ impl Directory {
     /// Updates the directory from the first partition's state.
     pub(super) fn follow(&self, first: &Partition) {
         let operations = first.operations();
-        *self.accounts.write().unwrap_or_else(PoisonError::into_inner) = operations.tenants.clone();
+        *self.accounts.write() = operations.tenants.clone();
         self.follow_signing_keys(first);
 
         let before = self.placement();
@@ -41,8 +42,7 @@ impl Directory {
         }
 
         let switched = now.moves.values().filter(|one| one.phase == MovePhase::Switched);
-        *self.switched.write().unwrap_or_else(PoisonError::into_inner) =
-            switched.map(|one| one.account).collect();
+        *self.switched.write() = switched.map(|one| one.account).collect();
         let is_attaching = now.partitions.values().any(PartitionEntry::is_attaching);
         self.is_attaching.store(is_attaching, Ordering::Release);
 
@@ -56,7 +56,7 @@ impl Directory {
 
     pub(super) fn follow_signing_keys(&self, first: &Partition) {
         if *self.signing_keys() != *first.signing_keys() {
-            *self.signing_keys.write().unwrap_or_else(PoisonError::into_inner) = first.signing_keys().into();
+            *self.signing_keys.write() = first.signing_keys().into();
         }
     }
 
@@ -93,22 +93,16 @@ impl Directory {
 
     /// Returns whether an account is in an unfinished move whose placement already points to the new partition.
     pub(crate) fn has_switched(&self, account: TenantId) -> bool {
-        let switched = self.switched.read().unwrap_or_else(PoisonError::into_inner);
+        let switched = self.switched.read();
         switched.contains(&account)
     }
 
     pub(super) fn accounts(&self) -> Arc<Tenants> {
-        self.accounts
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.accounts.read().clone()
     }
 
     pub(super) fn signing_keys(&self) -> Arc<[Box<[u8]>]> {
-        self.signing_keys
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.signing_keys.read().clone()
     }
 
     pub(super) const fn topic_changes(&self) -> &watch::Sender<()> {

@@ -2,10 +2,11 @@
 
 mod departures;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use queue_core::{Command, DeploymentKeys, Handle, Operations, Partition};
 use tokio::runtime;
 use tokio::sync::{Mutex, MutexGuard, Notify};
@@ -171,14 +172,11 @@ impl PartitionHandle {
     }
 
     pub(crate) fn operations(&self) -> Operations {
-        self.operations
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.operations.read().clone()
     }
 
     pub(crate) fn sealing(&self) -> Arc<DeploymentKeys> {
-        let operations = self.operations.read().unwrap_or_else(PoisonError::into_inner);
+        let operations = self.operations.read();
         operations.sealing.clone()
     }
 
@@ -213,7 +211,7 @@ impl PartitionHandle {
         self.learn_keys(partition);
         let current = operations.sealing.current().map_or(u64::MAX, |key| key.id.into());
         self.data_key.store(current, Ordering::Release);
-        *self.operations.write().unwrap_or_else(PoisonError::into_inner) = operations.clone();
+        *self.operations.write() = operations.clone();
 
         if self.id == PartitionId::FIRST {
             self.resources.directory.follow(partition);

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use admission::{Meters, Resource, Rule};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use types::TenantId;
@@ -142,7 +142,7 @@ impl<R> Inbox<R> {
     /// `driver.rs`.
     pub(crate) fn push(&self, input: Input<R>) -> Result<(), BrokerError> {
         let bytes = input.request.free_bytes();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.is_closed {
             return Err(BrokerError::Stopping);
         }
@@ -217,7 +217,7 @@ impl<R> Inbox<R> {
     /// Wakes the commit thread if requests or journal events are waiting.
     pub(crate) fn kick(&self) {
         if self.has_inputs.load(Ordering::Acquire) || self.has_journal_events.load(Ordering::Acquire) {
-            self.wake(self.lock());
+            self.wake(self.state.lock());
         }
     }
 
@@ -240,7 +240,7 @@ impl<R> Inbox<R> {
 
     /// Wakes the commit thread even if no request is waiting, because some other state needs attention.
     pub(crate) fn nudge(&self) {
-        self.wake(self.lock());
+        self.wake(self.state.lock());
     }
 
     fn wake(&self, mut state: MutexGuard<'_, State<R>>) {
@@ -253,7 +253,7 @@ impl<R> Inbox<R> {
 
     /// Blocks until the commit thread is woken, or for at most `longest`. Returns whether the inbox is closed.
     pub(crate) fn sleep(&self, longest: Duration) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Requests that arrived during the last turn wait for their reactor to become idle, but no longer than
         // `KICK_AGE`.
         let longest = if state.inputs.is_empty() {
@@ -263,10 +263,8 @@ impl<R> Inbox<R> {
         };
 
         if !state.is_kicked && !state.is_closed && !longest.is_zero() {
-            let woken = self
-                .kicked
-                .wait_timeout_while(state, longest, |state| !state.is_kicked && !state.is_closed);
-            state = woken.unwrap_or_else(PoisonError::into_inner).0;
+            let waits = |state: &mut State<R>| !state.is_kicked && !state.is_closed;
+            self.kicked.wait_while_for(&mut state, waits, longest);
         }
 
         state.is_kicked = false;
@@ -276,14 +274,13 @@ impl<R> Inbox<R> {
     /// Blocks until enough requests have arrived for a delayed commit, or until the delay ends. Returns the number of
     /// requests in the inbox.
     pub(crate) fn gather(&self, wait: Wait) -> usize {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Set `is_kicked`, so that idle reactors see a wake-up as already pending and do not wake this thread again.
         state.wanted = Some(wait.requests);
         state.is_kicked = true;
 
         let waits = |state: &mut State<R>| state.is_short_of_wanted() && !state.is_closed;
-        let woken = self.kicked.wait_timeout_while(state, wait.longest, waits);
-        let mut state = woken.unwrap_or_else(PoisonError::into_inner).0;
+        self.kicked.wait_while_for(&mut state, waits, wait.longest);
 
         // Clearing a pending wake-up is safe, because a turn follows immediately.
         state.wanted = None;
@@ -294,7 +291,7 @@ impl<R> Inbox<R> {
     /// Waits like [`Inbox::sleep`], but without blocking the thread.
     pub(crate) async fn wait(&self, longest: Duration) -> bool {
         let is_awake = {
-            let state = self.lock();
+            let state = self.state.lock();
             state.is_kicked || state.is_closed
         };
         if !is_awake {
@@ -302,7 +299,7 @@ impl<R> Inbox<R> {
             drop(timeout(longest, self.kicked_task.notified()).await);
         }
 
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.is_kicked = false;
         state.is_closed
     }
@@ -311,7 +308,7 @@ impl<R> Inbox<R> {
     /// against the limits.
     pub(crate) fn take(&self, inputs: &mut Vec<Input<R>>, taken: BTreeMap<Option<TenantId>, WaitingLoad>) {
         debug_assert!(inputs.is_empty(), "the last batch was taken whole");
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         std::mem::swap(&mut state.inputs, inputs);
 
         state.new = WaitingLoad::default();
@@ -330,19 +327,19 @@ impl<R> Inbox<R> {
 
     /// Rejects every new request, and wakes the commit thread for its final turns.
     pub(crate) fn close(&self) {
-        self.lock().is_closed = true;
+        self.state.lock().is_closed = true;
         self.kicked.notify_all();
         self.kicked_task.notify_one();
     }
 
     /// Returns whether the inbox rejects new requests.
     pub(crate) fn is_closed(&self) -> bool {
-        self.lock().is_closed
+        self.state.lock().is_closed
     }
 
     /// Rejects every new request, and drops the waiting requests, which will never be served.
     pub(crate) fn abandon(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.is_closed = true;
         let inputs = std::mem::take(&mut state.inputs);
         self.has_inputs.store(false, Ordering::Release);
@@ -353,13 +350,8 @@ impl<R> Inbox<R> {
 
     /// Returns the number of waiting requests, including the owner's backlog.
     pub(crate) fn len(&self) -> usize {
-        let state = self.lock();
+        let state = self.state.lock();
         state.inputs.len() + usize::try_from(state.all_taken.requests).unwrap_or(usize::MAX)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<R>> {
-        // Poisoning is harmless: every change of the list is one push or one swap, so a panic leaves the list intact.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -387,7 +379,7 @@ mod tests {
             std::thread::scope(|scope| {
                 let inbox = &inbox;
                 let gathering = scope.spawn(move || inbox.gather(Wait { requests, longest }));
-                while inbox.lock().wanted.is_none() {
+                while inbox.state.lock().wanted.is_none() {
                     std::thread::yield_now();
                 }
                 act();

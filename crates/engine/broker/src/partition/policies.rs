@@ -5,9 +5,10 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use auth::Policy;
+use parking_lot::RwLock;
 use types::QueueKey;
 
 /// The access policy of a queue: the text, and its lazily parsed forms.
@@ -52,13 +53,13 @@ impl Policies {
         if !self.has_any() {
             return None;
         }
-        let policies = self.by_queue.read().unwrap_or_else(PoisonError::into_inner);
+        let policies = self.by_queue.read();
         policies.get(key).cloned()
     }
 
     /// Copies a policy into a fresh allocation, to reduce memory fragmentation.
     pub(crate) fn relocate(&self, key: &QueueKey) {
-        let mut policies = self.by_queue.write().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.by_queue.write();
         if let Some(policy) = policies.get_mut(key) {
             *policy = Arc::new(QueuePolicy {
                 text: Arc::from(&*policy.text),
@@ -69,7 +70,7 @@ impl Policies {
     }
 
     pub(crate) fn set(&self, key: QueueKey, policy: Option<Arc<str>>) {
-        let mut policies = self.by_queue.write().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.by_queue.write();
         match policy {
             // The text is unchanged, so keep the parsed policy.
             Some(text) if policies.get(&key).is_some_and(|policy| policy.text == text) => {}

@@ -1,7 +1,6 @@
 //! Per-second event counters, from which a recent rate can be computed at any time.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use types::WallTime;
 
 /// Number of seconds over which a rate is averaged.
@@ -15,7 +14,7 @@ impl Rate {
     /// Counts events.
     pub fn add(&self, events: u64, now: WallTime) {
         let second = now.as_seconds();
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         let (of, count) = &mut counts[(second % (SECONDS as u64 + 1)) as usize];
         if std::mem::replace(of, second) != second {
             *count = 0;
@@ -26,7 +25,7 @@ impl Rate {
     /// Returns the average number of events per second over the last ten complete seconds.
     pub fn per_second(&self, now: WallTime) -> f64 {
         let whole = now.as_seconds().saturating_sub(SECONDS as u64)..now.as_seconds();
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = self.0.lock();
         let recent = counts.iter().filter(|(second, _)| whole.contains(second));
         recent.map(|(_, count)| count).sum::<u64>() as f64 / SECONDS as f64
     }

@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{self, Arc, PoisonError};
 use std::task::Poll;
 
 use queue_core::{Operations, Operators, Roles, Tenants};
@@ -30,7 +30,7 @@ pub(crate) struct Rights {
     /// For each bucket of accounts, the last entry that changed its rights.
     entries: [AtomicU64; BUCKETS],
     /// The accounts, roles and operators as of the last call of `follow`, kept to detect changes.
-    accounts: sync::Mutex<(Arc<Tenants>, Arc<Roles>, Arc<Operators>)>,
+    accounts: parking_lot::Mutex<(Arc<Tenants>, Arc<Roles>, Arc<Operators>)>,
     /// The last entry that changed accounts, roles or operators.
     operated: AtomicU64,
     /// The last entry whose changes are in force on this node.
@@ -44,7 +44,7 @@ impl Rights {
         Self {
             changes,
             entries: [const { AtomicU64::new(0) }; BUCKETS],
-            accounts: sync::Mutex::default(),
+            accounts: parking_lot::Mutex::default(),
             operated: AtomicU64::new(0),
             applied: AtomicU64::new(0),
             applying: Notify::new(),
@@ -63,7 +63,7 @@ impl Rights {
 
     /// Records a change for every account whose settings or roles have changed since the last call of this method.
     pub(crate) fn follow(&self, operations: &Operations, entry: LogIndex) {
-        let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.accounts.lock();
         self.compare(&mut accounts.0, &operations.tenants, entry);
         self.compare(&mut accounts.1, &operations.roles, entry);
 

@@ -13,9 +13,10 @@
 
 mod legacy;
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
+use parking_lot::RwLock;
 use queue_core::{Handle, Partition};
 use sha2::Sha256;
 use siphasher::sip128::SipHasher24;
@@ -178,12 +179,12 @@ impl Seals {
     pub(crate) fn set(&self, partition: &Partition) {
         let keys = partition.seal_keys();
         let sealer = (!keys.is_empty()).then(|| Arc::new(Sealer::new(keys)));
-        *self.sealer.write().unwrap_or_else(PoisonError::into_inner) = sealer;
+        *self.sealer.write() = sealer;
     }
 
     /// Returns the sealer, or `None` while the partition has no seal key.
     pub(crate) fn get(&self) -> Option<Arc<Sealer>> {
-        let sealer = self.sealer.read().unwrap_or_else(PoisonError::into_inner);
+        let sealer = self.sealer.read();
         sealer.clone()
     }
 }

@@ -2,8 +2,9 @@
 //! and never blocks a publish.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use types::{TenantId, TopicKey};
 
@@ -66,7 +67,7 @@ impl Tap {
 
     /// Returns the next event without waiting.
     pub fn try_next(&self) -> Option<TapEvent> {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         match std::mem::take(&mut waiting.skipped) {
             0 => waiting.pop().map(TapEvent::Message),
             skipped => Some(TapEvent::Gap(skipped)),
@@ -74,7 +75,7 @@ impl Tap {
     }
 
     fn push(&self, content: &Arc<[u8]>, bytes_max: usize) {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         waiting.bytes += content.len() + MESSAGE_BYTES;
         waiting.messages.push_back(content.clone());
         waiting.skip_down_to(bytes_max);
@@ -100,7 +101,7 @@ impl Taps {
     }
 
     pub(crate) fn open(&self, key: TopicKey) -> Arc<Tap> {
-        let mut by_topic = lock(&self.by_topic);
+        let mut by_topic = self.by_topic.lock();
         by_topic.retain(|_, taps| {
             taps.retain(|tap| tap.strong_count() > 0);
             !taps.is_empty()
@@ -112,20 +113,20 @@ impl Taps {
 
         let bytes_max = self.tap_bytes_max(&by_topic, tenant);
         for other in topics_of(&by_topic, tenant).flatten().filter_map(Weak::upgrade) {
-            lock(&other.waiting).skip_down_to(bytes_max);
+            other.waiting.lock().skip_down_to(bytes_max);
         }
         tap
     }
 
     pub(crate) fn is_watched(&self, key: &TopicKey) -> bool {
-        let by_topic = lock(&self.by_topic);
+        let by_topic = self.by_topic.lock();
         by_topic
             .get(key)
             .is_some_and(|taps| taps.iter().any(|tap| tap.strong_count() > 0))
     }
 
     pub(crate) fn push(&self, key: &TopicKey, content: &Arc<[u8]>) {
-        let by_topic = lock(&self.by_topic);
+        let by_topic = self.by_topic.lock();
         let Some(taps) = by_topic.get(key) else { return };
         let bytes_max = self.tap_bytes_max(&by_topic, key.tenant);
         for tap in taps.iter().filter_map(Weak::upgrade) {
@@ -145,10 +146,6 @@ impl Taps {
 fn topics_of(by_topic: &ByTopic, tenant: TenantId) -> impl Iterator<Item = &Vec<Weak<Tap>>> {
     let own = by_topic.iter().filter(move |(key, _)| key.tenant == tenant);
     own.map(|(_, taps)| taps)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -190,7 +187,7 @@ mod tests {
             (0..10).for_each(|_| taps.push(&key, &content));
             tap
         };
-        let waiting = |tap: Arc<Tap>| lock(&tap.waiting).messages.len();
+        let waiting = |tap: Arc<Tap>| tap.waiting.lock().messages.len();
         let other = fill("000000000002", "a");
         let own = ["a", "b", "c", "d"].map(|name| fill("000000000001", name));
         assert_eq!((own.map(waiting), waiting(other)), ([2; 4], 8));

@@ -5,9 +5,10 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Deref};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use auth::Policy;
+use parking_lot::RwLock;
 use queue_core::{Partition, Subscription, Topic};
 use tokio::sync::watch;
 use types::{PartitionId, TenantId, TopicKey, TopicName};
@@ -91,11 +92,7 @@ impl TopicTable {
 
     /// Returns a topic.
     pub fn get(&self, key: &TopicKey) -> Option<Arc<KnownTopic>> {
-        self.by_key
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(key)
-            .map(|current| current.topic.clone())
+        self.by_key.read().get(key).map(|current| current.topic.clone())
     }
 
     /// Returns up to `max` topics of an account whose names follow `after`, in order.
@@ -108,7 +105,7 @@ impl TopicTable {
             }),
         };
 
-        let topics = self.by_key.read().unwrap_or_else(PoisonError::into_inner);
+        let topics = self.by_key.read();
         let own = topics
             .range((from, Bound::Unbounded))
             .take_while(|(key, _)| key.tenant == tenant);
@@ -119,7 +116,6 @@ impl TopicTable {
     pub fn all(&self) -> Vec<Arc<KnownTopic>> {
         self.by_key
             .read()
-            .unwrap_or_else(PoisonError::into_inner)
             .values()
             .filter(|current| self.directory.home(current.topic.key.tenant) == self.partition)
             .map(|current| current.topic.clone())
@@ -152,7 +148,7 @@ impl TopicTable {
             filters: old.filters.clone(),
         });
 
-        let mut topics = self.by_key.write().unwrap_or_else(PoisonError::into_inner);
+        let mut topics = self.by_key.write();
         if let Some(current) = topics.get_mut(&topic.key) {
             current.topic = moved;
         }
@@ -194,7 +190,7 @@ impl TopicTable {
             filters: Arc::downgrade(&filters),
         });
 
-        let mut topics = self.by_key.write().unwrap_or_else(PoisonError::into_inner);
+        let mut topics = self.by_key.write();
         // Keep the replaced topic in a variable, so that it is freed after the lock is released.
         let _replaced = match known {
             Some(known) => topics.insert(

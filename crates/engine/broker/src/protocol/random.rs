@@ -1,7 +1,8 @@
 //! Sources of random bytes: the operating system, and a seeded generator for tests.
 
 use std::cell::RefCell;
-use std::sync::Mutex;
+
+use parking_lot::Mutex;
 
 pub use types::Random;
 
@@ -52,7 +53,7 @@ impl SeededRandom {
 
 impl Random for SeededRandom {
     fn fill(&self, buffer: &mut [u8]) {
-        let mut state = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut state = self.0.lock();
         for chunk in buffer.chunks_mut(8) {
             // SplitMix64.
             *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);

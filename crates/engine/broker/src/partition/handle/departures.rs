@@ -1,8 +1,7 @@
 //! Detects former leaders without involving the commit thread. A leader whose disk hangs keeps its links open but never
 //! responds, so a link failure cannot be relied on.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -34,7 +33,7 @@ impl Default for Departures {
 impl Departures {
     /// Records the result of one leader check, and wakes the waiting requests if a former leader now counts as gone.
     pub(super) fn record_check(&self, found: Option<Leader>) {
-        let mut missed = self.missed();
+        let mut missed = self.missed.lock();
         missed.retain(|(leader, checks)| {
             Some(*leader) != found && (*leader == Leader::Own || *checks < FORGOTTEN_AFTER_CHECKS)
         });
@@ -54,16 +53,12 @@ impl Departures {
 
     pub(super) fn is_gone(&self, leader: Leader) -> bool {
         let is_gone = |(known, checks): &(Leader, u32)| *known == leader && *checks >= GONE_AFTER_CHECKS;
-        self.missed().iter().any(is_gone)
+        self.missed.lock().iter().any(is_gone)
     }
 
     /// Returns a future that completes when the next former leader counts as gone.
     pub(super) fn next(&self) -> Notified<'_> {
         self.departed.notified()
-    }
-
-    fn missed(&self) -> MutexGuard<'_, Vec<(Leader, u32)>> {
-        self.missed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
