@@ -1,9 +1,10 @@
 //! A connection to SQLite. Every call runs on a blocking thread.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Row, params_from_iter};
 use rustix::fs::{Access, access};
@@ -126,7 +127,7 @@ impl Sqlite {
         work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
         let connection = Arc::clone(&self.0);
-        blocking(move || work(&connection.lock().unwrap_or_else(PoisonError::into_inner))).await
+        blocking(move || work(&connection.lock())).await
     }
 }
 

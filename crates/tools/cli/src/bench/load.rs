@@ -1,10 +1,11 @@
 //! The state that all connections of a benchmark run share.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use client::CallError;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, watch};
 
 use super::cpu::Cpu;
@@ -137,11 +138,11 @@ impl Load {
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        lock(&self.ledger)
+        self.ledger.lock()
     }
 
     pub(crate) fn tally(&self) -> MutexGuard<'_, Tally> {
-        lock(&self.tally)
+        self.tally.lock()
     }
 
     /// Returns the time since the beginning of the run.
@@ -152,7 +153,7 @@ impl Load {
     /// Opens the window that is measured, and returns its start.
     pub(crate) fn open_window(&self) -> Instant {
         let opened = Instant::now();
-        *lock(&self.window) = Some(Window {
+        *self.window.lock() = Some(Window {
             opened,
             cpu_opened: Cpu::now(self.target.pid),
             closed: None,
@@ -164,7 +165,7 @@ impl Load {
     /// Closes the window if it is open.
     pub(crate) fn close_window(&self) {
         self.is_measuring.store(false, Ordering::Relaxed);
-        if let Some(window) = lock(&self.window).as_mut() {
+        if let Some(window) = self.window.lock().as_mut() {
             window.closed.get_or_insert_with(|| Cost {
                 elapsed: window.opened.elapsed(),
                 cpu: Cpu::now(self.target.pid).since(window.cpu_opened),
@@ -174,7 +175,7 @@ impl Load {
 
     /// Returns the window, if it was opened.
     pub(crate) fn window(&self) -> Option<Window> {
-        *lock(&self.window)
+        *self.window.lock()
     }
 
     /// Records a successful request and the number of messages that it sent or received. Requests outside the measured
@@ -201,7 +202,10 @@ impl Load {
         }
 
         if (operation == Operation::Send) == (self.scenario.receivers() == 0) {
-            let elapsed = lock(&self.window).map_or(Duration::ZERO, |window| window.opened.elapsed());
+            let elapsed = self
+                .window
+                .lock()
+                .map_or(Duration::ZERO, |window| window.opened.elapsed());
             tally.note_second(elapsed, messages);
         }
     }
@@ -274,7 +278,7 @@ impl Health {
             CallError::Refused { .. } | CallError::Unreadable(_) => self.answered(at),
             CallError::NoAnswer { .. } => {}
         }
-        *lock(&self.latest) = error.to_string();
+        *self.latest.lock() = error.to_string();
         self.failures_in_a_row.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -294,13 +298,8 @@ impl Health {
 
     /// Returns the text of the latest failure.
     pub(crate) fn latest(&self) -> String {
-        lock(&self.latest).clone()
+        self.latest.lock().clone()
     }
-}
-
-/// Locks a mutex and ignores poisoning, because the task that panicked ends the run anyway.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The handle to the [`Load`] that each task holds.

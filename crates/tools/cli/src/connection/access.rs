@@ -5,10 +5,10 @@
 //! development server.
 
 use std::env;
-use std::sync::{Mutex, PoisonError};
 
 use clap::Args;
 use client::{Credentials, Endpoint, Role, SessionToken, TokenSource, WebIdentity};
+use parking_lot::Mutex;
 
 use crate::connection::context::{Context, Contexts, path};
 use crate::invocation::failure::{Failure, Kind};
@@ -209,7 +209,7 @@ fn role(
 /// Returns a process-wide [`Role`], so that all connections of a command to one server share a single session.
 fn shared_role(endpoint: &Endpoint, identity: WebIdentity) -> Role {
     static ROLES: Mutex<Vec<(Endpoint, Role)>> = Mutex::new(Vec::new());
-    let mut roles = ROLES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut roles = ROLES.lock();
     if let Some((_, role)) = roles
         .iter()
         .find(|(at, role)| at == endpoint && *role.identity() == identity)

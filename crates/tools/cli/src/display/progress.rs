@@ -2,12 +2,12 @@
 
 use std::fmt;
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::{
     HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar,
 };
+use parking_lot::Mutex;
 
 use crate::display::quantity::{grouped, rate, size};
 
@@ -74,7 +74,7 @@ impl Progress {
 
         if !bar.is_hidden() {
             bar.enable_steady_tick(REDRAW);
-            *SHOWN.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.downgrade());
+            *SHOWN.lock() = Some(bar.downgrade());
         }
 
         let log = Log {
@@ -90,7 +90,7 @@ impl Progress {
     #[must_use]
     pub fn quiet_in_logs(self) -> Self {
         if let Some(log) = &self.log {
-            log.lock().unwrap_or_else(PoisonError::into_inner).tenths = None;
+            log.lock().tenths = None;
         }
         self
     }
@@ -117,7 +117,7 @@ impl Progress {
 
     fn log(&self) {
         let Some(log) = &self.log else { return };
-        let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = log.lock();
 
         let done = self.bar.position();
         let of = self.bar.length();
@@ -143,7 +143,7 @@ impl Drop for Progress {
 
 /// Hides the bar while `write` runs, so that the bar and the output do not share a line.
 pub(crate) fn suspend<T>(write: impl FnOnce() -> T) -> T {
-    let shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let shown = SHOWN.lock().clone();
     match shown.and_then(|bar| bar.upgrade()) {
         Some(bar) => bar.suspend(write),
         None => write(),

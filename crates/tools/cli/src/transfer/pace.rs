@@ -1,8 +1,9 @@
 //! Rate limiting for message transfers.
 
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::invocation::interrupt::Interrupt;
 
@@ -33,13 +34,13 @@ impl Pace {
     /// Restarts the measurement, so that an idle period does not allow a burst. `gone` is the number of messages sent
     /// so far.
     pub(super) fn restart(&self, gone: u64) {
-        *self.began.lock().unwrap_or_else(PoisonError::into_inner) = (Instant::now(), gone);
+        *self.began.lock() = (Instant::now(), gone);
     }
 
     /// Sleeps until the rate allows a total of `gone` messages, or until the process is interrupted.
     pub(super) fn rest(&self, gone: u64, interrupt: &Interrupt) {
         let Some(rate) = self.rate else { return };
-        let (began, before) = *self.began.lock().unwrap_or_else(PoisonError::into_inner);
+        let (began, before) = *self.began.lock();
         let due = began + Duration::from_secs_f64(gone.saturating_sub(before) as f64 / rate as f64);
 
         while !interrupt.is_requested() {

@@ -2,9 +2,10 @@
 //! the two queues.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::arguments::Move;
 use super::delayed::{DelayedMessages, Delays};
@@ -108,29 +109,25 @@ impl<'a> Route<'a> {
             for lane in &mut *lanes {
                 scope.spawn(|| {
                     if let Err(failure) = self.drive(lane) {
-                        self.done().failure.get_or_insert(failure);
+                        self.done.lock().failure.get_or_insert(failure);
                     }
                 });
             }
         });
 
-        let mut failure = self.done().failure.take();
+        let mut failure = self.done.lock().failure.take();
         if let (None, Some(delayed)) = (&failure, delayed) {
             failure = self.move_delayed(&mut lanes[0], delayed).err();
         }
 
-        let done = self.done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let done = self.done.into_inner();
         (done, failure)
-    }
-
-    fn done(&self) -> MutexGuard<'_, Tally> {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reserves part of the move's limit for a lane's next receive, and returns the number of messages reserved. Zero
     /// means that the lane must stop.
     fn claim(&self) -> u64 {
-        let mut done = self.done();
+        let mut done = self.done.lock();
         if done.failure.is_some() || self.is_blocked(&done) {
             return 0;
         }
@@ -169,15 +166,15 @@ impl<'a> Route<'a> {
                 return Ok(());
             }
 
-            self.done().claimed -= claimed.saturating_sub(messages.len() as u64);
+            self.done.lock().claimed -= claimed.saturating_sub(messages.len() as u64);
             if messages.is_empty() {
                 thread::sleep(EMPTY_POLL.saturating_sub(began.elapsed()));
-                self.pace.restart(self.done().moved);
+                self.pace.restart(self.done.lock().moved);
             } else {
                 self.move_messages(lane, messages)?;
             }
 
-            let moved = self.done().moved;
+            let moved = self.done.lock().moved;
             self.progress.set_done(moved);
             self.pace.rest(moved, &lane.from.interrupt);
         }
@@ -188,7 +185,7 @@ impl<'a> Route<'a> {
     fn move_messages(&self, lane: &mut Lane, mut messages: Vec<SqsMessage>) -> Result<(), Failure> {
         let mut sent = Vec::new();
         let mut result = Ok(());
-        while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done()) {
+        while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done.lock()) {
             match self.tolerate_outage(self.forward(lane, &mut messages, &mut sent, &Delays::new())) {
                 Ok(Some(())) => {}
                 Ok(None) if lane.from.interrupt.is_requested() => break,
@@ -203,11 +200,11 @@ impl<'a> Route<'a> {
             }
         }
 
-        self.done().moved += sent.len() as u64;
+        self.done.lock().moved += sent.len() as u64;
         let deleted = self.tolerate_outage(lane.from.delete(self.source, &sent));
         lane.from.release(self.source, handles(&messages));
         let doubled = deleted?.unwrap_or(sent.len() as u64);
-        self.done().doubled += doubled;
+        self.done.lock().doubled += doubled;
         result
     }
 
@@ -216,9 +213,9 @@ impl<'a> Route<'a> {
         loop {
             let max = self
                 .total
-                .saturating_sub(self.done().moved)
+                .saturating_sub(self.done.lock().moved)
                 .min(self.pace.at_once());
-            if max == 0 || self.is_blocked(&self.done()) {
+            if max == 0 || self.is_blocked(&self.done.lock()) {
                 return Ok(());
             }
 
@@ -229,16 +226,16 @@ impl<'a> Route<'a> {
 
             let mut sent = Vec::new();
             let mut result = Ok(());
-            while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done()) {
+            while result.is_ok() && !messages.is_empty() && !self.is_blocked(&self.done.lock()) {
                 result = self.forward(lane, &mut messages, &mut sent, &delays);
             }
 
-            self.done().moved += sent.len() as u64;
+            self.done.lock().moved += sent.len() as u64;
             let doubled = delayed.delete(&lane.from, &sent, &delays)?;
-            self.done().doubled += doubled;
+            self.done.lock().doubled += doubled;
             result?;
 
-            let moved = self.done().moved;
+            let moved = self.done.lock().moved;
             self.progress.set_done(moved);
             self.pace.rest(moved, &lane.from.interrupt);
         }
@@ -283,7 +280,7 @@ impl<'a> Route<'a> {
                 Some(reason) => self.refuse(&message, reason),
                 None => {
                     // Clear any rejection from an earlier attempt, so that the message is counted only once.
-                    let mut done = self.done();
+                    let mut done = self.done.lock();
                     let earlier = done.refused.remove(message.message_id.text());
                     done.claimed -= u64::from(earlier.is_some());
                     sent.push(message);
@@ -332,7 +329,7 @@ impl<'a> Route<'a> {
 
     fn refuse(&self, message: &SqsMessage, reason: String) {
         let id = message.message_id.text();
-        let mut done = self.done();
+        let mut done = self.done.lock();
         if self.is_following && !done.refused.contains_key(id) {
             complain(format_args!(
                 "warning: message {} stays in {}: {}",
