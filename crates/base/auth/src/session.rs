@@ -13,10 +13,11 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
 use types::WallTime;
 use zeroize::Zeroizing;
@@ -190,7 +191,7 @@ impl Sessions {
             return;
         }
 
-        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.write();
         let evicted = (cache.recent.len() >= GENERATION_MAX).then(|| {
             let recent = std::mem::take(&mut cache.recent);
             std::mem::replace(&mut cache.earlier, recent)
@@ -204,7 +205,7 @@ impl Sessions {
     }
 
     fn cached(&self, access_key_id: &str, name: &str, tag: &[u8; TAG_CHARACTERS]) -> Option<FoundSession> {
-        let cache = self.cache.read().unwrap_or_else(PoisonError::into_inner);
+        let cache = self.cache.read();
         let recent = cache.recent.get(access_key_id);
         let session = recent.or_else(|| cache.earlier.get(access_key_id))?;
 
@@ -314,7 +315,7 @@ mod tests {
                 assert!(Arc::ptr_eq(&busy, &sign(0)));
             }
         }
-        let cache = sessions.cache.read().unwrap();
+        let cache = sessions.cache.read();
         assert!(cache.recent.len() + cache.earlier.len() <= 2 * GENERATION_MAX);
     }
 }

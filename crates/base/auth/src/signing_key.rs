@@ -1,8 +1,8 @@
 //! Derivation and caching of SigV4 signing keys, which depend on the secret, the day, the region and the service.
 
 use std::fmt;
-use std::sync::{PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use ring::hmac::{self, HMAC_SHA256};
 use zeroize::Zeroizing;
 
@@ -39,15 +39,14 @@ impl SigningKeys {
         region: &str,
         service: &'static str,
     ) -> KeyedHmac {
-        // A panic while the lock is held cannot leave a half-written entry, so a poisoned lock is safe to use.
-        let cached = self.days.read().unwrap_or_else(PoisonError::into_inner);
+        let cached = self.days.read();
         if let Some((_, key)) = cached.iter().find(|(valid, _)| *valid == (day, service)) {
             return key.clone();
         }
         drop(cached);
 
         let key = derive(secret, day, region, service);
-        let mut days = self.days.write().unwrap_or_else(PoisonError::into_inner);
+        let mut days = self.days.write();
         keep(&mut days, (day, service), &key);
         key
     }
@@ -137,13 +136,7 @@ mod tests {
                 *mac(&derive(&secret, *day, "us-east-1", "sqs"), b"")
             );
         }
-        let days: Vec<_> = keys
-            .days
-            .read()
-            .unwrap()
-            .iter()
-            .map(|((day, _), _)| *day)
-            .collect();
+        let days: Vec<_> = keys.days.read().iter().map(|((day, _), _)| *day).collect();
         assert_eq!(days, [*b"20150830", *b"20150829", *b"20150804", *b"20150803"]);
     }
 }

@@ -2,9 +2,10 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use digests::{Hash, Sha256};
+use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
 use types::{Region, TenantId, WallTime};
 
@@ -184,13 +185,13 @@ impl Verifier {
         keys: impl IntoIterator<Item = ManagedKey>,
     ) {
         let next = self.directory().next(accounts, keys);
-        *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+        *self.directory.write() = Arc::new(next);
     }
 
     /// Replaces the roles. Only one thread at a time may call this method or [`Self::set_accounts_and_keys`].
     pub fn set_roles(&self, roles: impl IntoIterator<Item = Role>) {
         let next = self.directory().with_roles(roles);
-        *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+        *self.directory.write() = Arc::new(next);
     }
 
     /// Sets the source of the session keys. Only the first call has an effect.
@@ -232,7 +233,7 @@ impl Verifier {
     }
 
     fn directory(&self) -> Arc<Directory> {
-        Arc::clone(&self.directory.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.directory.read())
     }
 
     /// Verifies a request to SQS, and returns the principal who signed the request.

@@ -1,6 +1,8 @@
 //! A TLS configuration that is replaced when its certificates are renewed.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
 
 /// A replaceable value that each new connection reads. Clones share the value.
 #[derive(Debug, Clone, Default)]
@@ -14,11 +16,11 @@ impl<T: Clone> RenewableValue<T> {
 
     /// Returns the latest value.
     pub fn current(&self) -> T {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     /// Replaces the value. Open connections keep the value that they started with.
     pub fn renew(&self, next: T) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
+        *self.0.write() = next;
     }
 }

@@ -5,10 +5,11 @@
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 
+use parking_lot::Mutex;
 use tokio::runtime::Builder;
 use tokio::sync::watch;
 
@@ -80,7 +81,7 @@ impl Role {
     /// Returns a valid session. If there is none, waits for the endpoint to issue a new session.
     pub async fn session(&self, endpoint: &Arc<Endpoint>) -> Result<Arc<RoleSession>, CallError> {
         let mut renewal = {
-            let mut state = self.state();
+            let mut state = self.0.state.lock();
             let now = unix_seconds();
             state.session.take_if(|session| !session.is_valid(now));
 
@@ -136,7 +137,7 @@ impl Role {
         let began = Instant::now();
         let outcome = self.ask(&endpoint);
 
-        let mut state = self.state();
+        let mut state = self.0.state.lock();
         state.renewal = None;
         // Skip the minimum renewal interval after a refused connection, because the server received no request. A CLI
         // command then connects to a starting server as quickly as it would with an access key.
@@ -181,10 +182,6 @@ impl Role {
         // A DNS lookup that is still running must not delay the outcome.
         runtime.shutdown_background();
         session.map(Arc::new)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -266,7 +263,7 @@ mod tests {
         }
 
         async fn await_renewal(&self) {
-            let renewal = self.role.state().renewal.clone();
+            let renewal = self.role.0.state.lock().renewal.clone();
             if let Some(mut renewal) = renewal {
                 renewal.wait_for(Option::is_some).await.unwrap();
             }
@@ -325,21 +322,21 @@ mod tests {
     async fn a_due_session_is_used_until_a_renewal_succeeds() {
         let sts = Sts::start();
         let due = RoleSession::read(answer("A", 200).as_bytes(), 0).unwrap();
-        sts.role.state().session = Some(Arc::new(due));
-        sts.role.state().endpoint = Some(Arc::clone(&sts.endpoint));
+        sts.role.0.state.lock().session = Some(Arc::new(due));
+        sts.role.0.state.lock().endpoint = Some(Arc::clone(&sts.endpoint));
         let failures = sts.role.0.failure.subscribe();
         // STS has no answer yet, and the call does not wait for one.
         assert_eq!(sts.key().await, "A");
         sts.answers.send((503, String::new())).unwrap();
         sts.await_renewal().await;
-        assert_eq!(sts.role.state().failures, 1);
+        assert_eq!(sts.role.0.state.lock().failures, 1);
         assert!(failures.borrow().contains("503"));
 
-        sts.role.state().retry_at = u64::MAX;
+        sts.role.0.state.lock().retry_at = u64::MAX;
         assert_eq!(sts.key().await, "A");
-        assert!(sts.role.state().renewal.is_none());
+        assert!(sts.role.0.state.lock().renewal.is_none());
 
-        sts.role.state().retry_at = 0;
+        sts.role.0.state.lock().retry_at = 0;
         assert_eq!(sts.key().await, "A");
         sts.answers.send((200, answer("B", 3_600))).unwrap();
         sts.await_renewal().await;

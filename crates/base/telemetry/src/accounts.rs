@@ -8,9 +8,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::declared_metric::{DeclaredMetric, Family, Page};
 use crate::table;
@@ -180,7 +182,7 @@ impl Accounts {
     ) {
         let counters = match &mut last.0 {
             Some((served, counters)) if *served == account => counters,
-            other => &mut other.insert((account, self.state().counters(account))).1,
+            other => &mut other.insert((account, self.0.lock().counters(account))).1,
         };
 
         let add = |at: usize, number: u64| counters.0[at].fetch_add(number, Ordering::Relaxed);
@@ -192,7 +194,7 @@ impl Accounts {
     /// Saves the current counts for computing rates, and reassigns series to the busiest accounts. Call this every few
     /// seconds.
     pub fn mark(&self, now: Instant) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         if now.saturating_duration_since(state.marked[1]) < MARK_INTERVAL {
             return;
         }
@@ -207,7 +209,7 @@ impl Accounts {
     /// Returns each account's rates over the last few seconds, busiest account first. Accounts without requests are
     /// omitted.
     pub fn rates(&self, now: Instant) -> Vec<AccountRates> {
-        let state = self.state();
+        let state = self.0.lock();
         let time = now.saturating_duration_since(state.marked[0]);
         let seconds = time.max(Duration::from_secs(1)).as_secs_f64();
         let rates = state.accounts.iter().filter_map(|(account, known)| {
@@ -219,14 +221,9 @@ impl Accounts {
         rates
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No update can panic halfway, so the state is valid even if the lock is poisoned.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the counts of each account that has its own series, followed by the total of all other accounts.
     fn shown(&self) -> Vec<(String, Counts)> {
-        let state = self.state();
+        let state = self.0.lock();
         let mut others = state.rest.read();
         let mut shown = Vec::with_capacity(state.named + 1);
 
@@ -392,7 +389,7 @@ mod tests {
     #[test]
     fn rates_are_those_of_the_last_seconds_and_the_busiest_comes_first() {
         let accounts = Accounts::default();
-        let start = accounts.state().marked[0];
+        let start = accounts.0.lock().marked[0];
         let at = |seconds| start + Duration::from_secs(seconds);
         ask(&accounts, 1, 1_000);
         accounts.mark(at(5));
@@ -429,7 +426,7 @@ mod tests {
     #[test]
     fn a_busy_account_gets_series_of_its_own_and_none_ever_goes_down() {
         let accounts = Accounts::default();
-        let start = accounts.state().marked[0];
+        let start = accounts.0.lock().marked[0];
         for account in 0..=NAMED_MAX as u64 {
             ask(&accounts, account, 10);
         }
@@ -453,7 +450,8 @@ mod tests {
             before.extend(after);
         }
         let all: u64 = accounts
-            .state()
+            .0
+            .lock()
             .accounts
             .values()
             .map(|known| known.counters.read()[2])
@@ -467,7 +465,7 @@ mod tests {
         for account in 0..ACCOUNTS_MAX as u64 + 5 {
             ask(&accounts, account, 1);
         }
-        assert_eq!(accounts.state().accounts.len(), ACCOUNTS_MAX);
+        assert_eq!(accounts.0.lock().accounts.len(), ACCOUNTS_MAX);
         let series = series(&accounts);
         assert_eq!(series.values().sum::<u64>(), ACCOUNTS_MAX as u64 + 5);
         assert_eq!(series.len(), NAMED_MAX + 1);

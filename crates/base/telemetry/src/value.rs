@@ -1,7 +1,8 @@
 //! Counters, gauges and info metrics.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::declared_metric::{DeclaredMetric, Family, Page};
 
@@ -212,7 +213,7 @@ impl Info {
         let owned = samples
             .iter()
             .map(|(texts, value)| (texts.iter().map(ToString::to_string).collect(), *value));
-        *self.samples.lock().unwrap_or_else(PoisonError::into_inner) = owned.collect();
+        *self.samples.lock() = owned.collect();
     }
 }
 
@@ -222,7 +223,7 @@ impl Family for Info {
     }
 
     fn samples(&self, page: &mut Page) {
-        for (texts, value) in &*self.samples.lock().unwrap_or_else(PoisonError::into_inner) {
+        for (texts, value) in &*self.samples.lock() {
             let labels = self
                 .declared
                 .labels

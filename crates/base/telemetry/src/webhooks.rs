@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Maximum number of failing webhooks that are tracked.
 const WEBHOOKS_MAX: usize = 10_000;
@@ -50,7 +51,7 @@ impl FailingWebhooks {
     ) {
         let (account, topic, subscription) = webhook;
         let key = (account, topic.to_owned(), subscription);
-        let mut failing = self.lock();
+        let mut failing = self.0.lock();
         let before = failing.remove(&key).map_or(0, |webhook| webhook.failures);
 
         if failing.len() < WEBHOOKS_MAX {
@@ -69,20 +70,16 @@ impl FailingWebhooks {
 
     /// Records a successful request. The last error is kept, because the message that caused it may still be waiting.
     pub fn record_success(&self, (account, topic, subscription): (u64, &str, u32)) {
-        if let Some(webhook) = self.lock().get_mut(&(account, topic.to_owned(), subscription)) {
+        if let Some(webhook) = self.0.lock().get_mut(&(account, topic.to_owned(), subscription)) {
             webhook.failures = 0;
         }
     }
 
     /// Returns the webhooks that failed recently, sorted by account and topic.
     pub fn all(&self, now: Instant) -> Vec<FailingWebhook> {
-        let mut failing = self.lock();
+        let mut failing = self.0.lock();
         failing.retain(|_, webhook| now.saturating_duration_since(webhook.failed_at) < RETENTION);
         failing.values().cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, FailingWebhook>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

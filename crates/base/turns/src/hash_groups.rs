@@ -6,9 +6,10 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use digests::{Hash, LANES};
+use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 /// Maximum total bytes waiting in groups. The inputs are copied, so that one request can hash the inputs of other
@@ -61,7 +62,7 @@ impl<H: Hash> HashGroups<H> {
         let permit = self.copied_bytes.clone().try_acquire_many_owned(bytes).ok()?;
         let copy = input.to_vec();
 
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let new = || {
             Arc::new(Group {
                 inputs: Mutex::new(Vec::with_capacity(LANES)),
@@ -71,7 +72,7 @@ impl<H: Hash> HashGroups<H> {
         let group = open.entry(key).or_insert_with(new).clone();
 
         let index = {
-            let mut inputs = lock(&group.inputs);
+            let mut inputs = group.inputs.lock();
             inputs.push((copy, permit));
             inputs.len() - 1
         };
@@ -89,7 +90,7 @@ impl<H: Hash> HashGroups<H> {
 
     #[cfg(test)]
     fn is_empty(&self) -> bool {
-        lock(&self.open).is_empty() && self.copied_bytes.available_permits() == COPIED_BYTES_MAX
+        self.open.lock().is_empty() && self.copied_bytes.available_permits() == COPIED_BYTES_MAX
     }
 }
 
@@ -103,7 +104,7 @@ impl<H: Hash> Member<'_, H> {
     /// Closes the group, and hashes its inputs.
     pub(crate) fn hash_group(&self) -> Vec<H::Digest> {
         self.close();
-        let inputs = std::mem::take(&mut *lock(&self.group.inputs));
+        let inputs = std::mem::take(&mut *self.group.inputs.lock());
         H::of_each(
             &inputs
                 .iter()
@@ -113,7 +114,7 @@ impl<H: Hash> Member<'_, H> {
     }
 
     fn close(&self) {
-        if let Entry::Occupied(open) = lock(&self.groups.open).entry(self.key)
+        if let Entry::Occupied(open) = self.groups.open.lock().entry(self.key)
             && Arc::ptr_eq(open.get(), &self.group)
         {
             open.remove();
@@ -128,11 +129,6 @@ impl<H: Hash> Drop for Member<'_, H> {
             self.close();
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No update can panic halfway, so the data is valid even if the lock is poisoned.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

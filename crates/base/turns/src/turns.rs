@@ -2,10 +2,11 @@
 //! runs.
 
 use std::cell::Cell;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use admission::{FairQueue, RateLimits};
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, block_in_place, spawn_blocking};
@@ -85,7 +86,7 @@ impl Turns {
             _held: HeldTurn::new(),
         };
 
-        self.0.lock().waiting.push(key, Arc::clone(&turn.granted));
+        self.0.state.lock().waiting.push(key, Arc::clone(&turn.granted));
         self.0.grant();
         turn.granted.notified().await;
         turn.began = Some(self.0.started.elapsed());
@@ -94,14 +95,9 @@ impl Turns {
 }
 
 impl TurnsInner {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // No update can panic halfway, so the state is valid even if the lock is poisoned.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Grants the free slots to waiting keys that are not paused.
     fn grant(&self) {
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         let now = self.started.elapsed();
         while state.free_slots > 0
             && let Some((key, granted)) = state.waiting.pop(|key, _| state.pauses.paused_until(key) <= now)
@@ -145,7 +141,7 @@ impl TurnsInner {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.lock();
         let is_this = |granted: &Arc<Notify>| Arc::ptr_eq(granted, &self.granted);
         match self.began {
             Some(began) => self.shared.charge(&mut state, self.key, began),
@@ -238,8 +234,9 @@ pub fn spawn_waiting<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stati
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
+    use parking_lot::Mutex;
     use tokio::task::yield_now;
     use tokio::time::timeout;
 
@@ -256,7 +253,7 @@ mod tests {
             let order = order.clone();
             tasks.push(tokio::spawn(async move {
                 let _turn = turns.next(who).await;
-                order.lock().unwrap().push(who);
+                order.lock().push(who);
             }));
             yield_now().await;
         }
@@ -265,8 +262,8 @@ mod tests {
         for task in tasks {
             task.await.unwrap();
         }
-        assert!(turns.0.lock().waiting.is_empty());
-        order.lock().unwrap().clone()
+        assert!(turns.0.state.lock().waiting.is_empty());
+        order.lock().clone()
     }
 
     #[tokio::test(start_paused = true)]
