@@ -1,7 +1,5 @@
 """A throwaway server for tests, with an account for each test. The pytest fixtures are built on it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

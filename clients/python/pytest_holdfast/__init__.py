@@ -5,6 +5,7 @@ outside the package `holdfast` and imports that package lazily: importing `ssl` 
 use gevent.
 """
 
+# `inspect.signature` evaluates deferred annotations, and the fixtures' annotations name classes that only type checkers import.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator

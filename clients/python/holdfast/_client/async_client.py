@@ -1,7 +1,5 @@
 """The asyncio client of the job API. `Client` runs the same code over blocking connections."""
 
-from __future__ import annotations
-
 import copy
 import itertools
 import logging

@@ -1,7 +1,5 @@
 """The blocking client of the job API."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, TypeVar, Unpack

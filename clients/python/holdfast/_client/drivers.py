@@ -1,7 +1,5 @@
 """Row insertion through any supported database library. A library is detected from the connection's class, without an import."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The errors that calls to the server raise."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

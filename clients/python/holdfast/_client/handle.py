@@ -1,7 +1,5 @@
 """Job handles: the last known state of a job, with methods to wait for, signal or cancel the job."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """A client-side copy of the server's validation, for jobs that reach the server only after the caller's transaction commits."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping

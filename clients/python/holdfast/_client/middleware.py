@@ -1,7 +1,5 @@
 """Middleware support. A middleware is a context manager around a submission or an attempt, for both blocking and async code."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager

@@ -1,7 +1,5 @@
 """Transactional submission: through a row in the outbox table, which `holdfast outbox run` submits, or Django's `on_commit`."""
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Callable, Mapping

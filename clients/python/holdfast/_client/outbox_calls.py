@@ -1,7 +1,5 @@
 """Signals, inbox messages and cancels as rows of the outbox table. The dispatcher publishes each after its job's row."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from typing import Any

@@ -1,7 +1,5 @@
 """The hook through which a workflow records the client calls of its handler, so that a later run does not repeat them."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Extraction of the offending field from an error message. An error has no member that names the field."""
 
-from __future__ import annotations
-
 import re
 
 from .errors import HoldfastError

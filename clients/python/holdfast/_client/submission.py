@@ -1,7 +1,5 @@
 """Jobs that are not yet submitted, and the options of jobs and schedules."""
 
-from __future__ import annotations
-
 import copy
 import secrets
 from collections.abc import Callable, Mapping

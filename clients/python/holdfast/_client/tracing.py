@@ -1,7 +1,5 @@
 """OpenTelemetry spans and W3C trace context, if the application has installed OpenTelemetry."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache

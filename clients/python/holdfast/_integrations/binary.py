@@ -1,7 +1,5 @@
 """Finds the `holdfast` program, and runs it as `holdfast-queue`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

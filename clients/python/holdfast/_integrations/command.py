@@ -1,7 +1,5 @@
 """The command `holdfast-worker`, which imports a worker and runs it."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import logging

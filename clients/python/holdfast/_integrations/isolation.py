@@ -1,7 +1,5 @@
 """Isolation of tests from AWS: environment variables redirect SDKs, and an audit hook blocks SDKs that ignore the variables."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

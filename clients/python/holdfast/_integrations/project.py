@@ -1,7 +1,5 @@
 """Finds and loads the Django project, if there is one, in which `holdfast-worker` was started."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """The in-memory job simulation behind `run_twice`. The simulated worker dies at each point where a crash would repeat code."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import hashlib

@@ -1,7 +1,5 @@
 """The state of one call from a handler to `job.steps`, from registration until the outcome is delivered."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

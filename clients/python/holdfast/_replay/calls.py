@@ -1,7 +1,5 @@
 """The pending calls of one run, indexed by state, because a handler may have a thousand calls and each outcome queries them."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import itertools

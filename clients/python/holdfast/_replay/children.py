@@ -1,7 +1,5 @@
 """The children of one `gather`: the children that are still to be submitted, and the outcomes."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

@@ -1,7 +1,5 @@
 """The interface that the replay engine requires of a job."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import threading

@@ -1,7 +1,5 @@
 """The task that checks a run whenever something has changed, and sends the run's requests one at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

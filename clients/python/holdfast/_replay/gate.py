@@ -1,7 +1,5 @@
 """The conditions under which a call may add a part or a wait: the job's cancel, the recorded path, and the announcement of steps."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

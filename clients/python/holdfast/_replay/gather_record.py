@@ -1,7 +1,5 @@
 """The format of the step that records a gather's outcome, which all client libraries share."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """The job's parts as known to one run of a handler, and the order in which the parts happened."""
 
-from __future__ import annotations
-
 import heapq
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The `Job` object that a handler receives."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 import secrets

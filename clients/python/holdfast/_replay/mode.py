@@ -1,7 +1,5 @@
 """The two ways in which a handler waits: blocking its thread, or awaiting on its event loop. Steps are written once for both."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

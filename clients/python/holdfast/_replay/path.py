@@ -1,7 +1,5 @@
 """The comparison of a run's calls with the path that earlier runs have recorded."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Container
 

@@ -1,7 +1,5 @@
 """The rules in which `worker.workflow` differs from `worker.task` and `worker.on`. All three use the same replay engine."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -5,8 +5,6 @@ the loop of `Server.mailbox` whenever something has changed. A handler without c
 outcomes, and begins and records steps, without going through that loop.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

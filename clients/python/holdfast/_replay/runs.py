@@ -1,7 +1,5 @@
 """The runs of a handler within one delivery. There is one run, unless a workflow's suspension turns out to be unnecessary or premature."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

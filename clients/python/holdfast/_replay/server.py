@@ -1,7 +1,5 @@
 """The requests of one run, sent one at a time on an event loop that runs no application code."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """The unfinished steps of a delivery: their attempts, their checkpoints, and which of them are running."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """The durable steps of a job. Each delivery runs the handler from the start, and reuses recorded parts instead of redoing them."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial

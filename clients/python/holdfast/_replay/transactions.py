@@ -3,8 +3,6 @@
 Imports neither library before the application has.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The scheduling of outcomes. The handler receives them one at a time and in the recorded order, in the first run and in replays."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -4,8 +4,6 @@ This module converts but does not validate. Data is left unchanged if its annota
 the data does not match the annotation. Python does not enforce annotations, so working programs have wrong ones.
 """
 
-from __future__ import annotations
-
 import ast
 import base64
 import dataclasses

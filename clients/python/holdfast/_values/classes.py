@@ -1,7 +1,5 @@
 """Application classes in a recorded value: the lookup of a class by its name, and the unset fields of pydantic models."""
 
-from __future__ import annotations
-
 import dataclasses
 import sys
 from collections import deque

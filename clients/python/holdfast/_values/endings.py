@@ -1,7 +1,5 @@
 """The exceptions that end an attempt."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from .options import Duration

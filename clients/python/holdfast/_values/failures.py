@@ -1,7 +1,5 @@
 """Records a step's failure, and rebuilds the exception from the record in every run, without importing or unpickling anything."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from types import MemberDescriptorType

@@ -1,7 +1,5 @@
 """The forms in which earlier releases recorded gathers, and named this library's exceptions. Stored jobs still have them."""
 
-from __future__ import annotations
-
 import string
 from collections.abc import Container, Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Converts options to the types that the API takes: whole seconds, text and timestamps. The server checks their ranges."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta, timezone

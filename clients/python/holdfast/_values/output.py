@@ -1,7 +1,5 @@
 """Conversion of outputs and error codes to the forms that the server accepts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

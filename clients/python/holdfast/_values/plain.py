@@ -1,7 +1,5 @@
 """Converts Python values to plain JSON data, without type tags, so that any language can read it. `annotations` converts back."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import ipaddress

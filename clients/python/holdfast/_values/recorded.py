@@ -4,8 +4,6 @@ A value that JSON represents exactly is stored unchanged. Any other value is sto
 NAME]...]}`, with inner paths first. An application class is named in the record only if no annotation restores the value.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """References to jobs. A workflow records a job's handle as such a reference."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sets that iterate in their recorded order. A built-in set iterates in hash order, and string hashes differ between processes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

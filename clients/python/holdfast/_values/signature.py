@@ -3,8 +3,6 @@
 The submitter restores each argument just as the worker will, so a value that would arrive changed is rejected before submission.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 from annotationlib import Format

@@ -4,8 +4,6 @@ A snapshot holds the object's plain public data. Any other use of the stand-in s
 down a different branch. Properties are never evaluated, because a property may read from a connection.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The type and stack trace of an error, as included in a failure report."""
 
-from __future__ import annotations
-
 import os
 import traceback
 

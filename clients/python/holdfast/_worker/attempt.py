@@ -3,8 +3,6 @@
 A halt cancels the attempt's task, which frees the slot immediately regardless of what the handler does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import logging

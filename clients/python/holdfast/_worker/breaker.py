@@ -1,7 +1,5 @@
 """The circuit breaker of one job kind. While most runs of the kind fail, its jobs run one at a time and other kinds continue."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import deque

@@ -3,8 +3,6 @@
 No application code runs on this loop, so a blocking handler cannot stall it. The `attempt` module handles each job.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -1,7 +1,5 @@
 """The health probe of a worker: `GET /live` and `GET /ready`. Runs on the engine's loop, and so responds even while handlers block."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """A cache of the parts of suspended jobs. If such a job returns to this worker, the worker reads only the parts that are new."""
 
-from __future__ import annotations
-
 from .._replay.history import History
 from .._replay.job import Job
 from .kept import identity_of

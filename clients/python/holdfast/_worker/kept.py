@@ -1,7 +1,5 @@
 """A cache of step results that the server had no capacity for. If the job returns to this worker, the steps need not run again."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from .._replay.delivery import key_of

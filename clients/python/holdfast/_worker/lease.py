@@ -1,7 +1,5 @@
 """The lease of one claimed job: heartbeats, progress reports, and other requests that need the lease. Used on the engine's loop."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterator

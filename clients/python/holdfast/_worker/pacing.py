@@ -5,8 +5,6 @@ pausing for longer than the jobs' snooze. If no other worker takes them, the wor
 the other kinds behind it.
 """
 
-from __future__ import annotations
-
 import math
 import time
 

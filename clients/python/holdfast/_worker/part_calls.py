@@ -3,8 +3,6 @@
 Each request is tried once. The replay engine retries, unless the job is stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote, urlencode

@@ -1,7 +1,5 @@
 """Batches the reports of one queue, without a timer: reports that arrive while a request is in flight are sent in the next request."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Detection of conflicting handlers. A job goes to the first matching handler, so a duplicate would silently never run."""
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import os

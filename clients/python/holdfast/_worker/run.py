@@ -1,7 +1,5 @@
 """The handle through which the application's threads start, stop and join a worker's thread."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import multiprocessing

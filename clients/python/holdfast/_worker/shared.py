@@ -1,7 +1,5 @@
 """The state shared by the attempts of one running worker: settings, slots, circuit breakers, report batchers and runners."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine

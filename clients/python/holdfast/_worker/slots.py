@@ -1,7 +1,5 @@
 """A first-come, first-served semaphore. A job that must run alone can acquire all slots at once."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

@@ -1,7 +1,5 @@
 """A function that can be submitted as a job. Arguments are sent by name in a JSON object, so other languages can submit the job too."""
 
-from __future__ import annotations
-
 import functools
 import importlib
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The server measures the timeout from the delivery. A heartbeat can extend a time
 with its own timeout is therefore returned to the queue if it waits too long.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

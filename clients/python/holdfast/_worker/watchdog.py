@@ -1,7 +1,5 @@
 """Monitors the async handlers' loop from the engine's loop. A handler that blocks the loop stalls all others, and cannot be cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`Worker`, which registers handlers and runs them."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math

@@ -3,8 +3,6 @@
 Adding this package to INSTALLED_APPS creates the outbox table. The module `backend` is the backend for `django.tasks`.
 """
 
-from __future__ import annotations
-
 from .._worker.worker import Worker
 
 __all__ = ["worker"]

@@ -1,7 +1,5 @@
 """Conversion of a job to a `TaskResult` of `django.tasks`."""
 
-from __future__ import annotations
-
 import builtins
 from collections.abc import Mapping
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The project's client and worker, made from the setting `HOLDFAST`."""
 
-from __future__ import annotations
-
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 

@@ -4,8 +4,6 @@ Defining a task registers a handler with the project's worker. A job can therefo
 nothing is imported by a name that comes from a queue.
 """
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import json

@@ -1,7 +1,5 @@
 """An HTTP/1.1 client connection on asyncio, which the standard library lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import math

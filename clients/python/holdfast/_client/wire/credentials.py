@@ -1,7 +1,5 @@
 """Selection of a client's key or role: from its arguments, then Holdfast's environment variables, then AWS's."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A server's address and credentials, request signing and response decoding. The I/O of API calls is in `transport`."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import hashlib

@@ -1,7 +1,5 @@
 """The forward proxy that the environment configures for an endpoint."""
 
-from __future__ import annotations
-
 import base64
 from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit

@@ -1,7 +1,5 @@
 """A role session and its renewal. Renewals run on a background thread, so that no call waits while the session is valid."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -3,8 +3,6 @@
 It handles only a prompt success. In every other case the caller repeats the request on its usual transport, which reports the errors.
 """
 
-from __future__ import annotations
-
 import http.client
 import re
 import socket

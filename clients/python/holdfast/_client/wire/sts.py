@@ -1,7 +1,5 @@
 """The request and response of STS's `AssumeRoleWithWebIdentity`. `role_session` decides when to send the request."""
 
-from __future__ import annotations
-
 import codecs
 import html
 import os

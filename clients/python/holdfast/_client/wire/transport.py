@@ -4,8 +4,6 @@ Both transports have an async interface, so that the API calls are written only 
 `run_now` run those calls without an event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import copy

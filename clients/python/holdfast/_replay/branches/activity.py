@@ -6,8 +6,6 @@ rest*. Python has no API for either state, so this module inspects frames and fu
 engine puts a time limit on every wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Detection of branches that wait for a lock or a semaphore, which another job may hold."""
 
-from __future__ import annotations
-
 import asyncio
 import dis
 import gc

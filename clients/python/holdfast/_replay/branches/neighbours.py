@@ -1,7 +1,5 @@
 """The other jobs of this process. One of them may hold a limiter, such as a module's semaphore, for which a branch is queued."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Detection of races between tasks that I/O outside steps decides. No record has the winner of such a race."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Container

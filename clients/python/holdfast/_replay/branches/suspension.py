@@ -4,8 +4,6 @@ The losing branch of a race may be waiting while the main branch is in I/O that 
 job on the losing branch. So the waits are committed to the server only if their `Suspended` is what ended the handler.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

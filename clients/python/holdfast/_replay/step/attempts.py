@@ -1,7 +1,5 @@
 """One call of `steps.run`: the attempts of its code, up to the record of its result or of its last failure."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

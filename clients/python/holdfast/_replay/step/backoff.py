@@ -1,7 +1,5 @@
 """The delay before the next attempt of a step, by the server's rule for the attempts of a job."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Names the steps that record the client calls of a workflow's handler: submissions, messages, signals and cancels."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import threading

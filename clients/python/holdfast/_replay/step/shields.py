@@ -1,7 +1,5 @@
 """The steps with `shield`, which get an outcome before their job ends, even if the handler no longer waits for them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..._values.endings import Cancelled, Permanent

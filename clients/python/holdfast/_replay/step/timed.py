@@ -1,7 +1,5 @@
 """Runs a step's code under the step's own timeout."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import threading

@@ -4,8 +4,6 @@ Children are spawned, because forking a process that has threads can deadlock. A
 holds the lease.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import pickle

@@ -1,7 +1,5 @@
 """A worker's support for Django applications. Django is optional, so nothing here imports it before the application has."""
 
-from __future__ import annotations
-
 import importlib
 import logging
 import os

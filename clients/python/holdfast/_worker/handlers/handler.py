@@ -3,8 +3,6 @@
 This code runs on the handler's thread or event loop, never on the engine's loop.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Container, Sequence
 from contextlib import AsyncExitStack

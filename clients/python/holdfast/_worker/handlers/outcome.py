@@ -1,7 +1,5 @@
 """The report that ends an attempt, built from the handler's return value or exception."""
 
-from __future__ import annotations
-
 import math
 from typing import Any, NamedTuple
 

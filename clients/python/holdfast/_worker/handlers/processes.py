@@ -1,7 +1,5 @@
 """The pool of a worker's child processes. A child starts independently of any job, so that its imports do not count towards a timeout."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import threading

@@ -1,7 +1,5 @@
 """Runs plain handlers on pooled threads, and async handlers on an event loop. Both are separate from the engine, so both may block."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
