@@ -9,7 +9,8 @@ from types import CodeType, FunctionType
 from typing import Any
 
 # The instructions that load `__enter__` and call it at the start of a `with` block. A built-in lock shows no frame of its own there.
-_ENTERING = bytes([dis.opmap["LOAD_SPECIAL"], 0, dis.opmap["CALL"], 0])
+# On an interpreter that lacks one of these instructions, no position matches.
+_ENTERING = (dis.opmap.get("LOAD_SPECIAL"), 0, dis.opmap.get("CALL"), 0)
 
 
 def coroutines_of(task: asyncio.Task[Any]) -> Iterator[Any]:
@@ -32,7 +33,7 @@ def has_queued_task(tasks: list[asyncio.Task[Any]]) -> bool:
 
 def is_entering_block(code: CodeType, position: int) -> bool:
     """Returns whether a thread at this position is entering a `with` block, and so may be waiting for a built-in lock."""
-    return code.co_code[position - 2 : position + 2] == _ENTERING
+    return tuple(code.co_code[position - 2 : position + 2]) == _ENTERING
 
 
 def _awaited_limiter(task: asyncio.Task[Any]) -> object:
