@@ -17,6 +17,7 @@ pub mod backups;
 pub mod definitions;
 pub mod deployment;
 pub mod encoded_json;
+pub mod english;
 pub mod error;
 pub mod find;
 pub mod findings;

@@ -1,4 +1,5 @@
 // Fails if a translation has other keys or placeholders than the English text, or if two subjects define the same key.
+// English has no templates for findings, so the translations of these are compared with each other.
 // ESLint finds a key that one file defines twice.
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
@@ -11,7 +12,7 @@ const load = async (file) => (await import(`data:text/javascript;base64,${readFi
 const placeholders = (words) =>
   typeof words === "string"
     ? [...new Set(words.match(/(?<=\{)\w+/g))].sort().join(" ")
-    : Object.fromEntries(Object.entries(words).map(([key, value]) => [key, placeholders(value)]));
+    : Object.fromEntries(Object.entries(words ?? {}).map(([key, value]) => [key, placeholders(value)]));
 
 /** Returns the placeholders of a language, by file and key. */
 async function shapeOf(language) {
@@ -30,6 +31,8 @@ async function shapeOf(language) {
 }
 
 const english = await shapeOf("en");
+const { findingTemplates } = (await shapeOf("es"))["findings.js"];
+const translated = { ...english, "findings.js": { ...english["findings.js"], findingTemplates } };
 for (const language of readdirSync(folder).filter((name) => !name.includes("."))) {
-  assert.deepEqual({ [language]: await shapeOf(language) }, { [language]: english });
+  assert.deepEqual({ [language]: await shapeOf(language) }, { [language]: language == "en" ? english : translated });
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::code::FindingCode;
 use super::numbers::Numbers;
+use super::page::ConsolePage;
 use crate::route::{Method, Nothing, Route};
 
 /// Lists the problems that need attention, most severe first.
@@ -56,6 +57,12 @@ pub struct Finding {
     pub code: String,
     pub level: FindingLevel,
     pub subject: FindingSubject,
+    /// The problem in English, worded to follow the name of the subject. Absent in a response from version 0.4.0
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The age in English, such as "for 3 min"; absent if `message` states the age
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_text: Option<String>,
     /// Time at which this node first saw the problem; for lost messages, the time of the last loss
     pub since: String,
     pub age_seconds: u64,
@@ -69,6 +76,9 @@ pub struct Finding {
     /// A POSIX shell command that fixes the problem or shows its cause; the command never deletes anything
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
+    /// The console page with the details
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<ConsolePage>,
     #[serde(flatten)]
     pub numbers: Numbers,
 }

@@ -1,4 +1,4 @@
-//! The details of a finding, from which clients build the finding's message.
+//! The details of a finding, from which the finding's message and its translations are built.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-// Describes the findings that need attention, and the outlook of a queue. The server determines the findings and their
-// remedies.
+// Describes the findings that need attention, and the outlook of a queue. The server determines the findings, with their
+// English messages, remedies and pages.
 import { html } from "../lit/lit-html.js";
 import { link, page } from "../page.js";
 import { addresses } from "./address.js";
@@ -9,8 +9,6 @@ import { bytes, say, w, word } from "./words.js";
 
 /** Number of notices of past events that are shown. The rest are collapsed, so that they do not push the queues off the screen. */
 const NOTICES_SHOWN = 3;
-/** The job list's `wait` filter for each finding code. @type {Partial<Values>} */
-const WAITS = { retrying: "retry", unsupported: "unsupported" };
 
 /** @type {(queue: Api.Queue) => View} */
 export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(word(w.outlooks, queue.outlook.state), { ...queue, ...queue.outlook }));
@@ -28,7 +26,7 @@ export function attention(list) {
     rows.push(html`<li><details><summary>${say(w.moreNotices, { n: folded.length })}</summary><ul>${folded.map(row)}</ul></details></li>`);
   }
   if (!isComplete && !list.findings.some(({ code }) => code == "incomplete")) {
-    rows.push(html`<li>${flagged("warning", w.findings.incomplete)}</li>`);
+    rows.push(html`<li>${flagged("warning", w.checksIncomplete)}</li>`);
   }
   if (!rows.length) {
     const values = { serving: list.nodes_serving, nodes: list.nodes > 1 ? list.nodes : null, seconds: list.disk_seconds_left };
@@ -46,80 +44,92 @@ export function findingsOf({ findings }) {
 /** @type {(finding: Api.Finding) => View} */
 function row(finding) {
   const { level, total, remedy, runbook } = finding;
-  const [label, address] = destination(finding);
+  const { problem, age } = translate(finding) ?? inEnglish(finding);
   const others = total > 1 ? say(w.andMore, { n: total - 1 }) : "";
-  // The sentence for a past event already includes its age.
-  const age = template(finding).includes("{age_seconds}") ? "" : say(w.since, finding);
 
   return html`<li class="finding"><span role="img" aria-label=${word(w.levels, level)}>${flagged(level, "")}</span>
     <b>${subjectName(finding.subject)}</b>
-    <details @toggle=${() => loadRunbook(runbook)}><summary>${problem(finding)} ${others} <span class="act">${w.whatToDo}</span></summary>
+    <details @toggle=${() => loadRunbook(runbook)}><summary>${problem} ${others} <span class="act">${w.whatToDo}</span></summary>
       ${addresses([[w.remedyCommand, remedy], [w.runbook, `holdfast docs runbooks ${runbook}`]])}${runbookSection(runbook)}</details>
-    <span class="faint">${age}</span>${address == location.pathname ? "" : html`<a class="act" href=${address}>${label}</a>`}</li>`;
+    <span class="faint">${age}</span>${pageLink(finding)}</li>`;
 }
 
 /** @type {(subject: Api.FindingSubject) => string} */
 function subjectName({ account, tenant, queue, topic, node, partition, shard }) {
-  return topic ?? queue ?? node ?? shard ?? (partition == null ? tenant ?? account ?? w.tabs.server : `${w.partition} ${partition}`);
+  return topic ?? queue ?? node ?? shard ?? tenant ?? account ?? (partition == null ? w.tabs.server : `${w.partition} ${partition}`);
 }
 
-/** Returns the sentence template for a finding. An unknown code is shown by its name. @type {(finding: Api.Finding) => string} */
-function template({ behind_seconds, code, count, kind, loss, paused_since, resource, seconds_left, subject }) {
-  if (resource) return w.shortResource;
-  if (paused_since) return w.pausedByReplay;
-  if (code == "certificate" && !seconds_left) return w.badCertificate;
-  if (code == "issuer_failing" && !count) return w.noIssuerKeys;
-  if (code == "unsupported" && !kind) return w.unsupportedWithoutKind;
-  if (code == "stalled" && behind_seconds != null) return w.staysBehind;
-  if (code == "stalled" && count) return w.keepsSnoozing;
-  if (code == "weak_durability" && subject.shard) return w.weakShard;
-  if (loss && Object.hasOwn(w.lossEvents, loss)) return word(w.lossEvents, loss);
-  return Object.hasOwn(w.findings, code) ? word(w.findings, code) : w.findings.unknown;
+/**
+ * Returns the server's own wording. A node of 0.4.0 sends no message, so its finding is shown by its code.
+ * @type {(finding: Api.Finding) => { problem: string, age: string }}
+ */
+function inEnglish(finding) {
+  if (!finding.message) return { problem: say(w.bareFinding, finding), age: say(w.since, finding) };
+  return { problem: say("{message}", finding), age: finding.age_text ?? "" };
 }
 
-/** Returns the sentences that explain what blocks a message group. @type {(finding: Api.Finding) => string[]} */
-function causes({ code, failures, job_state }) {
+/** Links to the screen with a finding's details, unless that screen is open. @type {(finding: Api.Finding) => View} */
+function pageLink({ code, page: target }) {
+  if (!target) return "";
+  const address = link(target.screen, target.names, target.query);
+  return address == location.pathname ? "" : html`<a class="act" href=${address}>${linkLabel(code, target)}</a>`;
+}
+
+/** @type {(code: string, target: Api.ConsolePage) => string} */
+function linkLabel(code, { screen, query }) {
+  if (screen == "activity") return w.tabs.activity;
+  if (screen == "server") return w.openServer;
+  if (query.message) return w.viewBlocker;
+  return screen == "queues" && !code.endsWith("dead_letters") ? w.openQueue : w.look;
+}
+
+/** Returns the sentence template for a finding, if there is one. @type {(templates: FindingTemplates, finding: Api.Finding) => string | null} */
+function template(templates, { behind_seconds, code, count, kind, loss, paused_since, resource, seconds_left, subject }) {
+  if (code == "incomplete") return w.checksIncomplete;
+  if (resource) return templates.shortResource;
+  if (paused_since) return templates.pausedByReplay;
+  if (code == "certificate" && !seconds_left) return templates.badCertificate;
+  if (code == "issuer_failing" && !count) return templates.noIssuerKeys;
+  if (code == "unsupported" && !kind) return templates.unsupportedWithoutKind;
+  if (code == "stalled" && behind_seconds != null) return templates.staysBehind;
+  if (code == "stalled" && count) return templates.keepsSnoozing;
+  if (code == "weak_durability" && subject.shard) return templates.weakShard;
+  if (loss && Object.hasOwn(templates.lossEvents, loss)) return word(templates.lossEvents, loss);
+  return Object.hasOwn(templates.codes, code) ? word(templates.codes, code) : null;
+}
+
+/** Returns the sentences that explain what blocks a message group. @type {(templates: FindingTemplates, finding: Api.Finding) => string[]} */
+function causes(templates, { code, failures, job_state }) {
   if (code != "group_blocked") return [];
-  return job_state == "quarantined" ? [w.blockerQuarantined] : failures ? [w.blockerFails] : [];
+  return job_state == "quarantined" ? [templates.blockerQuarantined] : failures ? [templates.blockerFails] : [];
 }
 
-/** @type {(finding: Api.Finding) => string} */
-function problem(finding) {
+/**
+ * Describes a finding with the templates of the chosen language. Returns null if the language has no template for the finding.
+ * @type {(finding: Api.Finding) => { problem: string, age: string } | null}
+ */
+function translate(finding) {
+  const templates = w.findingTemplates;
+  const chosen = templates && template(templates, finding);
+  if (!templates || !chosen) return null;
+
   const { code, limit, subject, credential, count, schedules } = finding;
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  return say([template(finding), ...causes(finding)].join(" "), {
+  const problem = say([chosen, ...causes(templates, finding)].join(" "), {
     ...finding,
     ...credential,
     ...sizes,
     queue: subject.queue,
-    tenant: subject.tenant ?? subject.account,
+    partition: subject.partition,
     seconds: finding.seconds_left,
     limit: limit && word(w.limits, limit),
-    fault: finding.link_fault && word(w.linkFaults, finding.link_fault),
+    fault: finding.link_fault && word(templates.linkFaults, finding.link_fault),
     held: finding.jobs?.join(", "),
     names: schedules && [...new Set(schedules)].join(", "),
     more: schedules && (Number(count) - schedules.length || null),
-    why: word(w.lossCauses, finding.loss),
+    why: word(templates.lossCauses, finding.loss),
   });
-}
 
-/**
- * Returns the label and the URL of the screen with a finding's details. The URL keeps every filter that the finding names, because people
- * act on the list, and a wider list would include another queue's jobs.
- * @type {(finding: Api.Finding) => [string, string]}
- */
-function destination({ code, sequence, remedy, subject, job_state, kind, error_code, credential }) {
-  const { account, queue, topic } = subject;
-  const tenant = subject.tenant ?? account ?? "";
-  const state = code == "quarantine" || code == "blocked_submissions" ? "quarantined" : job_state;
-
-  if (state) return [w.look, link("jobs", [], { tenant, queue, state, wait: WAITS[code], kind, reason: error_code })];
-  if (code == "schedule_refused" || code == "runs_skipped") return [w.look, link("schedules", [], { tenant, queue })];
-  if (topic && (code == "archive_trimmed" || code == "replay_stopped")) return [w.look, link("topics", [tenant, topic])];
-  if (topic) return [w.look, link("topics", [], { tenant, text: topic })];
-  // A finding about a queue lacks a remedy only if the queue has been deleted.
-  if (code == "messages_removed" || (queue && !remedy)) return [w.tabs.activity, link("activity", [])];
-  if (queue && sequence != null) return [w.viewBlocker, link("queues", [tenant, queue], { message: sequence })];
-  if (queue) return [code.endsWith("dead_letters") ? w.look : w.openQueue, link("queues", [tenant, queue])];
-  return account || credential ? [w.look, link("accounts", [], { tenant })] : [w.openServer, link("server", [])];
+  // The sentence for a past event already includes its age.
+  return { problem, age: chosen.includes("{age_seconds}") ? "" : say(w.since, finding) };
 }

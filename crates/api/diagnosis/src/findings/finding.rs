@@ -84,7 +84,7 @@ impl Finding {
         }
     }
 
-    /// Returns the public form of the finding, including the remedy.
+    /// Returns the public form of the finding, including the message, the remedy and the console page.
     pub fn document(&self) -> model::Finding {
         let (alert, runbook) = self.alert_and_runbook();
         let subject = self.subject.clone();
@@ -106,14 +106,18 @@ impl Finding {
             total: self.total,
             alert: alert.map(str::to_owned),
             runbook: runbook.to_owned(),
-            remedy: None,
             numbers: self.numbers.clone(),
+            ..model::Finding::default()
         };
 
         // A deleted queue has no remedy, except for `messages_removed`, whose remedy shows the audit log.
         if !self.is_subject_gone || self.code == FindingCode::MessagesRemoved {
-            document.remedy = model::remedy(&document);
+            document.remedy = document.build_remedy();
         }
+
+        document.message = Some(document.build_message());
+        document.age_text = document.build_age_text();
+        document.page = Some(document.build_page());
 
         document
     }
@@ -307,6 +311,19 @@ mod tests {
             .iter()
             .map(|line| (line.numbers.resource.as_deref(), line.total));
         assert_eq!(shown.collect::<Vec<_>>(), [(None, 4), (Some("queues"), 1)]);
+    }
+
+    #[test]
+    fn a_finding_from_another_node_gets_its_message_and_page() {
+        let mut original = finding((Quarantine, Warning, 1));
+        original.numbers.count = Some(2);
+        let sent = serde_json::to_string(&SentFinding::from(&original)).unwrap();
+
+        let received: SentFinding = serde_json::from_str(&sent).unwrap();
+        let document = Finding::from(received).document();
+
+        assert_eq!(document.message.as_deref(), Some("2 jobs in quarantine"));
+        assert_eq!(document.page.unwrap().screen, "jobs");
     }
 
     #[test]

@@ -7,10 +7,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::connection::operator::Operator;
-use crate::diagnosis::sentences::sentence;
+use crate::diagnosis::sentences::{age, sentence};
 use crate::display::screen;
 use crate::display::terminal::escape;
-use crate::display::time::duration;
 use crate::invocation::exit_code::mark_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 
@@ -127,34 +126,6 @@ pub(super) fn runbook(finding: &Finding) -> String {
         "holdfast docs runbooks {}",
         section.unwrap_or("incomplete-diagnosis")
     )
-}
-
-/// Formats the age of a finding as a suffix. Returns an empty string if the finding's sentence already includes the
-/// age.
-fn age(finding: &Finding) -> String {
-    use FindingCode::{
-        ContentsLost, DeliveriesDropped, GroupBlocked, MessagesExpired, MessagesRemoved, RunsSkipped,
-        WritesLost,
-    };
-    let code = finding.known_code();
-    let age = duration(finding.age_seconds);
-
-    if [
-        ContentsLost,
-        GroupBlocked,
-        MessagesExpired,
-        MessagesRemoved,
-        RunsSkipped,
-        WritesLost,
-    ]
-    .contains(&code)
-    {
-        String::new()
-    } else if code == DeliveriesDropped {
-        format!(" (most recently {age} ago)")
-    } else {
-        format!(" (for {age})")
-    }
 }
 
 /// Prefixes `text` with `label`, and wraps the text to the width of the terminal.

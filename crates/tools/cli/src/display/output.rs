@@ -13,6 +13,8 @@ use serde_json::Value;
 use crate::display::progress::suspend;
 use crate::display::terminal::escape_lines;
 
+pub(crate) use admin_model::english::{counted, name_list};
+
 /// ANSI escape sequence that moves the cursor to the top left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[J";
 
@@ -75,27 +77,6 @@ fn write(mut output: impl Write + IsTerminal, command: &str, text: impl fmt::Dis
 /// Writes a line to standard output, and returns the exit code for a finished command.
 pub fn print_line(text: impl fmt::Display) -> ExitCode {
     print(format_args!("{text}\n"))
-}
-
-/// Formats a count with a noun, which is passed in the singular: `1 queue`, `2 queues`.
-pub(crate) fn counted(count: impl fmt::Display, one: &str) -> String {
-    match &*count.to_string() {
-        "1" => format!("1 {one}"),
-        several => format!("{several} {one}s"),
-    }
-}
-
-/// Lists the distinct `names` in order, and counts the rest of `total` items: `a, b and 3 more`.
-pub(crate) fn name_list(names: &[String], total: u64) -> String {
-    let mut distinct = names.to_vec();
-    distinct.sort_unstable();
-    distinct.dedup();
-
-    let listed = distinct.join(", ");
-    match total.saturating_sub(names.len() as u64) {
-        0 => listed,
-        more => format!("{listed} and {more} more"),
-    }
 }
 
 /// Formats a value, or returns `-` if there is none.

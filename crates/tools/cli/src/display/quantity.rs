@@ -1,5 +1,6 @@
 //! Parses and formats numbers with units.
 
+pub(crate) use admin_model::english::{grouped, size};
 pub(crate) use input::size as bytes;
 
 const DAY: f64 = 86_400.0;
@@ -13,19 +14,6 @@ pub(crate) fn seconds(text: &str) -> Result<f64, String> {
     Err("must be more than 0 and at most 86400 seconds (a day)".to_owned())
 }
 
-/// Formats an integer with commas between thousands.
-pub(crate) fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (i, digit) in digits.chars().enumerate() {
-        if i > 0 && (digits.len() - i).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
 /// Formats a rate as an integer, or with one decimal if it is below 100.
 #[expect(
     clippy::cast_possible_truncation,
@@ -37,24 +25,6 @@ pub(crate) fn rate(per_second: f64) -> String {
         format!("{per_second:.1}")
     } else {
         grouped(per_second.round() as u64)
-    }
-}
-
-/// Formats a byte count with a binary unit, such as `1.5 MiB`.
-pub(crate) fn size(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut whole = bytes;
-    let mut tenths = 0;
-    let mut unit = 0;
-
-    while whole >= 1024 && unit + 1 < UNITS.len() {
-        (whole, tenths) = (whole / 1024, whole % 1024 * 10 / 1024);
-        unit += 1;
-    }
-
-    match unit {
-        0 => format!("{bytes} B"),
-        _ => format!("{whole}.{tenths} {}", UNITS[unit]),
     }
 }
 
@@ -81,23 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_have_a_unit_that_fits() {
-        for (bytes, text) in [
-            (0, "0 B"),
-            (1_023, "1023 B"),
-            (1_536, "1.5 KiB"),
-            (1 << 30, "1.0 GiB"),
-            (u64::MAX, "16777215.9 TiB"),
-        ] {
-            assert_eq!(size(bytes), text);
-        }
-    }
-
-    #[test]
-    fn numbers_are_written_for_people() {
-        for (number, expected) in [(0, "0"), (999, "999"), (1_000, "1,000"), (1_234_567, "1,234,567")] {
-            assert_eq!(grouped(number), expected);
-        }
+    fn a_small_rate_has_a_decimal_and_a_large_one_has_commas() {
         assert_eq!(
             (rate(0.25), rate(12_345.6)),
             ("0.2".to_owned(), "12,346".to_owned())

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 
+pub(crate) use admin_model::english::duration;
 pub(crate) use input::seconds;
 
 const UNITS: [(u64, char); 4] = [(86_400, 'd'), (3_600, 'h'), (60, 'm'), (1, 's')];
@@ -46,20 +47,6 @@ pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
         Ok(local) => format!("has no time zone: write {local}Z for UTC, or give its offset, as in {local}+01:00"),
         Err(_) => "must be a date and a time with its offset, such as 2030-01-02T08:00:00Z or 2030-01-02T08:00:00+01:00".to_owned(),
     })
-}
-
-/// Formats a duration for use in a sentence, such as `1 h 45 min`.
-pub(crate) fn duration(seconds: u64) -> String {
-    let minutes = seconds / 60;
-    let hours = seconds / 3_600;
-    match seconds {
-        0..60 => format!("{seconds} s"),
-        60..3_600 => format!("{minutes} min"),
-        3_600..172_800 if !minutes.is_multiple_of(60) => format!("{hours} h {} min", minutes % 60),
-        3_600..172_800 => format!("{hours} h"),
-        _ if !hours.is_multiple_of(24) => format!("{} days {} h", hours / 24, hours % 24),
-        _ => format!("{} days", hours / 24),
-    }
 }
 
 #[cfg(test)]

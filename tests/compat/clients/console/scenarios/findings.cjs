@@ -1,4 +1,4 @@
-// "Needs attention": remedies that run, a sentence for every code, and no all-clear without a complete diagnosis.
+// "Needs attention": remedies that run, a translation for every code, and no all-clear without a complete diagnosis.
 const assert = require("node:assert/strict");
 const { api, visit } = require("../harness.cjs");
 const { NARROW, assertAccessible, assertFits } = require("../looks.cjs");
@@ -15,11 +15,11 @@ const LOSSES = {
 };
 
 /** Opens the home screen with a made-up diagnosis, and returns its section. */
-async function openWith(page, fields) {
+async function openWith(page, fields, title = "Needs attention") {
   const json = { findings: [], complete: true, knows_queues: true, nodes: 1, nodes_serving: 1, ...fields };
   await page.route(/\/api\/v1\/findings/, (route) => route.fulfill({ json }));
   await page.open("/");
-  const attention = page.role("region", "Needs attention");
+  const attention = page.role("region", title);
   await attention.waitFor();
   return attention;
 }
@@ -28,7 +28,7 @@ visit("the command of a finding ends it", async (page) => {
   shell("holdfast topic create events; holdfast sub create events analytics --create; holdfast queue delete analytics --yes");
   const attention = page.role("region", "Needs attention");
   await page.open("/");
-  await page.sees(/events\s*Cannot deliver to analytics: the queue does not exist/, attention);
+  await page.sees(/events\s*cannot deliver to analytics: the queue does not exist/, attention);
   const row = attention.locator(".finding", { hasText: "analytics" });
   await row.locator("summary").press("Enter");
   await page.role("button", "Copy Command", row).waitFor();
@@ -52,36 +52,39 @@ visit("only a complete diagnosis reports no issues", async (page) => {
   }
 });
 
+visit("English shows the server's message and age as text", async (page) => {
+  const findings = [{ ...FINDING, code: "group_blocked", message: "group <i>g</i> is {stuck} [here]", age_text: "for ages", total: 4 }];
+  const attention = await openWith(page, { findings });
+  await page.sees("group <i>g</i> is {stuck} [here] (and 3 more like it)", attention);
+  await page.sees("for ages", attention);
+});
+
 visit("an issuer that cannot be reached is told apart by whether the node still has its keys", async (page) => {
   const findings = [{ issuer: "k8s", count: 2 }, { issuer: "corp", count: 0 }].map((fields) => ({ ...FINDING, code: "issuer_failing", ...fields }));
-  const attention = await openWith(page, { findings });
-  await page.sees("issuer k8s. The last ones are still in use.", attention);
-  await page.sees("issuer corp. Its tokens are rejected.", attention);
-});
+  const attention = await openWith(page, { findings }, "Requiere atención");
+  await page.sees("emisor k8s. Sigue usando las últimas.", attention);
+  await page.sees("emisor corp. Rechaza sus tokens.", attention);
+}, { locale: "es" });
 
-visit("every code has a sentence, and a group's name and a key's label stay text", async (page) => {
+// Every translation has the same keys, so one language stands for all.
+visit("every code has a translation, and a group's name and a key's label stay text", async (page) => {
   const { components } = await api.call("GET", "/openapi.json");
   const codes = components.schemas.FindingCode.oneOf.flatMap((one) => one.enum).filter((code) => code != "unknown");
-  const findings = codes.map((code) => ({ ...FINDING, code, loss: LOSSES[code], group: "<i>g</i>", credential: { name: "HFAK", label: "<i>l</i>" } }));
-  const attention = await openWith(page, { findings });
-  await page.sees("Group <i>g</i> blocked for 3 min", attention);
-  await page.sees("Access key HFAK (<i>l</i>) has expired", attention);
+  const details = { message: "untranslated", group: "<i>g</i>", credential: { name: "HFAK", label: "<i>l</i>" } };
+  const findings = codes.map((code) => ({ ...FINDING, code, loss: LOSSES[code], ...details }));
+  const attention = await openWith(page, { findings }, "Requiere atención");
+  await page.sees("Grupo <i>g</i> bloqueado desde hace 3 min", attention);
+  await page.sees("La clave de acceso HFAK (<i>l</i>) ha caducado", attention);
   assert.equal(await attention.locator(".finding").count(), codes.length);
-  assert.doesNotMatch(await attention.innerText(), /The server reports/);
-});
+  assert.doesNotMatch(await attention.innerText(), /untranslated/);
+}, { locale: "es" });
 
-visit("a finding's link keeps its account, queue, kind and error, also if its line stands for several", async (page) => {
-  const subject = { account: "200000000001", tenant: "shop", queue: "mail" };
+visit("a finding links to the page that the server names, with all its filters", async (page) => {
   const cases = [
-    [{ code: "quarantine", total: 5 }, "jobs?tenant=shop&queue=mail&state=quarantined"],
-    [{ code: "blocked_submissions" }, "jobs?tenant=shop&queue=mail&state=quarantined"],
-    [{ code: "retrying", job_state: "waiting", kind: "charge", error_code: "-32601" }, "jobs?tenant=shop&queue=mail&state=waiting&wait=retry&kind=charge&reason=-32601"],
-    [{ code: "runs_skipped", loss: "tick_missed" }, "schedules?tenant=shop&queue=mail"],
-    [{ code: "growing", total: 5, remedy: "holdfast queue show mail" }, "queues/shop/mail"],
-    [{ code: "webhook_failing", subject: { account: subject.account, topic: "events" } }, "topics?tenant=200000000001&text=events"],
-    [{ code: "account_suspended", subject: { ...subject, queue: null } }, "accounts?tenant=shop"],
+    [{ screen: "jobs", names: [], query: { kind: "a&b", queue: "mail", reason: "-32601" } }, "jobs?kind=a%26b&queue=mail&reason=-32601"],
+    [{ screen: "queues", names: ["shop", "mail"], query: {} }, "queues/shop/mail"],
   ];
-  const attention = await openWith(page, { findings: cases.map(([fields]) => ({ ...FINDING, subject, ...fields })) });
+  const attention = await openWith(page, { findings: cases.map(([target]) => ({ ...FINDING, code: "retrying", page: target })) });
   const addresses = await attention.getByRole("link").evaluateAll((links) => links.map((link) => link.getAttribute("href")));
   assert.deepEqual(addresses, cases.map(([, address]) => `/console/${address}`));
 });

@@ -30,7 +30,7 @@ visit("dead letters are listed before they expire, and afterwards", async (page)
   }, "30");
   await api.advance(50 * MINUTE);
   await openHome(page);
-  await page.sees(/30 dead letters\. The first expires in \d+\smin/);
+  await page.sees(/30 dead letters; the first expires in \d+\smin/);
   await api.advance(11 * MINUTE);
   await openHome(page);
   await api.advance(3 * MINUTE);
@@ -63,7 +63,7 @@ visit("a blocked group leads to the message that blocks it", async (page) => {
   const { Messages } = await sqs("ReceiveMessage", { QueueUrl: "steps.fifo" });
   await api.advance(60 * MINUTE + 5);
   await openHome(page);
-  await page.sees(/Group <b>g<\/b> blocked for 1\sh/);
+  await page.sees(/group <b>g<\/b> blocked for 1\sh/);
   assert.match(await page.rows("Queues").filter({ hasText: "steps.fifo" }).innerText(), /blocked/);
   await assertAccessible(page);
   await page.role("link", "View message").press("Enter");
@@ -86,5 +86,5 @@ visit("deleting a queue names its schedules, before and afterwards", async (page
   await page.submit("Delete");
 
   await openHome(page);
-  await page.sees(/1 schedule deleted with the queue .* ago: nightly\. To resume the runs/);
+  await page.sees(/1 schedule \(nightly\) deleted with the queue .* ago; to resume the runs/);
 });

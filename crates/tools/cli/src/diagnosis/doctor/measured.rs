@@ -1,6 +1,6 @@
 //! Checks that are based on the server's metrics.
 
-use admin_model::findings::{Finding, FindingCode as Code, FindingLevel, Numbers, remedy};
+use admin_model::findings::{Finding, FindingCode as Code, FindingLevel, Numbers};
 
 use super::check::{Check, Level, Scope};
 use crate::connection::probe::Page;
@@ -68,7 +68,7 @@ fn derived_check(code: Code, numbers: Numbers) -> Check {
         numbers,
         ..Finding::default()
     };
-    finding.remedy = remedy(&finding);
+    finding.remedy = finding.build_remedy();
 
     Check::from_finding(&finding).covering(&[code], &Scope::Probed)
 }

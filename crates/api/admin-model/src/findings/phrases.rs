@@ -1,0 +1,55 @@
+//! Parts of sentences that the findings of several subjects share.
+
+use super::list::Finding;
+use super::numbers::Numbers;
+use crate::english::{counted, duration, grouped, name_list};
+
+/// Formats a number with a noun, such as `1,200 messages`, if the number is known.
+pub(super) fn amount(number: Option<u64>, noun: &str) -> Option<String> {
+    Some(counted(grouped(number?), noun))
+}
+
+/// Joins `lead` and `value`, or returns an empty string if there is no value.
+pub(super) fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
+    value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
+}
+
+/// Describes lost messages, jobs, runs or writes by the cause of the loss.
+pub(super) fn loss(finding: &Finding) -> Option<String> {
+    let numbers = &finding.numbers;
+    let age = duration(finding.age_seconds);
+    let writes = |event| Some(format!("{event} {age} ago; acknowledged writes may be missing"));
+
+    let (noun, outcome) = match numbers.loss.as_deref()? {
+        "expired" => ("message", "expired"),
+        "content_lost" => ("message", "lost to damaged storage"),
+        "purged" => ("message", "purged"),
+        "queue_deleted" => ("message", "deleted with the queue"),
+        "unsubscribed" => ("message", "deleted with a webhook subscription"),
+        "deleted" => ("message", "deleted by an operator"),
+        "job_cancelled" => ("job", "cancelled"),
+        "job_discarded" => ("job", "discarded"),
+        "inbox_unread" => ("message", "left unread by ended jobs"),
+        "tick_missed" => ("scheduled run", "missed"),
+        "tick_overlap" => ("overlapping run", "skipped"),
+        "schedule_deleted" => return deleted_schedules(numbers, &age),
+        "log_repaired" => return writes("a repair truncated the log"),
+        "cluster_recovered" => return writes("the cluster was recovered from one node"),
+        "redis_loss_accepted" => return writes("data loss in Redis was accepted"),
+        _ => return None,
+    };
+
+    Some(format!("{} {outcome} {age} ago", amount(numbers.count, noun)?))
+}
+
+fn deleted_schedules(numbers: &Numbers, age: &str) -> Option<String> {
+    let schedules = amount(numbers.count, "schedule")?;
+    let names = if numbers.schedules.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", name_list(&numbers.schedules, numbers.count?))
+    };
+    Some(format!(
+        "{schedules}{names} deleted with the queue {age} ago; to resume the runs, set the schedules again or restore the queue"
+    ))
+}
