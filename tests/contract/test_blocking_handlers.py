@@ -14,7 +14,7 @@ def assert_given_back(deployment: Deployment, id: str) -> None:
     assert job["state"] in ("queued", "waiting") and (job["attempt"], job["crashes"]) == (0, 0), job
 
 
-def test_w2_a_handler_that_blocks_beyond_its_timeout_strands_no_other_job(deployment: Deployment) -> None:
+def test_a_handler_that_blocks_beyond_its_timeout_strands_no_other_job(deployment: Deployment) -> None:
     worker = deployment.start(concurrency=8, lease_seconds=LEASE_SECONDS, timeout_seconds=2)
     deployment.submit("bystander", action="wait", timeout_seconds=FOREVER, max_attempts=1)
     deployment.wait_for_run("bystander")
@@ -31,7 +31,7 @@ def test_w2_a_handler_that_blocks_beyond_its_timeout_strands_no_other_job(deploy
         assert deployment.wait_until("bystander", "succeeded")["attempt"] == 1
 
 
-def test_w2_sigterm_ends_a_worker_whose_handler_blocks(deployment: Deployment) -> None:
+def test_sigterm_ends_a_worker_whose_handler_blocks(deployment: Deployment) -> None:
     worker = deployment.start(concurrency=8, lease_seconds=LEASE_SECONDS, stop_seconds=1)
     deployment.submit("bystander", action="wait", max_attempts=1)
     deployment.wait_for_run("bystander")
@@ -45,7 +45,7 @@ def test_w2_sigterm_ends_a_worker_whose_handler_blocks(deployment: Deployment) -
 
 
 @pytest.mark.parametrize("owner", ["job", "handler"])
-def test_w3_waiting_inside_a_worker_is_no_part_of_a_timeout(deployment: Deployment, owner: str) -> None:
+def test_waiting_inside_a_worker_is_no_part_of_a_timeout(deployment: Deployment, owner: str) -> None:
     # One job takes a fifth of the timeout, and all in a row take more than the whole.
     timeout, ids = {"timeout_seconds": 5}, numbered("job", 6)
     deployment.start(concurrency=6, processes=1, **(timeout if owner == "handler" else {}))
@@ -56,7 +56,7 @@ def test_w3_waiting_inside_a_worker_is_no_part_of_a_timeout(deployment: Deployme
     assert sorted(deployment.runs()) == [*ids, "warm-up"]
 
 
-def test_w3_a_report_does_not_wait_for_the_next_handler(deployment: Deployment) -> None:
+def test_a_report_does_not_wait_for_the_next_handler(deployment: Deployment) -> None:
     deployment.submit("first", action="block", seconds=0.1)
     deployment.submit("second", action="block", seconds=FOREVER)
     deployment.start(concurrency=2)

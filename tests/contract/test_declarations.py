@@ -9,7 +9,7 @@ NO_FOLLOW_UPS = "a command submits no follow-ups"
 
 
 @pytest.mark.parametrize("limit", [1, 11])
-def test_w14_the_handlers_limit_holds_for_a_job_without_its_own(deployment: Deployment, limit: int) -> None:
+def test_the_handlers_limit_holds_for_a_job_without_its_own(deployment: Deployment, limit: int) -> None:
     deployment.submit("plain")
     deployment.submit("limited", max_attempts=3)
     deployment.submit("inherits", action="fail", backoff=AT_ONCE)
@@ -23,7 +23,7 @@ def test_w14_the_handlers_limit_holds_for_a_job_without_its_own(deployment: Depl
     assert deployment.wait_until("limited", "succeeded")["output"]["max_attempts"] == 3
 
 
-def test_w14_a_scheduled_job_has_the_handlers_limit_and_the_time_of_its_tick(deployment: Deployment) -> None:
+def test_a_scheduled_job_has_the_handlers_limit_and_the_time_of_its_tick(deployment: Deployment) -> None:
     ticks = {}
     for action in ("fail", "return"):
         schedule = {"every_seconds": 1, "overlap": "skip", "kind": "work", "payload": {"action": action}, "backoff": AT_ONCE}
@@ -48,7 +48,7 @@ def test_a_schedule_that_is_run_by_hand_gives_its_job_a_time(shared: Deployment)
     assert shared.output("by-hand")["scheduled_at"]
 
 
-def test_w14_the_handlers_limit_holds_when_an_attempt_times_out(deployment: Deployment) -> None:
+def test_the_handlers_limit_holds_when_an_attempt_times_out(deployment: Deployment) -> None:
     deployment.submit("handlers-timeout", action="wait", backoff=AT_ONCE)
     deployment.submit("own-timeout", action="wait", backoff=AT_ONCE, timeout_seconds=3)
     deployment.start(concurrency=2, max_attempts=1, timeout_seconds=3)
@@ -58,7 +58,7 @@ def test_w14_the_handlers_limit_holds_when_an_attempt_times_out(deployment: Depl
 
 
 @pytest.mark.not_for(command=NO_FOLLOW_UPS)
-def test_w15_a_follow_up_goes_to_the_queue_of_its_task(deployment: Deployment) -> None:
+def test_a_follow_up_goes_to_the_queue_of_its_task(deployment: Deployment) -> None:
     deployment.client.create_queue("elsewhere")
     deployment.submit("parent", action="follow")
     deployment.start()
@@ -67,7 +67,7 @@ def test_w15_a_follow_up_goes_to_the_queue_of_its_task(deployment: Deployment) -
 
 
 @pytest.mark.not_for(command="there is one command for all kinds")
-def test_w16_a_second_handler_for_a_kind_and_version_is_refused(deployment: Deployment) -> None:
+def test_a_second_handler_for_a_kind_and_version_is_refused(deployment: Deployment) -> None:
     deployment.submit("untouched")
     worker = deployment.start(duplicate=True)
     assert worker.exit_code() != 0
@@ -76,7 +76,7 @@ def test_w16_a_second_handler_for_a_kind_and_version_is_refused(deployment: Depl
 
 
 @pytest.mark.not_for(command=NO_FOLLOW_UPS)
-def test_w17_a_worker_that_creates_queues_creates_that_of_a_follow_up(deployment: Deployment) -> None:
+def test_a_worker_that_creates_queues_creates_that_of_a_follow_up(deployment: Deployment) -> None:
     deployment.submit("parent", action="follow")
     deployment.start(queues=["urgent", "jobs"], create_queues=True)
     deployment.wait_until("parent", "succeeded")

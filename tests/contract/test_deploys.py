@@ -13,7 +13,7 @@ def wait_until_unsupported(deployment: Deployment, id: str) -> None:
     assert (job["error"]["class"], job["attempt"]) == ("unsupported", 0), job
 
 
-def test_w4_a_backlog_behind_a_rate_limit_outlasts_the_retention(deployment: Deployment) -> None:
+def test_a_backlog_behind_a_rate_limit_outlasts_the_retention(deployment: Deployment) -> None:
     deployment.client.call("PUT", "/limits/jobs", {"rate": {"jobs": 2, "per_seconds": DAY}})
     deployment.submit(*numbered("job", 20))
     deployment.start()
@@ -22,7 +22,7 @@ def test_w4_a_backlog_behind_a_rate_limit_outlasts_the_retention(deployment: Dep
         deployment.server.advance(DAY + HOUR)
 
 
-def test_w4_a_job_that_no_worker_claims_is_quarantined_with_its_payload(deployment: Deployment) -> None:
+def test_a_job_that_no_worker_claims_is_quarantined_with_its_payload(deployment: Deployment) -> None:
     deployment.submit("forgotten")
     deployment.server.advance(5 * DAY)
     deployment.wait_until("forgotten", "quarantined")
@@ -31,7 +31,7 @@ def test_w4_a_job_that_no_worker_claims_is_quarantined_with_its_payload(deployme
     deployment.wait_until("forgotten", "succeeded")
 
 
-def test_w5_arguments_that_do_not_fit_wait_for_another_worker(deployment: Deployment) -> None:
+def test_arguments_that_do_not_fit_wait_for_another_worker(deployment: Deployment) -> None:
     payloads = {"added": {"to": "ada", "locale": "de"}, "removed": {}, "renamed": {"recipient": "ada"}}
     old = deployment.start("old")
     for id, payload in payloads.items():
@@ -50,7 +50,7 @@ def test_w5_arguments_that_do_not_fit_wait_for_another_worker(deployment: Deploy
         pytest.param({"payload_version": 2}, id="version", marks=pytest.mark.not_for(command="a command gets every version of its kinds")),
     ],
 )
-def test_w6_a_job_waits_a_day_for_a_worker_that_knows_it(deployment: Deployment, novelty: Json) -> None:
+def test_a_job_waits_a_day_for_a_worker_that_knows_it(deployment: Deployment, novelty: Json) -> None:
     deployment.submit("early", max_attempts=1, **novelty)
     # The lease outlasts each step of the clock.
     old = deployment.start("old", lease_seconds=6 * HOUR, max_attempts=1)
@@ -69,7 +69,7 @@ def test_w6_a_job_waits_a_day_for_a_worker_that_knows_it(deployment: Deployment,
     assert deployment.wait_until("early", "succeeded")["attempt"] == 1
 
 
-def test_w7_snoozes_count_towards_no_limit(deployment: Deployment) -> None:
+def test_snoozes_count_towards_no_limit(deployment: Deployment) -> None:
     deployment.submit("poll", action="snooze", max_attempts=1)
     # The scenario makes most of the snoozes itself, which is quicker than a handler in a new process.
     for _ in range(990):
@@ -82,7 +82,7 @@ def test_w7_snoozes_count_towards_no_limit(deployment: Deployment) -> None:
     assert "breaker" not in worker.log()
 
 
-def test_w8_a_handler_hears_of_sigterm_and_saves_its_place(deployment: Deployment) -> None:
+def test_a_handler_hears_of_sigterm_and_saves_its_place(deployment: Deployment) -> None:
     deployment.submit("long", action="save", max_attempts=1)
     old = deployment.start("old", concurrency=2)
     deployment.wait_for_run("long")

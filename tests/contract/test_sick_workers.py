@@ -19,7 +19,7 @@ def start_sick_worker(deployment: Deployment) -> Subject:
     return sick
 
 
-def test_w1_a_sick_worker_leaves_its_backlog_to_a_healthy_one(deployment: Deployment) -> None:
+def test_a_sick_worker_leaves_its_backlog_to_a_healthy_one(deployment: Deployment) -> None:
     start_sick_worker(deployment)
     deployment.submit(*numbered("job", 300), max_attempts=1)
 
@@ -36,7 +36,7 @@ def test_w1_a_sick_worker_leaves_its_backlog_to_a_healthy_one(deployment: Deploy
     assert len(deployment.runs("healthy")) == 299
 
 
-def test_w1_other_kinds_pass_the_backlog_and_a_success_closes_the_breaker(deployment: Deployment) -> None:
+def test_other_kinds_pass_the_backlog_and_a_success_closes_the_breaker(deployment: Deployment) -> None:
     deployment.client.call("PUT", "/limits/jobs", {"concurrency": 2 * CONCURRENCY})
     sick = start_sick_worker(deployment)
     # A snoozed job returns to its old place, so short snoozes and slow claims would never get past this many.

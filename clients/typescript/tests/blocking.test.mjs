@@ -33,7 +33,7 @@ describe("a blocked event loop", { concurrency: true }, () => {
     in_a_system_call: ["() => readFileSync(0)", /timeout of job \S+\/culprit:/, [null, "SIGKILL"]],
   };
   for (const [name, [handler, line, end]] of Object.entries(culprits)) {
-    test(`w2_a_handler_that_blocks_${name}_ends_the_worker`, async (t) => {
+    test(`a handler that blocks ${name} ends the worker`, async (t) => {
       const worker = await startWorker(t, [{ kind: "wait" }, { id: "culprit", kind: "k" }], `worker.on("k", ${handler}, { timeoutSeconds: 1 })`);
       const [url] = await until(() => worker.log.match(/http:\S+/));
       await until(async () => (await fetch(`${url}/live`)).status === 503);
@@ -44,13 +44,13 @@ describe("a blocked event loop", { concurrency: true }, () => {
     });
   }
 
-  test("w3_the_time_that_others_block_is_added_to_a_handlers_timeout", async (t) => {
+  test("the time that others block is added to a handler's timeout", async (t) => {
     const code = 'worker.on("k", () => sleep(100).then(() => block(1000)), { timeoutSeconds: 5 })';
     const { handles } = await startWorker(t, Array(8).fill({ kind: "k" }), code, 30);
     for (const job of handles) assert.deepEqual([(await job.wait(LIMIT)).state, job.attempt], ["succeeded", 1]);
   });
 
-  test("w3_a_started_job_goes_back_before_another_uses_up_its_own_timeout", async (t) => {
+  test("a started job goes back before another uses up its own timeout", async (t) => {
     const worker = await startWorker(t, [{ kind: "slow", timeoutSeconds: 8 }], 'worker.on("slow", () => (writeSync(2, "began"), sleep(600_000))).on("k", () => block())', 30);
     const [job] = worker.handles;
     await until(() => worker.log.includes("began"));
@@ -59,7 +59,7 @@ describe("a blocked event loop", { concurrency: true }, () => {
     assert.deepEqual([job.attempt, job.error], [0, null]);
   });
 
-  test("w3_the_report_of_an_instant_job_leaves_while_the_next_blocks", async (t) => {
+  test("the report of an instant job leaves while the next blocks", async (t) => {
     const code = 'worker.on("k", (job) => job.payload && block(), { decode: async (payload) => payload })';
     const { handles } = await startWorker(t, [{ kind: "k" }, { kind: "k", payload: true }], code, 30);
     await handles[0].result(LIMIT);
@@ -75,7 +75,7 @@ describe("a blocked event loop", { concurrency: true }, () => {
     assert.deepEqual(await once(child, "close"), [null, "SIGTERM"]);
   });
 
-  test("w8_a_handler_that_never_yields_sees_the_signal", async (t) => {
+  test("a handler that never yields sees the signal", async (t) => {
     const code = 'worker.on("k", async (job) => { writeSync(2, "began"); while (!job.stopping) block(20); })';
     const worker = await startWorker(t, [{ kind: "k" }], code, 30);
     await until(() => worker.log.includes("began"));

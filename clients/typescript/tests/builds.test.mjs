@@ -25,14 +25,14 @@ describe("a built worker", { concurrency: true }, () => {
   const tool = (name) => join(process.env.NODE_PATH, ".bin", name);
 
   for (const [file, flags] of [["bundle.cjs", "--format=cjs"], ["bundle.mjs", "--format=esm --minify"], ["external.mjs", "--format=esm --external:holdfast-queue"]]) {
-    test(`w13_esbuild_makes_a_worker_that_runs: ${flags}`, async () => {
+    test(`esbuild makes a worker that runs: ${flags}`, async () => {
       await run(tool("esbuild"), `app.ts --bundle --platform=node --outfile=${file} ${flags}`);
       const { stdout, stderr } = await run(process.execPath, file);
       assert.deepEqual([stdout, stderr.includes("--external:holdfast-queue")], ["5\n", file.startsWith("bundle")]);
     });
   }
 
-  test("w13_a_commonjs_project_compiles_and_runs", async () => {
+  test("a CommonJS project compiles and runs", async () => {
     await run(tool("tsc"), "--ignoreConfig --strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
     assert.equal((await run(process.execPath, "out/app.js")).stdout, "5\n");
     await assert.rejects(run(process.execPath, "--no-experimental-require-module out/app.js"), /try: await import/);

@@ -11,7 +11,7 @@ import { LIMIT, client, inState, newQueue, setUp } from "./harness.mjs";
 const { z } = createRequire(import.meta.url)("zod");
 
 describe("declarations", { concurrency: true }, () => {
-  test("w5_a_payload_from_newer_code_waits_for_another_worker", async (t) => {
+  test("a payload from newer code waits for another worker", async (t) => {
     const { worker, start } = await setUp(t);
     const refuse = () => Promise.reject(new Unsupported());
     const strict = worker.task("strict", () => {}, { decode: z.strictObject({ to: z.string() }).parse });
@@ -25,7 +25,7 @@ describe("declarations", { concurrency: true }, () => {
     await assert.rejects((await strict.submit({ to: 7 })).result(LIMIT), { code: "invalid_payload" });
   });
 
-  test("w14_an_undefined_option_clears_a_default_but_not_the_handlers_limit", async (t) => {
+  test("an undefined option clears a default but not the handler's limit", async (t) => {
     const { worker, start } = await setUp(t);
     const task = worker.task("k", (_, job) => job.maxAttempts, { maxAttempts: 2, delaySeconds: 600, output: true });
     start();
@@ -33,7 +33,7 @@ describe("declarations", { concurrency: true }, () => {
     assert.throws(() => worker.on("other", () => {}, { maxAttempts: 0 }), /maxAttempts/);
   });
 
-  test("w15_w17_a_task_brings_its_queue_and_creates_it", async (t) => {
+  test("a task brings its queue and creates it", async (t) => {
     const creator = new Worker(client, "unused", { createQueues: true });
     const [single, batch, child] = ["single", "batch", "child"].map((kind) => creator.task(kind, () => {}, { queue: randomUUID() }));
     assert.equal((await single.submit()).queue, single.queue);
@@ -51,14 +51,14 @@ describe("declarations", { concurrency: true }, () => {
     await assert.rejects(new Worker(client, "missing").run(), { code: "not_found" });
   });
 
-  test("w16_overlapping_versions_are_refused_whole", () => {
+  test("overlapping versions are refused whole", () => {
     const worker = new Worker(client, "q").on("sync", () => {}, { versions: [1, 2] });
     assert.throws(() => worker.on("sync", () => {}, { versions: [3, 2] }), /kind sync .* version 2/);
     assert.throws(() => worker.task("sync", () => {}, { queue: "other" }), /kind sync .* version 1/);
     worker.task("sync", () => {}, { payloadVersion: 3 });
   });
 
-  test("w16_a_catch_all_may_follow_the_handler_of_a_version", async (t) => {
+  test("a catch-all may follow the handler of a version", async (t) => {
     const { queue, worker, start } = await setUp(t);
     worker.on("k", () => "first", { output: true }).on("k", () => "rest", { versions: [1, 2, 3], output: true });
     start();
@@ -66,7 +66,7 @@ describe("declarations", { concurrency: true }, () => {
     assert.deepEqual(await Promise.all(jobs.map((job) => job.result(LIMIT))), ["first", "rest"]);
   });
 
-  test("w18_a_key_is_free_once_its_job_has_started", async (t) => {
+  test("a key is free once its job has started", async (t) => {
     const { worker } = await setUp(t);
     const task = worker.task("reindex", () => {}, { uniqueKey: "doc-7", uniqueUntil: "started" });
     const { id, queue } = await task.submit();
@@ -75,7 +75,7 @@ describe("declarations", { concurrency: true }, () => {
     assert.notEqual((await task.submit()).id, id);
   });
 
-  test("w19_a_submission_that_a_quarantined_job_blocks_is_logged", async (t) => {
+  test("a submission that a quarantined job blocks is logged", async (t) => {
     const lines = [];
     const { worker, start } = await setUp(t, { client: new Client({ log: (line) => lines.push(line) }) });
     const task = worker.task("k", () => Promise.reject(new Permanent("no")), { uniqueKey: "kept" });
@@ -122,7 +122,7 @@ describe("declarations", { concurrency: true }, () => {
   });
 });
 
-test("w12_a_client_and_a_worker_from_before_a_test_follow_its_fixture", async (t) => {
+test("a client and a worker from before a test follow its fixture", async (t) => {
   const { queue, worker } = await setUp(t, { createQueues: true });
   const task = worker.task("k", worker.stop);
   const explicit = new Client({ endpoint: process.env.HOLDFAST_ENDPOINT });

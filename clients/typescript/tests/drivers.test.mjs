@@ -37,7 +37,7 @@ describe("the outbox", { concurrency: true }, () => {
   after(() => dispatcher.kill("SIGKILL"));
 
   for (const [name, [open, inTransaction, close]] of Object.entries(DRIVERS)) {
-    test(`w11_a_job_commits_with_a_transaction_of_${name}`, async (t) => {
+    test(`a job commits with a transaction of ${name}`, async (t) => {
       const db = open();
       t.after(() => close(db));
       const { queue, worker, start } = await setUp(t);
@@ -92,7 +92,7 @@ describe("the outbox", { concurrency: true }, () => {
     await until(async () => (await client.job(queue, "order")).state === "cancelled");
   });
 
-  test("w11_anything_else_is_told_what_is_taken", async () => {
+  test("anything else is told what is taken", async () => {
     for (const other of [undefined, "text", {}]) await assert.rejects(enqueue(other, "q", { kind: "k" }), /a transaction of Knex/);
   });
 });

@@ -39,7 +39,7 @@ export const id: string = await enqueue(connection, add.queue, add.newJob({ a: 1
 export const queued: string = await add.enqueue(connection, { a: 1, b: 2 }, { table: "shop.outbox", uniqueKey: "k", uniqueUntil: "started" });
 await new Worker(client, "q", { createQueues: true, health: "127.0.0.1:0" }).on("k", (job) => job.stopping || job.scheduledAt?.getTime(), { maxAttempts: 1 }).run({ queues: "q" });
 
-// W24: a type that JSON would change does not compile.
+// A type that JSON would change does not compile.
 const remind = worker.task("remind", (payload: { at: Date }, job) => payload.at.getTime() + job.attempt);
 // @ts-expect-error: the handler would get a string.
 await remind.submit({ at: new Date() });

@@ -24,7 +24,7 @@ class Cart {
 }
 
 describe("values", { concurrency: true }, () => {
-  test("w24_what_json_would_change_is_refused_on_every_way_in", async (t) => {
+  test("what JSON would change is refused on every way in", async (t) => {
     const { queue, worker, start } = await setUp(t);
     const circular = {};
     circular.self = circular;
@@ -45,7 +45,7 @@ describe("values", { concurrency: true }, () => {
     for (const job of await task.submitMany(values.keys())) assert.match((await job.wait(LIMIT)).error.message, message);
   });
 
-  test("w24_plain_data_passes_in_any_wrapping", async () => {
+  test("plain data passes in any wrapping", async () => {
     const twice = { n: 1 };
     const payload = [new (class { a = 1; })(), new (class {})(), Object.create(null), runInNewContext("({})"), { a: undefined }, new Date(0), twice, twice, 2 ** 60];
     payload.push(new Cart(), Buffer.from("a"), { hidden: { toJSON() {} }, named: { toJSON: (key) => key.length } });
@@ -53,7 +53,7 @@ describe("values", { concurrency: true }, () => {
     assert.deepEqual((await client.job(queue, id, { payload: true })).payload, JSON.parse(JSON.stringify(payload)));
   });
 
-  test("w24_a_lossy_part_of_an_output_is_logged_and_its_job_succeeds", async (t) => {
+  test("a lossy part of an output is logged and its job succeeds", async (t) => {
     const lines = [];
     const { worker, start } = await setUp(t, { log: (line) => lines.push(line) });
     const parts = [new Uint8Array(1), Promise.resolve(), /a/, new Date(NaN), new Money(), Symbol(), new Error(), [undefined]];
@@ -63,7 +63,7 @@ describe("values", { concurrency: true }, () => {
     assert.equal(lines.filter((line) => line.includes("output.part")).length, parts.length);
   });
 
-  test("w24_a_large_integer_is_exact_or_an_invalid_payload", async (t) => {
+  test("a large integer is exact or an invalid payload", async (t) => {
     const { queue, worker, start } = await setUp(t, { concurrency: 3 });
     const seen = {};
     worker.on("plain", (job) => (seen[job.id] = job.payload)).on("exact", (job) => (seen[job.id] = job.payload), { bigints: true });
@@ -78,7 +78,7 @@ describe("values", { concurrency: true }, () => {
     assert.deepEqual([error.code, error.message.split(" ")[0], payload.ids[1]], ["invalid_payload", "payload.ids[1]", 1234567890123456789n]);
   });
 
-  test("w25_any_string_arrives_as_sent", async (t) => {
+  test("any string arrives as sent", async (t) => {
     const { queue, worker, start } = await setUp(t);
     const payload = { ["😀".slice(1)]: ["hi 😀".slice(0, 4), "\0\t\n\u2028\ufeff", "\ufffe\uffff"] };
     const echo = worker.task("echo", (value) => value, { output: true });
@@ -88,7 +88,7 @@ describe("values", { concurrency: true }, () => {
     for (const job of [await echo.submit(payload), ...(await echo.submitMany([payload])), child]) assert.deepEqual(await job.result(LIMIT), payload);
   });
 
-  test("w26_durations_are_rounded_up_and_numbers_become_text", async (t) => {
+  test("durations are rounded up and numbers become text", async (t) => {
     const { worker, start } = await setUp(t, { leaseSeconds: 29.5 });
     const task = worker.task("k", (_, job) => [job.id, job.group, job.metadata, job.timeoutSeconds], { output: true });
     const options = { id: 7, group: 42, uniqueKey: 2n ** 64n, metadata: { user: 5 }, delaySeconds: 0.2, timeoutSeconds: 599.1, backoff: { firstSeconds: 0.5 } };
@@ -101,7 +101,7 @@ describe("values", { concurrency: true }, () => {
     await assert.rejects(task.submit(null, { metadata: new Map([["a", "b"]]) }), /metadata must be/);
   });
 
-  test("w27_the_outbox_refuses_before_the_insert_what_the_server_would_refuse", async () => {
+  test("the outbox refuses before the insert what the server would refuse", async () => {
     const queue = await newQueue();
     const mistakes = {
       id: ["order:42", ""],

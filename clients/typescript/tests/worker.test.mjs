@@ -35,7 +35,7 @@ describe("a worker", { concurrency: true }, () => {
     for (const job of delayed) assert.deepEqual([(await job.wait(LIMIT)).state, job.attempt], ["succeeded", 1]);
   });
 
-  test("w1_claims_only_probes_while_it_can_run_nothing_else", async (t) => {
+  test("claims only probes while it can run nothing else", async (t) => {
     const { worker, crm, started } = await withOpenBreaker(t);
     await crm.submit(false);
     await until(() => started.length === 1);
@@ -47,7 +47,7 @@ describe("a worker", { concurrency: true }, () => {
     assert.equal(started.length, 1);
   });
 
-  test("w1_reaches_another_kind_behind_more_jobs_than_it_can_snooze_at_once", async (t) => {
+  test("reaches another kind behind more jobs than it can snooze at once", async (t) => {
     const { worker, crm } = await withOpenBreaker(t);
     await crm.submitMany(numbers(300).map(() => false));
     await (await worker.task("mail", () => {}).submit()).result(LIMIT);

@@ -17,7 +17,7 @@ async def fail_async(job):
 
 
 @pytest.mark.parametrize(("handler", "process"), [(fail, False), (fail_async, False), (fail, True)])
-def test_w1_other_kinds_pass_though_the_queues_limit_cuts_each_claim_short(client, start, caplog, handler, process):
+def test_other_kinds_pass_though_the_queues_limit_cuts_each_claim_short(client, start, caplog, handler, process):
     client.set_limits("q", concurrency=3)
     worker = Worker(client, "q", concurrency=8, processes=1)
     worker.on("sick", process=process, max_attempts=1000, backoff={"first_seconds": 1, "factor": 1})(handler)
@@ -29,7 +29,7 @@ def test_w1_other_kinds_pass_though_the_queues_limit_cuts_each_claim_short(clien
 
 
 @pytest.mark.parametrize("claim_seconds", [0.002, 0.02, 0.2])
-def test_w1_a_sweep_ends_however_slow_its_claims_are(monkeypatch, claim_seconds):
+def test_a_sweep_ends_however_slow_its_claims_are(monkeypatch, claim_seconds):
     pacing, due, now = _pacing.Pacing(), [0] * 1000, 0
     monkeypatch.setattr(_pacing, "time", SimpleNamespace(monotonic=lambda: now))
     while (oldest := next((index for index, at in enumerate(due) if at <= now), None)) is not None:

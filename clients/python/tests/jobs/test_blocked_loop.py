@@ -23,7 +23,7 @@ asyncio.run(worker.run_async())
 """
 
 
-def test_w3_time_in_which_another_job_blocks_the_loop_costs_no_attempt(client, start, caplog):
+def test_time_in_which_another_job_blocks_the_loop_costs_no_attempt(client, start, caplog):
     worker, release, runs = Worker(client, "q", concurrency=3), threading.Event(), []
 
     @worker.on("wait", timeout_seconds=3, max_attempts=1)
@@ -51,7 +51,7 @@ def test_w3_time_in_which_another_job_blocks_the_loop_costs_no_attempt(client, s
     assert sorted(runs) == ["extended", "returned", "returned"]
 
 
-def test_w2_a_handler_that_blocks_the_applications_loop_ends_the_process(client):
+def test_a_handler_that_blocks_the_applications_loop_ends_the_process(client):
     job = client.submit("q", "culprit", "block", max_attempts=1)
     ended = subprocess.run([sys.executable, "-c", APPLICATION], capture_output=True, text=True, timeout=2 * LIMIT)
     assert ended.returncode == 1 and "job q/culprit blocks the event loop beyond its timeout" in ended.stderr

@@ -66,7 +66,7 @@ def finished(result):
     return result
 
 
-def test_w9_a_restart_of_postgresql_costs_no_attempt(tasks):
+def test_a_restart_of_postgresql_costs_no_attempt(tasks):
     sorts = [tasks.on_thread, tasks.on_loop, tasks.on_executor, tasks.in_child]
     assert [task.submit().result(LIMIT) for task in sorts] == [1] * 4
     id = tasks.echo.enqueue(connection, 0)
@@ -79,12 +79,12 @@ def test_w9_a_restart_of_postgresql_costs_no_attempt(tasks):
     assert [task.submit().result(LIMIT) for task in sorts] == [1] * 4
 
 
-def test_w9_a_transaction_that_was_left_open_does_not_reach_the_next_job(tasks):
+def test_a_transaction_that_was_left_open_does_not_reach_the_next_job(tasks):
     assert tasks.leave_a_transaction_open.submit().wait(LIMIT)["error"]["code"] == "open_transaction"
     assert tasks.on_thread.submit().result(LIMIT) == 1
 
 
-def test_w9_a_raw_begin_does_not_swallow_the_writes_of_later_jobs(client, caplog):
+def test_a_raw_begin_does_not_swallow_the_writes_of_later_jobs(client, caplog):
     worker = Worker(client, "q", concurrency=1)
 
     @worker.task
@@ -97,7 +97,7 @@ def test_w9_a_raw_begin_does_not_swallow_the_writes_of_later_jobs(client, caplog
         assert "committed" in connection.introspection.table_names() and "left a transaction open" in caplog.text
 
 
-def test_w9_a_worker_that_has_stopped_leaves_no_connection(client):
+def test_a_worker_that_has_stopped_leaves_no_connection(client):
     worker, opened = Worker(client, "q"), []
 
     @worker.task
@@ -113,12 +113,12 @@ def test_w9_a_worker_that_has_stopped_leaves_no_connection(client):
 
 
 @pytest.mark.parametrize("module", ["models_first", "configures"])
-def test_w10_django_is_set_up_in_the_worker_and_its_children(client, module):
+def test_django_is_set_up_in_the_worker_and_its_children(client, module):
     with running(SITE, f"{module}:worker"):
         assert client.submit("q", kind="count").result(LIMIT) == 1
 
 
-def test_w11_enqueue_joins_djangos_transaction(tasks):
+def test_enqueue_joins_djangos_transaction(tasks):
     with connection.cursor() as cursor:
         for handle in (connection, connections["default"], cursor):
             with transaction.atomic():
@@ -133,7 +133,7 @@ def test_w11_enqueue_joins_djangos_transaction(tasks):
 
 
 @pytest.mark.parametrize("alias", [None, "lite"])
-def test_w11_submit_on_commit_sends_the_arguments_of_the_call_after_the_commit(tasks, alias):
+def test_submit_on_commit_sends_the_arguments_of_the_call_after_the_commit(tasks, alias):
     echo, value = tasks.echo.options(using=alias), [1]
     with transaction.atomic(alias):
         kept = echo.submit_on_commit(value)
@@ -233,7 +233,7 @@ def test_the_backend_refuses_mistakes(standard, framework):
     ("os.getcwd", {}, "unsupported"),
     ("store.standard.add", [1], "permanent"),
 ])
-def test_w5_the_backend_leaves_what_it_does_not_know_to_another_worker(kind, payload, failure):
+def test_the_backend_leaves_what_it_does_not_know_to_another_worker(kind, payload, failure):
     with Client() as client:
         client.create_queue("default")
         job = client.submit("default", kind=kind, payload=payload)

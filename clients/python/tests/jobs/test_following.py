@@ -24,7 +24,7 @@ def outside(monkeypatch):
         yield server
 
 
-def test_w12_what_was_made_on_import_follows_each_test(server, outside):
+def test_what_was_made_on_import_follows_each_test(server, outside):
     client, async_client, explicit = Client(), AsyncClient(), Client(outside.endpoint)
     client.create_queue("outside")  # Leaves an idle connection to the other server.
     worker = Worker(client, "sums", create_queues=True)
@@ -39,7 +39,7 @@ def test_w12_what_was_made_on_import_follows_each_test(server, outside):
     assert has_queue(client, "outside") and not has_queue(client, "sums")
 
 
-def test_w12_a_client_made_in_a_test_keeps_its_account_until_that_ends(server):
+def test_a_client_made_in_a_test_keeps_its_account_until_that_ends(server):
     with server.account():
         client = Client()
         client.create_queue("first")
@@ -49,7 +49,7 @@ def test_w12_a_client_made_in_a_test_keeps_its_account_until_that_ends(server):
         assert not has_queue(client, "first")
 
 
-def test_w12_a_worker_that_outlives_its_test_stays_with_that_account(server):
+def test_a_worker_that_outlives_its_test_stays_with_that_account(server):
     worker = Worker(Client(), "q", create_queues=True)
     worker.on("work")(print)
     with server.account():

@@ -73,7 +73,7 @@ def test_a_task_takes_the_json_form_of_its_annotation():
     assert take.new_job({"1": 2}, Size.LARGE, {"price": 1}).payload == {"counts": {"1": 2}, "folder": "large", "part": {"price": 1}}
 
 
-def test_w16_only_a_catch_all_may_follow_the_handler_of_a_version(client, start):
+def test_only_a_catch_all_may_follow_the_handler_of_a_version(client, start):
     worker = Worker(client, "q")
     worker.on("mail", versions=(1, 2), output=True)(lambda job: "first")
     for versions in [(1,), (1, 2), (2, 3)]:
@@ -84,7 +84,7 @@ def test_w16_only_a_catch_all_may_follow_the_handler_of_a_version(client, start)
     assert [client.submit("q", kind="mail", payload_version=version).result(LIMIT) for version in (2, 3)] == ["first", "rest"]
 
 
-def test_w16_a_module_of_handlers_may_be_imported_again(client, start, tmp_path, monkeypatch):
+def test_a_module_of_handlers_may_be_imported_again(client, start, tmp_path, monkeypatch):
     worker = Worker(client, "q")
     monkeypatch.setitem(sys.modules, "application", SimpleNamespace(worker=worker))
     (tmp_path / "mail_handlers.py").write_text(HANDLERS)

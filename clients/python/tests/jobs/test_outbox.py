@@ -97,7 +97,7 @@ def test_postgresql_rows_are_published_only_after_a_commit(client, dispatch):
         published(client, "q", id)
 
 
-def test_w11_psycopg2_and_cursors(client, dispatch):
+def test_psycopg2_and_cursors(client, dispatch):
     url = os.environ["HOLDFAST_TEST_DATABASE"]
     dispatch(url)
     for name, connection in {"psycopg2": psycopg2.connect(url), "raw": psycopg.connect(url, cursor_factory=psycopg.RawCursor)}.items():
@@ -108,7 +108,7 @@ def test_w11_psycopg2_and_cursors(client, dispatch):
         published(client, "q", id)
 
 
-def test_w11_asyncpg_takes_a_task_on_a_connection_but_not_on_a_pool(client, dispatch):
+def test_asyncpg_takes_a_task_on_a_connection_but_not_on_a_pool(client, dispatch):
     url = os.environ["HOLDFAST_TEST_DATABASE"]
     dispatch(url)
 
@@ -141,7 +141,7 @@ def test_w11_asyncpg_takes_a_task_on_a_connection_but_not_on_a_pool(client, disp
         client.job("q", "undone")
 
 
-def test_w11_aiosqlite(client, dispatch, tmp_path):
+def test_aiosqlite(client, dispatch, tmp_path):
     dispatch(f"sqlite:{tmp_path}/shop.db")
 
     async def write():
@@ -172,7 +172,7 @@ INVALID = {
 
 
 @pytest.mark.parametrize("name", INVALID)
-def test_w27_what_the_server_refuses_raises_before_the_insert(client, name):
+def test_what_the_server_refuses_raises_before_the_insert(client, name):
     for value in INVALID[name]:
         job = {"queue": "q", "kind": "export", name: value}
         with pytest.raises((HoldfastError, TypeError, ValueError)):

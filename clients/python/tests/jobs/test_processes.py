@@ -124,7 +124,7 @@ def test_the_command_says_what_it_cannot_find(target, says):
 
 
 @pytest.mark.parametrize("timeout", [None, 2])
-def test_w3_a_childs_imports_are_no_part_of_a_timeout_and_their_error_fails_a_job(client, tmp_path, timeout):
+def test_a_childs_imports_are_no_part_of_a_timeout_and_their_error_fails_a_job(client, tmp_path, timeout):
     (tmp_path / "slow.py").write_text(SLOW_IMPORT)
     (tmp_path / "broken").touch()
     with subprocess.Popen([*COMMAND, "slow:worker"], cwd=tmp_path) as command:

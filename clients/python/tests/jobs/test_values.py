@@ -48,11 +48,11 @@ def arrived(hint, value):
     (datetime | date, DAY), (date | datetime, NOON), (Order | RushOrder, RushOrder(orderId=ID, total=Decimal(1))),
     (Annotated[UUID, "note"], ID), (NewType("UserId", UUID), ID), (Literal[Color.RED], Color.RED), (int, "not validated"),
 ])
-def test_w23_an_argument_is_restored_by_its_annotation(hint, value):
+def test_an_argument_is_restored_by_its_annotation(hint, value):
     assert repr(arrived(hint, value)) == repr(value)
 
 
-def test_w23_the_json_form_of_a_type_is_taken_and_a_time_keeps_its_offset():
+def test_the_json_form_of_a_type_is_taken_and_a_time_keeps_its_offset():
     assert arrived(UUID, str(ID)) == ID and arrived(Decimal, 0.1) == Decimal("0.1") and arrived(Any, (1, 2)) == [1, 2]
     assert arrived(datetime, "2027-10-31T12:00:00.5Z") == NOON
     repeated = datetime(2027, 10, 31, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"), fold=1)
@@ -68,14 +68,14 @@ def test_w23_the_json_form_of_a_type_is_taken_and_a_time_keeps_its_offset():
     (Order, RushOrder(orderId=ID, total=Decimal(1)), " has the type RushOrder"), (Login, Login(password="x"), " has a secret field"),
     (Draft, Draft(note="lost"), ".note has the type str"), ("NotImported", ID, " has the type UUID"),
 ])
-def test_w24_an_argument_that_would_change_is_refused_by_name(hint, value, says):
+def test_an_argument_that_would_change_is_refused_by_name(hint, value, says):
     with pytest.raises((TypeError, ValueError)) as refused:
         arrived(hint, value)
     assert f"the argument thing{says}" in str(refused.value)
 
 
 @pytest.mark.parametrize(("function", "process"), [(shapes.bill, False), (shapes.bill_async, False), (shapes.bill, True)])
-def test_w23_values_travel_as_plain_json_to_each_sort_of_handler_and_back(client, start, function, process):
+def test_values_travel_as_plain_json_to_each_sort_of_handler_and_back(client, start, function, process):
     worker = Worker(client, "q")
     job = worker.task(kind="bill", output=True, process=process)(function).submit(ORDER, NOON, user=ID)
     payload = client.job("q", job.id, payload=True)["payload"]
@@ -88,7 +88,7 @@ def test_w23_values_travel_as_plain_json_to_each_sort_of_handler_and_back(client
     assert (other["error"]["class"], other["attempt"]) == ("unsupported", 0) and "the argument order" in other["error"]["message"]
 
 
-def test_w23_submit_middleware_may_convert_what_a_task_would_refuse(client):
+def test_submit_middleware_may_convert_what_a_task_would_refuse(client):
     @client.use
     def convert(submission):
         submission.payload = {name: str(value) if isinstance(value, complex) else value for name, value in submission.payload.items()}
@@ -100,11 +100,11 @@ def test_w23_submit_middleware_may_convert_what_a_task_would_refuse(client):
         task.submit(ID)
 
 
-def test_w23_the_library_does_not_import_pydantic():
+def test_the_library_does_not_import_pydantic():
     subprocess.run([sys.executable, "-c", "import sys, holdfast; assert 'pydantic' not in sys.modules"], check=True)
 
 
-def test_w25_any_text_and_any_whole_number_arrive_as_sent(client, start):
+def test_any_text_and_any_whole_number_arrive_as_sent(client, start):
     worker, payload = Worker(client, "q"), ["cut \ud83d", "\\\ude00", "\0\uffff\U0001f600", 1234567890123456789, -(2**80)]
     worker.on("echo", output=True)(lambda job: job.payload)
     start(worker)
@@ -112,7 +112,7 @@ def test_w25_any_text_and_any_whole_number_arrive_as_sent(client, start):
         assert job.result(LIMIT) == payload
 
 
-def test_w26_durations_are_rounded_up_and_numbers_and_uuids_become_text(front, client):
+def test_durations_are_rounded_up_and_numbers_and_uuids_become_text(front, client):
     client = Client(front.url)
     given = {"timeout_seconds": 0.2, "backoff": {"first_seconds": timedelta(minutes=1)}, "group": 42, "unique_key": ID, "max_attempts": 3.0}
     sent = {"timeout_seconds": 1, "backoff": {"first_seconds": 60}, "group": "42", "unique_key": str(ID), "max_attempts": 3}
@@ -130,13 +130,13 @@ def test_w26_durations_are_rounded_up_and_numbers_and_uuids_become_text(front, c
     {"delay_seconds": "5m"}, {"delay_seconds": float("nan")}, {"timeout_seconds": True}, {"max_attempts": 1.5}, {"group": [1]},
     {"id": b"a"}, {"run_at": DAY}, {"metadata": {"a": None}}, {"backoff": 5}, {"payload": {"a": object()}},
 ])
-def test_w26_an_option_without_a_clear_meaning_is_refused_by_name(front, option):
+def test_an_option_without_a_clear_meaning_is_refused_by_name(front, option):
     with pytest.raises((TypeError, ValueError), match=f"^{next(iter(option))}"):
         Client(front.url).submit("q", kind="mail", **option)
     assert not front.requests
 
 
-def test_w26_workers_and_handlers_take_durations(client, start):
+def test_workers_and_handlers_take_durations(client, start):
     minute = timedelta(minutes=1)
     worker = Worker(client, "q", lease_seconds=minute, stop_seconds=minute)
 

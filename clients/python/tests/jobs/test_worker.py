@@ -313,7 +313,7 @@ def test_a_stack_keeps_the_cause(client, start):
     assert error["error_type"] == "holdfast.Permanent" and "KeyError: 'é" in error["stack"] and "* 9000]" in error["stack"]
 
 
-def test_w15_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):
+def test_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):
     worker = Worker(client, "q", create_queues=True)
     mail = worker.task(kind="mail", queue="mail")(lambda to: None)
     worker.on("order", output=True)(lambda job: job.follow_up(mail.new_job("ada")))
@@ -321,7 +321,7 @@ def test_w15_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):
     assert client.job("mail", client.submit("q", kind="order").result(LIMIT), payload=True)["payload"] == {"to": "ada"}
 
 
-def test_w18_a_key_that_is_unique_until_started_is_free_while_its_job_runs(client):
+def test_a_key_that_is_unique_until_started_is_free_while_its_job_runs(client):
     reindex = Worker(client, "q").task(kind="reindex")(lambda: None).options(unique_key=7, unique_until="started")
     first = reindex.submit()
     assert reindex.submit().id == first.id
@@ -329,7 +329,7 @@ def test_w18_a_key_that_is_unique_until_started_is_free_while_its_job_runs(clien
     assert reindex.submit().id != first.id
 
 
-def test_w19_a_submission_that_a_quarantined_job_blocks_is_logged(client, start, caplog):
+def test_a_submission_that_a_quarantined_job_blocks_is_logged(client, start, caplog):
     worker = Worker(client, "q")
     worker.on("fail", max_attempts=1)(lambda job: 1 / 0)
     start(worker)
