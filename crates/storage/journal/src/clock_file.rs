@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_not_whole_is_none() {
+    fn a_reading_with_a_flipped_bit_is_rejected() {
         let bytes = encode(ORIGIN, &READING);
         for bit in 0..BYTES * 8 {
             let mut changed = bytes;

@@ -208,7 +208,7 @@ mod tests {
     use crate::OsDisk;
 
     #[test]
-    fn what_is_written_is_seen_above_and_not_below() {
+    fn writes_show_in_the_overlay_and_leave_the_underlying_disk_unchanged() {
         let home = tempfile::tempdir().unwrap();
         let below = Arc::new(OsDisk::open(home.path()).unwrap());
         let stored: Vec<u8> = (0..10_000).map(|i| i as u8).collect();

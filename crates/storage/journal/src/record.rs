@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn every_flipped_bit_is_detected() {
         let mut buffer = Vec::new();
         encode(&mut buffer, &fields(Kind::Entry), [b"thirteen", b" byte"], 0);
         for bit in 0..buffer.len() * 8 {
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_versions_kinds_and_flags_are_named() {
+    fn errors_name_unknown_versions_kinds_and_flags() {
         for (at, value, expected) in [
             (16, 2, "a record of format 2"),
             (17, 10, "a record of kind 10"),

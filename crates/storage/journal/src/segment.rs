@@ -311,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_our_own_names_are_taken() {
+    fn only_names_of_segment_files_are_recognized() {
         assert_eq!(id_of(&name(42)), Some(42));
         assert_eq!(id_of(&name(u64::MAX)), Some(u64::MAX));
         for wrong in [

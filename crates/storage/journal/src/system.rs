@@ -113,7 +113,7 @@ mod tests {
     use super::portable;
 
     #[test]
-    fn both_ways_keep_what_their_callers_count_on() {
+    fn native_and_portable_system_calls_meet_the_same_contract() {
         assert_eq!(super::boot(), super::boot());
         assert_eq!(portable::boot(), 0, "not known");
         for nonce in [super::nonce, portable::nonce] {

@@ -24,7 +24,7 @@ fn sealed_log() -> (SimDisk, Vec<(LogIndex, Vec<u8>)>) {
 }
 
 #[test]
-fn every_flipped_byte_of_a_sealed_log_is_noticed_or_costs_nothing() {
+fn every_flipped_byte_of_a_sealed_log_is_detected_or_harmless() {
     let (disk, expected) = sealed_log();
     let names = disk.names();
     assert_eq!(names.len(), 3, "{names:?}");
@@ -112,7 +112,7 @@ fn without_first(disk: &SimDisk) -> String {
 }
 
 #[test]
-fn damage_names_file_place_reason_and_what_to_try_and_changes_nothing() {
+fn damage_is_reported_with_file_offset_reason_and_remedy_and_changes_nothing() {
     let (disk, _) = sealed_log();
     disk.flip(FIRST, 4096 + 88 + 70, 1);
     let before = disk.content(FIRST);
@@ -221,7 +221,7 @@ fn log_with_snapshots(keep_older: bool) -> (SimDisk, Vec<String>) {
 }
 
 #[test]
-fn every_flipped_byte_of_the_only_snapshot_is_noticed() {
+fn every_flipped_byte_of_the_only_snapshot_is_detected() {
     let (disk, names) = log_with_snapshots(false);
     assert_eq!(names, ["snapshot-00000000000000000020.snap"]);
     for offset in 0..disk.content(&names[0]).len() as u64 {
@@ -246,7 +246,7 @@ fn a_start_removes_the_snapshot_that_a_stop_left_behind() {
 }
 
 #[test]
-fn an_older_snapshot_serves_if_the_log_after_it_is_whole() {
+fn an_older_snapshot_is_used_if_the_log_after_it_is_intact() {
     let (disk, names) = log_with_snapshots(true);
     assert_eq!(names.len(), 2);
     disk.flip(&names[1], 100, 1);
@@ -314,7 +314,7 @@ fn without_fsync_nothing_unsynced_is_claimed_to_be_durable() {
 }
 
 #[test]
-fn a_whole_record_of_another_history_does_not_count() {
+fn an_intact_record_of_another_history_is_not_accepted() {
     let disk = SimDisk::new(3);
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, &entry(1, 500));

@@ -46,7 +46,7 @@ fn a_short_write_is_a_full_disk_and_leaves_no_half_record() {
 }
 
 #[test]
-fn what_was_cut_back_before_a_kill_does_not_come_back_with_a_power_cut() {
+fn a_truncated_write_does_not_return_after_a_kill_and_a_power_cut() {
     let mut refused = entry(7, 1_000);
     refused[40..].fill(0);
     let mut hits = 0;
@@ -140,7 +140,7 @@ fn a_failed_sync_ends_the_journal() {
 }
 
 #[test]
-fn what_a_start_replays_after_a_failed_sync_survives_the_next_power_cut() {
+fn entries_replayed_after_a_failed_sync_survive_the_next_power_cut() {
     for seed in 0..30 {
         let disk = SimDisk::new(2);
         let (mut journal, ..) = open(&disk);
@@ -197,7 +197,7 @@ fn a_second_process_is_refused_until_the_first_is_gone() {
 }
 
 #[test]
-fn on_the_real_disk_the_refusal_names_the_lock_file_and_the_holder() {
+fn the_lock_error_names_the_lock_file_and_its_holder_on_a_real_disk() {
     let directory = tempfile::tempdir().unwrap();
     let disk = || -> Arc<dyn Disk> { Arc::new(OsDisk::open(directory.path()).unwrap()) };
     let (journal, _) = LocalJournal::open(disk(), small(), &mut ReplayRecord::default()).unwrap();
@@ -218,7 +218,7 @@ fn on_the_real_disk_the_refusal_names_the_lock_file_and_the_holder() {
 }
 
 #[test]
-fn files_on_the_real_disk_are_their_owners_alone() {
+fn files_on_a_real_disk_are_private_to_their_owner() {
     use std::os::unix::fs::PermissionsExt;
     let parent = tempfile::tempdir().unwrap();
     let root = parent.path().join("a").join("b");

@@ -88,7 +88,7 @@ fn a_segment_that_is_not_ready_in_time_is_made_and_counted() {
 }
 
 #[test]
-fn segments_before_a_snapshot_are_used_again_and_what_was_in_them_never_counts() {
+fn segments_before_a_snapshot_are_reused_and_their_old_records_are_ignored() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
     let mut most = 0;
@@ -145,7 +145,7 @@ fn files_become_smaller_when_the_segment_size_is_lowered() {
 }
 
 #[test]
-fn segments_are_shorter_while_little_is_free() {
+fn segments_are_smaller_while_disk_space_is_low() {
     let disk = SimDisk::new(4);
     let mut number = 0;
     let options = LocalOptions {
@@ -178,7 +178,7 @@ fn stale_records(segment: &[u8]) -> usize {
 }
 
 #[test]
-fn the_last_segment_with_records_stays_until_the_next_one_has_some() {
+fn the_last_segment_with_records_is_kept_until_the_next_one_has_records() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
     for number in 0..4 {
@@ -214,7 +214,7 @@ fn the_log_since_the_snapshot_is_counted_in_bytes() {
 }
 
 #[test]
-fn what_was_never_finished_is_removed_at_the_next_start() {
+fn unfinished_files_are_removed_at_the_next_start() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, b"one");

@@ -153,7 +153,7 @@ fn flip_each(disk: &SimDisk, name: &str, step: usize, expected: impl Fn(usize) -
 }
 
 #[test]
-fn a_flip_anywhere_in_a_sealed_log_costs_what_is_behind_it() {
+fn a_flip_anywhere_in_a_sealed_log_loses_the_entries_after_it() {
     let disk = sealed(&[], false);
     let names = names_of(&disk, "log-");
     let bytes: usize = names.iter().map(|name| disk.content(name).len()).sum();
@@ -167,7 +167,7 @@ fn a_flip_anywhere_in_a_sealed_log_costs_what_is_behind_it() {
 }
 
 #[test]
-fn a_flip_before_the_snapshot_costs_no_entry() {
+fn a_flip_before_the_snapshot_loses_no_entry() {
     for names in [false, true] {
         let disk = sealed(&SNAPSHOTS[1..], names);
         let first = LogIndex(SNAPSHOTS[1]);
@@ -231,7 +231,7 @@ fn copies_that_a_snapshot_needs_stay_though_the_log_is_damaged_before_them() {
 }
 
 #[test]
-fn a_damaged_snapshot_costs_nothing_if_an_older_one_or_the_log_serves() {
+fn a_damaged_snapshot_loses_nothing_if_an_older_one_or_the_log_replaces_it() {
     let disk = sealed(&SNAPSHOTS, false);
     let snapshots = names_of(&disk, "snapshot-");
     assert_eq!(snapshots.len(), 2);
@@ -266,7 +266,7 @@ fn the_only_snapshot_of_a_log_that_begins_later_leaves_nothing() {
 }
 
 #[test]
-fn a_segment_of_which_nothing_can_be_read_is_said_to_be_lost() {
+fn an_unreadable_segment_is_reported_as_lost() {
     let whole = sealed(&[], false);
     let logs = names_of(&whole, "log-");
     let used = logs
@@ -400,7 +400,7 @@ fn a_lost_segment_that_holds_contents_is_replaced_by_one_that_is_called_damaged(
 }
 
 #[test]
-fn a_flip_in_a_segment_that_is_kept_for_contents_is_damage_and_no_reason_to_refuse() {
+fn a_flip_in_a_segment_kept_for_contents_is_reported_but_allows_a_start() {
     let disk = sealed(&SNAPSHOTS[1..], true);
     let name = "log-00000000000000000002.seg";
     disk.flip(name, 4096 + 88 + 200, 1);
@@ -415,7 +415,7 @@ fn files(damage: &[Corruption]) -> Vec<String> {
 }
 
 #[test]
-fn a_torn_tail_and_an_empty_directory_are_whole() {
+fn a_torn_tail_and_an_empty_directory_are_not_damage() {
     let disk = SimDisk::new(3);
     assert_eq!(verified(&disk).damage, []);
     let (mut journal, ..) = open(&disk);
@@ -464,7 +464,7 @@ fn damage_at_random(disk: &SimDisk, random: &mut Random) {
 }
 
 #[test]
-fn whatever_is_damaged_a_repair_leaves_a_directory_that_starts() {
+fn a_directory_starts_after_the_repair_of_any_damage() {
     let whole = [
         sealed(&[], false),
         sealed(&SNAPSHOTS, false),

@@ -80,7 +80,7 @@ fn entries(log: &ReplicatedLog) -> Result<Entries, JournalError> {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_changes_nothing() {
+fn invalid_log_operations_are_rejected_and_change_nothing() {
     let disk = SimDisk::new(1);
     let (mut log, ..) = start(&disk);
     assert_eq!(
@@ -183,7 +183,7 @@ fn the_mark_is_found_in_any_suffix_of_segments() {
 }
 
 #[test]
-fn segments_go_when_they_are_purged_and_a_snapshot_has_their_entries() {
+fn segments_are_deleted_once_purged_and_covered_by_a_snapshot() {
     let disk = SimDisk::new(1);
     let (mut log, ..) = start(&disk);
     for number in 1..=60 {
@@ -405,7 +405,7 @@ fn eventful() -> (SimDisk, Entries, Vec<u8>) {
 }
 
 #[test]
-fn every_flipped_byte_is_noticed_or_costs_nothing() {
+fn every_flipped_byte_is_detected_or_harmless() {
     let (disk, expected, mark) = eventful();
     let (started, recovery, _) = start(&disk.fork());
     let copies = recovery.copies;
@@ -464,7 +464,7 @@ fn an_entry_that_is_damaged_later_is_not_returned() {
 }
 
 #[test]
-fn a_truncation_that_was_synced_is_no_damage_and_does_not_come_undone() {
+fn a_synced_truncation_is_durable_and_is_not_damage() {
     for seed in 0..40 {
         let disk = SimDisk::new(3);
         let (mut log, ..) = start(&disk);
@@ -484,7 +484,7 @@ fn a_truncation_that_was_synced_is_no_damage_and_does_not_come_undone() {
 }
 
 #[test]
-fn the_two_layouts_refuse_each_other() {
+fn single_node_and_replicated_journals_reject_each_others_layout() {
     let disk = SimDisk::new(3);
     assert_eq!(Layout::detect(&disk).unwrap(), None);
     drop(start(&disk));

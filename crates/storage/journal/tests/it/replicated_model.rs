@@ -580,7 +580,7 @@ fn run(seeds: std::ops::Range<u64>, rounds: u64, fsync: Fsync, power_cuts: bool)
 }
 
 #[test]
-fn what_was_synced_survives_power_cuts() {
+fn synced_entries_survive_power_cuts() {
     let seen = run(0..400, 12, Fsync::Always, true);
     assert!(seen.torn_tails > 100 && seen.lost_steps > 500, "{seen:?}");
     assert!(seen.installs > 500 && seen.truncations > 500, "{seen:?}");
@@ -589,7 +589,7 @@ fn what_was_synced_survives_power_cuts() {
 }
 
 #[test]
-fn what_was_written_survives_kills_with_and_without_fsync() {
+fn written_entries_survive_kills_with_and_without_fsync() {
     run(0..80, 12, Fsync::Always, false);
     run(0..80, 12, Fsync::Off, false);
 }
