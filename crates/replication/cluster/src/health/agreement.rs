@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_is_understood() {
+    fn checkpoints_round_trip_and_truncation_is_rejected() {
         for since in [None, Some(LogIndex(3))] {
             let checkpoint = Checkpoint {
                 index: LogIndex(9),

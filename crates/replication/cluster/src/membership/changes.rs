@@ -380,7 +380,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_understood_whole_or_not_at_all() {
+    fn membership_changes_round_trip_and_truncation_is_rejected() {
         let node = "10.0.0.1:7901".to_owned();
         for change in [
             Change::Transfer { to: None },

@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_asks_until_it_has_the_place_of_the_one_at_its_address() {
+    fn a_node_is_settled_only_when_no_other_member_has_its_address() {
         let others = [(1, "a:1", true), (2, "b:1", true)];
         let with = |own: &[(u64, &str, bool)]| standing(&view(&[&others[..], own].concat()));
         assert_eq!(with(&[(3, "c:1", true), (9, "c:1", false)]), Standing::Replaces);

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_at_other_addresses_is_joined_only_if_nothing_speaks_against_it() {
+    fn a_cluster_at_other_addresses_is_joined_only_without_conflicting_evidence() {
         let foreign = |seed| member(seed, 2, &["x", "y"]);
         assert_eq!(
             chosen(&[foreign("a"), member("b", 1, &["a", "b"])], true),

@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_understood_whole_or_not_at_all() {
+    fn reports_round_trip_and_truncation_is_rejected() {
         for (leader, disk_used_percent) in [(None, None), (Some(7), Some(100))] {
             let report = Report {
                 role: Role::Learner,

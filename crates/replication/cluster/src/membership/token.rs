@@ -310,7 +310,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
 
     #[test]
-    fn who_has_the_token_gets_the_secret_and_nobody_else() {
+    fn only_the_holder_of_the_token_gets_the_secret() {
         let shared = secret("what all nodes share, and no one else");
         let random = SeededRandom::new(1);
         let issuer = issuer(&shared);
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_counts_for_its_cluster_and_its_time() {
+    fn a_token_is_valid_only_for_its_cluster_and_lifetime() {
         let shared = secret("what all nodes share");
         let random = SeededRandom::new(1);
         let question = |issuer: &Issuer<'_>| issuer.issue(HOUR).unwrap().ask(&random).text;
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_token_is_refused() {
+    fn a_malformed_token_is_rejected() {
         let shared = secret("what all nodes share");
         let text = issuer(&shared).issue(HOUR).unwrap().text();
         for end in 0..text.len() {

@@ -575,7 +575,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_and_answers_are_understood_whole_or_not_at_all() {
+    fn requests_and_responses_round_trip_and_truncation_is_rejected() {
         let vote = Vote {
             leader_id: LeaderId { term: 4, node_id: 2 },
             committed: true,
@@ -631,7 +631,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_both_versions_of_the_mark_stay() {
+    fn both_versions_of_the_mark_keep_their_bytes() {
         let hex = |mark: &Mark| {
             mark.encode()
                 .iter()
@@ -652,7 +652,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_must_not_forget_comes_back() {
+    fn the_mark_and_the_stored_membership_round_trip() {
         assert_eq!(Mark::decode(&[]), Ok(None));
         for cluster in [None, Some([5; 16])] {
             for vote in [None, Some(Vote::new(3, 4))] {

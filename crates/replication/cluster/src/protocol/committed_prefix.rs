@@ -83,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_log_that_goes_on_from_the_committed_entries_never_contradicts_them(
+        fn a_log_that_extends_the_committed_entries_never_contradicts_them(
             shared in steps(), later in steps(), purged in 0..25_u64,
         ) {
             let own = extended(&[], 1, &shared);
@@ -95,7 +95,7 @@ mod tests {
         }
 
         #[test]
-        fn the_term_starts_of_a_leader_that_forgot_entries_give_it_away_without_a_log(
+        fn term_starts_alone_reveal_a_leader_that_lost_committed_entries(
             shared in steps(), forgotten in steps(), later in steps(),
         ) {
             let before = extended(&[], 1, &shared);

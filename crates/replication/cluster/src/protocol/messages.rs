@@ -395,7 +395,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_is_understood_and_nothing_that_is_cut_short() {
+    fn messages_round_trip_and_truncation_is_rejected() {
         let place = |node, address: &str| NodeAddress {
             node,
             address: address.to_owned(),

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_and_answers_are_understood_whole_or_not_at_all() {
+    fn parts_and_responses_round_trip_and_truncation_is_rejected() {
         let leader_id = LeaderId { term: 3, node_id: 2 };
         let vote = Vote {
             leader_id,

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn two_of_three_agree_and_the_third_differs() {
+    fn the_node_that_differs_from_two_others_is_identified() {
         let known = [(1, 10), (2, 10), (3, 11)];
         assert_eq!(verdict(1, &[1, 2, 3], &known), Verdict::GoOn);
         assert_eq!(verdict(2, &[1, 2, 3], &known), Verdict::GoOn);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_on_without_a_majority_and_everybody_until_all_have_said_something() {
+    fn nodes_halt_without_a_majority_but_only_after_all_have_reported() {
         let known = [(1, 10), (2, 11), (3, 12)];
         for own in 1..=3 {
             assert_eq!(verdict(own, &[1, 2, 3], &known), Verdict::NoMajority);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_has_no_say_and_is_halted_like_others() {
+    fn a_learner_does_not_count_towards_the_majority_but_halts_if_it_differs() {
         let known = [(1, 10), (2, 10), (3, 10), (4, 11), (5, 11), (6, 11)];
         assert_eq!(verdict(4, &[1, 2, 3], &known), Verdict::Differs);
         assert_eq!(verdict(1, &[1, 2, 3], &known), Verdict::GoOn);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn other_points_do_not_count_and_old_ones_are_forgotten() {
+    fn hashes_at_other_indexes_are_ignored_and_old_ones_are_dropped() {
         let mut agreement = Agreement::default();
         for index in 0..2 * KEPT as u64 {
             agreement.note((LogIndex(index), None), 1, index);

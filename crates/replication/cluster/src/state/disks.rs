@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_has_the_most_room_that_a_reachable_majority_has() {
+    fn the_free_space_of_a_quorum_is_that_of_the_best_reachable_majority() {
         let kinds = [None, Some(Short), Some(tight(1)), Some(tight(2)), Some(Roomy)];
         for voters in 1..=5 {
             for case in 0..5_usize.pow(voters) {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_counts_for_a_while() {
+    fn a_disk_report_expires_after_its_lifetime() {
         let mut disks = Disks::default();
         let now = Instant::now();
         disks.record_report(2, Short, now);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_told_of_changes_and_every_second_while_there_is_little_room() {
+    fn disk_status_is_reported_on_change_and_every_second_while_space_is_low() {
         let mut disks = Disks::default();
         let now = Instant::now();
         for (seconds, disk, tells) in [
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_byte_says_what_it_said_to_earlier_versions() {
+    fn a_disk_report_keeps_its_bytes() {
         let of_tight = [0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
         for (disk, bytes) in [(Roomy, &[0][..]), (Short, &[1]), (tight(7), &of_tight)] {
             assert_eq!(disk.encode(), bytes);

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_leaves_for_its_disk_only_if_that_helps() {
+    fn a_leader_with_a_slow_disk_hands_over_only_to_a_faster_node() {
         let cases: [(_, &[u64], &[u64]); 8] = [
             (disk(1_200, 0), &[2, 3], &[1, 2]),
             (disk(1_200, 0), &[2, 1_200], &[]),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_with_damage_hands_over_now_and_then() {
+    fn a_leader_with_damage_hands_over_periodically() {
         let mut state = Handovers::default();
         let now = Instant::now();
         assert!(state.may_leave_damaged(now));

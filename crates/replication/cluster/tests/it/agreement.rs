@@ -123,7 +123,7 @@ impl ThreeNodes {
 }
 
 #[test]
-fn the_one_that_differs_halts_and_the_others_go_on() {
+fn a_node_whose_state_differs_halts_and_the_others_continue() {
     let three = ThreeNodes::form();
     for node in 0..3 {
         three.compare(node, 1_000, 7);
@@ -149,7 +149,7 @@ fn the_one_that_differs_halts_and_the_others_go_on() {
 }
 
 #[test]
-fn without_a_majority_nobody_goes_on() {
+fn all_nodes_halt_if_no_majority_agrees() {
     let three = ThreeNodes::form();
     for node in 0..3 {
         three.compare(node, 1_000, node as u64);

@@ -14,7 +14,7 @@ use crate::node::{
 };
 
 #[tokio::test(start_paused = true)]
-async fn bodies_of_every_length_come_back() {
+async fn bodies_of_every_length_are_echoed() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     for length in [0, 1, 65_535, 65_536, 65_537, 200_000, 4 << 20] {
@@ -57,7 +57,7 @@ async fn many_requests_share_a_connection_and_an_unanswered_one_holds_up_none() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_other_end_says_instead_of_an_answer() {
+async fn unknown_kinds_failed_handlers_and_oversized_bodies_return_errors() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     let not_sent = |cause| Err(LinkError::NotSent(cause));
@@ -75,7 +75,7 @@ async fn what_the_other_end_says_instead_of_an_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_than_the_limits_allow_is_busy() {
+async fn requests_beyond_the_limits_are_rejected_as_busy() {
     let network = Memory::new();
     let mut second = setup(2, "two:7901");
     second.options.limits.calls_max = 1;
@@ -104,7 +104,7 @@ async fn more_than_the_limits_allow_is_busy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_that_wait_for_the_link_get_no_long_request_refused() {
+async fn queued_responses_do_not_cause_a_large_request_to_be_rejected() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
     let target = two.target();
@@ -147,7 +147,7 @@ async fn dropping_a_call_drops_the_handler_on_the_other_side() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_cancels_and_says_that_the_outcome_is_unknown() {
+async fn a_deadline_cancels_the_call_and_reports_an_unknown_outcome() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
     let deadline = Instant::now() + Duration::from_millis(700);

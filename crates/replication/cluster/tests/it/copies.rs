@@ -263,7 +263,7 @@ fn a_copy_that_announces_the_members_address_stays_refused_when_the_member_stops
 }
 
 #[test]
-fn a_member_stays_one_where_it_cannot_be_dialled_at_a_new_place_and_under_another_name() {
+fn a_member_is_accepted_while_unreachable_at_a_new_address_and_under_a_new_name() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
     let boot = site.stop(nodes.remove(0));
@@ -344,7 +344,7 @@ fn a_stale_name_of_a_seed_leads_no_node_into_another_cluster() {
 }
 
 #[test]
-fn each_link_says_why_it_is_down() {
+fn each_link_reports_why_it_is_down() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
     let has_round_trips = || {

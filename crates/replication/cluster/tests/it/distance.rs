@@ -92,7 +92,7 @@ async fn of_several_endpoints_the_one_that_worked_is_dialled_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_that_does_not_resolve_is_named_until_it_does() {
+async fn an_unresolved_name_is_reported_until_it_resolves() {
     for dns in [Dns::Silent, Dns::Fails] {
         let (route, one, two) = pair(&Memory::new(), None).await;
         route.set_dns(dns);
@@ -156,7 +156,7 @@ async fn a_long_body_in_the_buffers_of_a_slow_relay_keeps_the_link() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_distant_node_is_met_within_tls_and_its_round_trip_is_known() {
+async fn a_distant_node_connects_over_tls_and_its_round_trip_is_measured() {
     for round_trip in [500, 1_200].map(Duration::from_millis) {
         let memory = Memory::new();
         let relay = Relay {

@@ -93,7 +93,7 @@ async fn run(seed: u64) -> Run {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_caller_is_told_is_true() {
+async fn reported_outcomes_match_how_often_a_call_ran() {
     let mut seen = [0; 3];
     for seed in 0..SEEDS {
         let run = run(seed).await;

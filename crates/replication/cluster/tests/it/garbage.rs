@@ -50,7 +50,7 @@ pub(crate) fn runtime() -> tokio::runtime::Runtime {
 
 proptest! {
     #[test]
-    fn any_bytes_of_a_stranger_end_the_connection(bytes in bytes(), is_insecure in any::<bool>()) {
+    fn arbitrary_bytes_from_an_unauthenticated_client_close_the_connection(bytes in bytes(), is_insecure in any::<bool>()) {
         runtime().block_on(async {
             let network = Memory::new();
             let mut setup = setup(1, "one:7901");

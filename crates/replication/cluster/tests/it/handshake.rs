@@ -76,7 +76,7 @@ async fn a_node_with_my_id_under_another_address_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_reaches_itself_is_told_so() {
+async fn a_node_that_dials_itself_detects_it() {
     let network = Memory::new();
     let one = one().start(&network).await;
     let target = Target::anyone("one:7901");
@@ -134,7 +134,7 @@ async fn a_wrong_secret_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_acceptor_that_does_not_know_the_secret_is_not_believed() {
+async fn an_acceptor_without_the_secret_is_rejected() {
     let network = Memory::new();
     network.set_middle(|mut passing| {
         if passing.from == From::Acceptor && passing.is_handshake && passing.index == 1 {
@@ -152,7 +152,7 @@ async fn an_acceptor_that_does_not_know_the_secret_is_not_believed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_somebody_in_the_middle_changes_of_a_handshake_is_noticed() {
+async fn tampering_with_a_handshake_is_detected() {
     // Addresses, ids, clusters, nonces and times: every byte of both first messages is tried.
     for (from, length) in [(From::Dialler, 95), (From::Acceptor, 86)] {
         for at in 0..length {
@@ -210,7 +210,7 @@ async fn a_secret_is_changed_without_a_gap() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_falls_back_to_less_security() {
+async fn no_node_falls_back_to_weaker_security() {
     let insecure = |mut setup: Setup| {
         setup.options.security = Security::Insecure;
         setup
@@ -232,7 +232,7 @@ async fn nobody_falls_back_to_less_security() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn short_secrets_are_told_apart_but_work() {
+async fn a_short_secret_works() {
     let security = Security::Secret {
         current: Secret::new("short").unwrap(),
         previous: None,
@@ -269,7 +269,7 @@ async fn a_clock_that_differs_is_reported_and_not_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_has_only_so_many_connections() {
+async fn connections_per_peer_are_limited() {
     let network = Memory::new();
     let mut narrow = two();
     narrow.options.limits.connections_per_peer_max = 1;
@@ -289,7 +289,7 @@ async fn a_peer_has_only_so_many_connections() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_keep_no_node_out_and_have_only_so_much_time() {
+async fn unauthenticated_connections_block_no_node_and_time_out() {
     let network = Memory::new();
     let mut narrow = two();
     narrow.options.limits.unauthenticated_max = 2;
@@ -323,7 +323,7 @@ async fn a_handshake_message_that_is_too_long_is_refused_before_it_is_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tls_dialler_of_a_node_without_tls_is_told_apart() {
+async fn a_tls_handshake_on_a_plain_port_is_reported_as_a_security_mismatch() {
     let network = Memory::new();
     let two = two().start(&network).await;
     let mut stranger = network.connect("two:7901").unwrap();
@@ -337,7 +337,7 @@ async fn a_tls_dialler_of_a_node_without_tls_is_told_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_does_not_fit_is_refused_at_the_start() {
+async fn inconsistent_options_are_rejected_at_the_start() {
     let refused = async |change: fn(&mut Setup), due: &str| {
         let mut setup = one();
         change(&mut setup);
@@ -356,7 +356,7 @@ async fn what_does_not_fit_is_refused_at_the_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_shuts_down_refuses_whoever_comes() {
+async fn a_node_that_shuts_down_rejects_new_connections() {
     let network = Memory::new();
     let one = one().start(&network).await;
     let two = two().start(&network).await;

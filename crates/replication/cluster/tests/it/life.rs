@@ -33,7 +33,7 @@ async fn a_half_open_link_is_noticed_on_both_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_acceptor_notices_a_dialler_that_went_without_a_word() {
+async fn an_acceptor_detects_a_dialler_that_disappeared_silently() {
     let network = Memory::new();
     network.set_middle(
         |passing| match (passing.is_handshake, passing.index, passing.from) {
@@ -97,7 +97,7 @@ async fn a_long_wait_for_an_answer_keeps_the_link() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_there_fails_at_once_and_is_dialled_again_ever_more_slowly() {
+async fn a_call_to_an_unreachable_node_fails_at_once_and_redials_with_backoff() {
     let network = Memory::new();
     let one = setup(1, "one:7901").start(&network).await;
     let target = Target::anyone("two:7901");
@@ -158,7 +158,7 @@ async fn a_deadline_ends_the_wait_for_a_link() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_heard_again_is_dialled_at_once() {
+async fn a_node_that_connects_again_is_dialled_without_backoff() {
     let network = Memory::new();
     let one = setup(1, "one:7901").start(&network).await;
     let two_there = Target::node(link::NodeId::new(2).unwrap(), "two:7901");
@@ -189,7 +189,7 @@ async fn a_lost_link_is_dialled_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shutdown_answers_what_was_accepted_and_takes_no_more() {
+async fn a_shutdown_finishes_accepted_requests_and_rejects_new_ones() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     let large = vec![7; 4 << 20];
@@ -214,7 +214,7 @@ async fn a_shutdown_answers_what_was_accepted_and_takes_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shutdown_ends_at_its_deadline_and_drops_what_is_not_done() {
+async fn a_shutdown_drops_unfinished_requests_at_its_deadline() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
     let target = two.target();
@@ -234,7 +234,7 @@ async fn a_shutdown_ends_at_its_deadline_and_drops_what_is_not_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn forgetting_a_target_closes_its_link_after_what_is_under_way() {
+async fn forgetting_a_target_closes_its_link_after_the_calls_in_flight() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
     let target = two.target();

@@ -21,7 +21,7 @@ pub(crate) fn texts(group: &Group, id: u64) -> Vec<String> {
 }
 
 #[test]
-fn every_owner_hears_the_same_entries_in_the_same_order() {
+fn every_owner_receives_the_same_entries_in_the_same_order() {
     let mut group = Group::form(&[1, 2, 3]);
     let leader = group.leader(&[]);
     let sent: Vec<_> = (0..50).map(|n| format!("entry {n}")).collect();
@@ -54,7 +54,7 @@ fn several_batches_are_in_flight_and_commit_in_order() {
 }
 
 #[test]
-fn what_was_committed_outlives_its_leader_and_the_node_comes_back() {
+fn committed_entries_outlive_their_leader_and_the_node_rejoins() {
     let mut group = Group::form(&[1, 2, 3]);
     let first = group.leader(&[]);
     commit(&mut group, first, (0..10).map(|n| format!("first {n}")));

@@ -18,7 +18,7 @@ async fn pieces(one: &Node, two: &Node, length: u32, count: u32) -> Pieces {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pieces_come_whole_in_order_and_to_their_end() {
+async fn pieces_arrive_intact_in_order_and_completely() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     for (length, count) in [
@@ -40,7 +40,7 @@ async fn pieces_come_whole_in_order_and_to_their_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_ends_with_what_the_handler_says() {
+async fn a_stream_ends_with_the_result_of_its_handler() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     let ask = async |kind| {
@@ -60,7 +60,7 @@ async fn a_stream_ends_with_what_the_handler_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_that_nobody_takes_stops_at_its_window() {
+async fn an_unread_stream_stops_at_its_window() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     let mut stream = pieces(&one, &two, 1 << 20, 64).await;
@@ -79,7 +79,7 @@ async fn a_stream_that_nobody_takes_stops_at_its_window() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_streams_than_their_windows_have_room_for_are_busy() {
+async fn streams_beyond_the_window_capacity_are_rejected_as_busy() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
     let mut open = Vec::new();
@@ -167,7 +167,7 @@ async fn passes(has_priority: bool) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_vote_passes_a_stream_of_64_mib() {
+async fn a_vote_overtakes_a_stream_of_64_mib() {
     // What had left the outbox: one write, and what the pipe holds, both ways.
     let came = passes(true).await;
     assert!(came <= 4 * PIPE_BYTES as u64, "{came}");
@@ -177,7 +177,7 @@ async fn a_vote_passes_a_stream_of_64_mib() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_vote_passes_large_requests_of_the_same_end() {
+async fn a_vote_overtakes_large_requests_from_the_same_node() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
     let target = two.target();

@@ -377,7 +377,7 @@ impl Pair {
 }
 
 #[test]
-fn the_whole_state_comes_and_is_there_after_a_start() {
+fn the_whole_state_is_transferred_and_survives_a_restart() {
     let mut pair = Pair::purged(300, 20_000);
     pair.join(|_| ());
     pair.check();
@@ -398,7 +398,7 @@ fn the_whole_state_comes_and_is_there_after_a_start() {
 }
 
 #[test]
-fn a_way_that_breaks_off_costs_the_part_that_was_lost() {
+fn a_broken_transfer_resumes_at_the_lost_part() {
     let mut pair = Pair::purged(300, 20_000);
     pair.join(|_| ());
     let whole = pair.parts();
@@ -419,7 +419,7 @@ fn a_way_that_breaks_off_costs_the_part_that_was_lost() {
 }
 
 #[test]
-fn the_entries_behind_a_state_stay_until_it_has_come_if_the_disk_can_spare_them() {
+fn entries_after_a_state_are_kept_during_its_transfer_if_the_disk_has_space() {
     let margin = broker::Margin { left: 0, reserve: 0 };
     let tight = |spare_bytes| Fullness::Tight { spare_bytes, margin };
     for (fullness, stay) in [
@@ -457,7 +457,7 @@ fn the_entries_behind_a_state_stay_until_it_has_come_if_the_disk_can_spare_them(
 }
 
 #[test]
-fn no_entries_are_kept_for_a_node_that_is_not_heard() {
+fn no_entries_are_kept_for_a_silent_node() {
     let mut pair = Pair::purged(10, 20_000);
     let way = Arc::clone(&pair.ways[0]);
     way.is_silent.store(true, Ordering::Relaxed);
@@ -526,7 +526,7 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
 }
 
 #[test]
-fn a_snapshot_of_its_own_does_not_cost_a_node_what_came_of_a_state() {
+fn a_local_snapshot_does_not_discard_a_partly_received_state() {
     let mut pair = Pair::new(300, 20_000);
     // This comes by the log. Behind it there is no entry of Raft's own.
     pair.join(|_| ());

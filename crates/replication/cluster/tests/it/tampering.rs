@@ -47,7 +47,7 @@ async fn dialler_tampered(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_frame() {
+async fn a_changed_frame_is_rejected() {
     let change = |mut passing: Packet| {
         if passing.index == 1 {
             // In the middle of the body.
@@ -60,7 +60,7 @@ async fn a_changed_frame() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_kind() {
+async fn a_changed_kind_is_rejected() {
     let change = |mut passing: Packet| {
         if passing.index == 1 {
             passing.bytes[8] = 4;
@@ -71,7 +71,7 @@ async fn a_changed_kind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replayed_frame() {
+async fn a_replayed_frame_is_rejected() {
     let first = Arc::new(Mutex::new(Vec::new()));
     let change = move |passing: Packet| {
         let mut first = first.lock().unwrap();
@@ -86,7 +86,7 @@ async fn a_replayed_frame() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replayed_frame_with_the_number_that_is_due() {
+async fn a_replayed_frame_with_the_expected_number_is_rejected() {
     let first = Arc::new(Mutex::new(Vec::new()));
     let change = move |passing: Packet| {
         let mut first = first.lock().unwrap();
@@ -104,7 +104,7 @@ async fn a_replayed_frame_with_the_number_that_is_due() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reordered_frames() {
+async fn reordered_frames_are_rejected() {
     let held = Arc::new(Mutex::new(None));
     let change = move |passing: Packet| {
         let mut held = held.lock().unwrap();
@@ -122,7 +122,7 @@ async fn reordered_frames() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_truncated_frame() {
+async fn a_truncated_frame_is_rejected() {
     let change = |passing: Packet| match passing.index {
         1 => PacketFate::PassAndCut(passing.bytes[..passing.bytes.len() - 1].to_vec()),
         _ => PacketFate::Pass(passing.bytes),
@@ -131,7 +131,7 @@ async fn a_truncated_frame() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shortened_frame() {
+async fn a_shortened_frame_is_rejected() {
     let change = |mut passing: Packet| {
         if passing.index == 1 {
             let length = u32::try_from(passing.bytes.len()).unwrap() - 5;
@@ -144,7 +144,7 @@ async fn a_shortened_frame() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_oversized_frame() {
+async fn an_oversized_frame_is_rejected() {
     let change = |mut passing: Packet| {
         if passing.index == 1 {
             passing.bytes[..4].copy_from_slice(&(5_u32 << 20).to_le_bytes());
@@ -155,7 +155,7 @@ async fn an_oversized_frame() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_of_another_session() {
+async fn a_frame_of_another_session_is_rejected() {
     for security in securities() {
         let network = Memory::new();
         let recorded = Arc::new(Mutex::new(Vec::new()));
@@ -183,7 +183,7 @@ async fn a_frame_of_another_session() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_frame_sent_back_to_its_sender() {
+async fn a_frame_sent_back_to_its_sender_is_rejected() {
     for security in securities() {
         let network = Memory::new();
         let asked = Arc::new(Mutex::new(Vec::new()));
@@ -205,7 +205,7 @@ async fn a_frame_sent_back_to_its_sender() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_answer() {
+async fn a_changed_response_is_rejected() {
     for security in securities() {
         let network = Memory::new();
         network.set_middle(|mut passing| {
@@ -225,7 +225,7 @@ async fn a_changed_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_whole_session_replayed_to_the_acceptor() {
+async fn a_whole_session_replayed_to_the_acceptor_is_rejected() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     let network = Memory::new();

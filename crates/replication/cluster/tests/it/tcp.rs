@@ -64,7 +64,7 @@ fn a_link_does_not_run_on_the_runtime_of_its_first_caller() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_tasks_ask_and_give_up_at_once() {
+async fn many_tasks_call_and_cancel_concurrently() {
     let one = start(1, with_secret(7)).await;
     let two = start(2, with_secret(7)).await;
     one.ask(&two, ECHO, "connects").await.unwrap();
@@ -165,7 +165,7 @@ async fn a_tls_node_dialled_in_plain_refuses_and_the_reverse() {
 }
 
 #[test]
-fn certificates_that_cannot_be_used_are_told_apart() {
+fn each_kind_of_unusable_certificate_has_its_own_error() {
     let authority = Authority::new();
     let ca = authority.pem();
     let (certificate, key) = authority.issue(&["a"]);

@@ -273,7 +273,7 @@ fn messages_in_an_answer_that_a_link_lost_are_given_back_at_once() {
 }
 
 #[test]
-fn what_a_silent_link_swallows_goes_to_the_next_consumer() {
+fn messages_lost_on_a_silent_link_go_to_the_next_consumer() {
     for lease_seconds in [0, 1] {
         let (sender, mut swallowed) = watch::channel(false);
         let middle = move |passing| {
@@ -312,7 +312,7 @@ fn what_a_silent_link_swallows_goes_to_the_next_consumer() {
 }
 
 #[test]
-fn what_a_leader_took_before_its_end_is_there_again_at_the_next() {
+fn undelivered_messages_of_a_stopped_leader_are_available_at_the_next_leader() {
     let (sender, mut swallowed) = watch::channel(false);
     let middle = move |passing| {
         if !is_answer(&passing) || sender.send_replace(true) {
@@ -336,7 +336,7 @@ fn what_a_leader_took_before_its_end_is_there_again_at_the_next() {
 }
 
 #[test]
-fn a_follower_brings_as_many_of_the_longest_messages_as_the_leader() {
+fn a_follower_returns_as_many_maximum_size_messages_as_the_leader() {
     let middle = |passing: Packet| PacketFate::Pass(passing.bytes);
     with_cluster(middle, async |front, _| {
         let mut tried = Vec::new();
