@@ -648,7 +648,7 @@ mod tests {
     use crate::store::Contents;
 
     #[test]
-    fn the_meters_show_what_is_used_and_count_a_refusal_for_the_resource_that_is_short() {
+    fn meters_show_usage_and_count_a_rejection_for_the_exhausted_resource() {
         let limits = HeldLimits {
             queues_max: 6,
             ..HeldLimits::NONE

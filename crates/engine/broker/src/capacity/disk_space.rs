@@ -582,7 +582,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_neither_takes_nor_gives_room_before_it_has_replaced_the_last() {
+    fn a_snapshot_does_not_change_the_headroom_until_it_replaces_the_previous_one() {
         let mut disk_space = DiskSpace::new(Some(100));
         let mut left = |available, next_bytes, leaving_bytes, is_running| {
             let total = 1_000;
@@ -603,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_does_not_hide_what_requests_take_meanwhile() {
+    fn space_that_requests_use_during_a_snapshot_is_counted() {
         let mut disk_space = DiskSpace::new(Some(100));
         let mut left = |taken_bytes, available, snapshots| {
             assert!(disk_space.is_due(Duration::ZERO, taken_bytes, 4));
@@ -639,7 +639,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_looks_again_while_room_is_short() {
+    fn free_space_is_checked_again_while_it_is_short() {
         let mut disk_space = DiskSpace::new(Some(160));
         let now = Duration::from_secs(1);
         assert!(disk_space.is_due(now, 0, 100));

@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_includes_what_other_partitions_have_published_until_they_end() {
+    fn totals_include_the_usage_of_other_partitions_until_they_are_dropped() {
         let totals = Arc::default();
         let meters = Meters::default();
         let partition = Partition::default();

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_undelivered_answer_had_is_returned_once_whichever_comes_first() {
+    fn the_handles_of_an_undelivered_response_are_returned_once_in_either_order() {
         let receives = ForwardedReceives::default();
         let early = WaiterId(1);
         let late = WaiterId(2);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_delivered_is_never_given_back() {
+    fn delivered_messages_are_never_given_back() {
         let receives = ForwardedReceives::default();
         let first = WaiterId(1);
         let second = WaiterId(2);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_have_ended_push_nobody_out() {
+    fn finished_receives_do_not_evict_pending_ones() {
         let receives = ForwardedReceives::default();
         let now = Duration::ZERO;
         receives.answered(WaiterId(0), vec![handle(0)], now);

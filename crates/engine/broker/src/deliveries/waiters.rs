@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_waiting_of_the_queue_wakes_first() {
+    fn the_oldest_waiter_of_a_queue_wakes_first() {
         let mut waiters = Waiters::default();
         [waiter(1, 7, 9), waiter(2, 8, 9), waiter(3, 7, 9)]
             .into_iter()

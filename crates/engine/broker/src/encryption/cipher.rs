@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_or_cut_text_does_not_decrypt() {
+    fn a_changed_or_truncated_text_does_not_decrypt() {
         assert_eq!(cipher(8).decrypt_text(STORED_TEXT), None);
         for at in 0..STORED_TEXT.len() {
             let mut changed = STORED_TEXT.to_vec();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn another_key_a_changed_byte_and_a_cut_are_noticed() {
+    fn decryption_rejects_a_wrong_key_a_changed_byte_and_truncation() {
         assert_eq!(cipher(8).decrypt(STORED), None);
         for at in 0..STORED.len() {
             let mut changed = STORED.to_vec();

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_on_a_thread_of_its_own_waits_for_what_others_send() {
+    fn a_spawned_future_runs_on_its_own_thread_until_its_channel_closes() {
         let (ask, mut asked) = tokio::sync::mpsc::unbounded_channel();
         let (answer, answered) = std::sync::mpsc::channel();
         let work = async move {

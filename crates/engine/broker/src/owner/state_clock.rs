@@ -252,19 +252,19 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_in_the_same_run_of_the_machine_goes_on_by_its_clock() {
+    fn a_restart_without_a_reboot_continues_by_the_machines_clock() {
         assert_eq!(restarted(Some(440), 65_000), AT(125_000));
         assert_eq!(restarted(Some(499), 2_000), AT(5_000), "the log knows better");
     }
 
     #[test]
-    fn in_another_run_nothing_has_passed() {
+    fn no_time_passes_across_a_reboot() {
         assert_eq!(restarted(None, 65_000), AT(65_000));
         assert_eq!(restarted(Some(501), 65_000), AT(65_000), "the clock went back");
     }
 
     #[test]
-    fn a_long_time_without_anybody_who_serves_counts_in_part() {
+    fn a_long_outage_advances_the_clock_by_at_most_the_maximum_gap() {
         let mut clock = StateClock::new(AT(0), seconds(0));
         clock.run_on(seconds(7_200));
         assert_eq!(clock.now(seconds(7_200)), AT(7_200_000), "somebody served");
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn it_never_goes_back_but_to_the_clock_of_the_leader() {
+    fn the_clock_goes_back_only_to_follow_the_leader() {
         let mut clock = OwnerClock::new(AT(1_000), seconds(0));
         clock.reach(AT(2_900), seconds(2));
         assert_eq!(clock.now(seconds(2)), AT(3_000));
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_that_was_long_on_its_way_sets_nothing_back_and_a_clock_that_runs_fast_is_followed_down() {
+    fn the_estimate_ignores_a_delayed_reading_and_corrects_a_fast_local_clock() {
         let mut heard = LeaderClockEstimate::new(AT(1_000), seconds(1));
         heard.record(AT(3_000), seconds(7));
         assert_eq!(heard.now(seconds(7)), AT(7_000));
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn going_on_many_times_loses_nothing() {
+    fn many_small_advances_lose_no_time_to_rounding() {
         let mut clock = StateClock::new(AT(0), Duration::ZERO);
         for step in 1..=10_000 {
             clock.run_on(Duration::from_micros(step * 333));

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_of_the_rfc_have_their_texts() {
+    fn the_examples_of_the_rfc_are_encoded_as_specified() {
         check(b"", "");
         check(b"f", "MY");
         check(b"fo", "MZXQ");
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_have_one_text_only() {
+    fn only_the_canonical_encoding_is_decoded() {
         for wrong in [
             "MZXW6YTBOJ",
             "mzxw6ytboi",

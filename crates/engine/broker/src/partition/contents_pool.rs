@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn one_long_answer_leaves_the_others_their_half() {
+    fn one_large_response_leaves_half_of_the_pool_to_others() {
         let budget = pool(BudgetLimits::default());
         let a = tenant("000000000001");
         let b = tenant("000000000002");
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_larger_than_the_limit_passes_alone() {
+    fn a_reservation_above_the_limit_is_allowed_only_alone() {
         let limits = BudgetLimits {
             bytes_max: 10,
             tenant_bytes_max: 10,

@@ -372,7 +372,7 @@ mod tests {
     use crate::protocol::{ReadRequest, Request};
 
     #[test]
-    fn a_delayed_commit_goes_on_when_its_requests_are_there_or_the_inbox_closes() {
+    fn a_delayed_commit_resumes_when_its_requests_arrive_or_the_inbox_closes() {
         let inbox = Inbox::<()>::new(InboxLimits::default(), false, Meters::default());
         let gather_while = |requests, act: &dyn Fn()| {
             let longest = Duration::from_secs(3_600);
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn releases_fill_the_inbox_for_nobody() {
+    fn releases_do_not_count_against_the_capacity_of_the_inbox() {
         let inbox = Inbox::<()>::new(InboxLimits::default(), false, Meters::default());
         let push = |request| inbox.push(Input { request, reply: None });
         for _ in 0..=inbox.requests.capacity() {

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operators_read_how_large_a_window_is() {
+    fn the_manual_states_the_size_of_a_window() {
         let limit = format!("{} MiB each way", WINDOW_BYTES >> 20);
         assert!(include_str!("../../../../../docs/reference/resources.md").contains(&limit));
     }

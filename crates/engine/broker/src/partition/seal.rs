@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flip_of_any_bit_is_noticed_and_no_text_panics() {
+    fn any_flipped_bit_is_detected_and_no_text_panics() {
         let account = tenant("000000000001");
         let sealer = Sealer::new(&[[1; 32]]);
         for text in [VERSION_1, VERSION_2, VERSION_3] {

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_reader_is_told_what_it_missed_and_gets_the_newest() {
+    fn a_slow_reader_gets_the_newest_messages_and_a_notice_of_the_missed_ones() {
         let taps = Taps::new(u64::MAX);
         let key = key("000000000001");
         let tap = taps.open(key.clone());

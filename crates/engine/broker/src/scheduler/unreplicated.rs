@@ -139,7 +139,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn shares_fit_and_a_small_part_stays_whole(parts in prop::collection::vec(0..100_u64, 1..9), max in 0..400_u64) {
+        fn shares_stay_within_the_maximum_and_are_at_least_an_equal_split(parts in prop::collection::vec(0..100_u64, 1..9), max in 0..400_u64) {
             let share = share_of(max, parts.clone());
             prop_assert!(parts.iter().map(|part| share.min(*part)).sum::<u64>() <= max);
             prop_assert!(share >= max / parts.len() as u64);

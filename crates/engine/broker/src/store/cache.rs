@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_goes_when_the_budget_is_used_up() {
+    fn the_oldest_content_is_evicted_when_the_budget_is_used_up() {
         let mut cache = Cache::default();
         cache.set_budget(BLOCK_BYTES + 3 * (100 + OVERHEAD_BYTES));
         (0..4).for_each(|slot| cache.add(Slot(slot), content(100)));
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_content_goes_after_a_budget_of_newer_ones_that_have_gone() {
+    fn a_content_is_evicted_after_a_budget_of_newer_ones_even_if_they_were_replaced() {
         let mut cache = Cache::default();
         cache.set_budget(100 * (100 + OVERHEAD_BYTES));
         cache.add(Slot(0), content(100));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn long_contents_are_not_kept_unless_they_lie_nowhere_else() {
+    fn large_contents_are_cached_only_if_they_are_stored_nowhere_else() {
         let mut cache = Cache::default();
         cache.set_budget(1 << 20);
         cache.add(Slot(1), content(CACHED_BYTES_MAX + 1));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_does_not_grow_with_what_came_and_went() {
+    fn the_eviction_order_does_not_grow_with_removed_contents() {
         let mut cache = Cache::default();
         cache.set_budget(1 << 20);
         for round in 0..100_000 {

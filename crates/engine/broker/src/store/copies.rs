@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_round_trip_and_a_cut_is_an_error() {
+    fn copies_round_trip_and_truncation_is_an_error() {
         let mut bytes = Vec::new();
         begin(&mut bytes);
         let id = |index, ordinal| PayloadId {

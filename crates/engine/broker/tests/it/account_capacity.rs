@@ -598,7 +598,7 @@ fn a_full_account_takes_the_signal_that_lets_its_oldest_workflow_end() {
 }
 
 #[test]
-fn what_the_oldest_family_takes_beyond_its_share_is_not_taken_from_a_neighbour() {
+fn the_overdraft_of_the_oldest_family_is_not_taken_from_another_account() {
     let mut shop = Shop::new(1);
     shop.node.owner.set_held_limits(HeldLimits {
         jobs_memory_max: 64 * KIB,

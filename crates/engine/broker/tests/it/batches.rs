@@ -37,7 +37,7 @@ fn a_batch_closes_at_its_size_and_the_rest_follows_in_order() {
 }
 
 #[test]
-fn one_command_is_always_taken_however_large() {
+fn a_batch_always_accepts_one_command_however_large() {
     let mut node = Node::with(&[create("q", &[])]);
     let body = "x".repeat(1024 * 1024);
     let first = node.submit(send("q", &[&body]));
@@ -48,7 +48,7 @@ fn one_command_is_always_taken_however_large() {
 }
 
 #[test]
-fn a_batch_of_unknown_outcome_is_answered_as_such_to_everybody_in_it() {
+fn every_request_of_a_batch_with_an_unknown_outcome_gets_that_error() {
     let mut node = Node::with(&[create("q", &[]), create("r", &[])]);
     node.ask(send("q", &["m"]));
     node.ask(send_delayed("r", "due", 1));
@@ -94,7 +94,7 @@ fn a_refused_take_leaves_its_message_to_the_next_waiter() {
 }
 
 #[test]
-fn a_journal_that_takes_nothing_is_not_asked_again_and_again() {
+fn a_journal_that_rejects_every_entry_is_not_retried_in_a_busy_loop() {
     let mut node = Node::with(&[create("q", &[])]);
     for _ in 0..100 {
         node.submit(send("q", &["m"]));
@@ -115,7 +115,7 @@ fn a_journal_that_takes_nothing_is_not_asked_again_and_again() {
 }
 
 #[test]
-fn a_request_is_answered_while_the_journal_takes_nothing() {
+fn a_request_gets_a_response_while_the_journal_rejects_every_entry() {
     let mut node = Node::with(&[create("q", &[])]);
     node.refusal = Some(Reply::NotTaken);
     for _ in 0..3 {
@@ -133,7 +133,7 @@ fn a_request_is_answered_while_the_journal_takes_nothing() {
 }
 
 #[test]
-fn a_command_is_taken_from_the_entry_that_raises_the_level_on() {
+fn a_command_is_accepted_once_its_feature_level_is_raised() {
     let mut node = Node::with(&[]);
     node.owner = broker::Owner::new(
         broker::recover(),
@@ -223,7 +223,7 @@ fn a_neighbour_does_not_wait_for_thousands_of_lists_or_refused_publishes() {
 }
 
 #[test]
-fn looks_that_come_together_share_one_copy_of_the_state() {
+fn concurrent_local_reads_share_one_copy_of_the_state() {
     let mut node = Node::with(&[create("q", &[])]);
     let look = |node: &mut Node| {
         let asked = [(); 2].map(|()| node.submit(Request::LocalRead(LocalRead::State)));
@@ -305,7 +305,7 @@ fn a_neighbour_does_not_wait_for_thousands_of_receives() {
 }
 
 #[test]
-fn an_account_rests_after_expensive_work_and_its_neighbour_goes_on() {
+fn an_account_is_paused_after_expensive_work_and_other_accounts_continue() {
     let theirs = |name: &str| {
         let tenant = "000000000001".parse().unwrap();
         Request::create_queue(QueueKey { tenant, ..key(name) }, Vec::new(), Vec::new())

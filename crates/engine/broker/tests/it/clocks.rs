@@ -41,7 +41,7 @@ async fn leader(log: &SharedLog, clock: Arc<dyn Clock>) -> RunningBroker {
 }
 
 #[tokio::test]
-async fn no_request_gets_a_time_from_before_it_came() {
+async fn no_request_gets_a_timestamp_from_before_its_arrival() {
     const SENDS: usize = 30;
     let clock = Arc::new(HaltingClock::default());
     let leader = leader(&SharedLog::new(1), clock.clone()).await;
@@ -67,7 +67,7 @@ async fn no_request_gets_a_time_from_before_it_came() {
 }
 
 #[tokio::test]
-async fn a_follower_shows_the_time_by_which_it_would_lead() {
+async fn a_follower_reports_the_leaders_time_instead_of_its_own() {
     let log = SharedLog::new(2);
     let [behind, ahead] = [(); 2].map(|()| Arc::new(ManualClock::new(WallTime::from_millis(1))));
     let follower = log.start_with(1, ahead.clone());

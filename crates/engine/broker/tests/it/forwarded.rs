@@ -358,7 +358,7 @@ fn reply() -> impl Strategy<Value = Reply> {
 
 proptest! {
     #[test]
-    fn a_request_is_read_back_and_every_cut_is_noticed(
+    fn requests_round_trip_and_truncation_is_rejected(
         request in prop_oneof![change_request(), message_request(), read_request()]
     ) {
         let bytes = encode_request(&request);
@@ -370,7 +370,7 @@ proptest! {
     }
 
     #[test]
-    fn a_reply_is_read_back_and_every_cut_is_noticed(reply in reply()) {
+    fn replies_round_trip_and_truncation_is_rejected(reply in reply()) {
         let bytes = encode_reply(&reply);
         prop_assert_eq!(decode_reply(&bytes), Ok(reply));
         for length in 0..bytes.len() {
@@ -380,7 +380,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_a_value_or_an_error(kind in 0..24_u8, mut bytes in vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_decode_to_a_value_or_an_error(kind in 0..24_u8, mut bytes in vec(any::<u8>(), 0..300)) {
         bytes.splice(0..0, [kind, 1]);
         // What can be read is written back as what it was read as.
         if let Ok(request) = decode_request(&bytes) {
@@ -393,7 +393,7 @@ proptest! {
 }
 
 #[test]
-fn a_length_that_the_bytes_do_not_justify_is_refused() {
+fn a_length_beyond_the_remaining_bytes_is_rejected() {
     for kind in 0..=u8::MAX {
         let bytes = [&[kind, 1][..], &[0xff; 60]].concat();
         assert!(decode_request(&bytes).is_err(), "{kind}");
@@ -402,7 +402,7 @@ fn a_length_that_the_bytes_do_not_justify_is_refused() {
 }
 
 #[test]
-fn what_a_node_keeps_to_itself_and_newer_versions_are_not_taken() {
+fn node_local_requests_and_newer_versions_are_rejected() {
     let own = [
         Request::Internal(Command::AddSealKey { key: [1; 32] }),
         Request::Internal(Command::RaiseLevel { level: 1 }),
@@ -437,7 +437,7 @@ fn tasks() -> Reply {
 }
 
 #[test]
-fn move_tasks_and_every_refusal_are_read_back() {
+fn move_tasks_and_every_error_round_trip() {
     let refused = refusals().into_iter().map(Reply::Refused);
     for reply in refused.chain([tasks()]) {
         assert_eq!(decode_reply(&encode_reply(&reply)), Ok(reply));

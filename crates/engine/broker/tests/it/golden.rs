@@ -73,7 +73,7 @@ fn read(mut bytes: &[u8]) -> Result<RecoveredPartition, String> {
 }
 
 #[test]
-fn the_newest_is_still_written_byte_for_byte() {
+fn the_newest_format_is_still_written_byte_for_byte() {
     let path = fixture(NEWEST);
     if std::env::var_os("UPDATE_FIXTURES").is_some() && !path.exists() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -87,7 +87,7 @@ fn the_newest_is_still_written_byte_for_byte() {
 }
 
 #[test]
-fn all_that_a_release_wrote_are_read() {
+fn every_released_format_is_still_read() {
     ALL.into_iter().for_each(check_read);
 }
 
@@ -130,7 +130,7 @@ fn the_state_of_any_version_is_sent_in_the_newest() {
 }
 
 #[test]
-fn a_snapshot_that_is_cut_too_long_or_of_another_version_is_refused() {
+fn a_snapshot_that_is_truncated_extended_or_of_another_version_is_rejected() {
     let bytes = written(&golden_state());
     for length in 0..bytes.len() {
         assert!(read(&bytes[..length]).is_err(), "cut at {length}");

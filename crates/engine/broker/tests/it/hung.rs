@@ -58,7 +58,7 @@ async fn polls_move_and_sends_end_when_a_hung_leader_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hung_node_that_knows_of_no_leader_ends_its_polls_and_looks() {
+async fn a_hung_node_without_a_leader_fails_its_polls_and_local_reads() {
     let log = SharedLog::new(1);
     let clock = Arc::new(ManualClock::new(types::WallTime::from_millis(1)));
     let node = log.start_with(0, clock.clone());

@@ -144,7 +144,7 @@ fn a_wait_runs_the_timer_that_quarantines_its_job() {
 }
 
 #[test]
-fn a_wait_ends_in_time_with_the_job_as_it_is() {
+fn a_wait_times_out_with_the_current_state_of_the_job() {
     let (mut node, _) = running();
     let reply = node.submit(wait(900, 5));
     let entries = node.entries();
@@ -157,7 +157,7 @@ fn a_wait_ends_in_time_with_the_job_as_it_is() {
 }
 
 #[test]
-fn a_wait_hears_of_a_cancel_a_purge_and_a_deleted_queue() {
+fn a_wait_ends_on_a_cancel_a_purge_and_a_deleted_queue() {
     let (mut node, _, reply) = waiting();
     let id = id(0);
     let step = JobChange::Cancel { is_forced: true };

@@ -131,7 +131,7 @@ fn an_answer_that_is_lost_while_its_attempt_is_repeated_takes_nothing_back() {
 }
 
 #[test]
-fn a_receive_that_an_earlier_batch_left_nothing_waits_again() {
+fn a_receive_parks_again_if_an_earlier_batch_took_its_message() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
@@ -155,7 +155,7 @@ fn a_receive_that_an_earlier_batch_left_nothing_waits_again() {
 }
 
 #[test]
-fn what_undoes_a_take_is_proposed_until_it_is_committed() {
+fn a_give_back_is_proposed_until_it_is_committed() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
@@ -180,7 +180,7 @@ fn what_undoes_a_take_is_proposed_until_it_is_committed() {
 }
 
 #[test]
-fn a_tick_on_its_way_is_not_proposed_again_and_wakes_nobody() {
+fn an_uncommitted_tick_is_not_proposed_again_and_wakes_no_waiter() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send_delayed("q", "m", 5))]);
     hand.commit(2);
@@ -229,7 +229,7 @@ fn a_read_waits_for_a_tick_of_its_own_time() {
 }
 
 #[test]
-fn whoever_does_not_lead_refuses_everything_and_says_how_long_is_left_to_wait() {
+fn a_follower_rejects_every_request_and_returns_the_remaining_wait_of_a_poll() {
     let mut hand = Hand::new();
     let poll = hand.poll(1, 20);
     assert_eq!(hand.step(&[poll]), None);
@@ -276,7 +276,7 @@ fn a_take_rejected_after_the_term_leaves_its_receive_the_rest_of_its_wait() {
 }
 
 #[test]
-fn entries_of_others_set_the_clock_that_a_new_leader_goes_on_with() {
+fn a_new_leader_continues_the_clock_of_the_previous_leaders_entries() {
     let mut leader = Hand::new();
     let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();
@@ -317,7 +317,7 @@ fn entries_of_others_set_the_clock_that_a_new_leader_goes_on_with() {
 }
 
 #[test]
-fn what_is_kept_of_the_clock_is_what_the_owner_would_lead_by() {
+fn the_stored_clock_reading_is_the_one_that_the_owner_would_use_as_leader() {
     let leader = Hand::new();
     let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();

@@ -596,7 +596,7 @@ async fn accounts_are_placed_limited_and_deleted_through_an_owner_in_another_pro
 }
 
 #[test]
-fn what_partitions_ask_of_each_other_is_read_back() {
+fn requests_between_partitions_round_trip() {
     let tenant = TenantId::DEV;
     let index = LogIndex(5);
     let ordinal = 6;

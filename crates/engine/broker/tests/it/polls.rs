@@ -39,7 +39,7 @@ fn a_receive_that_finds_nothing_parks_without_an_entry_and_the_next_send_answers
 }
 
 #[test]
-fn a_receive_that_waits_takes_what_comes_in_the_entry_that_brings_it() {
+fn a_parked_receive_takes_a_message_in_the_entry_that_adds_it() {
     let mut node = Node::with(&[create("q", &[]), create("r", &[])]);
     let polls = [node.poll("q", 20), node.poll("q", 20), node.poll("r", 20)];
     node.submit(send("q", &["m"]));
@@ -62,7 +62,7 @@ fn a_receive_that_waits_takes_what_comes_in_the_entry_that_brings_it() {
 }
 
 #[test]
-fn a_send_that_is_not_taken_leaves_those_who_wait_for_it_waiting() {
+fn a_rejected_send_leaves_long_polls_parked() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
     node.refusal = Some(Reply::NotTaken);
@@ -120,7 +120,7 @@ fn waiters_that_were_woken_for_nothing_keep_their_order() {
 }
 
 #[test]
-fn the_wait_of_the_request_goes_before_the_wait_of_the_queue() {
+fn the_wait_time_of_a_request_overrides_that_of_the_queue() {
     let mut node = Node::with(&[create("q", &[AttributeChange::ReceiveMessageWaitTimeSeconds(3)])]);
     let mut own = node.receive("q", 0);
     own.wait = None;
@@ -182,7 +182,7 @@ fn a_waiter_that_was_woken_before_its_queue_was_deleted_ends_too() {
 }
 
 #[test]
-fn a_cancelled_waiter_is_out_and_nothing_is_taken_for_it() {
+fn a_cancelled_waiter_is_removed_and_takes_no_message() {
     let mut node = Node::with(&[create("q", &[])]);
     let cancelled = node.poll("q", 20);
     let stays = node.poll("q", 20);

@@ -209,7 +209,7 @@ async fn purged_messages_keep_no_damaged_segment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_log_says_what_clients_did_behind_the_damage() {
+async fn the_repair_of_a_log_reports_the_operations_lost_after_the_damage() {
     let served = TestBroker::with_queue(&settings()).await;
     for number in 0..10 {
         served.send(&text("q", number)).await.unwrap();

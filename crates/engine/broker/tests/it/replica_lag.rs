@@ -15,7 +15,7 @@ by_both_drivers!(
 );
 
 #[tokio::test]
-async fn the_account_that_wrote_what_a_replica_lacks_waits_and_its_neighbour_does_not() {
+async fn only_the_account_that_caused_a_replicas_lag_waits() {
     let served = TestBroker::with_queue(&Settings::of(Driver::CommitThread)).await;
     let broker = &served.broker;
     let tenant = "000000000001".parse().unwrap();

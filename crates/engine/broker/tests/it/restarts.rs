@@ -133,7 +133,7 @@ async fn a_take_whose_client_went_during_the_last_commit_is_still_given_back(dri
 }
 
 #[tokio::test]
-async fn while_the_log_is_read_nothing_is_taken_and_nothing_waits() {
+async fn requests_are_rejected_at_once_during_recovery() {
     let (go_on, may_go_on) = mpsc::channel::<()>();
     let opener = move |recovered: &mut broker::RecoveredPartition| {
         journal::Replay::progress(recovered, 5, 10);
@@ -168,7 +168,7 @@ async fn while_the_log_is_read_nothing_is_taken_and_nothing_waits() {
 }
 
 #[test]
-fn a_stop_while_the_log_is_read_ends_the_thread_once_it_is() {
+fn a_stop_during_recovery_ends_the_thread_when_recovery_finishes() {
     let (go_on, may_go_on) = mpsc::channel::<()>();
     let disk = SimDisk::new(1);
     let opener = move |recovered: &mut broker::RecoveredPartition| {

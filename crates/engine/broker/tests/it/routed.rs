@@ -39,7 +39,7 @@ fn texts(received: &ReceivedBatch) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_sends_receives_and_deletes_by_way_of_the_leader() {
+async fn a_follower_forwards_sends_receives_and_deletes_to_the_leader() {
     let (log, front, leader) = pair().await;
     let broker = &front.broker;
     assert!(!broker.leads() && leader.broker.leads());
@@ -82,7 +82,7 @@ async fn a_follower_that_has_passed_the_readiness_probe_knows_the_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_poll_waits_on_over_changes_of_leader() {
+async fn a_long_poll_survives_changes_of_leader() {
     let (log, front, leader) = pair().await;
     let poll = tokio::spawn(receive(front.broker.clone(), 20));
     until("it waits at the leader", || leader.counts.now().parked == 1).await;
@@ -102,7 +102,7 @@ async fn a_long_poll_waits_on_over_changes_of_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_not_sure_answers_nothing_and_keeps_its_polls() {
+async fn an_unconfirmed_leader_delays_requests_and_keeps_its_polls() {
     let (log, front, leader) = pair().await;
     let poll = tokio::spawn(receive(leader.broker.clone(), 20));
     until("it waits", || leader.counts.now().parked == 1).await;
@@ -120,7 +120,7 @@ async fn a_leader_that_is_not_sure_answers_nothing_and_keeps_its_polls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_receive_whose_client_goes_is_cancelled_where_it_waits() {
+async fn a_receive_is_cancelled_where_it_is_parked_when_its_client_disconnects() {
     let (_log, front, leader) = pair().await;
     let mut poll = Box::pin(receive(front.broker.clone(), 20));
     assert!(poll_once(&mut poll).is_pending());
@@ -171,7 +171,7 @@ async fn assert_untouched(leader: &RunningBroker) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_receive_that_waits_at_the_leader_ends_with_its_right() {
+async fn a_receive_parked_at_the_leader_ends_when_its_permission_is_revoked() {
     let (_log, front, leader) = pair().await;
     let poll = tokio::spawn(receive_while_open(front.broker.clone()));
     until("it waits at the leader", || leader.counts.now().parked == 1).await;
@@ -210,7 +210,7 @@ async fn after_a_change_of_rights_only_a_follower_that_asks_again_gets_messages(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_is_behind_gives_back_what_its_client_may_not_have() {
+async fn a_lagging_follower_gives_back_messages_whose_permission_was_revoked() {
     let (log, front, leader) = pair().await;
     let poll = tokio::spawn(receive_while_open(front.broker.clone()));
     until("it waits at the leader", || leader.counts.now().parked == 1).await;
@@ -416,7 +416,7 @@ async fn a_receive_counts_if_its_client_advances_the_clock_before_the_answer_is_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_takes_no_more_than_the_way_to_the_other_node_carries() {
+async fn a_forwarded_receive_takes_no_more_than_the_link_can_carry() {
     let (_log, front, leader) = pair().await;
     let text = |letter: char| String::from(letter).repeat(1_000);
     for letter in ['a', 'b', 'c'] {
@@ -517,7 +517,7 @@ async fn a_node_that_does_not_lead_answers_nothing_for_others_and_damaged_reques
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_no_node_has_taken_is_tried_again_and_refused_when_nobody_leads() {
+async fn an_unaccepted_request_is_retried_and_fails_if_there_is_no_leader() {
     let (log, front, leader) = pair().await;
     log.lose(&[ForwardError::NotSent, ForwardError::NoLeader]);
     send(front.broker.clone(), "third try".to_owned()).await.unwrap();
@@ -550,7 +550,7 @@ async fn what_no_node_has_taken_is_tried_again_and_refused_when_nobody_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_answer_is_unknown_and_only_a_long_poll_goes_on() {
+async fn a_lost_response_is_an_unknown_outcome_and_only_a_long_poll_is_retried() {
     let (log, front, leader) = pair().await;
     log.lose(&[
         ForwardError::Unknown,
@@ -571,7 +571,7 @@ async fn a_lost_answer_is_unknown_and_only_a_long_poll_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn batches_on_their_way_when_a_term_ends_are_answered_when_their_outcome_is_known() {
+async fn batches_in_flight_at_the_end_of_a_term_get_responses_once_their_outcome_is_known() {
     for commits in [true, false] {
         let (log, front, leader) = pair().await;
         log.stick();
@@ -607,7 +607,7 @@ async fn batches_on_their_way_when_a_term_ends_are_answered_when_their_outcome_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_taken_under_an_unknown_outcome_goes_back_when_it_is_committed_after_all() {
+async fn messages_taken_with_an_unknown_outcome_are_given_back_if_the_take_commits() {
     let (log, front, leader) = pair().await;
     send(leader.broker.clone(), "m".to_owned()).await.unwrap();
     log.stick();
@@ -626,7 +626,7 @@ async fn what_was_taken_under_an_unknown_outcome_goes_back_when_it_is_committed_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_turns_wait_for_what_is_on_its_way() {
+async fn a_stop_waits_for_proposed_entries_to_commit() {
     let (log, front, leader) = pair().await;
     log.stick();
     let sending = tokio::spawn(send(leader.broker.clone(), "m".to_owned()));
@@ -689,7 +689,7 @@ async fn a_node_whose_state_was_replaced_goes_on_from_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn brokers_say_what_they_came_to_once_in_a_thousand_entries() {
+async fn brokers_compare_checkpoints_every_thousand_entries() {
     let (log, front, leader) = pair().await;
     for _ in 0..1_100 {
         send(leader.broker.clone(), "message".to_owned()).await.unwrap();
@@ -713,7 +713,7 @@ async fn brokers_say_what_they_came_to_once_in_a_thousand_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_the_key_of_handles_calls_none_of_them_forged() {
+async fn a_node_without_the_seal_key_reports_no_leader_instead_of_forged_handles() {
     let log = SharedLog::new(2);
     let front = log.start(0);
     assert_eq!(front.broker.knows_handles(), Err(BrokerError::NoLeader));

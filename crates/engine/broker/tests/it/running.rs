@@ -335,7 +335,7 @@ async fn the_reactor_commits_by_itself_only_while_the_disk_is_quick() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_are_routine_and_a_policy_in_their_batch_is_not() {
+async fn a_batch_is_urgent_only_if_it_changes_a_policy() {
     let served = TestBroker::with_queue(&Settings::of(Driver::CommitThread)).await;
     let before = served.gate.urgent();
     served.send("routine").await.unwrap();

@@ -724,7 +724,7 @@ async fn jobs_that_ended_are_forgotten_when_memory_is_short(driver: Driver) {
 
 /// Sends, receives and deletes at random while segments are emptied, and cuts the power at any moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_or_mixed_up_when_the_power_goes_while_contents_are_copied() {
+async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
     let mut copied = 0;
     let mut restarts = 0;
     for seed in 0..12 {

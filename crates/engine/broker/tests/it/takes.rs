@@ -35,7 +35,7 @@ fn a_parked_receive_whose_client_has_gone_gives_back_to_the_next_waiter() {
 }
 
 #[test]
-fn a_group_that_is_given_back_stands_where_it_stood() {
+fn a_group_that_is_given_back_keeps_its_position() {
     let mut node = Node::with(&[create("q.fifo", &[])]);
     node.ask(send_fifo("q.fifo", "g", &["g1", "g2"]));
     node.ask(send_fifo("q.fifo", "h", &["h1"]));
@@ -53,7 +53,7 @@ fn a_group_that_is_given_back_stands_where_it_stood() {
 }
 
 #[test]
-fn what_was_given_back_twice_or_received_again_meanwhile_counts_once() {
+fn a_repeated_or_stale_give_back_has_no_effect() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
     let first = node.take("q").unwrap();

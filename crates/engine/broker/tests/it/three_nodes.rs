@@ -559,7 +559,7 @@ impl World {
 }
 
 #[test]
-fn three_owners_agree_and_keep_their_word_over_any_order_of_events() {
+fn three_owners_agree_and_keep_acknowledged_writes_in_any_order_of_events() {
     let mut all = Coverage::default();
     for seed in 0..100 {
         let mut world = World::new(seed);

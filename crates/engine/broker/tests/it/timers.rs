@@ -182,7 +182,7 @@ fn due_timers_of_an_idle_partition_cost_nothing_until_somebody_asks() {
 }
 
 #[test]
-fn the_clock_can_be_turned_and_everything_due_by_then_happens() {
+fn advancing_the_clock_fires_every_timer_due_by_then() {
     let mut node = Node::with(&[create("q", &[AttributeChange::VisibilityTimeout(30)])]);
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
@@ -203,7 +203,7 @@ fn the_clock_can_be_turned_and_everything_due_by_then_happens() {
 }
 
 #[test]
-fn a_turned_clock_moves_no_deadline_of_a_wait() {
+fn advancing_the_clock_moves_no_deadline_of_a_wait() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
     let by = Duration::from_secs(3_600);
@@ -215,7 +215,7 @@ fn a_turned_clock_moves_no_deadline_of_a_wait() {
 }
 
 #[test]
-fn the_waits_of_sqs_hold_unless_they_are_relaxed() {
+fn the_sqs_waits_after_a_purge_or_a_deletion_apply_only_with_strict_limits() {
     let mut strict = Node::new(Limits::STRICT);
     let mut relaxed = Node::new(Limits::RELAXED);
     for node in [&mut strict, &mut relaxed] {

@@ -26,7 +26,7 @@ fn two_polls(node: &mut Node, name: &str) -> [u64; 2] {
 }
 
 #[test]
-fn a_send() {
+fn a_send_wakes_a_poll() {
     let mut node = Node::with(&[create("q", &[])]);
     let polls = two_polls(&mut node, "q");
     node.ask(send("q", &["m"]));
@@ -34,7 +34,7 @@ fn a_send() {
 }
 
 #[test]
-fn the_end_of_a_delay() {
+fn the_end_of_a_delay_wakes_a_poll() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 3));
     let polls = two_polls(&mut node, "q");
@@ -45,7 +45,7 @@ fn the_end_of_a_delay() {
 }
 
 #[test]
-fn a_visibility_change_to_zero() {
+fn a_visibility_change_to_zero_wakes_a_poll() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
     let taken = node.take("q").unwrap();
@@ -56,7 +56,7 @@ fn a_visibility_change_to_zero() {
 }
 
 #[test]
-fn the_end_of_a_lease() {
+fn the_end_of_a_lease_wakes_a_poll() {
     let mut node = Node::with(&[create("q", &[AttributeChange::VisibilityTimeout(4)])]);
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
@@ -66,7 +66,7 @@ fn the_end_of_a_lease() {
 }
 
 #[test]
-fn a_group_unblocked_by_the_delete_of_its_head() {
+fn a_group_unblocked_by_the_delete_of_its_head_wakes_a_poll() {
     let mut node = Node::with(&[create("q.fifo", &[])]);
     node.ask(send_fifo("q.fifo", "g", &["1", "2"]));
     let head = node.take("q.fifo").unwrap();
@@ -77,7 +77,7 @@ fn a_group_unblocked_by_the_delete_of_its_head() {
 }
 
 #[test]
-fn a_group_unblocked_by_the_lapse_of_its_head() {
+fn a_group_unblocked_by_the_lapse_of_its_head_wakes_a_poll() {
     let mut node = Node::with(&[create("q.fifo", &[AttributeChange::VisibilityTimeout(4)])]);
     node.ask(send_fifo("q.fifo", "g", &["1", "2"]));
     node.take("q.fifo").unwrap();
@@ -87,7 +87,7 @@ fn a_group_unblocked_by_the_lapse_of_its_head() {
 }
 
 #[test]
-fn a_dead_letter_arrival() {
+fn a_dead_letter_arrival_wakes_a_poll() {
     let mut node = Node::with(&[create("dead", &[]), create_source("q", "dead")]);
     node.ask(send("q", &["m"]));
     let taken = node.take("q").unwrap();
@@ -98,7 +98,7 @@ fn a_dead_letter_arrival() {
 }
 
 #[test]
-fn a_give_back() {
+fn a_give_back_wakes_a_poll() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
     let taken = node.take("q").unwrap();
@@ -204,7 +204,7 @@ fn over_limit() -> Reply {
 }
 
 #[test]
-fn a_message_behind_more_spent_ones_than_one_receive_moves() {
+fn a_message_behind_more_dead_letters_than_one_receive_moves_wakes_a_poll() {
     let mut node = Node::with(&[create("dead", &[]), create_source("q", "dead")]);
     for _ in 0..15 {
         node.ask(Request::write(key("q"), |queue| Command::Enqueue {

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_those_of_the_format() {
+    fn fences_and_outdated_replies_keep_their_bytes() {
         let entry = LogIndex(258);
         let request = [46, 1, 2, 1, 0, 0, 0, 0, 0, 0, 21, 1];
         assert_eq!(fence_prefix(entry), request[..10]);

@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_attribute_name_stands_at_its_code() {
+    fn the_code_of_an_attribute_name_is_its_index() {
         for (at, name) in NAMES.into_iter().enumerate() {
             assert_eq!(usize::from(code_of_name(name)), at);
         }
