@@ -592,7 +592,7 @@ mod tests {
     use crate::topics::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES};
 
     #[test]
-    fn operators_read_what_counts() {
+    fn the_manual_states_the_sizes_that_count_for_an_account() {
         let page = include_str!("../../../../../docs/reference/access-rules.md");
         for row in [
             format!(

@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_come_in_the_order_in_which_they_went() {
+    fn a_chunked_deque_behaves_like_a_vec_deque() {
         let mut deque = ChunkedDeque::default();
         let mut plain = VecDeque::new();
         for n in 0..9_000_u32 {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_list_takes_little() {
+    fn a_short_deque_uses_little_memory() {
         let mut deque = ChunkedDeque::default();
         deque.push_back(0);
         for n in 1..10_000_u32 {

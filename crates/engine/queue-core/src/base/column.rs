@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_added_is_found_at_its_place_and_nothing_behind_it() {
+    fn a_pushed_value_is_found_at_its_index_and_none_beyond_the_end() {
         let mut column = Column::default();
         for n in 0..3_000 {
             assert_eq!(column.get(n), None);

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_of_any_length_are_read_as_one_unless_a_byte_differs() {
+    fn pieces_of_any_length_are_joined_and_a_changed_byte_is_rejected() {
         let text = b"the state of an account";
         let mut stored = [&text[..], &xxh3_64(text).to_le_bytes()].concat();
         for length in 1..=stored.len() {

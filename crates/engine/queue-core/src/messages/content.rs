@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_anywhere_before_the_body_is_an_error() {
+    fn truncation_anywhere_before_the_body_is_an_error() {
         let bytes = example().encode();
         for length in 0..bytes.len() - example().body.len() {
             assert!(Content::decode(&bytes[..length]).is_err(), "cut at {length}");

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_messages_that_went_another_way_do_not_pile_up() {
+    fn entries_of_removed_messages_do_not_accumulate() {
         for owner in [LineOwner::Queue, LineOwner::Group] {
             let mut slab = Slab::default();
             let mut line = Line::default();

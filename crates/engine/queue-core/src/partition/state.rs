@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_finds_what_a_scan_of_all_names_finds() {
+    fn a_listing_matches_a_scan_of_all_names() {
         let mut partition = Partition::default();
         let names = ["-", "a", "a-b", "a.fifo", "ab", "ab.fifo", "b"];
         for name in names {

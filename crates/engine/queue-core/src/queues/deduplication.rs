@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_not_found_and_the_rest_is() {
+    fn only_forgotten_ids_are_no_longer_found() {
         let mut memory = Memory::default();
         // Seven ids a second, of which those of five minutes are known.
         for n in 0..20_000 {
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_comes_again_is_known_by_its_last_time() {
+    fn a_reused_id_expires_by_its_latest_use() {
         let mut memory = Memory::default();
         for round in 0..5 {
             let now = 300 * round;

@@ -81,7 +81,7 @@ fn command(node: &Node, rng: &mut Rng) -> Command {
 }
 
 #[test]
-fn no_command_makes_an_account_hold_more_than_was_said_before() {
+fn no_command_makes_an_account_grow_beyond_the_predicted_addition() {
     for seed in 0..40 {
         let mut node = Node::new();
         let mut rng = Rng::new(seed);
@@ -122,7 +122,7 @@ fn no_command_makes_an_account_hold_more_than_was_said_before() {
 }
 
 #[test]
-fn a_limit_of_bytes_counts_queues_with_nothing_in_them() {
+fn empty_queues_count_against_the_byte_limit() {
     let mut node = Node::new();
     let tenant = key(0).tenant;
     node.limit_bytes(tenant, 10_000);

@@ -74,7 +74,7 @@ fn the_same_entries_give_the_same_hash_also_across_a_snapshot() {
 }
 
 #[test]
-fn another_entry_or_another_outcome_gives_another_hash() {
+fn a_different_entry_or_outcome_changes_the_hash() {
     let mut one = partition();
     let mut other = partition();
     other.begin_entry(entry_hash(b"only here"));
@@ -87,7 +87,7 @@ fn another_entry_or_another_outcome_gives_another_hash() {
 }
 
 #[test]
-fn a_raised_level_begins_the_hash_anew_and_a_lower_one_changes_nothing() {
+fn raising_the_level_restarts_the_hash_and_a_lower_level_changes_nothing() {
     let mut partition = partition();
     assert_eq!(
         (partition.level(), partition.running_hash().since),

@@ -28,7 +28,7 @@ fn an_attempt_is_repeated_for_five_minutes_however_often_it_was_repeated() {
 }
 
 #[test]
-fn a_repetition_begins_the_twelve_hours_anew() {
+fn a_repeated_attempt_restarts_the_twelve_hour_visibility_limit() {
     let mut node = Node::new();
     let queue = node.create(2, Vec::new());
     node.send(queue, 1, 0, None);

@@ -255,7 +255,7 @@ fn a_view_counts_what_the_workers_did() {
 }
 
 #[test]
-fn a_kind_that_always_fails_is_told_from_an_occasional_retry() {
+fn a_kind_that_always_fails_is_distinguished_from_an_occasional_retry() {
     let mut queue = JobQueue::new(false, true);
     queue.run(job(0, "mail"), transient("SMTPError"));
     let first = queue.node.partition.clock();
@@ -332,7 +332,7 @@ fn a_kind_is_unsupported_from_its_first_refusal_until_a_worker_runs_one() {
 }
 
 #[test]
-fn a_renewed_lease_is_told_from_one_that_expires_or_is_released() {
+fn a_renewed_lease_is_distinguished_from_an_expired_or_released_one() {
     for is_job in [false, true] {
         let mut queue = JobQueue::new(false, false);
         if is_job {
@@ -400,7 +400,7 @@ fn a_worker_that_stops_a_cancelled_job_has_not_failed() {
 }
 
 #[test]
-fn a_view_says_what_holds_due_jobs_back() {
+fn a_view_reports_what_holds_due_jobs_back() {
     let mut queue = JobQueue::new(false, true);
     let held = |queue: &mut JobQueue| {
         let view = view(queue);

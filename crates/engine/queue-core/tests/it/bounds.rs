@@ -34,7 +34,7 @@ fn a_standard_queue_has_at_most_120_000_messages_in_flight() {
 }
 
 #[test]
-fn a_fifo_queue_at_its_limit_gives_nothing_and_no_error() {
+fn a_fifo_queue_at_its_limit_returns_no_messages_and_no_error() {
     let mut node = Node::new();
     let queue = node.create(2, Vec::new());
     node.send(queue, 120_005, 0, None);
@@ -388,7 +388,7 @@ fn a_purge_is_done_at_once_and_reclaimed_bit_by_bit() {
 }
 
 #[test]
-fn what_waits_is_found_after_any_number_of_short_lives() {
+fn hidden_messages_reappear_after_many_short_lived_ones() {
     for queue in [0, 2] {
         let mut node = Node::new();
         let id = node.create(queue, vec![AttributeChange::MessageRetentionPeriod(3_600)]);

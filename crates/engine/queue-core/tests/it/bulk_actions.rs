@@ -139,7 +139,7 @@ fn the_newest_earlier_errors_are_kept_until_the_job_ends() {
 }
 
 #[test]
-fn a_step_spares_a_job_that_was_quarantined_again() {
+fn a_bulk_action_skips_a_job_that_was_quarantined_again() {
     let mut queue = JobQueue::new(false, true);
     queue.run(entry(0, |_| {}), permanent("boom"));
     let job = queue.job(0).unwrap();
@@ -168,7 +168,7 @@ fn a_step_spares_a_job_that_was_quarantined_again() {
 }
 
 #[test]
-fn a_silent_action_is_interrupted_and_frees_its_place() {
+fn a_bulk_action_without_reports_is_interrupted_and_frees_its_slot() {
     let mut queue = JobQueue::new(false, false);
     for id in 0..ACCOUNT_BULKS_MAX as u8 {
         queue.node.apply(&start(id)).outcome.unwrap();

@@ -72,7 +72,7 @@ fn a_dead_letter_queue_of_the_other_type_gets_messages() {
 }
 
 #[test]
-fn a_changed_scope_of_deduplication_counts() {
+fn a_changed_deduplication_scope_takes_effect() {
     for (is_raised, messages) in [(false, 1), (true, 2)] {
         let mut node = Node::new();
         if is_raised {

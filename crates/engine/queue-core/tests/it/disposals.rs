@@ -73,7 +73,7 @@ fn with_dead_letters(count: u32, level: u32) -> (Node, QueueId, QueueId) {
 }
 
 #[test]
-fn below_its_level_nothing_is_taken() {
+fn a_disposal_needs_its_level() {
     let (mut node, _, dead) = with_dead_letters(1, legacy::LEVEL_11);
     let command = dispose(dead, DisposalAction::Delete, matching(1, Origins::Any, None));
     assert_eq!(node.apply(&command).outcome, Err(QueueError::LevelTooLow));

@@ -149,7 +149,7 @@ fn a_moved_message_without_a_group_is_no_worse_off_in_a_fair_queue() {
 
 /// A restore runs this check. With a pass over all messages for each group, it would not end within the time limit of a test.
 #[test]
-fn the_check_of_a_state_with_very_many_groups_ends() {
+fn the_invariant_check_finishes_with_500_000_groups() {
     let mut node = Node::new();
     let queue = node.create(0, Vec::new());
     for group in 0..500_000 {

@@ -38,7 +38,7 @@ fn every_kind_of_entry_keeps_its_bytes() {
 }
 
 #[test]
-fn an_entry_cut_short_or_grown_is_refused() {
+fn a_truncated_or_extended_entry_is_rejected() {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
     entries().iter().for_each(|(_, command)| encoder.push(command));
@@ -52,7 +52,7 @@ fn an_entry_cut_short_or_grown_is_refused() {
 }
 
 #[test]
-fn a_kind_or_version_that_is_not_known_is_refused() {
+fn an_unknown_kind_or_version_is_rejected() {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
     encoder.push(&Command::Tick);
@@ -70,7 +70,7 @@ fn a_kind_or_version_that_is_not_known_is_refused() {
 
 /// A node of an earlier version must not go on in a cluster that was raised beyond it.
 #[test]
-fn a_level_that_is_not_understood_is_refused() {
+fn an_unknown_level_is_rejected() {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
     encoder.push(&Command::RaiseLevel { level: LEVEL + 1 });
@@ -172,7 +172,7 @@ fn only_the_commands_of_a_new_leader_are_proposed_below_the_baseline() {
 }
 
 #[test]
-fn a_snapshot_cut_short_is_refused() {
+fn a_truncated_snapshot_is_rejected() {
     let mut bytes = Vec::new();
     partition_with_jobs().snapshot().write(&mut bytes).unwrap();
     for length in 0..bytes.len() {

@@ -136,7 +136,7 @@ const HEARTBEAT: WorkerReport = WorkerReport::Heartbeat {
 };
 
 #[test]
-fn a_success_ends_a_job_with_its_result_and_may_be_told_again() {
+fn a_success_ends_a_job_with_its_result_and_may_be_repeated() {
     let mut workers = Workers::with_jobs(1);
     let taken = workers.claim(1);
     let job = job_of(&taken[0]);
@@ -211,7 +211,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
 }
 
 #[test]
-fn what_a_worker_reports_decides_when_a_job_runs_again() {
+fn a_workers_report_decides_when_a_job_runs_again() {
     let mut workers = Workers::with_jobs(1);
     for (step, seconds, attempt) in [
         (WorkerReport::Snooze { seconds: 7 }, 7, 0),
@@ -255,7 +255,7 @@ fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
 }
 
 #[test]
-fn a_job_is_cancelled_at_once_or_when_its_worker_has_heard_of_it() {
+fn a_job_is_cancelled_at_once_or_after_its_worker_is_notified() {
     let mut workers = Workers::with_jobs(3);
     assert_eq!(
         workers.tell(2, JobChange::Cancel { is_forced: false }),
@@ -312,7 +312,7 @@ fn a_quarantined_job_is_replayed_or_discarded() {
 }
 
 #[test]
-fn a_job_may_come_back_with_another_payload_unless_it_has_succeeded() {
+fn a_job_may_be_resubmitted_with_another_payload_unless_it_has_succeeded() {
     let mut workers = Workers::with_jobs(3);
     assert_eq!(workers.submit(7, 1, true), Err(QueueError::NoSuchJob));
     assert_eq!(
@@ -348,7 +348,7 @@ fn a_job_may_come_back_with_another_payload_unless_it_has_succeeded() {
 }
 
 #[test]
-fn a_message_that_is_no_job_can_be_worked_on_too() {
+fn worker_calls_also_apply_to_a_plain_message() {
     let mut workers = Workers::with_jobs(0);
     workers.node.send(workers.home, 3, 0, None);
     let taken = workers.claim(10);

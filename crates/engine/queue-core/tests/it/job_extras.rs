@@ -148,7 +148,7 @@ fn a_key_is_held_within_a_batch_and_in_quarantine_and_a_submission_gets_its_hold
 }
 
 #[test]
-fn a_worker_is_told_that_its_lease_ends_at_the_timeout_and_the_failure_says_so() {
+fn a_lease_ends_at_the_timeout_and_the_failure_reports_the_timeout() {
     let mut queue = JobQueue::new(false, false);
     queue.submit(with(0, |extras| extras.timeout_seconds = Some(10)));
     let claimed = queue.claim(1)[0];

@@ -301,7 +301,7 @@ fn a_new_bulk_replay_does_not_count_the_jobs_of_a_cancelled_one() {
 }
 
 #[test]
-fn a_command_looks_at_256_quarantined_jobs_at_most() {
+fn a_command_inspects_at_most_256_quarantined_jobs() {
     for (code, replayed) in [("boom", 600), ("other", 0)] {
         let mut queue = quarantined(600);
         let mut plan = ReplayPlan::default();

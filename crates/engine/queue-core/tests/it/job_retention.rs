@@ -249,7 +249,7 @@ fn a_job_expires_exactly_when_it_was_due_and_unclaimed_for_the_retention() {
 }
 
 #[test]
-fn the_watcher_finds_fault_with_the_rules_of_the_level_before() {
+fn the_checker_detects_the_retention_rules_of_the_previous_level() {
     assert!((0..8).all(|seed| play(seed, legacy::LEVEL_11, false).is_err()));
 }
 

@@ -101,7 +101,7 @@ fn the_latest_use_wins_but_is_never_in_the_future() {
 }
 
 #[test]
-fn details_go_with_their_key_and_a_late_report_does_not_bring_them_back() {
+fn details_are_deleted_with_their_key_and_a_late_report_does_not_restore_them() {
     for removal in [
         OperatorChange::RemoveKey {
             tenant: ACCOUNT,

@@ -211,7 +211,7 @@ fn the_losses_of_a_deleted_account_keep_their_count_but_no_names() {
 }
 
 #[test]
-fn a_job_is_counted_once_however_it_goes() {
+fn a_lost_job_is_counted_once_whatever_the_cause() {
     let mut queue = JobQueue::new(false, true);
     (0..3).for_each(|id| queue.run(entry(id, |_| {}), permanent("bad")));
     assert_eq!(recent(&queue.node), [], "a quarantine loses nothing");

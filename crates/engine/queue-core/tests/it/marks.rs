@@ -128,7 +128,7 @@ fn state(host: &Host) -> Option<MarkState> {
 }
 
 #[test]
-fn each_step_is_taken_only_in_its_states() {
+fn each_transfer_step_is_accepted_only_in_its_states() {
     use MarkState::{Adopted, Arriving, Frozen, Gone, Serving};
     use PlacementError::{AlreadyServed, NotAdopted, Stale};
 
@@ -260,7 +260,7 @@ fn an_account_that_has_left_never_looks_like_a_missing_queue() {
 }
 
 #[test]
-fn a_damaged_copy_is_refused_whole_and_can_be_mended() {
+fn a_damaged_copy_is_rejected_whole_and_can_be_fixed() {
     let (mut source, mut target, client) = pair();
     let queue = send(&mut source, &client, 3, true);
     let account = client.account;
@@ -302,7 +302,7 @@ fn a_damaged_copy_is_refused_whole_and_can_be_mended() {
 }
 
 #[test]
-fn what_an_earlier_stay_has_left_never_comes_back() {
+fn deleted_messages_do_not_return_when_an_account_moves_back() {
     let (mut source, mut target, client) = pair();
     let queue = send(&mut source, &client, 6_000, true);
     source.move_to(&mut target, client.account, 1);
@@ -323,7 +323,7 @@ fn what_an_earlier_stay_has_left_never_comes_back() {
 }
 
 #[test]
-fn a_lease_does_not_run_while_its_account_is_under_way() {
+fn a_lease_is_paused_while_its_account_moves() {
     let (mut source, mut target, client) = pair();
     let queue = send(&mut source, &client, 1, false);
     let handle = receive(&mut source, queue)[0].handle;
@@ -339,7 +339,7 @@ fn a_lease_does_not_run_while_its_account_is_under_way() {
 }
 
 #[test]
-fn ids_are_apart_in_each_partition() {
+fn each_partition_has_its_own_id_space() {
     let mut host = Host::new(3, 0);
     let client = Client::new(&mut host, account(1), 0);
     let queue = send(&mut host, &client, 2, false);
@@ -406,7 +406,7 @@ fn the_first_partition_keeps_the_signing_key_of_a_topic_elsewhere() {
 }
 
 #[test]
-fn an_entry_says_where_its_staged_contents_lie() {
+fn an_entry_records_the_positions_of_its_staged_contents() {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, Timestamp::ZERO, WallTime::default());
     examples().iter().for_each(|(_, command)| encoder.push(command));

@@ -71,7 +71,7 @@ struct HeldMessages {
 }
 
 #[test]
-fn accounts_use_what_their_queues_hold_and_never_more_than_they_may() {
+fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
     for seed in 0..60 {
         let mut rng = Rng::new(seed);
         let mut node = Node::new();
@@ -180,7 +180,7 @@ fn a_repeated_send_is_answered_though_the_account_is_full() {
 }
 
 #[test]
-fn accounts_and_keys_are_there_once() {
+fn duplicate_accounts_and_keys_are_rejected() {
     let mut node = Node::new();
     let id = tenant(1);
     let create = |tenant, name: &str| OperatorChange::CreateTenant {
@@ -257,7 +257,7 @@ fn a_paused_queue_takes_messages_and_delivers_none() {
 }
 
 #[test]
-fn the_last_notes_are_kept() {
+fn the_newest_audit_notes_are_kept() {
     let mut node = Node::new();
     for number in 0..NOTES_MAX + 5 {
         let note = Note {
@@ -278,7 +278,7 @@ fn the_last_notes_are_kept() {
 }
 
 #[test]
-fn looking_at_messages_changes_nothing() {
+fn browsing_messages_changes_nothing() {
     let mut node = Node::new();
     let queue = node.create(2, Vec::new());
     let other = node.create(0, Vec::new());

@@ -186,7 +186,7 @@ fn every_planted_bug_is_found() {
 }
 
 #[test]
-fn the_wrapper_of_the_planted_bugs_is_not_noticed() {
+fn the_mutant_without_a_bug_passes() {
     for seed in 0..SEEDS {
         let (verdict, _) = run(Mutant::new(Bug::None), None, &sequence(seed));
         assert_eq!(verdict, Ok(()), "seed {seed}");

@@ -226,7 +226,7 @@ fn an_attached_partition_gets_its_accounts_and_no_id_is_given_out_again() {
 }
 
 #[test]
-fn a_restore_that_does_not_end_leaves_nothing() {
+fn an_unfinished_restore_leaves_nothing() {
     let mut source = upgraded(0, 0);
     let client = busy(&mut source, 1);
     let account = account(1);

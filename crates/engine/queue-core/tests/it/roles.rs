@@ -110,7 +110,7 @@ fn a_snapshot_keeps_its_bytes() {
 }
 
 #[test]
-fn a_role_is_replaced_only_by_who_knows_its_id() {
+fn a_role_is_replaced_only_with_its_current_id() {
     let mut node = node_with_account(legacy::LEVEL_21);
     for (command, refused, id) in [
         (put("a", 1, Some(1)), Some(QueueError::NoSuchKey), None),

@@ -383,7 +383,7 @@ fn play(seed: u64) {
 }
 
 #[test]
-fn schedules_do_what_their_model_does() {
+fn schedules_follow_the_model() {
     seeds(200).for_each(play);
 }
 

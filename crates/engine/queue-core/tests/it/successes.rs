@@ -245,7 +245,7 @@ fn a_follow_up_keeps_its_delay_and_its_place_in_a_group() {
 }
 
 #[test]
-fn the_message_of_a_job_makes_room_for_one_follow_up() {
+fn the_message_of_a_job_frees_capacity_for_one_follow_up() {
     let (mut queue, lease) = running();
     let tenant = key(HOME).tenant;
     let name = "acme".into();

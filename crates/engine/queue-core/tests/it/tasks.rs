@@ -188,7 +188,7 @@ fn at_most_ten_tasks_of_a_source_are_kept() {
 }
 
 #[test]
-fn a_task_whose_destination_goes_leaves_the_rest() {
+fn a_task_whose_destination_is_deleted_leaves_the_remaining_messages() {
     let mut node = Node::new();
     let (source, target) = pair(&mut node, 0);
     node.send(source, 5, 0, None);
@@ -203,7 +203,7 @@ fn a_task_whose_destination_goes_leaves_the_rest() {
 }
 
 #[test]
-fn tasks_that_wait_look_at_the_same_instants() {
+fn waiting_tasks_are_polled_at_the_same_instants() {
     let mut node = Node::new();
     let mut next = Vec::new();
     for dlq in [0, 2] {

@@ -35,7 +35,7 @@ enum Focus {
 }
 
 #[test]
-fn any_command_is_applied_and_means_the_same_everywhere() {
+fn any_command_is_applied_with_the_same_result_on_every_node() {
     let mut deliveries = 0;
     let mut moves = 0;
     for seed in 0..SEQUENCES {

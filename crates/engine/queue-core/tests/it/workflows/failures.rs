@@ -109,7 +109,7 @@ fn an_unfinished_child_of_a_purged_or_deleted_queue_is_lost_and_not_added_again(
 }
 
 #[test]
-fn a_part_whose_output_is_lost_says_so_and_is_not_recorded_again() {
+fn a_part_whose_output_is_lost_reports_the_loss_and_is_not_recorded_again() {
     let mut world = World::running();
     let parts = add(PARENT, [step("s"), child((OTHER, 1))]);
     world.must(&parts);

@@ -302,7 +302,7 @@ fn parts_count_against_their_account_and_the_row_of_their_parent_does_not_grow()
 }
 
 #[test]
-fn a_call_announces_what_is_new_in_it() {
+fn a_call_predicts_the_size_of_its_new_parts_only() {
     let mut world = World::running();
     for (op, step_bytes, adds) in [
         (add(PARENT, [step("s")]), VALUE_BYTES as u64, false),

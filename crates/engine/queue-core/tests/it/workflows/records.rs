@@ -207,7 +207,7 @@ fn a_record_restarts_the_timeout_and_the_lease_that_it_had_cut_short() {
 }
 
 #[test]
-fn the_answer_to_a_worker_says_that_its_job_was_cancelled() {
+fn the_response_to_a_worker_reports_that_its_job_was_cancelled() {
     for level in [legacy::LEVEL_21, legacy::LEVEL_23] {
         let mut world = World::at_level(level);
         world.apply(&Op::Submit(PARENT, 0));

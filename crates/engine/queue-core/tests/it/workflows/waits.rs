@@ -74,7 +74,7 @@ fn a_parent_gathers_its_children_after_a_restore_into_other_partitions() {
 }
 
 #[test]
-fn the_timeline_says_why_a_wait_ended() {
+fn the_timeline_records_why_a_wait_ended() {
     let mut world = World::gathering(OTHER, 1);
     world.finish_next(OTHER, Work::Succeed(None));
     for (name, end) in [
@@ -103,7 +103,7 @@ fn the_timeline_says_why_a_wait_ended() {
 }
 
 #[test]
-fn a_part_says_when_it_began_and_ended() {
+fn a_part_records_when_it_began_and_ended() {
     let mut world = World::running();
     world.must(&add(PARENT, [step("s")]));
     world.must(&wait(WaitFor::Time, "rest", 5));
