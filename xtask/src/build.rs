@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::tools::{cargo, root, target_dir};
 
-/// The packages that the first tier does not build: they bring the AWS SDKs and criterion, or take long to compile.
+/// The packages that the first tier does not build: they bring the SDKs for SQS and SNS and criterion, or are slow to compile.
 pub(crate) const LATER_PACKAGES: [&str; 4] = ["bench", "chaos", "cluster-sim", "compat"];
 
 /// Pairs of an integration target and a program from another package that the target starts.

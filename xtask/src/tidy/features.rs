@@ -11,7 +11,7 @@ use crate::build::Scope;
 use crate::tools::{capture, cargo};
 
 /// Name prefixes of the crates that take too long to compile for the first tier.
-const HEAVY: [&str; 2] = ["aws-sdk-", "criterion"];
+const HEAVY: [&str; 3] = ["aws-sdk-sns", "aws-sdk-sqs", "criterion"];
 
 pub(super) fn check(report: &mut Report) -> Result<()> {
     let whole = crates(Scope::Workspace)?;

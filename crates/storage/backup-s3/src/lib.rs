@@ -2,7 +2,6 @@
 
 #![forbid(unsafe_code)]
 
-mod aws_domain;
 mod bucket;
 mod conditional_lock;
 mod correction;

@@ -10,7 +10,6 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::{BackoffConfig, RetryConfig};
 use url::Url;
 
-use crate::aws_domain::AwsDomain;
 use crate::correction::{Correction, is_region};
 use crate::credentials::{Chain, Rejection};
 use crate::environment::{Environment, invalid};
@@ -50,14 +49,15 @@ impl Settings {
         let proxy = Proxy::from_environment().map_err(invalid)?;
         let transport = Transport::new(environment.setting("AWS_CA_BUNDLE"), proxy);
         let retry = retries(environment)?;
+        let attempts = u32::try_from(retry.max_retries + 1).unwrap_or(u32::MAX);
 
         let builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
-            .with_retry(retry.clone())
+            .with_retry(retry)
             .with_disable_bulk_delete(true);
         let builder = with_encryption(builder, environment)?;
 
-        let mut chain = Chain::new(environment, &region, &transport, retry, allows_instance_role);
+        let mut chain = Chain::new(environment, &region, &transport, attempts, allows_instance_role);
         let credentials = chain.provider();
         for warning in chain.warnings() {
             host.warn(warning);
@@ -155,11 +155,7 @@ impl Address {
     fn url(&self, region: &str) -> Result<String, Error> {
         let endpoint = match &self.endpoint {
             Some(endpoint) => endpoint.to_string(),
-            None => format!(
-                "https://{}.{region}.{}",
-                self.service,
-                AwsDomain::of(region).standard
-            ),
+            None => format!("https://{}.{region}.{}", self.service, aws_domain(region)),
         };
 
         let url = if self.is_in_host {
@@ -171,6 +167,17 @@ impl Address {
         let url =
             Url::parse(&url).map_err(|error| invalid(format!("the endpoint of S3 is invalid: {error}")))?;
         Ok(url.as_str().trim_end_matches('/').to_owned())
+    }
+}
+
+/// Returns the DNS domain below which a region has its endpoints.
+fn aws_domain(region: &str) -> &'static str {
+    if region.starts_with("cn-") {
+        "amazonaws.com.cn"
+    } else if region.starts_with("eusc-") {
+        "amazonaws.eu"
+    } else {
+        "amazonaws.com"
     }
 }
 

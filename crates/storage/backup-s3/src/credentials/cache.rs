@@ -5,70 +5,24 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
-use jiff::Timestamp;
+use aws_sdk_sts::config::Credentials;
 use object_store::CredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::error::CredentialError;
 
 /// Time before expiry at which credentials are renewed, so that they stay valid for all retries of a request.
 /// Short-lived credentials are still used for at least half of their lifetime.
 const RENEWAL_MARGIN: Duration = Duration::from_secs(5 * 60);
+/// Timeout for an [`Issuer`], including its retries. It is long enough for the user to confirm a second factor.
+const ISSUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A service or program that issues temporary credentials.
 #[async_trait]
 pub(super) trait Issuer: Send + Sync {
-    async fn issue(&self) -> object_store::Result<Issued>;
-}
-
-/// Credentials from an [`Issuer`], with their expiry time.
-pub(super) struct Issued {
-    credential: Arc<AwsCredential>,
-    pub(super) expires_at: Option<Timestamp>,
-}
-
-impl Issued {
-    /// Validates the fields of an issuer's response, where an empty field counts as missing. The error describes the
-    /// response without quoting it.
-    pub(super) fn new(
-        key_id: &str,
-        secret_key: &str,
-        token: &str,
-        expiration: &str,
-    ) -> Result<Self, &'static str> {
-        if key_id.is_empty() || secret_key.is_empty() {
-            return Err("no AccessKeyId or no SecretAccessKey");
-        }
-        if ![key_id, secret_key, token].into_iter().all(is_header_text) {
-            return Err("credentials that are not one line of ASCII");
-        }
-
-        let expires_at = match expiration {
-            "" => None,
-            text => {
-                let time = text.parse::<Timestamp>();
-                Some(time.map_err(|_| "an Expiration that is not an RFC 3339 timestamp")?)
-            }
-        };
-
-        let credential = Arc::new(AwsCredential {
-            key_id: key_id.to_owned(),
-            secret_key: secret_key.to_owned(),
-            token: (!token.is_empty()).then(|| token.to_owned()),
-        });
-        Ok(Self {
-            credential,
-            expires_at,
-        })
-    }
-
-    /// Returns the renewal time of credentials that were issued at `now`, or `None` if they do not expire.
-    fn renewal_time(&self, now: SystemTime) -> Option<SystemTime> {
-        let lifetime = SystemTime::try_from(self.expires_at?)
-            .ok()?
-            .duration_since(now)
-            .unwrap_or_default();
-        Some(now + lifetime.saturating_sub(RENEWAL_MARGIN).max(lifetime / 2))
-    }
+    async fn issue(&self) -> object_store::Result<Credentials>;
 }
 
 /// A credential provider that calls an [`Issuer`] for the first request, and again before the credentials expire.
@@ -109,13 +63,44 @@ impl CredentialProvider for Cache {
             return Ok(entry.credential.clone());
         }
 
-        let issued = self.issuer.issue().await?;
+        let issued = timeout(ISSUE_TIMEOUT, self.issuer.issue()).await.map_err(|_| {
+            let seconds = ISSUE_TIMEOUT.as_secs();
+            CredentialError::unavailable(format!("no credentials were issued within {seconds} s"))
+        })??;
+
+        let credential = Arc::new(signing_credential(&issued)?);
         *latest = Some(Entry {
-            credential: issued.credential.clone(),
-            renew_at: issued.renewal_time(SystemTime::now()),
+            credential: credential.clone(),
+            renew_at: renewal_time(&issued, SystemTime::now()),
         });
-        Ok(issued.credential)
+        Ok(credential)
     }
+}
+
+/// Converts credentials for `object_store`. An empty session token counts as missing.
+fn signing_credential(issued: &Credentials) -> Result<AwsCredential, CredentialError> {
+    let key_id = issued.access_key_id();
+    let secret_key = issued.secret_access_key();
+    let token = issued.session_token().filter(|token| !token.is_empty());
+
+    let is_usable = |text: &str| !text.is_empty() && is_header_text(text);
+    if ![key_id, secret_key].into_iter().chain(token).all(is_usable) {
+        return Err(CredentialError::denied(
+            "an issued key id, secret key or session token is not one line of ASCII",
+        ));
+    }
+
+    Ok(AwsCredential {
+        key_id: key_id.to_owned(),
+        secret_key: secret_key.to_owned(),
+        token: token.map(str::to_owned),
+    })
+}
+
+/// Returns the renewal time of credentials that were issued at `now`, or `None` if they do not expire.
+fn renewal_time(issued: &Credentials, now: SystemTime) -> Option<SystemTime> {
+    let lifetime = issued.expiry()?.duration_since(now).unwrap_or_default();
+    Some(now + lifetime.saturating_sub(RENEWAL_MARGIN).max(lifetime / 2))
 }
 
 /// Returns whether `text` is valid in an HTTP header. `object_store` panics on invalid header text.
@@ -129,26 +114,25 @@ mod tests {
 
     #[test]
     fn credentials_are_renewed_before_they_expire() {
-        for (expiration, seconds) in [
-            ("", None),
-            ("1970-01-01T02:00:00+01:00", Some(55 * 60)),
-            ("1970-01-01T00:02:00Z", Some(60)),
-            ("1969-12-31T23:59:59Z", Some(0)),
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000);
+        let after = |seconds| now + Duration::from_secs(seconds);
+
+        for (expiry, expected) in [
+            (None, None),
+            (Some(after(60 * 60)), Some(after(55 * 60))),
+            (Some(after(120)), Some(after(60))),
+            (Some(now - Duration::from_secs(1)), Some(now)),
         ] {
-            let issued = Issued::new("a", "b", "", expiration).unwrap();
-            let expected = seconds.map(|seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
-            assert_eq!(
-                issued.renewal_time(SystemTime::UNIX_EPOCH),
-                expected,
-                "{expiration}"
-            );
+            let issued = Credentials::new("a", "b", None, expiry, "test");
+            assert_eq!(renewal_time(&issued, now), expected, "{expiry:?}");
         }
     }
 
     #[test]
     fn unusable_credentials_are_rejected() {
-        assert!(Issued::new("a", "", "", "").is_err());
-        assert!(Issued::new("a", "b", "two\nlines", "").is_err());
-        assert!(Issued::new("a", "b", "", "tomorrow").is_err());
+        for (secret_key, token) in [("", ""), ("b", "two\nlines")] {
+            let issued = Credentials::new("a", secret_key, Some(token.to_owned()), None, "test");
+            assert!(signing_credential(&issued).is_err(), "{secret_key:?} {token:?}");
+        }
     }
 }

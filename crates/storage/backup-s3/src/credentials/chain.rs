@@ -3,19 +3,18 @@
 use std::sync::Arc;
 
 use aws_profile::Profile;
+use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
-use object_store::{RetryConfig, StaticCredentialProvider};
 
 use super::cache::{Cache, is_header_text};
-use super::container::Container;
+use super::connector::Connector;
 use super::error::Rejection;
-use super::fetcher::Fetcher;
-use super::instance::Instance;
 use super::process::CredentialProcess;
 use super::source::{
     KEY_VARIABLES, ProfileSource, ROLE_VARIABLE, Source, TOKEN_FILE_VARIABLE, describe_setting, setting,
 };
 use super::sts::{AssumedRole, Sts, WebIdentityRole};
+use super::{container, instance};
 use crate::environment::{Environment, invalid};
 use crate::transport::Transport;
 
@@ -26,7 +25,9 @@ const ROLES_MAX: usize = 8;
 pub(crate) struct Chain<'a> {
     environment: &'a Environment<'a>,
     region: &'a str,
-    fetcher: Fetcher,
+    connector: Connector,
+    /// Number of attempts for each call of STS.
+    attempts: u32,
     allows_instance_role: bool,
     /// Number of roles that the provider assumes so far.
     roles: usize,
@@ -38,13 +39,14 @@ impl<'a> Chain<'a> {
         environment: &'a Environment<'a>,
         region: &'a str,
         transport: &Transport,
-        retry: RetryConfig,
+        attempts: u32,
         allows_instance_role: bool,
     ) -> Self {
         Self {
             environment,
             region,
-            fetcher: Fetcher::new(transport.clone(), retry),
+            connector: Connector::new(transport.clone()),
+            attempts,
             allows_instance_role,
             roles: 0,
             warnings: Vec::new(),
@@ -55,21 +57,21 @@ impl<'a> Chain<'a> {
     pub(crate) fn provider(&mut self) -> Result<AwsCredentialProvider, Rejection> {
         let environment = self.environment;
         let profile = environment.profile();
-        let sources = Source::all(environment, self.allows_instance_role);
+        let source = Source::first(environment, self.allows_instance_role);
 
-        if sources.first() != Some(&Source::KeyVariables) {
+        if source != Some(Source::KeyVariables) {
             self.warnings
                 .extend(profile.warnings(&|name| environment.variable(name)));
         }
 
-        let Some((&used, others)) = sources.split_first() else {
+        let Some(source) = source else {
             return Err(no_credentials(
                 "the role of an EC2 instance is used only with --instance-role",
             ));
         };
 
-        let provider = match used {
-            Source::KeyVariables => self.key_variables()?,
+        match source {
+            Source::KeyVariables => self.key_variables(),
             Source::WebIdentityVariables(name) => self.web_identity(
                 profile,
                 environment.setting(ROLE_VARIABLE),
@@ -78,30 +80,16 @@ impl<'a> Chain<'a> {
                     "{name} is set, but a web identity needs both {ROLE_VARIABLE} and {TOKEN_FILE_VARIABLE}; to \
                      assume a role with other credentials, set role_arn in a profile"
                 ),
-            )?,
-            Source::Container(name) => Cache::provider(Container::new(environment, &self.fetcher, name)?),
-            Source::Instance => Cache::provider(Instance::new(environment, &self.fetcher)?),
-            Source::Profile(source) => self.profile_provider(profile, source)?,
-        };
-
-        for other in others {
-            if !other.is_fallback_for(used, profile) {
-                self.warn_of_ignored(&other.describe(profile), &used.describe(profile));
-            }
+            ),
+            Source::Container(name) => container::issuer(environment, &self.connector, name).map(Cache::provider),
+            Source::Instance => instance::issuer(environment, &self.connector).map(Cache::provider),
+            Source::Profile(source) => self.profile_provider(profile, source),
         }
-
-        Ok(provider)
     }
 
-    /// Returns the warnings about settings that [`Self::provider`] has ignored.
+    /// Returns the warnings about the profile's files that [`Self::provider`] has collected.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.warnings
-    }
-
-    fn warn_of_ignored(&mut self, ignored: &str, used: &str) {
-        self.warnings.push(format!(
-            "S3 ignores {ignored}, because {used} takes precedence; remove the setting that is not meant for backups"
-        ));
     }
 
     fn profile_provider(
@@ -128,7 +116,7 @@ impl<'a> Chain<'a> {
             ),
             ProfileSource::Process => {
                 let line = setting(profile, "credential_process").unwrap_or_default();
-                Ok(Cache::provider(CredentialProcess::new(&line).map_err(invalid)?))
+                Ok(Cache::provider(CredentialProcess::new(line)))
             }
             ProfileSource::SignIn(_) => Err(unsupported(&selected_by)),
             ProfileSource::WithoutRole(_) => Err(no_credentials(format!("{selected_by} needs role_arn"))),
@@ -159,7 +147,7 @@ impl<'a> Chain<'a> {
         };
 
         Ok(Cache::provider(WebIdentityRole {
-            sts: Sts::new(self.environment, &self.fetcher, self.region)?,
+            sts: Sts::new(self.environment, &self.connector, self.region, self.attempts)?,
             token_file: token_file.into(),
             role_arn,
             session_name: self.session_name(profile),
@@ -194,7 +182,7 @@ impl<'a> Chain<'a> {
         };
 
         Ok(Cache::provider(AssumedRole {
-            sts: Sts::new(self.environment, &self.fetcher, self.region)?,
+            sts: Sts::new(self.environment, &self.connector, self.region, self.attempts)?,
             source,
             role_arn: setting(profile, "role_arn").unwrap_or_default(),
             session_name: self.session_name(profile),
@@ -219,18 +207,13 @@ impl<'a> Chain<'a> {
         if name == profile.name() || sources.contains(&ProfileSource::Key) {
             sources.retain(|source| *source != ProfileSource::Role);
         }
-        let Some((&used, others)) = sources.split_first() else {
+        let Some(&source) = sources.first() else {
             return Err(no_credentials(format!(
                 "{selected_by} names the profile {name:?}, which has no credentials"
             )));
         };
 
-        if used != ProfileSource::Role {
-            for other in others {
-                self.warn_of_ignored(&other.describe(&parent), &used.describe(&parent));
-            }
-        }
-        self.profile_provider(&parent, used)
+        self.profile_provider(&parent, source)
     }
 
     /// Returns the provider that a profile's `credential_source` names.
@@ -243,13 +226,11 @@ impl<'a> Chain<'a> {
             "environment" => Err(no_credentials(format!(
                 "{selected_by} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
             ))),
-            "ecscontainer" => Ok(Cache::provider(Container::new(
-                self.environment,
-                &self.fetcher,
-                &selected_by,
-            )?)),
+            "ecscontainer" => {
+                container::issuer(self.environment, &self.connector, &selected_by).map(Cache::provider)
+            }
             "ec2instancemetadata" if self.allows_instance_role => {
-                Ok(Cache::provider(Instance::new(self.environment, &self.fetcher)?))
+                instance::issuer(self.environment, &self.connector).map(Cache::provider)
             }
             "ec2instancemetadata" => Err(no_credentials(format!("{selected_by} needs --instance-role"))),
             _ => Err(no_credentials(format!(
@@ -282,12 +263,12 @@ fn access_key(values: [Option<String>; 3], names: &str) -> Result<AwsCredentialP
     }
 }
 
-fn duration_seconds(profile: &Profile) -> Result<Option<u32>, Rejection> {
+fn duration_seconds(profile: &Profile) -> Result<Option<i32>, Rejection> {
     let Some(text) = setting(profile, "duration_seconds") else {
         return Ok(None);
     };
 
-    let seconds = text.parse::<u32>().map_err(|_| {
+    let seconds = text.parse::<i32>().map_err(|_| {
         let name = describe_setting(profile, "duration_seconds");
         invalid(format!("{name} must be a whole number, got {text:?}"))
     })?;

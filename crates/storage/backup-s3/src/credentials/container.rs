@@ -1,16 +1,14 @@
 //! Credentials from the HTTP endpoint of a container platform, such as ECS or EKS Pod Identity.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::path::Path;
 
-use async_trait::async_trait;
+use aws_config::ecs::EcsCredentialsProvider;
 use backup::Error;
-use client::read_token_file;
 use url::{Host, Url};
 
-use super::cache::{Issued, Issuer};
-use super::error::{CredentialError, Rejection};
-use super::fetcher::{Fetcher, parse_url};
+use super::connector::{Connector, parse_url};
+use super::error::Rejection;
+use super::provided::Provided;
 use crate::environment::{Environment, invalid};
 
 const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
@@ -23,56 +21,23 @@ const ECS_AGENT: Ipv4Addr = Ipv4Addr::new(169, 254, 170, 2);
 const EKS_AGENT: Ipv4Addr = Ipv4Addr::new(169, 254, 170, 23);
 const EKS_AGENT_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x23);
 
-/// The credential endpoint of a container.
-pub(super) struct Container {
-    fetcher: Fetcher,
-    /// The variable that names the endpoint.
-    variable: &'static str,
-    url: Url,
-    token_file: Option<String>,
-    token: Option<String>,
-}
+/// Returns the issuer of the container's credentials. `selected_by` is the setting that selects this source.
+pub(super) fn issuer(
+    environment: &Environment<'_>,
+    connector: &Connector,
+    selected_by: &str,
+) -> Result<Provided, Rejection> {
+    // The provider reads the variables itself, but only for its first request. A wrong URL is a usage error, which is
+    // reported before any work starts.
+    let (variable, _) = endpoint(environment, selected_by)?;
 
-impl Container {
-    /// Reads the container's variables. `selected_by` is the setting that selects this source.
-    pub(super) fn new(
-        environment: &Environment<'_>,
-        fetcher: &Fetcher,
-        selected_by: &str,
-    ) -> Result<Self, Rejection> {
-        let (variable, url) = endpoint(environment, selected_by)?;
-
-        Ok(Self {
-            fetcher: fetcher.direct(),
-            variable,
-            url,
-            token_file: environment.variable(TOKEN_FILE),
-            token: environment.variable(TOKEN),
-        })
-    }
-
-    async fn fetch(&self) -> Result<Issued, CredentialError> {
-        // The file is read for each request, because the platform rotates the token.
-        let token = match &self.token_file {
-            Some(path) => Some(read_token_file(Path::new(path)).map_err(CredentialError::denied)?),
-            None => self.token.clone(),
-        };
-
-        let header = token.as_deref().map(|token| ("authorization", token));
-        self.fetcher
-            .credentials(self.url.as_str(), header.as_slice())
-            .await
-    }
-}
-
-#[async_trait]
-impl Issuer for Container {
-    async fn issue(&self) -> object_store::Result<Issued> {
-        let context = format!("cannot get credentials from {}", self.variable);
-        self.fetch()
-            .await
-            .map_err(|error| error.with_context(&context).into())
-    }
+    let provider = EcsCredentialsProvider::builder()
+        .configure(&connector.direct_config())
+        .build();
+    Ok(Provided::new(
+        provider,
+        format!("cannot get credentials from {variable}"),
+    ))
 }
 
 /// Returns the variable that names the endpoint, and the endpoint's validated URL.

@@ -1,6 +1,7 @@
 //! The errors of choosing a source of credentials, and of fetching credentials from the source.
 
-use std::fmt;
+use std::error::Error as StdError;
+use std::{fmt, iter};
 
 use backup::{Error, Fault};
 
@@ -34,6 +35,26 @@ impl CredentialError {
         }
     }
 
+    pub(super) fn unavailable(cause: impl Into<String>) -> Self {
+        Self {
+            fault: Fault::Unavailable,
+            cause: cause.into(),
+        }
+    }
+
+    /// Converts an error of AWS's libraries. The outermost error is left out, because that error only names a category.
+    pub(super) fn from_library(error: &(dyn StdError + 'static)) -> Self {
+        let causes = || iter::successors(Some(error.source().unwrap_or(error)), |cause| (*cause).source());
+
+        match causes().find_map(|cause| cause.downcast_ref::<Self>()) {
+            Some(outage) => Self::unavailable(outage.cause.as_str()),
+            None => {
+                let texts: Vec<String> = causes().map(ToString::to_string).collect();
+                Self::denied(texts.join(": ").trim_end())
+            }
+        }
+    }
+
     /// Puts the failed operation before the cause.
     pub(super) fn with_context(self, context: &str) -> Self {
         Self {
@@ -49,7 +70,7 @@ impl fmt::Display for CredentialError {
     }
 }
 
-impl std::error::Error for CredentialError {}
+impl StdError for CredentialError {}
 
 impl From<CredentialError> for object_store::Error {
     fn from(error: CredentialError) -> Self {

@@ -1,84 +1,59 @@
 //! Credentials of an EC2 instance's role, from version 2 of the instance metadata service (IMDSv2).
 
-use async_trait::async_trait;
+use aws_config::imds::Client;
+use aws_config::imds::client::ImdsResponseRetryClassifier;
+use aws_config::imds::credentials::ImdsCredentialsProvider;
+use aws_smithy_runtime_api::client::retries::classifiers::SharedRetryClassifier;
 use backup::Error;
-use http::Method;
 
-use super::cache::{Issued, Issuer};
-use super::error::{CredentialError, Rejection};
-use super::fetcher::{Fetcher, new_request, parse_url};
+use super::connector::{Connector, parse_url};
+use super::error::Rejection;
+use super::provided::Provided;
 use crate::environment::{Environment, invalid};
 
 const DISABLED: &str = "AWS_EC2_METADATA_DISABLED";
 const ENDPOINT: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 const ENDPOINT_MODE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE";
 
-/// Lifetime of a metadata token, long enough for all retries of the two requests that use the token.
-const TOKEN_SECONDS: &str = "600";
+/// Number of attempts for each request. With more, the library's overall timeout would hide why the attempts failed.
+const ATTEMPTS: u32 = 2;
 
-/// The metadata service of an EC2 instance.
-pub(super) struct Instance {
-    fetcher: Fetcher,
-    /// The service's URL, without a trailing slash.
-    endpoint: String,
-}
-
-impl Instance {
-    pub(super) fn new(environment: &Environment<'_>, fetcher: &Fetcher) -> Result<Self, Rejection> {
-        if let Some(text) = environment.variable(DISABLED)
-            && input::boolean(&text).map_err(|cause| invalid(format!("{DISABLED} {cause}")))?
-        {
-            return Err(Rejection::NoCredentials(format!(
-                "{DISABLED} forbids the role of the EC2 instance; unset the variable, or use another source \
-                 than --instance-role"
-            )));
-        }
-
-        let url = match environment.setting(ENDPOINT) {
-            Some(url) => url,
-            None => default_endpoint(environment.setting(ENDPOINT_MODE).as_deref())?.to_owned(),
-        };
-        let url = parse_url(ENDPOINT, &url)?;
-
-        Ok(Self {
-            fetcher: fetcher.direct(),
-            endpoint: url.as_str().trim_end_matches('/').to_owned(),
-        })
+/// Returns the issuer of the instance's credentials.
+pub(super) fn issuer(environment: &Environment<'_>, connector: &Connector) -> Result<Provided, Rejection> {
+    if let Some(text) = environment.variable(DISABLED)
+        && input::boolean(&text).map_err(|cause| invalid(format!("{DISABLED} {cause}")))?
+    {
+        return Err(Rejection::NoCredentials(format!(
+            "{DISABLED} forbids the role of the EC2 instance; unset the variable, or use another source \
+             than --instance-role"
+        )));
     }
 
-    async fn fetch(&self) -> Result<Issued, CredentialError> {
-        let token_url = format!("{}/latest/api/token", self.endpoint);
-        let lifetime = [("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS)];
-        let token = self.text(Method::PUT, &token_url, &lifetime).await?;
-        let headers = [("x-aws-ec2-metadata-token", token.as_str())];
+    let url = match environment.setting(ENDPOINT) {
+        Some(url) => url,
+        None => default_endpoint(environment.setting(ENDPOINT_MODE).as_deref())?.to_owned(),
+    };
+    let url = parse_url(ENDPOINT, &url)?;
 
-        let roles_url = format!("{}/latest/meta-data/iam/security-credentials/", self.endpoint);
-        let role = self.text(Method::GET, &roles_url, &headers).await?;
+    let config = connector.direct_config();
+    // The connector reports every outage as a failed connection.
+    let classifier = ImdsResponseRetryClassifier::default().with_retry_connect_timeouts(true);
+    let client = Client::builder()
+        .configure(&config)
+        .endpoint(url.as_str())
+        .map_err(|error| invalid(format!("{ENDPOINT} is invalid: {error}")))?
+        .max_attempts(ATTEMPTS)
+        .retry_classifier(SharedRetryClassifier::new(classifier))
+        .build();
 
-        let role_url = format!("{roles_url}{role}");
-        self.fetcher.credentials(&role_url, &headers).await
-    }
-
-    async fn text(
-        &self,
-        method: Method,
-        url: &str,
-        headers: &[(&str, &str)],
-    ) -> Result<String, CredentialError> {
-        let request = new_request(method, url, headers)?;
-        let body = self.fetcher.send(request).await?;
-        Ok(String::from_utf8_lossy(&body).trim().to_owned())
-    }
-}
-
-#[async_trait]
-impl Issuer for Instance {
-    async fn issue(&self) -> object_store::Result<Issued> {
-        let context = "cannot get the role of the EC2 instance through IMDSv2";
-        self.fetch()
-            .await
-            .map_err(|error| error.with_context(context).into())
-    }
+    let provider = ImdsCredentialsProvider::builder()
+        .configure(&config)
+        .imds_client(client)
+        .build();
+    Ok(Provided::new(
+        provider,
+        "cannot get the role of the EC2 instance through IMDSv2",
+    ))
 }
 
 fn default_endpoint(mode: Option<&str>) -> Result<&'static str, Error> {

@@ -1,4 +1,4 @@
-//! Finds the sources of credentials that are set, and orders them.
+//! Chooses among the sources of credentials that are set.
 //!
 //! A source counts as set if any of its settings is. An incomplete or unsupported source is therefore rejected, instead
 //! of being skipped in favour of another identity.
@@ -50,34 +50,25 @@ pub(super) enum ProfileSource {
 }
 
 impl Source {
-    /// Returns the sources that are set, highest priority first.
-    pub(super) fn all(environment: &Environment<'_>, allows_instance_role: bool) -> Vec<Self> {
+    /// Returns the source with the highest priority among those that are set.
+    pub(super) fn first(environment: &Environment<'_>, allows_instance_role: bool) -> Option<Self> {
         let is_set = |name: &&str| environment.variable(name).is_some();
-        let web_identity: Vec<&'static str> = [ROLE_VARIABLE, TOKEN_FILE_VARIABLE]
-            .into_iter()
-            .filter(is_set)
-            .collect();
+        let web_identity = [ROLE_VARIABLE, TOKEN_FILE_VARIABLE].into_iter().find(is_set);
 
         let mut sources = Vec::new();
         if KEY_VARIABLES.into_iter().take(2).any(|name| is_set(&name)) {
             sources.push(Self::KeyVariables);
         }
-        sources.extend(web_identity.first().copied().map(Self::WebIdentityVariables));
+        sources.extend(web_identity.map(Self::WebIdentityVariables));
         sources.extend(container::VARIABLES.into_iter().find(is_set).map(Self::Container));
         if allows_instance_role {
             sources.push(Self::Instance);
         }
 
         let profile = environment.profile();
-        let mut in_profile = ProfileSource::all(profile);
-        if web_identity.len() == 1 {
-            // The profile completes the variable, so both form one source.
-            in_profile.retain(|source| !matches!(source, ProfileSource::WebIdentity(_)));
-        }
-        sources.extend(in_profile.into_iter().map(Self::Profile));
+        sources.extend(ProfileSource::all(profile).into_iter().map(Self::Profile));
 
-        sources.sort_by_key(|source| source.rank(profile));
-        sources
+        sources.into_iter().min_by_key(|source| source.rank(profile))
     }
 
     /// Returns the source's position in the order. Unlike in the AWS CLI, a program or session in the default profile
@@ -95,27 +86,6 @@ impl Source {
             Self::Container(_) => 5,
             Self::Instance => 6,
             Self::Profile(_) => 7,
-        }
-    }
-
-    /// Returns whether this source is an ordinary fallback for `used`, so that skipping it needs no warning.
-    pub(super) fn is_fallback_for(self, used: Self, profile: &Profile) -> bool {
-        match (self, used) {
-            // A role is assumed with one of the other sources.
-            (_, Self::Profile(ProfileSource::Role)) => true,
-            (Self::Container(_) | Self::Instance, _) => true,
-            (Self::Profile(_), Self::KeyVariables | Self::WebIdentityVariables(_)) => profile.is_default(),
-            (Self::KeyVariables | Self::WebIdentityVariables(_) | Self::Profile(_), _) => false,
-        }
-    }
-
-    /// Names the setting that selects the source, for a message.
-    pub(super) fn describe(self, profile: &Profile) -> String {
-        match self {
-            Self::KeyVariables => KEY_VARIABLES[0].to_owned(),
-            Self::WebIdentityVariables(name) | Self::Container(name) => name.to_owned(),
-            Self::Instance => "--instance-role".to_owned(),
-            Self::Profile(source) => source.describe(profile),
         }
     }
 }

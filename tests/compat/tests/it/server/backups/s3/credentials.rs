@@ -136,19 +136,18 @@ fn issue(request: &Request) -> Result<Reply> {
             Some(token) => document(&format!("container-{token}")),
             None => document("container"),
         },
-        ("PUT", "/latest/api/token") => Reply::new(200, "session"),
+        ("PUT", "/latest/api/token") => {
+            Reply::new(200, "session").with_header("x-aws-ec2-metadata-token-ttl-seconds", "21600")
+        }
         ("GET", "/latest/meta-data/iam/security-credentials/") if has_token => Reply::new(200, "node"),
         ("GET", "/latest/meta-data/iam/security-credentials/node") if has_token => document("instance"),
         _ => Reply::new(404, ""),
     })
 }
 
-/// Returns the parameters of an STS request, from its query or its body.
+/// Returns the parameters of an STS request.
 fn parameters(request: &Request) -> Result<BTreeMap<String, String>> {
-    Ok(match request.path().split_once('?') {
-        Some((_, query)) => serde_urlencoded::from_str(query)?,
-        None => serde_urlencoded::from_bytes(&request.body)?,
-    })
+    Ok(serde_urlencoded::from_bytes(&request.body)?)
 }
 
 fn assume_role(request: &Request) -> Result<Reply> {
@@ -218,6 +217,16 @@ fn a_role_is_assumed_with_its_credential_source() -> Result<()> {
     ensure!(code == Some(6), "{stderr}");
     ensure!(stderr.contains("needs --instance-role"), "{stderr}");
     Ok(())
+}
+
+#[test]
+fn an_outage_of_the_platform_is_not_reported_as_denied_access() -> Result<()> {
+    let setup = Setup::start()?;
+    let failing = Stub::start(|_| Ok(Reply::new(503, "")))?;
+    let url = failing.url();
+
+    setup.rejects(&[(FULL_URI, &url)], 7, "503")?;
+    setup.rejects(&[("AWS_EC2_METADATA_SERVICE_ENDPOINT", &url)], 7, "503")
 }
 
 #[test]
@@ -294,7 +303,7 @@ fn a_container_needs_no_token_and_prefers_the_token_file() -> Result<()> {
 }
 
 #[test]
-fn files_are_read_as_editors_save_them() -> Result<()> {
+fn files_are_read_as_editors_save_them_or_rejected() -> Result<()> {
     let setup = Setup::start()?;
     let url = setup.container_url();
     let container = [
@@ -305,7 +314,7 @@ fn files_are_read_as_editors_save_them() -> Result<()> {
     for token in ["of-the-pod\n", "\u{feff}of-the-pod\r\n"] {
         setup.site.write("token", token)?;
         setup.runs_as(LIST, &WEB_IDENTITY, "pod-by-of-the-pod")?;
-        setup.runs_as(LIST, &container, "container-of-the-pod")?;
+        setup.rejects(&container, 6, "auth token")?;
     }
 
     let config =
@@ -343,37 +352,22 @@ fn only_a_named_profile_precedes_the_role_of_the_platform() -> Result<()> {
 
     setup.runs_as(WITH_INSTANCE_ROLE, &[NIGHTLY, container], "process")?;
     setup.runs_as(WITH_INSTANCE_ROLE, &[("AWS_PROFILE", "plain")], "instance")?;
-    setup.warns(LIST, &[container], "container", "ignores credential_process")?;
-    setup.warns(WITH_INSTANCE_ROLE, &[], "instance", "ignores credential_process")
+    setup.runs_as(LIST, &[container], "container")?;
+    setup.runs_as(WITH_INSTANCE_ROLE, &[], "instance")
 }
 
 #[test]
-fn a_setting_that_another_source_overrides_is_named() -> Result<()> {
+fn the_first_source_overrides_the_others() -> Result<()> {
     let setup = Setup::start()?;
     let config = format!("[default]\n{PROFILE_KEY}\n[profile nightly]\n{PROFILE_KEY}\nsso_session = corp\n");
     setup.site.write("config", config)?;
 
     setup.runs_as(LIST, &KEY, "variable")?;
-    setup.warns(
-        LIST,
-        &[KEY[0], KEY[1], NIGHTLY],
-        "variable",
-        "profile \"nightly\"",
-    )?;
-    setup.warns(
-        LIST,
-        &[KEY[0], KEY[1], ("AWS_PROFILE", "typo")],
-        "variable",
-        "missing profile",
-    )?;
-    setup.warns(
-        LIST,
-        &[KEY[0], KEY[1], WEB_IDENTITY[0]],
-        "variable",
-        "ignores AWS_ROLE_ARN",
-    )?;
-    setup.warns(LIST, &WEB_IDENTITY, "stored", "ignores AWS_ROLE_ARN")?;
-    setup.warns(LIST, &[NIGHTLY], "stored", "ignores sso_session")
+    setup.runs_as(LIST, &[KEY[0], KEY[1], NIGHTLY], "variable")?;
+    setup.runs_as(LIST, &[KEY[0], KEY[1], ("AWS_PROFILE", "typo")], "variable")?;
+    setup.runs_as(LIST, &[KEY[0], KEY[1], WEB_IDENTITY[0]], "variable")?;
+    setup.runs_as(LIST, &WEB_IDENTITY, "stored")?;
+    setup.runs_as(LIST, &[NIGHTLY], "stored")
 }
 
 #[test]

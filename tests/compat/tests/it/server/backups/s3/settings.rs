@@ -9,7 +9,7 @@ use harness::cluster::LIMIT;
 use harness::{Port, Scratch, SeaweedFs, Stub, Tunnel, wait_for};
 use serde_json::json;
 
-use super::proxy::{is, reply};
+use super::proxy::reply;
 use super::site::{CREATE, ENDPOINT, KEY, LIST, Site, VERIFY};
 
 const KEY_VARIABLE: &str = "HOLDFAST_BACKUP_KEY";
@@ -105,10 +105,12 @@ fn credentials_come_from_a_profile_or_a_role_and_from_the_instance_only_on_reque
     let (ask, asked) = mpsc::channel();
     let stub = Stub::start(move |request| {
         ask.send(())?;
-        let body = if is(&request, "POST", "WebIdentityToken=of-the-pod") {
+        let body = if String::from_utf8_lossy(&request.body).contains("WebIdentityToken=of-the-pod") {
             format!(
-                "<R><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>{id}</AccessKeyId><SecretAccessKey>{secret}</SecretAccessKey>\
-                 <SessionToken/><Expiration>{expiry}</Expiration></Credentials></AssumeRoleWithWebIdentityResult></R>"
+                "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
+                 <AccessKeyId>{id}</AccessKeyId><SecretAccessKey>{secret}</SecretAccessKey>\
+                 <SessionToken/><Expiration>{expiry}</Expiration></Credentials></AssumeRoleWithWebIdentityResult>\
+                 </AssumeRoleWithWebIdentityResponse>"
             )
         } else if request.method() == "GET" && request.path().ends_with("/role") {
             json!({ "AccessKeyId": id, "SecretAccessKey": secret, "Token": "", "Expiration": expiry })
@@ -116,7 +118,7 @@ fn credentials_come_from_a_profile_or_a_role_and_from_the_instance_only_on_reque
         } else {
             "role".to_owned()
         };
-        Ok(reply(200, &body))
+        Ok(reply(200, &body).with_header("x-aws-ec2-metadata-token-ttl-seconds", "21600"))
     })?;
     let lender = stub.url();
     let none = [
