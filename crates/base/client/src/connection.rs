@@ -134,7 +134,7 @@ impl Connection {
         let response = drive(&mut self.driver, pin!(exchange)).await?;
 
         if self.forwarding.is_some() && response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED {
-            return Err(proxy::refusal(response.status()));
+            return Err(proxy::authentication_required());
         }
         Ok(response.map(|incoming| AnswerBody {
             connection: self,

@@ -6,25 +6,27 @@
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use http::header::PROXY_AUTHORIZATION;
-use http::{HeaderValue, Request, StatusCode};
-use ipnet::IpNet;
-use percent_encoding::percent_decode_str;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use http::{HeaderValue, Request, StatusCode, Uri};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+use tower_service::Service;
 
 use crate::endpoint::Endpoint;
+use crate::error::full_text;
 use crate::tls::variable;
 
-/// Maximum size of the response head to `CONNECT`.
-const HEAD_BYTES_MAX: usize = 16 << 10;
+/// The error of a [`Tunnel`], which `hyper-util` does not export.
+type TunnelError = <Tunnel<HttpConnector> as Service<Uri>>::Error;
 
 /// The proxy settings. By default, every connection is direct.
 #[derive(Debug, Clone, Default)]
 pub struct Proxy {
     server: Option<ProxyServer>,
-    /// The entries of `NO_PROXY`, in lower case.
+    /// The entries of `NO_PROXY`.
     exceptions: Vec<String>,
     has_https_proxy: bool,
 }
@@ -46,7 +48,7 @@ impl Proxy {
         let entries = lists.iter().flat_map(|list| list.split([',', ' ']));
         Ok(Self {
             server: server.transpose()?,
-            exceptions: entries.map(str::to_ascii_lowercase).collect(),
+            exceptions: entries.map(str::to_owned).collect(),
             has_https_proxy: variable("HTTPS_PROXY")
                 .or_else(|| variable("https_proxy"))
                 .is_some(),
@@ -68,37 +70,45 @@ impl Proxy {
 
     pub(crate) fn server_for(&self, endpoint: &Endpoint) -> Option<&ProxyServer> {
         let server = self.server.as_ref()?;
-        let host = endpoint.address.0.to_ascii_lowercase();
-        let port = endpoint.address.1;
+        let (host, port) = &endpoint.address;
+
         // Bypass a remote proxy for loopback hosts: the proxy would connect to its own machine, and plaintext traffic
         // meant for loopback must not cross the network.
-        let is_out_of_reach = is_loopback(&host) && !is_loopback(&server.address.0);
-        let is_excepted = self.exceptions.iter().any(|entry| covers(entry, &host, port));
+        let is_out_of_reach = is_loopback(host) && !server.is_loopback;
+
+        let hosts: Vec<_> = self
+            .exceptions
+            .iter()
+            .map(|entry| excepted_host(entry, *port))
+            .collect();
+        let matcher = Matcher::builder()
+            .all(server.intercept.uri().to_string())
+            .no(hosts.join(","))
+            .build_lossy();
+        let is_excepted = destination(endpoint).is_ok_and(|uri| matcher.intercept(&uri).is_none());
+
         (!is_out_of_reach && !is_excepted).then_some(server)
     }
 }
 
-/// Returns whether a `NO_PROXY` entry covers a host. An entry is `*`, a network, an address, or a domain with its
-/// subdomains. An address or a domain may have a port.
-fn covers(entry: &str, host: &str, port: u16) -> bool {
-    let pattern = match entry.strip_suffix(&format!(":{port}")) {
-        Some(pattern) if entry.parse::<IpAddr>().is_err() => pattern,
+/// Removes the parts of a `NO_PROXY` entry that [`Matcher`] does not understand: this port, brackets, and `*.` before a
+/// domain. An entry with another port then matches no host.
+fn excepted_host(entry: &str, port: u16) -> &str {
+    let host = match entry.strip_suffix(&format!(":{port}")) {
+        Some(host) if entry.parse::<IpAddr>().is_err() => host,
         _ => entry,
     };
-    let pattern = pattern.trim_matches(['[', ']']);
+    host.trim_matches(['[', ']']).trim_start_matches("*.")
+}
 
-    if pattern == "*" {
-        return true;
-    }
-    if let Ok(address) = host.parse::<IpAddr>() {
-        return pattern.parse::<IpAddr>() == Ok(address)
-            || pattern
-                .parse::<IpNet>()
-                .is_ok_and(|network| network.contains(&address));
-    }
-
-    let domain = pattern.trim_start_matches('*').trim_matches('.');
-    !domain.is_empty() && format!(".{}", host.trim_end_matches('.')).ends_with(&format!(".{domain}"))
+/// Returns the URL of an endpoint's host and port.
+fn destination(endpoint: &Endpoint) -> io::Result<Uri> {
+    let scheme = if endpoint.is_https { "https" } else { "http" };
+    let url = match &endpoint.address {
+        (host, port) if host.contains(':') => format!("{scheme}://[{host}]:{port}"),
+        (host, port) => format!("{scheme}://{host}:{port}"),
+    };
+    url.parse().map_err(io::Error::other)
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -108,61 +118,44 @@ fn is_loopback(host: &str) -> bool {
 /// A proxy that speaks HTTP.
 #[derive(Debug, Clone)]
 pub(crate) struct ProxyServer {
-    address: (String, u16),
-    authorization: Option<HeaderValue>,
+    intercept: Intercept,
+    is_loopback: bool,
 }
 
 impl ProxyServer {
     fn parse(url: &str) -> Option<Self> {
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let (user, host) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let endpoint: Endpoint = format!("http://{host}").parse().ok()?;
+        let matcher = Matcher::builder().all(url).build_strict().ok()?;
+        let intercept = matcher.intercept(&Uri::from_static(Endpoint::DEFAULT))?;
 
-        let mut secret: Vec<u8> = percent_decode_str(user).collect();
-        if !user.contains(':') {
-            secret.push(b':');
-        }
-        let mut authorization =
-            HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(secret))).ok()?;
-        authorization.set_sensitive(true);
-
-        let is_valid =
-            scheme.eq_ignore_ascii_case("http") && endpoint.path == "/" && !endpoint.address.0.is_empty();
+        // The matcher also accepts SOCKS and HTTPS, and ignores a path such as that of a PAC file.
+        let endpoint: Endpoint = intercept.uri().to_string().parse().ok()?;
+        let has_path = url.parse::<Uri>().ok()?.path().len() > 1;
+        let is_valid = !endpoint.is_https && !has_path && !endpoint.address.0.is_empty();
         is_valid.then(|| Self {
-            address: endpoint.address,
-            authorization: (!user.is_empty()).then_some(authorization),
+            intercept,
+            is_loopback: is_loopback(&endpoint.address.0),
         })
     }
 
     /// Connects to the proxy. For HTTPS, the connection is a tunnel to the endpoint.
     pub(crate) async fn connect(&self, endpoint: &Endpoint) -> io::Result<TcpStream> {
-        let (host, port) = &self.address;
-        let mut tcp = TcpStream::connect((host.as_str(), *port))
-            .await
-            .map_err(|error| io::Error::new(error.kind(), format!("the proxy is not reachable: {error}")))?;
-        if endpoint.is_https {
-            tcp.write_all(&self.tunnel_request(endpoint)).await?;
-            let status = read_status(&mut tcp).await?;
-            if !status.is_success() {
-                return Err(refusal(status));
-            }
+        let proxy = self.intercept.uri().clone();
+        let mut connector = HttpConnector::new();
+        if !endpoint.is_https {
+            let connected = connector.call(proxy).await;
+            return connected
+                .map(TokioIo::into_inner)
+                .map_err(|error| not_reachable(&error));
         }
-        Ok(tcp)
-    }
 
-    fn tunnel_request(&self, endpoint: &Endpoint) -> Vec<u8> {
-        let target = match &endpoint.address {
-            (host, port) if host.contains(':') => format!("[{host}]:{port}"),
-            (host, port) => format!("{host}:{port}"),
-        };
-        let mut head = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n").into_bytes();
-        if let Some(authorization) = &self.authorization {
-            head.extend_from_slice(b"Proxy-Authorization: ");
-            head.extend_from_slice(authorization.as_bytes());
-            head.extend_from_slice(b"\r\n");
+        let mut tunnel = Tunnel::new(proxy, connector);
+        if let Some(authorization) = self.intercept.basic_auth() {
+            tunnel = tunnel.with_auth(authorization.clone());
         }
-        head.extend_from_slice(b"\r\n");
-        head
+
+        let destination = destination(endpoint)?;
+        let connected = tunnel.call(destination).await;
+        connected.map(TokioIo::into_inner).map_err(tunnel_failure)
     }
 
     /// Returns the settings for forwarding requests through the proxy, or `None` if requests to the endpoint use a
@@ -170,7 +163,7 @@ impl ProxyServer {
     pub(crate) fn forwarding(&self, endpoint: &Endpoint) -> Option<ForwardTarget> {
         (!endpoint.is_https).then(|| ForwardTarget {
             origin: format!("http://{}", String::from_utf8_lossy(endpoint.host.as_bytes())),
-            authorization: self.authorization.clone(),
+            authorization: self.intercept.basic_auth().cloned(),
         })
     }
 }
@@ -196,33 +189,25 @@ impl ForwardTarget {
     }
 }
 
-/// Returns the error for a response from the proxy itself. 5xx and 429 can be retried. Any other status is permanent,
-/// and becomes `InvalidData`.
-pub(crate) fn refusal(status: StatusCode) -> io::Error {
-    let kind = if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-        ErrorKind::Other
-    } else {
-        ErrorKind::InvalidData
-    };
-    io::Error::new(kind, format!("the proxy answers {status}"))
+/// Returns the error for the status 407. Another attempt would fail too, so the kind is `InvalidData`.
+pub(crate) fn authentication_required() -> io::Error {
+    let status = StatusCode::PROXY_AUTHENTICATION_REQUIRED;
+    io::Error::new(ErrorKind::InvalidData, format!("the proxy answers {status}"))
 }
 
-/// Reads the response head one byte at a time, because the bytes after the head belong to the tunnel.
-async fn read_status(tcp: &mut TcpStream) -> io::Result<StatusCode> {
-    let not_http = || io::Error::new(ErrorKind::InvalidData, "the proxy does not answer in HTTP");
-    let mut head = Vec::new();
-    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
-        let byte = tcp.read_u8().await;
-        head.push(
-            byte.map_err(|error| io::Error::other(format!("the proxy has closed the connection: {error}")))?,
-        );
-        if head.len() > HEAD_BYTES_MAX || !b"HTTP/1.".starts_with(&head[..head.len().min(7)]) {
-            return Err(not_http());
-        }
-    }
+fn not_reachable(error: &dyn std::error::Error) -> io::Error {
+    io::Error::other(format!("the proxy is not reachable: {}", full_text(error)))
+}
 
-    let code = head.split(u8::is_ascii_whitespace).nth(1).unwrap_or_default();
-    StatusCode::from_bytes(code).map_err(|_| not_http())
+/// Converts a tunnel's error. [`Tunnel`] reports no status except 407, so every other failure can be retried.
+fn tunnel_failure(error: TunnelError) -> io::Error {
+    if let TunnelError::ConnectFailed(cause) = &error {
+        not_reachable(&**cause)
+    } else if matches!(error, TunnelError::ProxyAuthRequired) {
+        authentication_required()
+    } else {
+        io::Error::other(format!("the proxy did not open a tunnel: {}", full_text(&error)))
+    }
 }
 
 #[cfg(test)]
