@@ -1,4 +1,4 @@
-//! Serves the requests that other instances relay for the partitions that this instance holds. `parts/relay.rs` is the
+//! Serves the requests that other instances relay for the partitions that this instance holds. `fanout/relay.rs` is the
 //! sending side.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::parts::{Envelope, Head, REGION, RelayedAdmission, RelayedCall, misdirected, pack, unpack};
+use crate::fanout::{Envelope, Head, REGION, RelayedAdmission, RelayedCall, misdirected, pack, unpack};
 use crate::protocol::answer::answer;
 use crate::protocol::request_context::RequestContext;
 use crate::state::deployment::Deployment;

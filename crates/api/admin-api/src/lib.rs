@@ -13,7 +13,7 @@
 //! caller. A service has private fields and stores no caller: a method that checks permissions or writes an audit note
 //! takes the caller as an argument. `state/server_state.rs` provides the services.
 //!
-//! Start reading at `routing/endpoint.rs`, then any endpoint. The module `parts` explains how a request reaches a
+//! Start reading at `routing/endpoint.rs`, then any endpoint. The module `fanout` explains how a request reaches a
 //! partition that another instance holds.
 
 #![forbid(unsafe_code)]
@@ -25,11 +25,11 @@ mod backups;
 mod checkup;
 mod definitions;
 mod deployment;
+mod fanout;
 mod holder;
 mod jobs;
 mod messages;
 mod operations;
-mod parts;
 mod protocol;
 mod queues;
 mod rhythms;

@@ -9,7 +9,7 @@ use axum::routing::get;
 use http::{Method, StatusCode, Uri};
 use serde_json::Value;
 
-use crate::parts::{PendingAnswer, Question, answer_relayed};
+use crate::fanout::{PendingAnswer, Question, answer_relayed};
 use crate::protocol::answer::{AdminAnswer, AdminError, answer, json};
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Entry, Nothing};

@@ -15,7 +15,7 @@ use types::{PartitionId, TenantId};
 
 use crate::access::directory::Directory;
 use crate::accounts::activity::activities_of;
-use crate::parts::{Partitions, Question};
+use crate::fanout::{Partitions, Question};
 use crate::protocol::answer::{AdminAnswer, encode};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};

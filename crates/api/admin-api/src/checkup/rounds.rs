@@ -16,7 +16,7 @@ use super::measure::VitalsMeter;
 use super::queue_checkup::QueueCheckup;
 use super::second_copies::watch_second_copies;
 use super::survey::Surveyor;
-use crate::parts::Partitions;
+use crate::fanout::Partitions;
 use crate::state::deployment::Deployment;
 use crate::state::server_state::ServerState;
 

@@ -18,7 +18,7 @@ use types::QueueKey;
 use super::ask_nodes::NodePoll;
 use super::backups::BackupMonitor;
 use crate::access::directory::Directory;
-use crate::parts::Partitions;
+use crate::fanout::Partitions;
 use crate::state::deployment::Deployment;
 use crate::state::server_state::{FromState, ServerState};
 

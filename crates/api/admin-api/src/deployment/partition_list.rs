@@ -8,7 +8,7 @@ use types::PartitionId;
 
 use crate::accounts::account::{AccountStore, Load};
 use crate::accounts::placement::Placements;
-use crate::parts::numbers;
+use crate::fanout::numbers;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::request_context::RequestContext;
 use crate::state::deployment::Deployment;

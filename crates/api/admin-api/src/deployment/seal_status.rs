@@ -8,7 +8,7 @@ use types::WallTime;
 use crate::access::directory::Directory;
 use crate::access::secret_box::KeyId;
 use crate::deployment::sealed_secrets::{WebhookSecretsQuestion, count_sealed_keys};
-use crate::parts::Partitions;
+use crate::fanout::Partitions;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;

@@ -19,7 +19,7 @@ use types::TopicKey;
 use crate::access::directory::Directory;
 use crate::access::needed_keys::WEBHOOK;
 use crate::access::secret_box::{Protection, SecretBox};
-use crate::parts::Question;
+use crate::fanout::Question;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;

@@ -15,9 +15,9 @@ use queue_core::{
 use tokio::time::{Instant, sleep_until};
 
 use crate::access::directory::Directory;
+use crate::fanout::pause;
 use crate::operations::operation;
 use crate::operations::operation::find_bulk;
-use crate::parts::pause;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, refused};

@@ -18,9 +18,9 @@ use turns::aside;
 use types::{QueueKey, QueueName, TenantId, TopicKey, WallTime};
 
 use crate::access::directory::Directory;
+use crate::fanout::{Partitions, Question, Runs, numbers};
 use crate::operations::moves::{move_id, operation_id};
 use crate::operations::replays::{from_replay, replays_in};
-use crate::parts::{Partitions, Question, Runs, numbers};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{not_found, refused};

@@ -15,7 +15,7 @@ use telemetry::QueueSample;
 use tokio::time::timeout;
 use types::QueueKey;
 
-use crate::parts::{Partitions, Question};
+use crate::fanout::{Partitions, Question};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::{ADMIN, Caller};
 use crate::protocol::refusals::refused;

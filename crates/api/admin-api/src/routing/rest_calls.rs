@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::parts::{Runs, carry_out};
+use crate::fanout::{Runs, carry_out};
 use crate::protocol::answer::{AdminAnswer, answer};
 use crate::protocol::caller::{Caller, Role};
 use crate::protocol::refusals::{not_found, too_large};

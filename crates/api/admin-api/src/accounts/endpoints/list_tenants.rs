@@ -15,7 +15,7 @@ use crate::accounts::account::{AccountStore, managed_account};
 use crate::accounts::activity::activities_of;
 use crate::accounts::keys::AccessKeys;
 use crate::accounts::operators::list_operators;
-use crate::parts::numbers;
+use crate::fanout::numbers;
 use crate::protocol::caller::Role;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use topics::resume_confirmations;
 use types::{QueueKey, TenantId};
 
-use crate::parts::{Partitions, Question, numbers};
+use crate::fanout::{Partitions, Question, numbers};
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};

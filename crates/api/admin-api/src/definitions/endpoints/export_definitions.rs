@@ -26,7 +26,7 @@ use crate::definitions::defined_topics::DefinedTopic;
 use crate::definitions::document::{
     Definitions, account_warnings, defined_accounts, defined_queue, schedules_of, take_inventory,
 };
-use crate::parts::{Lines, Partitions, Question};
+use crate::fanout::{Lines, Partitions, Question};
 use crate::protocol::answer::{JSON, encode};
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Reply, StatusCode};

@@ -24,7 +24,7 @@ use crate::definitions::defined_webhooks::DefinedWebhook;
 use crate::definitions::document::{
     Definitions, Keys, RETENTION, defined_accounts, existing_queues, take_inventory,
 };
-use crate::parts::{Partitions, Question};
+use crate::fanout::{Partitions, Question};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused, refused_action};
 use crate::protocol::request_context::RequestContext;

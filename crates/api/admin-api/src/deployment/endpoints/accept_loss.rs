@@ -12,7 +12,7 @@ use queue_core::{LossCause, Placement};
 use tokio::task::spawn_blocking;
 use types::PartitionId;
 
-use crate::parts::pause;
+use crate::fanout::pause;
 use crate::protocol::refusals::conflict;
 use crate::routing::endpoint::{AdminAnswer, AdminError, Call, Endpoint, Runs, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};

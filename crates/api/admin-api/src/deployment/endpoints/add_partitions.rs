@@ -14,7 +14,7 @@ use types::PartitionId;
 use crate::accounts::account::AccountStore;
 use crate::accounts::placement::Placements;
 use crate::deployment::partition_list::partition_list;
-use crate::parts::pause;
+use crate::fanout::pause;
 use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::routing::endpoint::{AdminAnswer, AdminError, Call, Endpoint, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use types::TenantId;
 
 use crate::checkup::{QueueCheckup, Surveyor};
-use crate::parts::{Partitions, Question, numbers};
+use crate::fanout::{Partitions, Question, numbers};
 use crate::protocol::caller::{Caller, Role};
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;

@@ -8,7 +8,7 @@ use admin_model::deployment::partitions::{PlacedAccount, PlacementList};
 use crate::access::directory::Directory;
 use crate::accounts::account::{AccountStore, name_of};
 use crate::accounts::placement::Placements;
-use crate::parts::numbers;
+use crate::fanout::numbers;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 
 impl Endpoint for ListPlacements {

@@ -20,7 +20,7 @@ use crate::access::secret_box::KeyId;
 use crate::checkup::{NodePoll, VitalsMeter};
 use crate::deployment::seal_status::seal_status;
 use crate::deployment::sealed_secrets::{WebhookSecretsQuestion, reseal_keys};
-use crate::parts::Partitions;
+use crate::fanout::Partitions;
 use crate::protocol::refusals::{conflict, refused};
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 use crate::state::audit_log::{AuditLog, AuditNote};

@@ -9,7 +9,7 @@ use broker::Broker;
 use crate::access::directory::Directory;
 use crate::checkup::NodePoll;
 use crate::deployment::seal_status::seal_status;
-use crate::parts::Partitions;
+use crate::fanout::Partitions;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 
 impl Endpoint for ShowSeal {

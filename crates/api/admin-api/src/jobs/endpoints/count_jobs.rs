@@ -14,10 +14,10 @@ use types::{QueueName, TenantId};
 
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
+use crate::fanout::{Partitions, Question};
 use crate::jobs::criteria::{Criteria, read_version};
 use crate::jobs::lists::JobIndex;
 use crate::jobs::matches::{Match, action_of};
-use crate::parts::{Partitions, Question};
 use crate::protocol::caller::Caller;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};

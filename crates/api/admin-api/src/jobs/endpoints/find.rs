@@ -15,9 +15,9 @@ use types::{MessageId, PartitionId, QueueKey, Slot, TenantId};
 
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
+use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::lists::{JobIndex, Jobs, Scope, given, scope_of};
 use crate::jobs::row::job_state;
-use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};
 use crate::protocol::request_context::RequestContext;

@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use types::{PartitionId, WallTime};
 
 use crate::access::directory::Directory;
+use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::criteria::{Criteria, read, read_version};
 use crate::jobs::input_search::InputSearch;
 use crate::jobs::inputs::JobInputs;
 use crate::jobs::lists::{JobFilter, JobIndex, QUEUES_MAX};
 use crate::jobs::row::{job_row, listed_job};
-use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
 use crate::protocol::request_context::RequestContext;

@@ -15,9 +15,9 @@ use types::WallTime;
 
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
+use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::lists::{JobIndex, Scope, scope_of};
 use crate::jobs::row::seconds_between;
-use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::found_jobs::FoundGroup;

@@ -7,8 +7,8 @@ use partitions::{KeepCopyError, keep_copy};
 use types::{PartitionId, TenantId};
 
 use crate::accounts::placement::Placements;
+use crate::fanout::numbered_partition;
 use crate::operations::moves::{AccountMoves, move_document};
-use crate::parts::numbered_partition;
 use crate::protocol::refusals::{conflict, refused};
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 use crate::state::audit_log::{AuditLog, AuditNote};

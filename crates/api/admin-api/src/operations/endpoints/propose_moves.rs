@@ -12,7 +12,7 @@ use partitions::rebalance;
 use crate::access::directory::Directory;
 use crate::accounts::account::{AccountStore, name_of};
 use crate::accounts::placement::Placements;
-use crate::parts::numbers;
+use crate::fanout::numbers;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 
 impl Endpoint for ProposeMoves {

@@ -13,7 +13,7 @@ use types::PartitionId;
 
 use crate::access::directory::Directory;
 use crate::checkup::QueueCheckup;
-use crate::parts::{Partitions, Question, numbers};
+use crate::fanout::{Partitions, Question, numbers};
 use crate::protocol::refusals::invalid;
 use crate::protocol::request_context::RequestContext;
 use crate::queues::queue::{Describer, queue_line, queue_stats, sample_time};

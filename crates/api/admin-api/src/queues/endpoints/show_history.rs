@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TenantId;
 
-use crate::parts::{Partitions, Question, numbers};
+use crate::fanout::{Partitions, Question, numbers};
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;
 use crate::queues::history::{History, HistoryPeriod};

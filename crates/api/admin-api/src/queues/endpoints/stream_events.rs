@@ -27,8 +27,8 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, interval};
 use types::{PartitionId, TenantId};
 
+use crate::fanout::{Lines, Partitions, Question};
 use crate::operations::operation::OperationIndex;
-use crate::parts::{Lines, Partitions, Question};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};
 use crate::protocol::request_context::RequestContext;

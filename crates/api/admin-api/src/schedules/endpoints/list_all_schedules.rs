@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use types::QueueKey;
 
 use crate::access::directory::Directory;
+use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::lists::{Scope, given, scope_of};
-use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::refusals::invalid;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};

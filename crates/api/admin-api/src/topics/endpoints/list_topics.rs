@@ -17,8 +17,8 @@ use types::TopicKey;
 
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
+use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::lists::{Scope, given, scope_of};
-use crate::parts::{Partitions, Question, numbers};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
 use crate::protocol::request_context::RequestContext;
