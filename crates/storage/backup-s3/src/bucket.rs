@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, LazyLock, mpsc};
 use std::{env, fmt, iter};
 
 use backup::{Error, Fault, Piece};
@@ -14,6 +14,7 @@ use object_store::aws::AmazonS3;
 use object_store::client::HttpError;
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, RetryError};
+use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::correction::Correction;
@@ -89,7 +90,7 @@ impl Bucket {
             .client
             .as_ref()
             .map_err(|advice| Fault::Denied.because(format!("there are no credentials for S3; {advice}")))?;
-        let client = || client.lock().unwrap_or_else(PoisonError::into_inner);
+        let client = || client.lock();
         let path = Path::parse(format!("{}/{name}", self.prefix)).map_err(io::Error::other)?;
         let runtime = RUNTIME.as_ref().map_err(io::Error::other)?;
 

@@ -4,11 +4,12 @@
 //! A probe of the store chooses between two kinds of lock, `conditional_lock.rs` and `listed_lock.rs`. Every writer
 //! then checks for lock objects of both kinds, so two writers exclude each other even if their probes disagree.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use backup::Lock;
+use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
 use crate::conditional_lock::ConditionalLock;
@@ -53,7 +54,10 @@ impl Lease {
             bucket_lock: Arc::new(Mutex::new(bucket_lock)),
             host,
         };
-        let name = locked(&lease.bucket_lock).announce(bucket, id, shared.map(|object| object.e_tag))?;
+        let name = lease
+            .bucket_lock
+            .lock()
+            .announce(bucket, id, shared.map(|object| object.e_tag))?;
         wait_until_alone(bucket, &name)?;
 
         let bucket_lock = Arc::downgrade(&lease.bucket_lock);
@@ -63,7 +67,7 @@ impl Lease {
 
     /// Returns the lock if it is a [`ListedLock`], the kind for stores without conditional writes.
     pub(crate) fn listed(&self) -> Option<ListedLock> {
-        match &*locked(&self.bucket_lock) {
+        match &*self.bucket_lock.lock() {
             BucketLock::Conditional(_) => None,
             BucketLock::Listed(lock) => Some(lock.clone()),
         }
@@ -73,7 +77,7 @@ impl Lease {
 impl Lock for Lease {
     fn fenced(&self, change: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
         // Holding the mutex also stops the renewal thread from releasing the lock on a signal while `change` runs.
-        let mut bucket_lock = locked(&self.bucket_lock);
+        let mut bucket_lock = self.bucket_lock.lock();
         bucket_lock.renew()?;
         change()
     }
@@ -81,7 +85,7 @@ impl Lock for Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        locked(&self.bucket_lock).release(self.host);
+        self.bucket_lock.lock().release(self.host);
     }
 }
 
@@ -109,7 +113,7 @@ fn renew_until_dropped(
     let mut renewed = Instant::now();
     while let Some(bucket_lock) = bucket_lock.upgrade() {
         if is_interrupted() {
-            let mut bucket_lock = locked(&bucket_lock);
+            let mut bucket_lock = bucket_lock.lock();
             bucket_lock.release(host);
             host.exit_interrupted();
         }
@@ -117,14 +121,10 @@ fn renew_until_dropped(
             renewed = Instant::now();
             // An error can be ignored here, because `fenced` renews again before the next change and detects a lost
             // lock.
-            let _ = locked(&bucket_lock).renew();
+            let _ = bucket_lock.lock().renew();
         }
         thread::sleep(SIGNAL_POLL_INTERVAL);
     }
-}
-
-fn locked(bucket_lock: &Mutex<BucketLock>) -> MutexGuard<'_, BucketLock> {
-    bucket_lock.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Debug)]

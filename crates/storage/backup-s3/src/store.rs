@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
 use std::mem;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use backup::{Error, Fault, Lock, Piece, Store, Upload};
 use bytes::Bytes;
 use object_store::multipart::{MultipartStore, PartId};
 use object_store::{MultipartId, PutMode};
+use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
 use crate::host::Host;
@@ -38,10 +38,6 @@ impl S3Store {
             listed_lock: Mutex::default(),
         })
     }
-
-    fn listed_lock(&self) -> MutexGuard<'_, Option<ListedLock>> {
-        self.listed_lock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Store for S3Store {
@@ -56,7 +52,7 @@ impl Store for S3Store {
     fn create(&self, name: &str) -> io::Result<Box<dyn Upload>> {
         Ok(Box::new(NewObject {
             bucket: self.bucket.clone(),
-            listed_lock: self.listed_lock().clone(),
+            listed_lock: self.listed_lock.lock().clone(),
             name: name.to_owned(),
             buffer: Vec::new(),
             multipart: None,
@@ -70,7 +66,7 @@ impl Store for S3Store {
 
     fn lock(&self) -> io::Result<Box<dyn Lock>> {
         let lease = Lease::acquire(&self.bucket, self.host)?;
-        *self.listed_lock() = lease.listed();
+        *self.listed_lock.lock() = lease.listed();
         Ok(Box::new(lease))
     }
 }
