@@ -1,69 +1,70 @@
 //! Conversion of a stream to UTF-8 according to its byte order mark, which Windows programs write.
+//!
+//! The reader of `encoding_rs_io` does not fit: it replaces invalid UTF-16 with U+FFFD, and waits for three bytes
+//! before it returns a line that is typed at a terminal.
 
-use std::io::{self, BufReader, Read};
-use std::sync::{Arc, OnceLock};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 
-use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
-/// The character that the decoder writes in place of invalid UTF-16. The decoder has no option to fail instead.
-const REPLACEMENT: &[u8] = "\u{fffd}".as_bytes();
-/// A byte that is invalid in UTF-8, so that the caller reports an error with its line number.
+/// A byte that is invalid in UTF-8. It marks malformed input, so that the caller's error can name the line.
 const INVALID: u8 = 0xff;
+/// Maximum number of bytes that one call of the decoder produces.
+const CHUNK_BYTES: usize = 8 << 10;
 
-/// Returns a reader of the source as UTF-8 without a byte order mark. Invalid input yields invalid UTF-8, which the
-/// caller must reject.
-pub fn transcode<R: Read>(source: R) -> BufReader<Transcoder<R>> {
-    let first_byte = Arc::new(OnceLock::new());
-    let source = Source {
-        reader: source,
-        first_byte: Arc::clone(&first_byte),
-    };
-    let decoder = DecodeReaderBytesBuilder::new()
-        .utf8_passthru(true)
-        .strip_bom(true)
-        .build(source);
-
-    // The decoder splits a character between two reads only if the buffer is shorter than four bytes.
-    BufReader::new(Transcoder { decoder, first_byte })
-}
-
-/// The reader behind [`transcode`].
+/// A reader that yields UTF-8 without a byte order mark. Invalid input yields invalid UTF-8, which the caller must
+/// reject.
 #[derive(Debug)]
 pub struct Transcoder<R> {
-    decoder: DecodeReaderBytes<Source<R>, Vec<u8>>,
-    first_byte: Arc<OnceLock<u8>>,
+    source: BufReader<R>,
+    /// The decoder, or `None` after the end of the source.
+    decoder: Option<Decoder>,
+    decoded: Cursor<Vec<u8>>,
+}
+
+impl<R: Read> Transcoder<R> {
+    /// Wraps a source without reading from it yet.
+    pub fn new(source: R) -> Self {
+        Self {
+            source: BufReader::new(source),
+            decoder: Some(UTF_8.new_decoder()),
+            decoded: Cursor::default(),
+        }
+    }
+}
+
+impl<R: Read> BufRead for Transcoder<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.decoded.fill_buf()?.is_empty()
+            && let Some(decoder) = &mut self.decoder
+        {
+            let raw = self.source.fill_buf()?;
+            let is_last = raw.is_empty();
+            let mut chunk = vec![0; CHUNK_BYTES];
+            let (result, read, written) =
+                decoder.decode_to_utf8_without_replacement(raw, &mut chunk, is_last);
+            self.source.consume(read);
+            chunk.truncate(written);
+
+            match result {
+                DecoderResult::Malformed(..) => chunk.push(INVALID),
+                DecoderResult::InputEmpty if is_last => self.decoder = None,
+                DecoderResult::InputEmpty | DecoderResult::OutputFull => {}
+            }
+            self.decoded = Cursor::new(chunk);
+        }
+        self.decoded.fill_buf()
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.decoded.consume(count);
+    }
 }
 
 impl<R: Read> Read for Transcoder<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.decoder.read(buffer)?;
-
-        // UTF-8 passes through unchanged, so U+FFFD in UTF-8 is data: an exported message may contain it.
-        let is_converted = matches!(self.first_byte.get(), Some(0xfe | 0xff));
-        if is_converted {
-            for at in 0..count {
-                if buffer[at..count].starts_with(REPLACEMENT) {
-                    buffer[at] = INVALID;
-                }
-            }
-        }
-        Ok(count)
-    }
-}
-
-/// A reader that records its first byte, because the decoder does not report whether it converts.
-#[derive(Debug)]
-struct Source<R> {
-    reader: R,
-    first_byte: Arc<OnceLock<u8>>,
-}
-
-impl<R: Read> Read for Source<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.reader.read(buffer)?;
-        if count > 0 {
-            self.first_byte.get_or_init(|| buffer[0]);
-        }
+        let count = self.fill_buf()?.read(buffer)?;
+        self.consume(count);
         Ok(count)
     }
 }

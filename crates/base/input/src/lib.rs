@@ -18,7 +18,7 @@ mod text;
 pub use boolean::boolean;
 pub use bytes::read_bytes;
 pub use duration::{DURATION_FORM, duration, seconds};
-pub use encoding::{Transcoder, transcode};
+pub use encoding::Transcoder;
 pub use secret_source::{SecretSource, trim_secret};
 pub use size::{SIZE_FORM, size};
 pub use text::{Lines, TextError, decode, read, read_file};

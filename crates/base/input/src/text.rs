@@ -2,12 +2,12 @@
 //! however long the input is.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use thiserror::Error;
 
-use crate::encoding::{Transcoder, transcode};
+use crate::encoding::Transcoder;
 
 /// Reason why text cannot be read. The message does not name the file; callers prepend the name.
 #[derive(Debug, Error)]
@@ -41,7 +41,7 @@ pub enum TextError {
 /// kept.
 pub fn read(source: impl Read, bytes_max: u64) -> Result<String, TextError> {
     let mut bytes = Vec::new();
-    let mut limited = transcode(source).take(bytes_max.saturating_add(1));
+    let mut limited = Transcoder::new(source).take(bytes_max.saturating_add(1));
     if limited.read_to_end(&mut bytes)? as u64 > bytes_max {
         return Err(TextError::TooLong { bytes_max });
     }
@@ -78,7 +78,7 @@ fn validate(bytes: Vec<u8>, first_line: u64) -> Result<String, TextError> {
 /// [`TextError::Encoding`].
 #[derive(Debug)]
 pub struct Lines<R> {
-    source: BufReader<Transcoder<R>>,
+    source: Transcoder<R>,
     bytes_max: u64,
     number: u64,
     has_failed: bool,
@@ -88,7 +88,7 @@ impl<R: Read> Lines<R> {
     /// Reads lines of at most `bytes_max` bytes each.
     pub fn new(source: R, bytes_max: u64) -> Self {
         Self {
-            source: transcode(source),
+            source: Transcoder::new(source),
             bytes_max,
             number: 0,
             has_failed: false,
@@ -221,9 +221,26 @@ mod tests {
     }
 
     #[test]
-    fn a_replacement_character_in_utf8_is_kept() {
+    fn a_replacement_character_is_kept() {
+        let marked = "\u{feff}a\u{fffd}";
         assert_eq!(decode("a\u{fffd}".as_bytes()).unwrap(), "a\u{fffd}");
-        assert_eq!(decode("\u{feff}a\u{fffd}".as_bytes()).unwrap(), "a\u{fffd}");
+        assert_eq!(decode(marked.as_bytes()).unwrap(), "a\u{fffd}");
+        assert_eq!(decode(&utf16(marked, u16::to_le_bytes)).unwrap(), "a\u{fffd}");
+    }
+
+    #[test]
+    fn characters_that_span_two_chunks_are_kept() {
+        let text = TEXT.repeat(10_000);
+        let marked = format!("\u{feff}{text}");
+        assert_eq!(decode(marked.as_bytes()).unwrap(), text);
+        assert_eq!(decode(&utf16(&marked, u16::to_le_bytes)).unwrap(), text);
+    }
+
+    #[test]
+    fn an_empty_first_line_is_returned_before_more_input_is_read() {
+        let mut source = Trickle(b"\nlater");
+        assert_eq!(Lines::new(&mut source, 9).next().unwrap().unwrap(), "");
+        assert_eq!(source.0, b"later");
     }
 
     #[test]

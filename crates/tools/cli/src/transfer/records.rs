@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 use std::fmt;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, Read};
 
 use input::{TextError, Transcoder};
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
@@ -51,7 +51,7 @@ type Each<'a> = dyn FnMut(Position, Map<String, Value>) -> Result<(), Failure> +
 pub(super) fn for_each(source: &mut dyn Read, each: &mut Each<'_>) -> Result<(), Stop> {
     let meter = Meter::default();
     let mut source = MeteredReader {
-        source: input::transcode(source),
+        source: Transcoder::new(source),
         meter: &meter,
     };
     let mut finder = Finder {
@@ -99,7 +99,7 @@ impl Meter {
 /// Reader that updates the `Meter`, and fails if a record exceeds [`RECORD_BYTES_MAX`]. Returns one byte per call,
 /// because the parser reads single bytes anyway.
 struct MeteredReader<'a> {
-    source: BufReader<Transcoder<&'a mut dyn Read>>,
+    source: Transcoder<&'a mut dyn Read>,
     meter: &'a Meter,
 }
 
