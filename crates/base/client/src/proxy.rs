@@ -91,14 +91,17 @@ impl Proxy {
     }
 }
 
-/// Removes the parts of a `NO_PROXY` entry that [`Matcher`] does not understand: this port, brackets, and `*.` before a
+/// Removes the parts of a `NO_PROXY` entry that [`Matcher`] does not understand: this port, brackets, and `*` before a
 /// domain. An entry with another port then matches no host.
 fn excepted_host(entry: &str, port: u16) -> &str {
     let host = match entry.strip_suffix(&format!(":{port}")) {
         Some(host) if entry.parse::<IpAddr>().is_err() => host,
         _ => entry,
     };
-    host.trim_matches(['[', ']']).trim_start_matches("*.")
+    match host.trim_matches(['[', ']']) {
+        "*" => "*",
+        host => host.trim_start_matches('*'),
+    }
 }
 
 /// Returns the URL of an endpoint's host and port.
@@ -127,10 +130,11 @@ impl ProxyServer {
         let matcher = Matcher::builder().all(url).build_strict().ok()?;
         let intercept = matcher.intercept(&Uri::from_static(Endpoint::DEFAULT))?;
 
-        // The matcher also accepts SOCKS and HTTPS, and ignores a path such as that of a PAC file.
+        // The matcher also accepts SOCKS and HTTPS, and ignores what follows the port: the path of a PAC file, or the
+        // real host after an unencoded character in the password.
         let endpoint: Endpoint = intercept.uri().to_string().parse().ok()?;
-        let has_path = url.parse::<Uri>().ok()?.path().len() > 1;
-        let is_valid = !endpoint.is_https && !has_path && !endpoint.address.0.is_empty();
+        let has_suffix = url.parse::<Uri>().ok()?.path().len() > 1 || url.contains(['?', '#']);
+        let is_valid = !endpoint.is_https && !has_suffix && !endpoint.address.0.is_empty();
         is_valid.then(|| Self {
             intercept,
             is_loopback: is_loopback(&endpoint.address.0),
@@ -229,6 +233,7 @@ mod tests {
             ("a.test, Example.COM", "https://S3.example.com", true),
             (".example.com", "https://example.com", true),
             ("*.example.com", "https://s3.example.com", true),
+            ("*example.com", "https://s3.example.com", true),
             ("ample.com", "https://example.com", false),
             ("example.com:443", "https://example.com", true),
             ("example.com:443", "https://example.com:9000", false),
@@ -256,9 +261,16 @@ mod tests {
             "https://u:hunter2@p",
             "http://u:hunter2@",
             "http://u:hunter2",
+            "http://u:hunter2@x@p:3128",
+            "http://u:@hunter2@p:3128",
+            "u:hunter2@x@p:3128",
+            "http://u:12#hunter2@p:3128",
+            "http://u:12?hunter2@p:3128",
+            "http://u:12/hunter2@p:3128",
             "http://p/proxy.pac",
         ] {
             let error = proxy(&[("HOLDFAST_PROXY", url)]).unwrap_err();
+            assert!(error.contains("percent-encoded"), "{error}");
             assert!(!error.contains("hunter2"), "{error}");
         }
     }
