@@ -1,4 +1,4 @@
-//! Space that is allocated in advance lets a journal free a disk that another program has filled.
+//! Preallocated space (the ballast) lets a journal free a disk that another program has filled.
 
 use journal::{Journal, LocalJournal, conformance};
 use simulator::SimDisk;
@@ -10,7 +10,7 @@ const CAPACITY: u64 = 2 << 20;
 const SNAPSHOT_BYTES: usize = 100_000;
 const RESERVE_BYTES: u64 = 300_000;
 
-/// Returns a journal with many segments and this reserve, and its last entry.
+/// Returns a journal with many segments and a reserve of `reserve_bytes`, and the index of the last entry.
 fn used_journal(disk: &SimDisk, reserve_bytes: u64) -> (LocalJournal, LogIndex) {
     disk.set_capacity(Some(CAPACITY));
     let (mut journal, ..) = open(disk);
@@ -49,7 +49,7 @@ fn a_filled_disk_takes_entries_and_then_the_snapshot_that_frees_it() {
     let (mut journal, _) = used_journal(&disk, RESERVE_BYTES);
     fill(&disk);
 
-    // The log uses up its own part, and leaves the part of the snapshot.
+    // The log uses up the log's share of the reserve, and leaves the snapshot's share.
     let mut last = LogIndex(0);
     while journal.propose(&entry(0, 2_000), journal.term().unwrap()).is_ok() {
         last = crate::support::wait(&mut journal)[0];

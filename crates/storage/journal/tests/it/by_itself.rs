@@ -1,4 +1,5 @@
-//! The conformance suite on the smallest driver that commits by itself: a log in memory with entries of its own in it.
+//! The conformance suite on a minimal driver that commits without a call to `wait`: an in-memory log that
+//! also contains internal entries.
 
 use std::io::Cursor;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,12 +13,12 @@ use types::{LogIndex, Term};
 
 #[derive(Debug, Default)]
 struct Store {
-    /// Entries with their indexes; those of the driver are left out.
+    /// Proposed entries with their indexes. The driver's internal entries are left out.
     entries: Vec<(u64, Vec<u8>)>,
     last_index: u64,
     term: u64,
     snapshot: Option<(u64, Vec<u8>)>,
-    /// A snapshot that is written, and does not count yet.
+    /// A snapshot that is written but not yet completed.
     written: Option<(u64, Vec<u8>)>,
 }
 
@@ -63,17 +64,20 @@ impl Driver for InMemory {
             let snapshot = replay.snapshot(LogIndex(*index), &mut Cursor::new(bytes));
             snapshot.unwrap();
         }
+
         let after = store.snapshot.as_ref().map_or(0, |(index, _)| *index);
         let entries = store.entries.iter().filter(|(index, _)| *index > after);
         let mut events: Vec<_> = entries
             .map(|(index, bytes)| committed(*index, Source::Foreign(bytes.clone())))
             .collect();
-        // A term begins with an entry of the driver.
+
+        // A term begins with an internal entry.
         store.last_index += 1;
         store.term += 1;
         let term = Some(Term(store.term));
         events.push(Event::TermChanged { term });
         drop(store);
+
         Ok(Box::new(OneNode {
             log: self.clone(),
             term,
@@ -95,12 +99,14 @@ impl Journal for OneNode {
             return Err(ProposeError::TermChanged { term: self.term });
         }
         ProposeError::check_length(entry)?;
+
         let mut store = self.log.store();
-        // Now and then an entry of the driver stands in between.
+        // Skip an index periodically, as an internal entry would.
         store.last_index += 1 + u64::from(store.last_index.is_multiple_of(5));
         let index = store.last_index;
         store.entries.push((index, entry.to_vec()));
         drop(store);
+
         self.unsnapshotted += entry.len() as u64;
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
@@ -108,6 +114,7 @@ impl Journal for OneNode {
         if let Some(wake) = &self.waker {
             wake();
         }
+
         Ok(ticket)
     }
 
@@ -138,6 +145,7 @@ impl Journal for OneNode {
                 committed: LogIndex(store.last_index),
             });
         }
+
         Ok(Box::new(Sink {
             log: self.log.clone(),
             index,

@@ -1,4 +1,4 @@
-//! The local driver keeps the contract, on a simulated disk and on the real one.
+//! The conformance suite on the local driver, with a simulated disk and a real disk.
 
 use std::sync::Arc;
 

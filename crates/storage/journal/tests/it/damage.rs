@@ -1,4 +1,5 @@
-//! Damage at rest: every cut and every flipped byte of a log is noticed, or costs nothing that was acknowledged.
+//! Corruption at rest: every truncation and every flipped byte of a log is either detected or loses no
+//! acknowledged entry.
 
 use journal::{Fsync, Journal, JournalError, LocalOptions, conformance};
 use simulator::{Fault, SimDisk};
@@ -8,16 +9,18 @@ use crate::support::{commit, entry, open, propose, small, try_open, wait};
 
 const FIRST: &str = "log-00000000000000000001.seg";
 
-/// A sealed log of several segments, the next one prepared.
+/// Returns a sealed log of several segments, with the next segment prepared, and the log's entries.
 fn sealed_log() -> (SimDisk, Vec<(LogIndex, Vec<u8>)>) {
     let disk = SimDisk::new(3);
     let (mut journal, ..) = open(&disk);
+
     let mut expected = Vec::new();
     for number in 0..14 {
         conformance::prepare(&mut journal);
         let bytes = entry(number, 700 + number as usize);
         expected.push((commit(&mut journal, &bytes), bytes));
     }
+
     journal.seal().unwrap();
     drop(journal);
     (disk.kill(), expected)
@@ -28,6 +31,7 @@ fn every_flipped_byte_of_a_sealed_log_is_detected_or_harmless() {
     let (disk, expected) = sealed_log();
     let names = disk.names();
     assert_eq!(names.len(), 3, "{names:?}");
+
     let mut noticed = 0;
     let mut harmless = 0;
     for name in names {
@@ -48,7 +52,8 @@ fn every_flipped_byte_of_a_sealed_log_is_detected_or_harmless() {
             }
         }
     }
-    // 14 entries, their headers, two start records and three identity pages cannot change without notice.
+
+    // Any change to the 14 entries, their headers, two start records and three identity pages is detected.
     assert!(
         noticed > 14 * 764 + 3 * 4096,
         "{noticed} noticed, {harmless} harmless"
@@ -60,10 +65,12 @@ fn a_log_cut_at_any_byte_replays_a_prefix() {
     let (disk, expected) = sealed_log();
     let names = disk.names();
     let last = &names[1];
+
     for name in [FIRST, last] {
         for cut in (4096..disk.content(name).len()).step_by(3) {
             let copy = disk.fork();
             copy.alter(name, |bytes| bytes[cut..].fill(0));
+
             match try_open(&copy, small()) {
                 Ok((_, _, replayed)) => {
                     let count = replayed.entries.len();
@@ -81,6 +88,7 @@ fn a_log_cut_at_any_byte_replays_a_prefix() {
 fn a_file_of_another_length_or_of_another_segment_is_refused() {
     let (disk, _) = sealed_log();
     let names = disk.names();
+
     for change in 0..4 {
         let copy = disk.fork();
         match change {
@@ -89,6 +97,7 @@ fn a_file_of_another_length_or_of_another_segment_is_refused() {
             2 => copy.alter(&names[1], Vec::clear),
             _ => copy.put(&names[1], &disk.content(&names[0])),
         }
+
         let error = try_open(&copy, small()).unwrap_err();
         assert!(matches!(error, JournalError::Corruption(_)), "{change}: {error}");
     }
@@ -116,6 +125,7 @@ fn damage_is_reported_with_file_offset_reason_and_remedy_and_changes_nothing() {
     let (disk, _) = sealed_log();
     disk.flip(FIRST, 4096 + 88 + 70, 1);
     let before = disk.content(FIRST);
+
     let text = try_open(&disk, small()).unwrap_err().to_string();
     for part in [
         "sim/log-00000000000000000001.seg",
@@ -126,6 +136,7 @@ fn damage_is_reported_with_file_offset_reason_and_remedy_and_changes_nothing() {
     ] {
         assert!(text.contains(part), "{part:?} is not in {text:?}");
     }
+
     assert_eq!(disk.content(FIRST), before);
     let again = try_open(&disk.kill(), small()).unwrap_err().to_string();
     assert_eq!(again, text);
@@ -139,19 +150,24 @@ fn every_byte_at_which_the_last_write_can_tear_is_a_torn_tail() {
         let disk = SimDisk::new(5);
         let (mut journal, ..) = open(&disk);
         commit(&mut journal, &entries[0]);
+
         disk.arm(Fault::Halt { at: 1, bytes: taken });
         let term = journal.term().unwrap();
         journal.propose(&entries[1], term).unwrap_err();
+
         let disk = disk.kill();
         let (mut journal, report, replayed) = open(&disk);
-        // The last three bytes are padding, as zero as the segment behind them.
+        // The last three bytes are zero padding, and the unwritten rest of the segment is zero too.
         let is_whole = taken >= bytes - 3;
         assert_eq!(replayed.entries.len(), 1 + usize::from(is_whole), "{taken}");
-        // Without its generation a record leaves no trace.
+
+        // A record that is torn before the end of the generation field looks like unused space.
         let is_torn = taken >= 32 && !is_whole;
         assert_eq!(report.torn_tail.is_some(), is_torn, "{taken}");
+
         let index = commit(&mut journal, b"after");
         assert_eq!(index, LogIndex(replayed.entries.len() as u64 + 1));
+
         let (_, report, again) = open(&disk.kill());
         assert_eq!((again.entries.len(), report.torn_tail), (index.0 as usize, None));
     }
@@ -163,6 +179,7 @@ fn a_record_of_a_later_version_halts() {
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, b"12345678");
     drop(journal);
+
     let record = 4096 + 88;
     for (at, value, what) in [(16, 2, "format 2"), (17, 77, "kind 77")] {
         let copy = disk.fork();
@@ -171,6 +188,7 @@ fn a_record_of_a_later_version_halts() {
             let crc = crc32c::crc32c(&bytes[record + 8..record + 72]);
             bytes[record + 4..record + 8].copy_from_slice(&crc.to_le_bytes());
         });
+
         let error = try_open(&copy, small()).unwrap_err();
         assert!(matches!(error, JournalError::Unsupported { .. }), "{error}");
         assert!(error.to_string().contains(what), "{error}");
@@ -181,6 +199,7 @@ fn a_record_of_a_later_version_halts() {
 fn files_of_a_later_version_halt() {
     let (disk, names) = log_with_snapshots(true);
     let segments = disk.names().into_iter().filter(|name| name.starts_with("log"));
+
     for (name, crc_at) in segments.map(|name| (name, 4092)).chain([(names[1].clone(), 60)]) {
         let copy = disk.fork();
         copy.alter(&name, |bytes| {
@@ -188,19 +207,21 @@ fn files_of_a_later_version_halt() {
             let crc = crc32c::crc32c(&bytes[..crc_at]);
             bytes[crc_at..crc_at + 4].copy_from_slice(&crc.to_le_bytes());
         });
+
         match try_open(&copy, small()) {
             Err(JournalError::Unsupported { file, .. }) => assert_eq!(file, format!("sim/{name}")),
             Err(error) => panic!("{error}"),
-            // A segment that only the snapshot's past needs is not looked at.
+            // Recovery does not read a segment that is entirely covered by the snapshot.
             Ok((_, report, _)) => assert_eq!((name.as_str(), report.last_index), (FIRST, LogIndex(30))),
         }
     }
 }
 
-/// Two snapshots and the log between and after them.
+/// Returns a log of 30 entries with snapshots at entries 10 and 20, and the names of the snapshot files.
 fn log_with_snapshots(keep_older: bool) -> (SimDisk, Vec<String>) {
     let disk = SimDisk::new(9);
     let (mut journal, ..) = open(&disk);
+
     for number in 1..=30 {
         let index = commit(&mut journal, &entry(number, 500));
         if number == 10 || number == 20 {
@@ -210,8 +231,10 @@ fn log_with_snapshots(keep_older: bool) -> (SimDisk, Vec<String>) {
             }
         }
     }
+
     journal.seal().unwrap();
     drop(journal);
+
     let names = disk
         .names()
         .into_iter()
@@ -224,6 +247,7 @@ fn log_with_snapshots(keep_older: bool) -> (SimDisk, Vec<String>) {
 fn every_flipped_byte_of_the_only_snapshot_is_detected() {
     let (disk, names) = log_with_snapshots(false);
     assert_eq!(names, ["snapshot-00000000000000000020.snap"]);
+
     for offset in 0..disk.content(&names[0]).len() as u64 {
         let copy = disk.fork();
         copy.flip(&names[0], offset, 1 << (offset % 8));
@@ -239,6 +263,7 @@ fn every_flipped_byte_of_the_only_snapshot_is_detected() {
 fn a_start_removes_the_snapshot_that_a_stop_left_behind() {
     let (disk, names) = log_with_snapshots(true);
     assert_eq!(names.len(), 2);
+
     let (_journal, report, _) = open(&disk);
     assert_eq!(report.snapshot, Some(LogIndex(20)));
     let left = disk.names();
@@ -249,6 +274,7 @@ fn a_start_removes_the_snapshot_that_a_stop_left_behind() {
 fn an_older_snapshot_is_used_if_the_log_after_it_is_intact() {
     let (disk, names) = log_with_snapshots(true);
     assert_eq!(names.len(), 2);
+
     disk.flip(&names[1], 100, 1);
     let (mut journal, report, replayed) = open(&disk);
     assert_eq!(report.snapshot, Some(LogIndex(10)));
@@ -256,9 +282,11 @@ fn an_older_snapshot_is_used_if_the_log_after_it_is_intact() {
     assert_eq!(report.damaged_snapshots[0].file, format!("sim/{}", names[1]));
     assert_eq!(replayed.snapshot, Some((LogIndex(10), entry(10, 5_000))));
     assert_eq!((report.entries_replayed, report.last_index), (20, LogIndex(30)));
-    // The next snapshot takes the place of both.
+
+    // The next snapshot replaces both older snapshots.
     conformance::snapshot(&mut journal, LogIndex(30), b"thirty");
     conformance::prepare(&mut journal);
+
     let left: Vec<String> = disk
         .names()
         .into_iter()
@@ -276,8 +304,10 @@ fn a_log_that_ends_before_its_snapshot_is_damage() {
     }
     conformance::snapshot(&mut journal, LogIndex(3), b"three");
     drop(journal);
+
     let end = 4096 + 88 + 3 * (64 + 504);
     disk.alter(FIRST, |bytes| bytes[end - 10] ^= 1);
+
     let text = try_open(&disk.kill(), small()).unwrap_err().to_string();
     assert!(
         text.contains("ends with entry 2") && text.contains("snapshot of entry 3"),
@@ -293,21 +323,25 @@ fn without_fsync_nothing_unsynced_is_claimed_to_be_durable() {
     };
     let disk = SimDisk::new(3);
     let (mut journal, ..) = try_open(&disk, options.clone()).unwrap();
+
     for number in 0..30 {
         propose(&mut journal, &entry(number, 900));
         wait(&mut journal);
     }
+
     assert_eq!(disk.counters().syncs, {
         let made = disk.names().len() as u64;
-        // Each segment is synced while it is made, and the first start record.
+        // The only syncs are for the creation of each segment and for the first start record.
         let steps = disk.fork().counters().syncs;
         assert!(steps < 4 * made, "{steps} syncs for {made} segments");
         steps
     });
     drop(journal);
-    // All records that came after the first segment survive, those of the first do not.
+
+    // Simulate a power cut that loses the records of the first segment and keeps all later records.
     let copy = disk.kill();
     copy.alter(FIRST, |bytes| bytes[4096 + 88..].fill(0));
+
     let (_, report, replayed) = try_open(&copy, options).unwrap();
     assert_eq!(replayed.entries, []);
     assert!(report.torn_tail.is_some());
@@ -319,8 +353,10 @@ fn an_intact_record_of_another_history_is_not_accepted() {
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, &entry(1, 500));
     drop(journal);
+
     for is_claimed in [false, true] {
-        // Two histories of the same lengths in the same file, so that only the chain tells their records apart.
+        // Two histories have records of equal lengths in the same file, so only the chain hash
+        // distinguishes them.
         let [one, other] = [10, 20].map(|number| {
             let disk = disk.fork();
             let (mut journal, ..) = open(&disk);
@@ -332,10 +368,12 @@ fn an_intact_record_of_another_history_is_not_accepted() {
             }
             disk.content(FIRST)
         });
+
         let third = 4096 + 88 + 2 * (64 + 504);
         let spliced = [&one[..third], &other[third..]].concat();
         let disk = disk.fork();
         disk.put(FIRST, &spliced);
+
         match try_open(&disk, small()) {
             Ok((_, report, replayed)) => {
                 assert!(!is_claimed);

@@ -1,7 +1,7 @@
-//! Files of every format version, as they were written by the version that introduced it, stay readable.
+//! Fixtures of every format version stay readable. Each fixture was written by the release that introduced
+//! the format.
 //!
-//! With `UPDATE_FIXTURES=1` a fixture of the present version that does not exist yet is written; one that exists is
-//! never changed.
+//! `UPDATE_FIXTURES=1` writes missing fixtures of the current version. Existing fixtures are never changed.
 
 use std::path::PathBuf;
 
@@ -15,9 +15,9 @@ use crate::support::{commit, open};
 const SEGMENT: &str = "log-00000000000000000001.seg";
 const SECOND_SEGMENT: &str = "log-00000000000000000002.seg";
 const SNAPSHOT: &str = "snapshot-00000000000000000002.snap";
-/// Version 1 had no copies, and its snapshots named no segments.
+/// Current format of a single node. Version 1 has no copy records, and no segment references in snapshots.
 const PRESENT: &str = "v2";
-/// The log and the snapshot of a node of a cluster.
+/// Format of a cluster node's log and snapshot.
 const REPLICATED: &str = "v3";
 
 fn fixture(version: &str, name: &str) -> PathBuf {
@@ -27,10 +27,11 @@ fn fixture(version: &str, name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Writes what the fixtures of the present version hold.
+/// Writes the contents of the [`PRESENT`] fixtures with the current code.
 fn written_now() -> SimDisk {
     let disk = SimDisk::new(0x5eed);
     let (mut journal, ..) = open(&disk);
+
     for entry in ["first", "", "the third entry, in the log only"] {
         let index = commit(&mut journal, entry.as_bytes());
         if index == LogIndex(2) {
@@ -38,18 +39,21 @@ fn written_now() -> SimDisk {
             conformance::snapshot_naming(&mut journal, index, b"the state after the second entry", &[1]);
         }
     }
+
     journal.seal().unwrap();
     disk
 }
 
-/// Writes what the fixtures of a node of a cluster hold.
+/// Writes the contents of the [`REPLICATED`] fixtures with the current code.
 fn replicated_written_now() -> SimDisk {
     let disk = SimDisk::new(0x5eed);
     let (mut log, ..) = start(&disk);
     log.set_mark(b"the first vote").unwrap();
+
     for entry in ["first", "second", "third, that is truncated", "fourth, too"] {
         append(&mut log, 1, entry.as_bytes()).unwrap();
     }
+
     log.truncate_after(LogIndex(2)).unwrap();
     let blank = NewEntry {
         id: id(2, 3),
@@ -58,12 +62,15 @@ fn replicated_written_now() -> SimDisk {
     };
     log.append(&[blank]).unwrap();
     log.sync().unwrap();
+
     snapshot(&mut log, 2, &[1]);
     log.copy_forward(LogIndex(2), b"contents of before").unwrap();
     append(&mut log, 2, b"").unwrap();
-    // With this one the log goes on in the next segment, which begins with the newest mark.
+
+    // The next entry rolls the log over to a new segment, which begins with the newest mark.
     log.set_mark(b"the second vote").unwrap();
     append(&mut log, 2, &[7; 4_000]).unwrap();
+
     log.seal().unwrap();
     disk
 }
@@ -73,6 +80,7 @@ fn check_replicated_read(version: &str) {
     for name in [SEGMENT, SECOND_SEGMENT, SNAPSHOT] {
         disk.put(name, &std::fs::read(fixture(version, name)).unwrap());
     }
+
     let (mut log, recovery, restored) = start(&disk);
     assert_eq!(restored.content, b"state");
     let found = log.snapshot().unwrap();
@@ -81,6 +89,7 @@ fn check_replicated_read(version: &str) {
         (log.purged_id(), log.mark()),
         (LogId::default(), &b"the second vote"[..])
     );
+
     let expected = [
         (id(1, 1), EntryKind::Commands, &b"first"[..]),
         (id(1, 2), EntryKind::Commands, b"second"),
@@ -92,12 +101,14 @@ fn check_replicated_read(version: &str) {
         let found = log.entry(id.index).unwrap().unwrap();
         assert_eq!((found.id, found.kind, &found.bytes[..]), (id, kind, bytes));
     }
+
     let copies = recovery.copies.iter();
     let copies: Vec<_> = copies
         .map(|it| (it.applied, log.reader().copies(it).unwrap().unwrap()))
         .collect();
     assert_eq!(copies, [(LogIndex(2), b"contents of before".to_vec())]);
     assert_eq!(recovery.report.torn_tail, None);
+
     assert_eq!(append(&mut log, 2, b"goes on").unwrap(), id(2, 6));
 }
 
@@ -106,17 +117,20 @@ fn check_read(version: &str, copies: &[&str]) {
     for name in [SEGMENT, SNAPSHOT] {
         disk.put(name, &std::fs::read(fixture(version, name)).unwrap());
     }
+
     let (mut journal, report, replayed) = open(&disk);
     let snapshot = b"the state after the second entry".to_vec();
     let entry = b"the third entry, in the log only".to_vec();
     assert_eq!(replayed.snapshot, Some((LogIndex(2), snapshot)));
     assert_eq!(replayed.entries, [(LogIndex(3), entry)]);
+
     let copies: Vec<_> = copies
         .iter()
         .map(|copies| (LogIndex(2), copies.as_bytes().to_vec()))
         .collect();
     assert_eq!(replayed.copies, copies);
     assert_eq!(report.torn_tail, None);
+
     assert_eq!(commit(&mut journal, b"goes on"), LogIndex(4));
 }
 
@@ -128,6 +142,7 @@ fn check_written(version: &str, written: &SimDisk, names: &[&str]) {
             std::fs::create_dir_all(fixture(version, "")).unwrap();
             std::fs::write(&path, &now).unwrap();
         }
+
         let stored = std::fs::read(path).unwrap();
         let differs = stored.iter().zip(&now).position(|(a, b)| a != b);
         assert_eq!((stored.len(), differs), (now.len(), None), "{name}");

@@ -1,4 +1,4 @@
-//! What a commit costs, and what happens to segments that are no longer needed.
+//! The writes and syncs that a commit costs, and the preparation, reuse and deletion of segments.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,7 @@ use crate::support::{commit, entry, open, propose, small, try_open, wait};
 fn a_commit_is_one_write_and_one_sync() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
+
     for number in 0..3 {
         let before = disk.counters();
         commit(&mut journal, &entry(number, 600));
@@ -19,11 +20,13 @@ fn a_commit_is_one_write_and_one_sync() {
         assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (1, 1));
         assert_eq!(after.changes - before.changes, 2);
     }
+
     let before = (disk.counters(), journal.counters());
     for number in 0..3 {
         propose(&mut journal, &entry(number, 100));
     }
     assert_eq!(wait(&mut journal).len(), 3);
+
     let after = (disk.counters(), journal.counters());
     assert_eq!(
         (after.0.writes - before.0.writes, after.0.syncs - before.0.syncs),
@@ -32,6 +35,7 @@ fn a_commit_is_one_write_and_one_sync() {
     assert_eq!(after.1.entries - before.1.entries, 3);
     assert_eq!(after.1.bytes_written - before.1.bytes_written, 3 * (64 + 104));
     assert_eq!(after.1.syncs - before.1.syncs, 1);
+
     assert!(wait(&mut journal).is_empty());
     assert_eq!(disk.counters(), after.0, "waiting for nothing does nothing");
 }
@@ -42,6 +46,7 @@ fn a_switch_to_a_prepared_segment_is_one_write_and_one_sync_too() {
     let (mut journal, ..) = open(&disk);
     conformance::prepare(&mut journal);
     let names = disk.names().len();
+
     for number in 0..40 {
         let before = disk.counters();
         commit(&mut journal, &entry(number, 900));
@@ -49,6 +54,7 @@ fn a_switch_to_a_prepared_segment_is_one_write_and_one_sync_too() {
         assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (1, 1));
         conformance::prepare(&mut journal);
     }
+
     assert!(disk.names().len() > names + 2);
     assert_eq!(journal.counters().segments_waited_for, 0);
 }
@@ -57,12 +63,14 @@ fn a_switch_to_a_prepared_segment_is_one_write_and_one_sync_too() {
 fn a_commit_that_outruns_the_preparation_of_a_segment_waits_for_few_syncs() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = try_open(&disk, LocalOptions::default()).unwrap();
+
     let mut most_syncs = 0;
     while journal.counters().segments_waited_for == 0 {
         let before = disk.counters().syncs;
         commit(&mut journal, &entry(1, 10_000));
         most_syncs = most_syncs.max(disk.counters().syncs - before);
     }
+
     assert!(most_syncs <= 4, "{most_syncs}");
 }
 
@@ -70,17 +78,22 @@ fn a_commit_that_outruns_the_preparation_of_a_segment_waits_for_few_syncs() {
 fn a_segment_that_is_not_ready_in_time_is_made_and_counted() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
+
     let late = journal.take_preparation().unwrap();
     assert!(journal.take_preparation().is_none(), "one preparation at a time");
+
     for number in 0..14 {
         commit(&mut journal, &entry(number, 900));
     }
     assert_eq!(journal.counters().segments_waited_for, 2);
-    // It comes back when its place in the order is taken: its file serves the one after.
+
+    // The preparation finishes after the journal has created that segment, so the prepared file is used for a
+    // later segment.
     journal.install(late.run()).unwrap();
     let names = disk.names().len();
     conformance::prepare(&mut journal);
     assert_eq!(disk.names().len(), names);
+
     for number in 14..30 {
         commit(&mut journal, &entry(number, 900));
     }
@@ -91,6 +104,7 @@ fn a_segment_that_is_not_ready_in_time_is_made_and_counted() {
 fn segments_before_a_snapshot_are_reused_and_their_old_records_are_ignored() {
     let disk = SimDisk::new(4);
     let (mut journal, ..) = open(&disk);
+
     let mut most = 0;
     for number in 1..=400 {
         let index = commit(&mut journal, &entry(number, 900));
@@ -99,6 +113,7 @@ fn segments_before_a_snapshot_are_reused_and_their_old_records_are_ignored() {
         }
         conformance::prepare(&mut journal);
         most = most.max(disk.names().len());
+
         if number % 7 == 0 {
             let (_, report, replayed) = open(&disk.fork());
             assert_eq!((replayed.last_index(), report.torn_tail), (index, None));
@@ -106,8 +121,10 @@ fn segments_before_a_snapshot_are_reused_and_their_old_records_are_ignored() {
             assert_eq!((replayed.last_index(), report.torn_tail), (index, None));
         }
     }
+
     assert!(most < 12, "{most} files for a log of few segments");
-    // Files in use still hold whole records of an earlier use, of another generation.
+
+    // Reused files still contain complete records of an earlier generation.
     let stale: usize = disk
         .names()
         .into_iter()
@@ -130,11 +147,13 @@ fn files_become_smaller_when_the_segment_size_is_lowered() {
             },
         )
         .unwrap();
+
         for number in 1..=200 {
             let index = commit(&mut journal, &entry(number, 900));
             conformance::snapshot(&mut journal, index, b"state");
             conformance::prepare(&mut journal);
         }
+
         let longest = disk
             .names()
             .iter()
@@ -153,6 +172,7 @@ fn segments_are_smaller_while_disk_space_is_low() {
         ..small()
     };
     let (mut journal, ..) = try_open(&disk, options.clone()).unwrap();
+
     for (capacity, expected) in [(1 << 30, 5 << 20), (100 << 20, 5 << 19), (1 << 30, 5 << 20)] {
         disk.set_capacity(Some(capacity));
         for _ in 0..6 {
@@ -160,12 +180,14 @@ fn segments_are_smaller_while_disk_space_is_low() {
             commit(&mut journal, &entry(number, 1 << 20));
             conformance::prepare(&mut journal);
         }
+
         let newest = disk
             .names()
             .into_iter()
             .filter(|name| name.starts_with("log-"))
             .max();
         assert_eq!(disk.content(&newest.unwrap()).len(), expected);
+
         let (_, _, replayed) = try_open(&disk.fork().crash(number), options.clone()).unwrap();
         assert_eq!(replayed.last_index(), LogIndex(number));
     }
@@ -185,12 +207,15 @@ fn the_last_segment_with_records_is_kept_until_the_next_one_has_records() {
         commit(&mut journal, &entry(number, 900));
     }
     conformance::prepare(&mut journal);
-    // The log goes on to the next segment, and the first write there fails.
+
+    // The log rolls over to the next segment, and the first write there fails.
     disk.arm(Fault::ShortWrite { at: 1, bytes: 100 });
     let term = journal.term().unwrap();
     journal.propose(&entry(4, 900), term).unwrap_err();
+
     conformance::snapshot(&mut journal, LogIndex(4), b"four");
     conformance::prepare(&mut journal);
+
     let (_, report, _) = open(&disk.fork());
     assert_eq!(report.last_index, LogIndex(4));
     assert_eq!(commit(&mut journal, b"five"), LogIndex(5));
@@ -204,10 +229,12 @@ fn the_log_since_the_snapshot_is_counted_in_bytes() {
     for number in 1..=10 {
         commit(&mut journal, &entry(number, 936));
     }
+
     let sink = journal.begin_snapshot(LogIndex(10), &[]).unwrap();
     commit(&mut journal, &entry(11, 936));
     journal.complete_snapshot(sink.finish().unwrap()).unwrap();
     assert_eq!(journal.log_bytes_since_snapshot(), 1_000);
+
     drop(journal);
     let (journal, ..) = open(&disk.kill());
     assert_eq!(journal.log_bytes_since_snapshot(), 1_000);
@@ -221,9 +248,11 @@ fn unfinished_files_are_removed_at_the_next_start() {
     let mut sink = journal.begin_snapshot(LogIndex(1), &[]).unwrap();
     sink.write(b"half").unwrap();
     disk.put("endpoints.json.tmp", b"not ours");
+
     let disk = disk.kill();
     drop((sink, journal));
     assert_eq!(disk.names().len(), 3);
+
     open(&disk);
     assert_eq!(
         disk.names(),
@@ -237,13 +266,16 @@ fn contents_copied_while_a_snapshot_is_written_stay_until_the_next_one() {
     let (mut journal, ..) = open(&disk);
     let index = commit(&mut journal, b"all there is");
     let mut sink = journal.begin_snapshot(index, &[1]).unwrap();
-    // They fill segments, and no entry comes.
+
+    // The copies fill several segments without any new entry.
     let copies: Vec<_> = (0..12)
         .map(|number| journal.copy_forward(&entry(number, 2_000)).unwrap().unwrap())
         .collect();
+
     sink.write(b"state").unwrap();
     journal.complete_snapshot(sink.finish().unwrap()).unwrap();
     conformance::prepare(&mut journal);
+
     for (number, place) in copies.iter().enumerate() {
         let file = journal.segment(place.segment);
         let mut found = vec![0; 2_000];
@@ -252,10 +284,12 @@ fn contents_copied_while_a_snapshot_is_written_stay_until_the_next_one() {
             .unwrap();
         assert_eq!(found, entry(number as u64, 2_000), "{place:?}");
     }
+
     let segments: BTreeSet<u32> = copies.iter().map(|place| place.segment).collect();
     assert!(segments.len() > 2);
     let segments: Vec<u32> = segments.into_iter().collect();
     conformance::snapshot_naming(&mut journal, index, b"state", &segments);
+
     drop(journal);
     let (journal, ..) = open(&disk.kill());
     assert!(segments.iter().all(|segment| journal.segment(*segment).is_some()));
@@ -270,17 +304,21 @@ fn without_fsync_the_segment_in_which_the_log_begins_is_durable_before_older_one
             ..small()
         };
         let (mut journal, ..) = try_open(&disk, options.clone()).unwrap();
+
         let index = commit(&mut journal, b"all there is");
         conformance::snapshot(&mut journal, index, b"state");
-        // The next segments begin behind the same entry, and nothing of them is durable.
+
+        // The next segments all start after the same entry, and none is synced.
         for number in 0..8 {
             journal.copy_forward(&entry(number, 3_000)).unwrap();
         }
         drop(journal);
+
         let disk = disk.kill();
         let (mut journal, ..) = try_open(&disk, options.clone()).unwrap();
         conformance::prepare(&mut journal);
         drop(journal);
+
         let (.., replayed) = try_open(&disk.crash(seed), options).unwrap();
         assert_eq!(replayed.snapshot, Some((index, b"state".to_vec())));
     }

@@ -25,7 +25,8 @@ fn write(journal: &mut LocalJournal) -> usize {
             .propose(&entry(number, ENTRY_BYTES), journal.term()?)
             .ok()?;
         journal.wait(&mut Vec::new()).ok()?;
-        // A failed preparation shows in the next write.
+
+        // A failed preparation is reported by the next write.
         let prepared = journal.take_preparation().map(|preparation| preparation.run());
         drop(prepared.map(|prepared| journal.install(prepared)));
         Some(())
@@ -44,7 +45,8 @@ fn check(replayed: &ReplayRecord, acknowledged: usize) {
 fn segments_are_zeroed_again_when_the_writes_become_short() {
     let disk = SimDisk::new(1);
     let (mut journal, ..) = try_open(&disk, options()).unwrap();
-    // Zeros take many writes; reserving a file counts as one.
+
+    // Zeroing a segment takes many writes, whereas reserving a file counts as one write.
     let mut is_zeroed_after = |entries: u64, bytes: usize| {
         (0..entries).for_each(|number| _ = commit(&mut journal, &entry(number, bytes)));
         let before = disk.counters().writes;
@@ -52,6 +54,7 @@ fn segments_are_zeroed_again_when_the_writes_become_short() {
         journal.install(prepared).unwrap();
         disk.counters().writes - before > 2
     };
+
     assert!(!is_zeroed_after(8, ENTRY_BYTES));
     assert!(is_zeroed_after(60, 20 << 10));
 }
@@ -61,10 +64,13 @@ fn a_power_cut_at_any_step_loses_nothing() {
     for at in 1.. {
         let disk = SimDisk::new(at);
         let (mut journal, ..) = try_open(&disk, options()).unwrap();
+
         disk.arm(Fault::Halt { at, bytes: 70_000 });
         let acknowledged = write(&mut journal);
+
         let (_, _, replayed) = try_open(&disk.crash(at), options()).unwrap();
         check(&replayed, acknowledged);
+
         if acknowledged as u64 == ENTRIES {
             break;
         }
@@ -79,6 +85,7 @@ fn a_real_directory_opens_again() {
         LocalJournal::open(disk, options(), replayed).unwrap().0
     };
     assert_eq!(write(&mut open(&mut ReplayRecord::default())) as u64, ENTRIES);
+
     let mut replayed = ReplayRecord::default();
     open(&mut replayed);
     check(&replayed, ENTRIES as usize);

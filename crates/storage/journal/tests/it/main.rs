@@ -1,4 +1,4 @@
-//! The journal on disks that fail and on one that does not.
+//! Tests of the journal on simulated disks with injected faults, and on a real disk.
 
 #[cfg(test)]
 mod ballast;

@@ -1,5 +1,6 @@
-//! Random work, interrupted anywhere by a power cut or a kill, also while recovering: what was acknowledged is
-//! there, in order and unmodified; what was not is a prefix of what was proposed, or absent.
+//! Random operations, interrupted at any point by a power cut or a kill, including during recovery.
+//! Acknowledged entries must survive in order and unmodified. Any other surviving entries must be a prefix of
+//! the unacknowledged proposals.
 
 use std::hash::{Hash, Hasher};
 use std::io::Read;
@@ -13,7 +14,7 @@ use types::LogIndex;
 
 use crate::support::{entry, open, propose, small, wait};
 
-/// What was proposed, in order, and how much of it must be there.
+/// The proposed entries in order, and the number of entries that must survive.
 #[derive(Default)]
 struct Model {
     proposed: Vec<Vec<u8>>,
@@ -22,7 +23,7 @@ struct Model {
 }
 
 impl Model {
-    /// The content of a snapshot at an index: enough to tell any two histories apart.
+    /// Returns the snapshot content at `index`, which is different for any two histories.
     fn state(&self, index: usize) -> Vec<u8> {
         let mut hasher = std::hash::DefaultHasher::new();
         self.proposed[..index].hash(&mut hasher);
@@ -31,7 +32,7 @@ impl Model {
     }
 }
 
-/// Compares what a start replays with the model.
+/// Replay target that compares the recovered snapshot and entries with the [`Model`].
 struct Check<'a> {
     model: &'a Model,
     last: usize,
@@ -70,9 +71,9 @@ struct Run {
     random: Random,
     disk: SimDisk,
     options: LocalOptions,
-    /// Whether power cuts happen, beside kills.
+    /// Whether interruptions include power cuts as well as kills.
     power_cuts: bool,
-    /// Whether what was waited for must survive what happens.
+    /// Whether acknowledged entries must survive every interruption.
     is_durable: bool,
     model: Model,
     torn_tails: u64,
@@ -99,6 +100,7 @@ impl Run {
             self.arm(halt);
             self.work(journal);
         }
+
         while self.recover().is_none() {}
     }
 
@@ -107,7 +109,7 @@ impl Run {
         self.disk.arm(Fault::Halt { at, bytes });
     }
 
-    /// Starts after an interruption; none if the start itself was interrupted.
+    /// Interrupts the machine and reopens the journal. Returns `None` if recovery is interrupted too.
     fn recover(&mut self) -> Option<LocalJournal> {
         let seed = self.random.next_u64();
         self.disk = if self.power_cuts && self.random.percent(70) {
@@ -119,6 +121,7 @@ impl Run {
             let at = 1 + self.random.below(12);
             self.arm(at);
         }
+
         let mut check = Check {
             model: &self.model,
             last: 0,
@@ -135,10 +138,12 @@ impl Run {
                         self.model.acknowledged
                     );
                 }
+
                 self.torn_tails += u64::from(report.torn_tail.is_some());
                 self.model.proposed.truncate(last);
-                // A start promises what it replayed: from here on it is as good as acknowledged.
+                // Recovery makes the replayed entries durable, so they count as acknowledged.
                 self.model.acknowledged = last;
+
                 self.disk.disarm();
                 self.check_same_again(last);
                 Some(journal)
@@ -148,7 +153,7 @@ impl Run {
         }
     }
 
-    /// A second start finds the same log and nothing left to cut.
+    /// Checks that a second recovery finds the same log and no torn tail.
     fn check_same_again(&self, last: usize) {
         let mut check = Check {
             model: &self.model,
@@ -158,11 +163,12 @@ impl Run {
             Fsync::Always => self.disk.fork().crash(last as u64),
             Fsync::Off => self.disk.fork(),
         });
+
         let (_, report) = LocalJournal::open(disk, self.options.clone(), &mut check).unwrap();
         assert_eq!((check.last, report.torn_tail), (last, None));
     }
 
-    /// Works until the machine stops, or for a while.
+    /// Runs up to 60 random operations, and stops at the first error.
     fn work(&mut self, mut journal: LocalJournal) {
         let mut running = None;
         for _ in 0..60 {
@@ -172,7 +178,8 @@ impl Run {
                 16 => journal.seal(),
                 17 | 18 => match journal.take_preparation() {
                     Some(preparation) if self.random.percent(80) => journal.install(preparation.run()),
-                    // Some owners are killed before their preparation is done, and some never come back with it.
+                    // Sometimes the preparation is dropped, as if the caller was killed or never installed
+                    // the result.
                     Some(_) | None => Ok(()),
                 },
                 _ => self.snapshot(&mut journal, &mut running),
@@ -190,7 +197,8 @@ impl Run {
             2..=5 => self.random.below(2_000),
             _ => self.random.below(100),
         };
-        // Some entries are alike, and some end in zeros, as a torn one may.
+
+        // Some entries are identical, and some end in zeros like a torn write.
         let number = if self.random.percent(30) {
             0
         } else {
@@ -201,7 +209,8 @@ impl Run {
         if self.random.percent(20) {
             entry.iter_mut().skip(30).for_each(|byte| *byte = 0);
         }
-        // A proposal that fails because the machine stopped may be there or not.
+
+        // A proposal that fails because the machine stopped may or may not survive.
         self.model.proposed.push(entry.clone());
         let term = journal.term().unwrap();
         journal
@@ -213,12 +222,14 @@ impl Run {
     fn wait(&mut self, journal: &mut LocalJournal) -> Result<(), JournalError> {
         let mut events = Vec::new();
         journal.wait(&mut events)?;
+
         for event in events {
             if let Event::Committed { index, .. } = event {
                 assert_eq!(index.0 as usize, self.model.acknowledged + 1);
                 self.model.acknowledged += 1;
             }
         }
+
         assert_eq!(self.model.acknowledged, self.model.proposed.len());
         Ok(())
     }
@@ -261,6 +272,7 @@ fn run(seeds: std::ops::Range<u64>, rounds: u64, fsync: Fsync, power_cuts: bool)
             }
         }
     }
+
     torn_tails
 }
 
@@ -287,9 +299,11 @@ fn a_torn_entry_does_not_come_back_when_the_one_before_it_is_written_again() {
     for seed in 0..600 {
         let disk = SimDisk::new(1);
         let (mut journal, ..) = open(&disk);
-        // The first record ends with its sector, so that no write to it touches the second.
+
+        // The first record ends at a sector boundary, so rewriting that record does not touch the second.
         propose(&mut journal, &entry(1, 512 - 88 - 64));
         propose(&mut journal, &entry(2, 1200));
+
         let disk = disk.crash(seed);
         let (mut journal, report, replayed) = open(&disk);
         if replayed.entries.is_empty() && report.torn_tail.is_some_and(|tail| tail.bytes == 424 + 1264) {
@@ -301,12 +315,14 @@ fn a_torn_entry_does_not_come_back_when_the_one_before_it_is_written_again() {
                     "the cut is not durable"
                 );
             }
+
             assert_eq!(wait(&mut journal), [LogIndex(1)]);
             let (_, report, replayed) = open(&disk.kill());
             assert_eq!(replayed.entries, [(LogIndex(1), entry(1, 512 - 88 - 64))]);
             assert_eq!(report.torn_tail, None);
         }
     }
+
     assert!(
         hits > 5,
         "only {hits} power cuts lost the first entry and kept the second"

@@ -1,4 +1,5 @@
-//! Verify and repair: they agree with a start on what is damage, and a repair drops what is damaged and no more.
+//! Verification and repair. Both agree with recovery on which files are corrupt, and a repair drops no more
+//! than necessary.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,13 +22,14 @@ fn entry_of(index: u64) -> Vec<u8> {
     entry(index, 900 + index as usize)
 }
 
-/// A sealed log of more than 64 KiB. `snapshots` are made on the way; with `names` they need contents from the segments
-/// there are.
+/// Returns a sealed log of more than 64 KiB, with a snapshot at each index in `snapshots`. If `names` is set,
+/// the snapshots reference contents in segments 1 to 3.
 fn sealed(snapshots: &[u64], names: bool) -> SimDisk {
     let disk = SimDisk::new(3);
     let (mut journal, ..) = open(&disk);
+
     for number in 1..=ENTRIES {
-        // What an earlier snapshot needs goes with the next preparation.
+        // A preparation would delete the files that the older snapshot needs.
         if snapshots.len() < 2 || number <= snapshots[0] {
             conformance::prepare(&mut journal);
         }
@@ -39,6 +41,7 @@ fn sealed(snapshots: &[u64], names: bool) -> SimDisk {
             journal.complete_snapshot(sink.finish().unwrap()).unwrap();
         }
     }
+
     journal.seal().unwrap();
     drop(journal);
     disk.kill()
@@ -53,8 +56,10 @@ fn names_of(disk: &SimDisk, prefix: &str) -> Vec<String> {
 fn verified(disk: &SimDisk) -> Verification {
     let before: Vec<_> = disk.names().iter().map(|name| disk.content(name)).collect();
     let changes = disk.counters();
+
     let (found, journal) = verify(Arc::new(disk.clone()), &mut DiscardingSink).unwrap();
     assert_eq!(journal.is_none(), found.is_start_refused);
+
     assert_eq!(disk.counters(), changes, "verify changed the disk");
     let after: Vec<_> = disk.names().iter().map(|name| disk.content(name)).collect();
     assert!(before == after, "verify changed the disk");
@@ -70,7 +75,7 @@ fn repaired(disk: &SimDisk, folder: &str) -> Result<(LogRepair, Vec<LogIndex>), 
     Ok((repair, dropped))
 }
 
-/// Opens, checks every entry, and returns the last index.
+/// Opens the journal, checks every entry, and returns the last index.
 fn check_open(disk: &SimDisk) -> u64 {
     let (_, report, replayed) = open(disk);
     check_entries(&replayed);
@@ -86,19 +91,21 @@ fn check_entries(replayed: &ReplayRecord) {
     }
 }
 
-/// What a flip at a place may cost: the last entry that a repair must keep. None if it is no damage.
+/// Returns the last entry that a repair must keep after a bit flip at `offset`, or `None` if the flip is harmless.
 fn must_keep(disk: &SimDisk, name: &str, offset: usize) -> Option<u64> {
     if offset < 4096 {
         return Some(ENTRIES);
     }
+
     let bytes = disk.content(name);
     let number = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
+
     let mut at = 4096;
     while at < bytes.len() && bytes[at..].starts_with(b"HFrc") && number(at + 24) == number(24) {
         let length = u32::from_le_bytes(bytes[at + 20..at + 24].try_into().unwrap()) as usize;
         let end = at + 64 + length.next_multiple_of(8);
         if offset < end {
-            // An entry costs itself, a start record all that follow in its segment, the seal nothing.
+            // A corrupt entry or start record cuts the log at that record. A corrupt seal loses nothing.
             return match bytes[at + 17] {
                 1 => Some(number(at + 32) - 1),
                 3 => Some(number(at + 32)),
@@ -110,23 +117,28 @@ fn must_keep(disk: &SimDisk, name: &str, offset: usize) -> Option<u64> {
     None
 }
 
-/// Flips bits of a file one after the other, and repairs.
+/// Flips a bit in every `step`th byte of a file, each time on a fresh copy, and checks verification and
+/// repair. Returns the number of flips that caused damage.
 fn flip_each(disk: &SimDisk, name: &str, step: usize, expected: impl Fn(usize) -> Option<u64>) -> u64 {
     let mut damaged = 0;
     for offset in (0..disk.content(name).len()).step_by(step) {
         let copy = disk.fork();
         copy.flip(name, offset as u64, 1 << (offset % 8));
         let flipped = copy.content(name);
+
         let found = verified(&copy);
         let opened = try_open(&copy.fork(), small());
         assert_eq!(found.is_start_refused, opened.is_err(), "{name} at {offset}");
+
         let Some(keep) = expected(offset) else {
             assert_eq!(found.damage, [], "{name} at {offset}");
             assert_eq!(check_open(&copy), ENTRIES, "{name} at {offset}");
             continue;
         };
+
         damaged += 1;
         assert_ne!(found.damage, [], "{name} at {offset}");
+
         let (repair, dropped) = repaired(&copy, FOLDER).unwrap();
         assert_eq!(repair.damage[0].file, found.damage[0].file, "{name} at {offset}");
         assert_eq!(
@@ -146,9 +158,11 @@ fn flip_each(disk: &SimDisk, name: &str, step: usize, expected: impl Fn(usize) -
         assert!(dropped.iter().all(|index| index.0 > keep), "{name} at {offset}");
         let behind = ENTRIES.saturating_sub(keep + 1) as usize;
         assert!(dropped.len() >= behind || keep == 0, "{name} at {offset}");
+
         assert_eq!(verified(&copy).damage, [], "{name} at {offset}");
         assert_eq!(check_open(&copy), keep, "{name} at {offset}");
     }
+
     damaged
 }
 
@@ -159,6 +173,7 @@ fn a_flip_anywhere_in_a_sealed_log_loses_the_entries_after_it() {
     let bytes: usize = names.iter().map(|name| disk.content(name).len()).sum();
     assert!(bytes > 64 << 10);
     assert_eq!(verified(&disk).last_index, LogIndex(ENTRIES));
+
     let mut damaged = 0;
     for name in &names {
         damaged += flip_each(&disk, name, 7, |offset| must_keep(&disk, name, offset));
@@ -171,18 +186,22 @@ fn a_flip_before_the_snapshot_loses_no_entry() {
     for names in [false, true] {
         let disk = sealed(&SNAPSHOTS[1..], names);
         let first = LogIndex(SNAPSHOTS[1]);
+
         let mut damaged = 0;
-        // The segment in which the log begins, and the one after it.
+
+        // Flip only the segment in which replay begins and the later segments.
         for name in names_of(&disk, "log-") {
             if index_before(&disk, &name).is_none_or(|index| index < 30) {
                 continue;
             }
+
             damaged += flip_each(&disk, &name, 31, |offset| {
                 let keep = must_keep(&disk, &name, offset)?;
-                // What the snapshot has is not needed.
+                // Entries that the snapshot covers are not needed.
                 Some(if keep < first.0 { ENTRIES } else { keep })
             });
         }
+
         assert!(damaged > 800, "{damaged}");
     }
 }
@@ -202,27 +221,34 @@ fn copies_that_a_snapshot_needs_stay_though_the_log_is_damaged_before_them() {
     for number in 1..=20 {
         commit(&mut journal, &entry_of(number));
     }
+
     let places: Vec<_> = (0..34)
         .map(|number| journal.copy_forward(&entry(number, 1_000)).unwrap().unwrap())
         .collect();
     assert_eq!(wait(&mut journal), []);
+
     let named: BTreeSet<u32> = places.iter().map(|place| place.segment).collect();
     let named: Vec<u32> = named.into_iter().collect();
-    // The log begins in the last segment whose first entry the snapshot has: where the last of the copies lie.
+
+    // Replay begins in the last segment whose first entry the snapshot covers. That segment holds the last copies.
     let mut last = places.iter().filter(|place| Some(&place.segment) == named.last());
     let copies = *last.next().unwrap();
     assert!(last.count() > 1);
+
     let mut sink = journal.begin_snapshot(LogIndex(20), &named).unwrap();
     sink.write(&entry(20, 5_000)).unwrap();
     journal.complete_snapshot(sink.finish().unwrap()).unwrap();
+
     for number in 21..=ENTRIES {
         commit(&mut journal, &entry_of(number));
     }
     journal.seal().unwrap();
     drop(journal);
     let disk = disk.kill();
+
     disk.flip(&segment_name(copies.segment), u64::from(copies.offset) + 1, 1);
     let before: Vec<_> = named.iter().map(|id| disk.content(&segment_name(*id))).collect();
+
     let (repair, _) = repaired(&disk, FOLDER).unwrap();
     assert_eq!((repair.last_index.0, repair.dropped_to), (ENTRIES, None));
     let after: Vec<_> = named.iter().map(|id| disk.content(&segment_name(*id))).collect();
@@ -235,9 +261,11 @@ fn a_damaged_snapshot_loses_nothing_if_an_older_one_or_the_log_replaces_it() {
     let disk = sealed(&SNAPSHOTS, false);
     let snapshots = names_of(&disk, "snapshot-");
     assert_eq!(snapshots.len(), 2);
+
     for name in &snapshots {
         flip_each(&disk, name, 97, |_| Some(ENTRIES));
     }
+
     let copy = disk.fork();
     snapshots.iter().for_each(|name| copy.flip(name, 200, 1));
     let (repair, _) = repaired(&copy, FOLDER).unwrap();
@@ -255,9 +283,11 @@ fn the_only_snapshot_of_a_log_that_begins_later_leaves_nothing() {
     }
     drop(journal);
     let disk = disk.kill();
+
     let name = &names_of(&disk, "snapshot-")[0];
     disk.flip(name, 3_000, 1);
     assert!(verified(&disk).is_start_refused);
+
     let (repair, dropped) = repaired(&disk, FOLDER).unwrap();
     assert!(repair.keeps_nothing());
     assert_eq!(repair.dropped_to, Some(LogIndex(ENTRIES)));
@@ -275,14 +305,16 @@ fn an_unreadable_segment_is_reported_as_lost() {
         .find(|name| index_before(&whole, name).is_some())
         .unwrap();
     let keep = index_before(&whole, used).unwrap();
+
     let disk = whole.fork();
     disk.alter(used, |bytes| bytes[..4096 + 88].fill(0));
+
     let (repair, _) = repaired(&disk, FOLDER).unwrap();
     assert_eq!(repair.unreadable, std::slice::from_ref(used));
     assert_eq!((repair.last_index.0, check_open(&disk)), (keep, keep));
     assert!(!repair.keeps_nothing());
 
-    // One that was made in advance held nothing.
+    // A segment that was prepared but never used holds no entries.
     let unused = logs.last().unwrap();
     assert_eq!(index_before(&whole, unused), None);
     let disk = whole.fork();
@@ -290,19 +322,22 @@ fn an_unreadable_segment_is_reported_as_lost() {
     let (repair, _) = repaired(&disk, FOLDER).unwrap();
     assert_eq!((repair.unreadable.len(), repair.last_index.0), (0, ENTRIES));
 
+    // If the only segment is unreadable, the repair keeps nothing.
     let disk = SimDisk::new(3);
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, &entry_of(1));
     drop(journal);
     let disk = disk.kill();
+
     disk.alter("log-00000000000000000001.seg", |bytes| bytes.fill(0));
     assert!(verified(&disk).is_start_refused);
+
     let (repair, _) = repaired(&disk, FOLDER).unwrap();
     assert!(repair.keeps_nothing());
     assert_eq!(check_open(&disk), 0);
 }
 
-/// Kinds of damage, each with the entry that must be kept.
+/// Returns a disk for each kind of damage, with a label and the last entry that a repair must keep.
 fn damages() -> Vec<(&'static str, SimDisk, u64)> {
     let plain = || sealed(&[], false);
     let named = || sealed(&SNAPSHOTS[1..], true);
@@ -313,10 +348,12 @@ fn damages() -> Vec<(&'static str, SimDisk, u64)> {
         logs.retain(|name| index_before(&disk, name).is_some_and(|index| index <= SNAPSHOTS[1]));
         logs.pop().unwrap()
     };
+
     let with = |disk: SimDisk, name: &str, offset: u64| {
         disk.flip(name, offset, 4);
         disk
     };
+
     let behind = index_before(&plain(), &logs[3]).unwrap();
     let both = {
         let disk = sealed(&SNAPSHOTS, false);
@@ -331,6 +368,7 @@ fn damages() -> Vec<(&'static str, SimDisk, u64)> {
         disk.sync_dir().unwrap();
         disk
     };
+
     vec![
         ("an entry", with(plain(), &logs[3], 4096 + 88 + 100), behind),
         ("a start record", with(plain(), &logs[3], 4096 + 10), behind),
@@ -355,6 +393,7 @@ fn damages() -> Vec<(&'static str, SimDisk, u64)> {
 fn a_repair_that_is_interrupted_anywhere_is_run_again() {
     for (what, damaged, keep) in damages() {
         assert_ne!(verified(&damaged).damage, [], "{what}");
+
         let mut interruptions = 0;
         for halt in 1.. {
             let mut is_done = false;
@@ -369,19 +408,23 @@ fn a_repair_that_is_interrupted_anywhere_is_run_again() {
                     break;
                 }
                 interruptions += 1;
+
                 let disk = match seed {
                     0 => disk.kill(),
                     seed => disk.crash(seed),
                 };
+
                 let (repair, _) = repaired(&disk, "damaged-again").unwrap();
                 assert_eq!(repair.last_index.0, keep, "{what}, halted at {halt}, {seed}");
                 assert_eq!(check_open(&disk.fork()), keep, "{what}, halted at {halt}, {seed}");
                 assert!(!verified(&disk).is_start_refused, "{what}, halted at {halt}");
             }
+
             if is_done {
                 break;
             }
         }
+
         assert!(interruptions > 10, "{what}: {interruptions}");
     }
 }
@@ -418,21 +461,25 @@ fn files(damage: &[Corruption]) -> Vec<String> {
 fn a_torn_tail_and_an_empty_directory_are_not_damage() {
     let disk = SimDisk::new(3);
     assert_eq!(verified(&disk).damage, []);
+
     let (mut journal, ..) = open(&disk);
     commit(&mut journal, &entry_of(1));
     propose(&mut journal, &entry_of(2));
     drop(journal);
     let disk = disk.kill();
+
     disk.alter("log-00000000000000000001.seg", |bytes| {
         let end = 4096 + 88 + 64 + 904 + 500;
         bytes[end] ^= 1;
     });
+
     let found = verified(&disk);
     assert_eq!(
         (found.damage.as_slice(), found.last_index),
         (&[][..], LogIndex(1))
     );
     assert!(found.torn_tail.is_some());
+
     let (repair, _) = repaired(&disk, FOLDER).unwrap();
     assert_eq!((repair.damage, repair.aside), (vec![], vec![]));
     assert_eq!(verified(&disk), found, "a repair of nothing changes nothing");
@@ -444,11 +491,13 @@ fn damage_at_random(disk: &SimDisk, random: &mut Random) {
         let names = disk.names();
         let name = &names[random.below(names.len() as u64) as usize];
         let bytes = disk.content(name).len() as u64;
-        // Most files are read from their beginning, and most are longer than what is in them.
+
+        // Favor the start of the file, because most files end in unused space.
         let at = match random.below(3) {
             0 => random.below(bytes.min(4_300)),
             _ => random.below(bytes),
         };
+
         match random.below(10) {
             0 => disk.remove(name).unwrap(),
             1 => disk.alter(name, |bytes| bytes.truncate(at as usize)),
@@ -460,6 +509,7 @@ fn damage_at_random(disk: &SimDisk, random: &mut Random) {
             _ => disk.flip(name, at, 1 << random.below(8)),
         }
     }
+
     disk.sync_dir().unwrap();
 }
 
@@ -471,21 +521,25 @@ fn a_directory_starts_after_the_repair_of_any_damage() {
         sealed(&SNAPSHOTS[1..], false),
         sealed(&SNAPSHOTS[1..], true),
     ];
+
     let mut damaged = 0;
     let mut emptied = 0;
     for seed in 0..1_200 {
         let mut random = Random::new(seed);
         let disk = whole[seed as usize % whole.len()].fork();
         damage_at_random(&disk, &mut random);
+
         let found = verified(&disk);
         let opened = try_open(&disk.fork(), small());
         assert_eq!(found.is_start_refused, opened.is_err(), "seed {seed}");
+
         let (repair, _) = repaired(&disk, FOLDER).unwrap();
         assert_eq!(
             repair.damage.is_empty(),
             found.damage.is_empty() || !has_reason(&found),
             "seed {seed}"
         );
+
         let last = check_open(&disk.fork());
         assert_eq!(last, repair.last_index.0, "seed {seed}: {repair:?}");
         if let Ok((_, report, _)) = opened {
@@ -494,9 +548,10 @@ fn a_directory_starts_after_the_repair_of_any_damage() {
                 "seed {seed}: what starts loses nothing"
             );
         }
+
         let after = verified(&disk);
         assert!(!after.is_start_refused, "seed {seed}: {after:?}");
-        // What is left is in segments that only whoever knows the messages can do without.
+        // Any remaining damage is in segments kept for message contents, which only the broker can discard.
         assert!(
             after
                 .damage
@@ -504,13 +559,16 @@ fn a_directory_starts_after_the_repair_of_any_damage() {
                 .all(|damage| kept_files(&disk).contains(&damage.file)),
             "seed {seed}: {after:?}"
         );
+
         damaged += u64::from(!found.damage.is_empty());
         emptied += u64::from(repair.keeps_nothing());
     }
+
     assert!(damaged > 600 && emptied < damaged / 2, "{damaged}, {emptied}");
 }
 
-/// Whether a repair of the log has anything to do: damage in segments that are only kept is left to the owner.
+/// Returns whether a log repair has any work to do. Damage in segments that are kept only for contents is
+/// left to the broker.
 fn has_reason(found: &Verification) -> bool {
     found.is_start_refused
         || found

@@ -1,5 +1,6 @@
-//! Random work on a replicated log, interrupted anywhere by a power cut, a kill or a full disk, also while recovering. What
-//! was synced is there, in order, with the newest mark; what was not is a prefix of what was done, or absent.
+//! Random operations on a replicated log, interrupted at any point by a power cut, a kill or a full disk,
+//! including during recovery. Synced entries must survive in order, with the newest mark. Any other surviving
+//! changes must be a prefix of the unsynced operations.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -21,13 +22,13 @@ struct ModelEntry {
     bytes: Arc<Vec<u8>>,
 }
 
-/// What was applied when it was written, and the bytes.
+/// A copy record: the applied index at the time of writing, and the copied bytes.
 type ModelCopy = (LogIndex, Arc<Vec<u8>>);
 
-/// The log after some step.
+/// Expected state of the log after one operation.
 #[derive(Debug, Clone, Default)]
 struct State {
-    /// The entry before the first one.
+    /// Id of the entry that precedes `entries`.
     begin: LogId,
     entries: Vec<ModelEntry>,
     mark: Vec<u8>,
@@ -56,13 +57,14 @@ impl State {
         self.entries.truncate((last.0 - self.begin.index.0) as usize);
     }
 
-    /// What differs between this state and a log.
+    /// Describes the first difference between this state and `log`, if any.
     fn difference(&self, log: &ReplicatedLog) -> Option<String> {
         let purged = log.purged_id();
         let last = log.last_id();
         if last != self.last() || log.mark() != self.mark || self.id(purged.index) != Some(purged) {
             return Some(format!("{purged:?} to {last:?}, {:?}", log.mark()));
         }
+
         for index in (purged.index.0 + 1..=last.index.0).map(LogIndex) {
             let read = log.entry(index).unwrap().unwrap();
             let read = ModelEntry {
@@ -74,26 +76,29 @@ impl State {
                 return Some(format!("{:?} at {index}", read.id));
             }
         }
+
         log.snapshot().and_then(|snapshot| {
             let is_there = self.id(snapshot.id.index) == Some(snapshot.id);
             (!is_there).then(|| format!("{snapshot:?}"))
         })
     }
 
-    /// The same, for a log as a start found it.
+    /// Compares like [`Self::difference`], and also checks the `copies` that recovery found.
     fn difference_at_start(&self, log: &ReplicatedLog, copies: &[ModelCopy]) -> Option<String> {
         let snapshot = log.snapshot().map_or(LogIndex(0), |snapshot| snapshot.id.index);
         let later = |copied: &&ModelCopy| copied.0 >= snapshot;
         let expected: Vec<_> = self.copies.iter().filter(later).cloned().collect();
-        // Where a segment begins with the snapshot's entry, those before it are not looked at.
+
+        // If a segment begins at the snapshot's index, recovery skips the copies in earlier segments.
         let missing = expected.strip_suffix(copies);
         let fits = missing.is_some_and(|missing| missing.iter().all(|copied| copied.0 == snapshot));
+
         self.difference(log)
             .or_else(|| (!fits).then(|| format!("{} copies instead of {}", copies.len(), expected.len())))
     }
 }
 
-/// The content of a snapshot: enough to tell any two apart.
+/// Returns the snapshot content for `id`, which is different for any two snapshots.
 fn content(id: LogId) -> Vec<u8> {
     let words = [id.index.0, id.term.0, id.node.0].map(u64::to_le_bytes);
     words.concat().repeat(1 + id.index.0 as usize % 90)
@@ -106,7 +111,7 @@ fn snapshot_of(id: LogId) -> RaftSnapshot {
     }
 }
 
-/// Checks the snapshot that a start finds.
+/// Restore target that checks the recovered snapshot.
 #[derive(Default)]
 struct Check {
     index: LogIndex,
@@ -140,22 +145,23 @@ struct Run {
     options: LocalOptions,
     power_cuts: bool,
     is_durable: bool,
-    /// The log after each step since the last start.
+    /// Expected state after each operation since the last recovery.
     states: Vec<State>,
-    /// The first of them that may be found.
+    /// Position in `states` of the oldest state that recovery may find.
     synced: usize,
     committed: LogIndex,
-    /// A snapshot not behind this one is found.
+    /// Lowest snapshot index that recovery may find.
     snapshot: LogIndex,
-    /// Contents that were written and may still be there, and those that snapshots name.
+    /// Contents that must still be readable.
     contents: Vec<Content>,
+    /// Contents that each snapshot references.
     named: BTreeMap<LogId, Vec<Content>>,
     term: u64,
     number: u64,
     seen: Coverage,
 }
 
-/// Where a content lies, and what it is.
+/// The location and the bytes of a copied content.
 type Content = (LogLocation, Arc<Vec<u8>>);
 
 fn is_there(log: &ReplicatedLog, (place, bytes): &Content) -> bool {
@@ -166,7 +172,7 @@ fn is_there(log: &ReplicatedLog, (place, bytes): &Content) -> bool {
     read == Some(bytes.len()) && found == **bytes
 }
 
-/// A snapshot that is being written, and how many contents there were when it was begun.
+/// A snapshot in progress: the last entry's id, the number of contents when the snapshot began, and the sink.
 type RunningSnapshot = Option<(LogId, usize, Box<dyn SnapshotSink>)>;
 
 impl Run {
@@ -197,6 +203,7 @@ impl Run {
             self.arm(at);
             self.work(log);
         }
+
         while self.recover().is_none() {}
         self.seen
     }
@@ -210,7 +217,7 @@ impl Run {
         self.states.last().unwrap()
     }
 
-    /// Starts after an interruption; none if the start itself was interrupted.
+    /// Interrupts the machine and reopens the log. Returns `None` if recovery is interrupted too.
     fn recover(&mut self) -> Option<ReplicatedLog> {
         let seed = self.random.next_u64();
         self.disk = if self.power_cuts && self.random.percent(70) {
@@ -222,6 +229,7 @@ impl Run {
             let at = 1 + self.random.below(14);
             self.arm(at);
         }
+
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let mut check = Check::default();
         match ReplicatedLog::open(disk, self.options.clone(), &mut check) {
@@ -242,6 +250,7 @@ impl Run {
         let copies: Vec<ModelCopy> = found
             .map(|it| (it.applied, Arc::new(reader.copies(it).unwrap().unwrap())))
             .collect();
+
         let from = if self.is_durable { self.synced } else { 0 };
         let states = self.states[from..].iter();
         let differences: Vec<_> = states
@@ -249,8 +258,10 @@ impl Run {
             .collect();
         let found = differences.iter().rposition(Option::is_none);
         let found = from + found.unwrap_or_else(|| panic!("not a state that was: {differences:#?}"));
+
         assert!(!self.is_durable || snapshot >= self.snapshot);
         assert_eq!(snapshot, log.snapshot().map_or(LogIndex(0), |it| it.id.index));
+
         let mut state = self.states[found].clone();
         state.copies = copies;
         let id = log.snapshot().map(|snapshot| snapshot.id);
@@ -259,12 +270,15 @@ impl Run {
         self.contents
             .extend(places.zip(state.copies.iter().map(|copied| copied.1.clone())));
         self.check_contents(log);
+
         self.seen.torn_tails += u64::from(recovery.report.torn_tail.is_some());
         self.seen.copies += state.copies.len() as u64;
         self.seen.lost_steps += (self.states.len() - 1 - found) as u64;
+
         self.committed = self.committed.min(state.last().index).max(snapshot);
         self.snapshot = snapshot;
-        // What a start finds is durable, but for a log without fsync, of which the next power cut may take more.
+
+        // The recovered state is durable, except without fsync, where the next power cut may lose more.
         self.states.truncate(found);
         if self.is_durable {
             self.states.clear();
@@ -273,19 +287,20 @@ impl Run {
         self.synced = 0;
     }
 
-    /// A second start finds the same log and nothing left to cut.
+    /// Checks that a second recovery finds the same log and no torn tail.
     fn check_same_again(&self) {
         let disk: Arc<dyn Disk> = Arc::new(match self.options.fsync {
             Fsync::Always => self.disk.fork().crash(self.number),
             Fsync::Off => self.disk.fork(),
         });
         let (log, recovery) = ReplicatedLog::open(disk, self.options.clone(), &mut Check::default()).unwrap();
+
         assert_eq!(self.state().difference(&log), None);
         assert_eq!(recovery.report.torn_tail, None);
         assert_eq!(recovery.copies.len(), self.state().copies.len());
     }
 
-    /// Works until the machine stops, or for a while.
+    /// Runs up to 80 random operations, and stops when the log fails.
     fn work(&mut self, mut log: ReplicatedLog) {
         let mut running = None;
         for _ in 0..80 {
@@ -294,6 +309,7 @@ impl Run {
                 let bytes = self.random.below(600) as usize;
                 self.disk.arm(Fault::ShortWrite { at, bytes });
             }
+
             let log = &mut log;
             let before = (self.states.len(), self.synced);
             let went_on = match self.random.below(24) {
@@ -308,9 +324,10 @@ impl Run {
                 20 => self.install(log),
                 _ => self.snapshot(log, &mut running),
             };
+
             match went_on {
                 Ok(()) => {}
-                // There is room again; what was refused is not there.
+                // The disk was full for one write only. The rejected operation must have changed nothing.
                 Err(JournalError::Full { .. }) if log.is_usable() && self.disk.list().is_ok() => {
                     self.seen.refused += 1;
                     self.states.truncate(before.0);
@@ -318,6 +335,7 @@ impl Run {
                 }
                 Err(_) => return,
             }
+
             self.read_some(log);
         }
     }
@@ -326,11 +344,13 @@ impl Run {
         self.check_contents(log);
         let state = self.states.last().unwrap();
         assert_eq!((log.last_id(), log.mark()), (state.last(), &state.mark[..]));
+
         let index = LogIndex(self.random.below(state.last().index.0 + 2));
         let read = log.reader().entry(index).unwrap();
         let is_there = index > log.purged_id().index;
         let expected = state.entry(index).filter(|_| is_there);
         assert_eq!(read.is_some(), expected.is_some(), "{index}");
+
         if let (Some(read), Some(expected)) = (read, expected) {
             assert_eq!((read.id, &read.bytes), (expected.id, &*expected.bytes));
             let mut at_place = vec![0; read.bytes.len()];
@@ -342,6 +362,7 @@ impl Run {
 
     fn append(&mut self, log: &mut ReplicatedLog) -> Result<(), JournalError> {
         self.term += u64::from(self.random.percent(20));
+
         let mut state = self.state().clone();
         let mut batch = Vec::new();
         for _ in 0..1 + self.random.below(4) {
@@ -351,12 +372,14 @@ impl Run {
                 2..=5 => self.random.below(1_500),
                 _ => self.random.below(100),
             };
+
             self.number += 1;
             let number = if self.random.percent(30) { 0 } else { self.number };
             let mut bytes = entry(number, bytes as usize);
             if self.random.percent(20) {
                 bytes.iter_mut().skip(30).for_each(|byte| *byte = 0);
             }
+
             let stored = ModelEntry {
                 id: LogId {
                     term: Term(self.term),
@@ -370,10 +393,12 @@ impl Run {
                 },
                 bytes: Arc::new(bytes),
             };
+
             batch.push(stored.clone());
             state.entries.push(stored);
             self.states.push(state.clone());
         }
+
         let entries: Vec<_> = batch
             .iter()
             .map(|stored| NewEntry {
@@ -382,6 +407,7 @@ impl Run {
                 bytes: &stored.bytes,
             })
             .collect();
+
         let places = log.append(&entries)?;
         for (place, stored) in places.iter().zip(&batch) {
             assert_eq!(log.entry(stored.id.index)?.unwrap().place, *place);
@@ -393,6 +419,7 @@ impl Run {
         let lowest = self.committed.max(log.purged_id().index).0;
         let mut state = self.state().clone();
         let last = LogIndex(lowest + self.random.below(state.last().index.0 - lowest + 1));
+
         self.seen.truncations += u64::from(last < state.last().index);
         state.truncate(last);
         self.states.push(state);
@@ -412,19 +439,22 @@ impl Run {
         self.number += 1;
         let bytes = self.random.below(500) as usize;
         let copies = (self.committed, Arc::new(entry(self.number, bytes)));
+
         let mut state = self.state().clone();
         state.copies.push(copies.clone());
         self.states.push(state);
+
         let content = (log.copy_forward(copies.0, &copies.1)?, copies.1);
         assert!(is_there(log, &content));
         self.contents.push(content);
         Ok(())
     }
 
-    /// Chooses contents that a snapshot needs, and returns their segments.
+    /// Chooses random contents for snapshot `id` to reference, and returns their segments.
     fn name(&mut self, id: LogId) -> Vec<u32> {
         let mut named = self.contents.clone();
         named.retain(|_| self.random.percent(30));
+
         let mut segments: Vec<u32> = named.iter().map(|(place, _)| place.segment).collect();
         segments.sort_unstable();
         segments.dedup();
@@ -432,14 +462,15 @@ impl Run {
         segments
     }
 
-    /// A snapshot counts that was begun when there were so many contents.
+    /// Records that snapshot `id` is complete. Of the first `contents` contents, only the referenced ones remain.
     fn take_named(&mut self, id: LogId, contents: usize) {
         let later = self.contents.split_off(contents.min(self.contents.len()));
         self.contents = self.named[&id].clone();
         self.contents.extend(later);
     }
 
-    /// What the last snapshot names is there, and what was written since it was begun.
+    /// Checks that the contents referenced by the last snapshot, or written since that snapshot began, are
+    /// readable.
     fn check_contents(&mut self, log: &ReplicatedLog) {
         for content in &self.contents {
             assert!(is_there(log, content), "{:?} of {:?}", content.0, log.snapshot());
@@ -464,7 +495,7 @@ impl Run {
         self.synced = self.states.len() - 1;
     }
 
-    /// What is durable here may be committed.
+    /// Advances the commit index to a random synced entry.
     fn advance(&mut self) {
         let last = self.state().last().index.0;
         self.committed.0 += self.random.below(last - self.committed.0 + 1);
@@ -502,6 +533,7 @@ impl Run {
             if self.named.contains_key(&id) {
                 return Ok(());
             }
+
             let contents = self.contents.len();
             let segments = self.name(id);
             let mut sink = log.begin_snapshot(index, &snapshot_of(id).membership, &segments)?;
@@ -510,9 +542,11 @@ impl Run {
             *running = Some((id, contents, sink));
             return Ok(());
         };
+
         let receipt = sink.finish()?;
         self.snapshot = self.snapshot.max(receipt.index());
         let is_newer = receipt.index() >= log.snapshot().map_or(LogIndex(0), |it| it.id.index);
+
         log.complete_snapshot(receipt)?;
         if is_newer {
             self.take_named(id, contents);
@@ -520,10 +554,11 @@ impl Run {
         Ok(())
     }
 
-    /// A snapshot of another node, of an entry that this one does not know to be committed.
+    /// Installs another node's snapshot at an index above this node's commit index.
     fn install(&mut self, log: &mut ReplicatedLog) -> Result<(), JournalError> {
         let last = self.state().last().index.0;
         let index = LogIndex(self.committed.0 + 1 + self.random.below(last - self.committed.0 + 5));
+
         let known = self.state().id(index).filter(|_| self.random.percent(50));
         self.term += 1;
         let id = known.unwrap_or(LogId {
@@ -532,7 +567,8 @@ impl Run {
             index,
         });
         let receipt = self.foreign(log, id)?;
-        // It is there from the moment on that the call begins.
+
+        // Recovery may find the new state as soon as `install_snapshot` begins.
         let mut state = self.state().clone();
         if known.is_none() {
             state = State {
@@ -542,12 +578,14 @@ impl Run {
             };
         }
         self.states.push(state);
+
         log.install_snapshot(&receipt)?;
         self.take_named(id, usize::MAX);
         self.note_synced();
         self.snapshot = id.index;
         self.committed = id.index;
         self.seen.installs += 1;
+
         assert_eq!(log.snapshot(), Some(&snapshot_of(id)));
         Ok(())
     }
@@ -568,6 +606,7 @@ fn run(seeds: std::ops::Range<u64>, rounds: u64, fsync: Fsync, power_cuts: bool)
             eprintln!("seed {seed}");
             std::panic::resume_unwind(panic);
         });
+
         all.torn_tails += seen.torn_tails;
         all.installs += seen.installs;
         all.truncations += seen.truncations;
@@ -576,6 +615,7 @@ fn run(seeds: std::ops::Range<u64>, rounds: u64, fsync: Fsync, power_cuts: bool)
         all.lost_steps += seen.lost_steps;
         all.contents += seen.contents;
     }
+
     all
 }
 

@@ -9,7 +9,7 @@ use journal::{
 use simulator::SimDisk;
 use types::LogIndex;
 
-/// Segments so small that a few entries fill one.
+/// Returns options with segments so small that a few entries fill one.
 pub(crate) fn small() -> LocalOptions {
     LocalOptions {
         first_segment_bytes: 8 << 10,
@@ -24,6 +24,7 @@ pub(crate) fn try_open(disk: &SimDisk, options: LocalOptions) -> Result<OpenedJo
     let mut replayed = ReplayRecord::default();
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let (journal, report) = LocalJournal::open(disk, options, &mut replayed)?;
+
     assert_eq!(report.entries_replayed, replayed.entries.len() as u64);
     assert_eq!(report.last_index, replayed.last_index());
     Ok((journal, report, replayed))
@@ -33,7 +34,7 @@ pub(crate) fn open(disk: &SimDisk) -> OpenedJournal {
     try_open(disk, small()).unwrap()
 }
 
-/// Returns entries that differ from each other.
+/// Returns an entry of `bytes` bytes whose content depends on `number`.
 pub(crate) fn entry(number: u64, bytes: usize) -> Vec<u8> {
     let words = (0..).map(|i: u64| (number << 32 | i).to_le_bytes());
     words.flatten().take(bytes).collect()
@@ -44,10 +45,11 @@ pub(crate) fn propose(journal: &mut LocalJournal, entry: &[u8]) {
     journal.propose(entry, term).unwrap();
 }
 
-/// Waits and returns the indexes that committed.
+/// Waits for pending proposals and returns the committed indexes.
 pub(crate) fn wait(journal: &mut LocalJournal) -> Vec<LogIndex> {
     let mut events = Vec::new();
     journal.wait(&mut events).unwrap();
+
     let committed = events.into_iter().map(|event| match event {
         Event::Committed {
             index,
