@@ -1,4 +1,4 @@
-//! Whole nodes that compare what they came to.
+//! Nodes compare state hashes, and a node that disagrees with the majority halts.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(crate) fn address(number: u64) -> String {
     format!("node-{number}:7901")
 }
 
-/// Prepares a node, 1 to 3, of a cluster of three.
+/// Creates node `number` (1 to 3) of a three-node cluster.
 pub(crate) fn one_of_three(
     number: u64,
     network: &Arc<Memory>,
@@ -53,10 +53,11 @@ pub(crate) fn one_of_three(
         process: Arc::new(broker::OsProcess),
         runtime: runtime.clone(),
     };
+
     Cluster::new(settings, world)
 }
 
-/// Three nodes that have formed a cluster. Their owners apply nothing.
+/// Three nodes that have formed a cluster. No broker applies the committed entries.
 struct ThreeNodes {
     runtime: Runtime,
     nodes: Vec<(Cluster, ClusterJournal)>,
@@ -75,8 +76,10 @@ impl ThreeNodes {
                 .unwrap();
             (cluster, journal)
         };
+
         let nodes = (1..=3).map(open).collect();
         let three = Self { runtime, nodes };
+
         three.wait("all hear a leader, and of each other", |three| {
             let has_leader = |(cluster, _): &(Cluster, _)| {
                 let view = cluster.started().unwrap().view();
@@ -128,23 +131,28 @@ fn a_node_whose_state_differs_halts_and_the_others_continue() {
     for node in 0..3 {
         three.compare(node, 1_000, 7);
     }
-    // The leader differs, so that the others have to elect one of them.
+
+    // The leader is the node that diverges, so the other two must elect a new leader.
     let leads = |node: &usize| {
         let view = three.nodes[*node].0.started().unwrap().view();
         view.leader == Some(view.id)
     };
     let differing = (0..3).find(leads).unwrap();
+
     for node in 0..3 {
         three.compare(node, 2_000, if node == differing { 9 } else { 8 });
     }
+
     three.wait("one halts", |three| three.halted().contains(&true));
     assert!(three.halted()[differing]);
     three.wait("the others have a leader", |three| {
         (0..3).all(|node| three.has_quorum(node) == (node != differing))
     });
+
     assert_eq!(three.halted().iter().filter(|halted| **halted).count(), 1);
     let reason = three.nodes[differing].0.halted().unwrap();
     assert!(reason.contains("2000") && reason.contains("majority"), "{reason}");
+
     three.end();
 }
 
@@ -154,9 +162,11 @@ fn all_nodes_halt_if_no_majority_agrees() {
     for node in 0..3 {
         three.compare(node, 1_000, node as u64);
     }
+
     three.wait("all halt", |three| three.halted().iter().all(|halted| *halted));
     three.wait("nobody serves", |three| {
         (0..3).all(|node| !three.has_quorum(node))
     });
+
     three.end();
 }

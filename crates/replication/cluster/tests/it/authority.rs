@@ -1,4 +1,4 @@
-//! Certificates, made on the spot.
+//! Certificates generated for a test.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// An authority with the certificates that it issues.
+/// A certificate authority.
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -25,7 +25,7 @@ impl Authority {
         self.0.pem()
     }
 
-    /// The certificate and key of a node with these names, each as PEM.
+    /// Issues a certificate for `names`, and returns the certificate and the private key as PEM.
     pub(crate) fn issue(&self, names: &[&str]) -> (String, String) {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let key = KeyPair::generate().unwrap();
@@ -47,28 +47,33 @@ impl Authority {
         Security::Tls(tls.unwrap())
     }
 
-    /// What both ends of TLS are with these names, for whoever is in the middle.
+    /// Returns a TLS acceptor and connector for `names`, with which an interceptor can terminate TLS.
     pub(crate) fn both_ends(&self, names: &[&str]) -> (TlsAcceptor, TlsConnector) {
         let (certificate, key) = self.issue(names);
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
+
         let mut roots = RootCertStore::empty();
         roots
             .add(CertificateDer::from_pem_slice(self.pem().as_bytes()).unwrap())
             .unwrap();
         #[expect(deprecated, reason = "the server uses ring too")]
         let provider = Arc::new(ring::default_provider());
+
         let accepting =
             ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13]);
         let accepting = accepting.unwrap().with_no_client_auth();
         let mut accepting = accepting
             .with_single_cert(chain.clone(), key.clone_key())
             .unwrap();
+
         let dialling = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13]);
         let dialling = dialling.unwrap().with_root_certificates(roots);
         let mut dialling = dialling.with_client_auth_cert(chain, key).unwrap();
+
         accepting.alpn_protocols = vec![b"holdfast-link".to_vec()];
         dialling.alpn_protocols = accepting.alpn_protocols.clone();
+
         (
             TlsAcceptor::from(Arc::new(accepting)),
             TlsConnector::from(Arc::new(dialling)),

@@ -1,4 +1,4 @@
-//! A cluster of one node keeps the contract that every journal keeps.
+//! The journal conformance suite on a cluster of one node.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -35,12 +35,14 @@ impl Driver for SingleNode {
             self.runtime.block_on(node.shutdown()).expect("the node ends");
         }
         self.disk = self.disk.kill();
+
         let local = LocalOptions {
             segment_bytes: 64 * 1024,
             first_segment_bytes: 16 * 1024,
             ..LocalOptions::default()
         };
         let (log, recovery) = ReplicatedLog::open(Arc::new(self.disk.clone()), local, &mut Restore(replay))?;
+
         let options = NodeOptions {
             fresh_id: 7,
             election_silence: ElectionSilence {
@@ -57,12 +59,14 @@ impl Driver for SingleNode {
         let handle = self.runtime.handle();
         let (node, journal) = Node::start(&options, log, recovery.copies, port, Arc::new(OsProcess), handle)
             .expect("the node starts");
+
         self.runtime.block_on(async {
             if !node.is_member().await.expect("it answers") {
                 let members = [(7, "here:7901".to_owned())].into();
                 node.form(members).await.expect("it forms a cluster");
             }
         });
+
         self.node = Some(node);
         Ok(Box::new(journal))
     }

@@ -1,4 +1,5 @@
-//! Whole nodes beside copies of them, former members and other clusters. Their owners apply nothing.
+//! Clusters that encounter copies of a member's disk, former members and other clusters. No broker applies
+//! the committed entries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +27,7 @@ struct Site {
     starts: AtomicU64,
 }
 
-/// How a process is started.
+/// The disk and network configuration with which a node starts.
 struct Boot {
     disk: SimDisk,
     advertise: &'static str,
@@ -60,7 +61,7 @@ impl Site {
         }
     }
 
-    /// Describes another machine with a snapshot of a node's disk.
+    /// Returns the configuration of another machine that boots from a copy of a node's disk.
     fn copy(&self, of: &RunningNode, address: &'static str) -> Boot {
         Boot {
             disk: of.boot.disk.fork().kill(),
@@ -90,9 +91,11 @@ impl Site {
             runtime: self.runtime.handle().clone(),
         };
         let cluster = Cluster::new(settings, world);
+
         let disk = Arc::new(boot.disk.clone());
         let lock = disk.lock().unwrap();
         let opened = cluster.open(disk, lock, LocalOptions::default(), &mut DiscardingSink);
+
         RunningNode {
             cluster,
             boot,
@@ -100,7 +103,7 @@ impl Site {
         }
     }
 
-    /// Forms a cluster, and returns its nodes with the leader last.
+    /// Forms a cluster and returns the nodes, with the leader last.
     fn form(&self, seeds: &'static [&'static str]) -> Vec<RunningNode> {
         let start = |address: &&'static str| {
             self.start(Boot {
@@ -122,7 +125,8 @@ impl Site {
         }
     }
 
-    /// Whether one node's requests get as far as the other's Raft, which cannot read this one.
+    /// Returns whether a request of `from` reaches the Raft handler of `to`. The request is empty, so a
+    /// handler error proves that the request was admitted.
     fn is_let_in(&self, from: &RunningNode, to: &RunningNode) -> bool {
         let id = to.view().id;
         let within = Duration::from_secs(10);
@@ -195,6 +199,7 @@ fn recover(boot: Boot) -> Boot {
     let disk: Arc<dyn Disk> = Arc::new(boot.disk.clone());
     let survivor = Survivor::inspect(&disk).unwrap().1.unwrap();
     let former = FormerCluster::from_survivor(&survivor).unwrap().unwrap().id;
+
     let first = recovered_node(
         survivor.next_index(),
         boot.advertise,
@@ -202,10 +207,12 @@ fn recover(boot: Boot) -> Boot {
         &SeededRandom::new(99),
     )
     .unwrap();
+
     let lock = disk.lock().unwrap();
     survivor
         .convert(disk, lock, &first.snapshot, &first.mark)
         .unwrap();
+
     Boot {
         disk: boot.disk.kill(),
         ..boot
@@ -216,8 +223,10 @@ fn recover(boot: Boot) -> Boot {
 fn copies_are_refused_on_both_sides_and_take_no_part_in_a_failover() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
+
     let addresses = ["x:7901", "y:7901", "z:7901"];
     let copies = [0, 1, 2].map(|at| site.start(site.copy(&nodes[at], addresses[at])));
+
     wait("both sides know", || {
         nodes.iter().all(|node| node.has(refuses_a_copy)) && copies.iter().all(|copy| copy.has(is_copy))
     });
@@ -230,6 +239,7 @@ fn copies_are_refused_on_both_sides_and_take_no_part_in_a_failover() {
     wait("its copy is not taken for it", || {
         !nodes.iter().any(|node| node.cluster.reaches(leader_id))
     });
+
     nodes.push(site.start(leader));
     wait_for_leader(&nodes);
     assert!(site.is_let_in(&nodes[2], &nodes[0]));
@@ -241,6 +251,7 @@ fn a_copy_that_starts_while_the_member_is_down_is_refused() {
     let mut nodes = site.form(&PRODUCTION);
     let copy = site.copy(&nodes[0], "x:7901");
     site.stop(nodes.remove(0));
+
     let copy = site.start(copy);
     assert!(!site.is_let_in(&copy, &nodes[0]));
     wait("both sides know", || {
@@ -256,7 +267,9 @@ fn a_copy_that_announces_the_members_address_stays_refused_when_the_member_stops
         advertise: nodes[0].boot.advertise,
         ..site.copy(&nodes[0], "x:7901")
     });
+
     wait("it knows", || copy.has(is_copy) && nodes[1].has(refuses_a_copy));
+
     site.stop(nodes.remove(0));
     wait("the member is missed", || !nodes[0].failures().is_empty());
     assert!(!site.is_let_in(&copy, &nodes[0]));
@@ -268,14 +281,17 @@ fn a_member_is_accepted_while_unreachable_at_a_new_address_and_under_a_new_name(
     let mut nodes = site.form(&PRODUCTION);
     let boot = site.stop(nodes.remove(0));
     let name = boot.advertise;
+
     wait("it is missed", || {
         nodes.iter().all(|node| !node.failures().is_empty())
     });
-    // Its name still leads to the old place.
+
+    // The member moves to a new endpoint while DNS still points to the old one.
     let moved = site.start(Boot {
         listen: "pod-2:7901",
         ..boot
     });
+
     wait("it has its log", || moved.view().members.len() == 3);
     assert!(site.is_let_in(&moved, &nodes[0]));
 
@@ -289,6 +305,7 @@ fn a_member_is_accepted_while_unreachable_at_a_new_address_and_under_a_new_name(
         listen: "pod-3:7901",
         ..boot
     }));
+
     wait_for_leader(&nodes);
     wait("it is let in", || site.is_let_in(&nodes[2], &nodes[0]));
     assert!(nodes.iter().all(|node| node.cluster.conflicts().is_empty()));
@@ -299,8 +316,10 @@ fn former_members_that_meet_the_recovered_node_halt_instead_of_electing() {
     let site = Site::new();
     let boots = site.form(&PRODUCTION).into_iter().map(|node| site.stop(node));
     let mut boots: Vec<_> = boots.collect();
+
     let recovered = site.start(recover(boots.remove(2)));
     wait("it leads", || recovered.leads());
+
     let former: Vec<_> = boots.into_iter().map(|boot| site.start(boot)).collect();
     wait("both halt", || {
         let has_halted = |node: &RunningNode| node.cluster.halt_cause() == Some(HaltCause::Superseded);
@@ -313,6 +332,7 @@ fn former_members_that_meet_the_recovered_node_halt_instead_of_electing() {
 fn two_clusters_that_serve_after_a_recovery_both_know_it() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
+
     let recovered = site.start(recover(site.stop(nodes.remove(0))));
     wait("all know", || {
         recovered.has(has_former) && nodes.iter().all(|node| node.has(has_successor))
@@ -320,7 +340,8 @@ fn two_clusters_that_serve_after_a_recovery_both_know_it() {
     wait("its link says so", || {
         nodes[0].failures() == [LinkFailure::OtherCluster]
     });
-    // A node that is meant for the new cluster finds both among its seeds.
+
+    // A new node finds both clusters among the seeds, and must join the recovered cluster.
     let fresh = site.start(site.empty("d:7901"));
     wait("it has chosen", || fresh.cluster_id().is_some());
     assert_eq!(fresh.cluster_id(), recovered.cluster_id());
@@ -331,13 +352,15 @@ fn a_stale_name_of_a_seed_leads_no_node_into_another_cluster() {
     let site = Site::new();
     let nodes = site.form(&PRODUCTION);
     let other = site.form(&["x:7901", "y:7901"]);
-    // A follower's name is stale, and comes first.
+
+    // The first seed is a follower whose DNS record is stale and points into the other cluster.
     let seeds: Vec<_> = nodes.iter().map(|node| node.boot.advertise).collect();
     let boot = Boot {
         seeds: seeds.leak(),
         ..site.empty("d:7901")
     };
     boot.route.set_record(boot.seeds[0], &[other[1].boot.listen]);
+
     let fresh = site.start(boot);
     wait("it has joined", || !fresh.view().members.is_empty());
     assert_eq!(fresh.cluster_id(), nodes[0].cluster_id());
@@ -347,6 +370,7 @@ fn a_stale_name_of_a_seed_leads_no_node_into_another_cluster() {
 fn each_link_reports_why_it_is_down() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
+
     let has_round_trips = || {
         nodes[2]
             .cluster
@@ -355,6 +379,7 @@ fn each_link_reports_why_it_is_down() {
             .all(|link| link.round_trip.is_some())
     };
     wait("round trips", has_round_trips);
+
     let boots = [site.stop(nodes.remove(0)), site.stop(nodes.remove(0))];
     let last = &nodes[0];
     let says = |failure: LinkFailure| {
@@ -362,9 +387,12 @@ fn each_link_reports_why_it_is_down() {
             last.failures() == [failure.clone(), failure.clone()]
         });
     };
+
     says(LinkFailure::NoAnswer);
+
     last.boot.route.set_dns(Dns::Fails);
     says(LinkFailure::Unresolved);
+
     wait("it lets nobody join", || !last.leads());
     let _empty = boots.map(|boot| site.start(site.empty(boot.advertise)));
     says(LinkFailure::EmptyNode);

@@ -1,4 +1,4 @@
-//! Random faults under a seed: what callers are told is true, and a seed gives the same run again.
+//! Seeded random network faults: the outcome reported to a caller is accurate, and a seed reproduces the same run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn below(random: &dyn Random, limit: u64) -> u64 {
     u64::from_le_bytes(bytes) % limit
 }
 
-/// What a caller was told.
+/// The outcome reported to a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CallOutcome {
     Done,
@@ -47,13 +47,14 @@ async fn run(seed: u64) -> Run {
         2 => PacketFate::Swallow,
         3 => {
             let at = below(&faults, passing.bytes.len() as u64) as usize;
-            // Not the length: that only makes the connection wait.
+            // Spare the length prefix, because a wrong length only stalls the connection.
             passing.bytes[at.max(4)] ^= 1 << below(&faults, 8);
             PacketFate::Pass(passing.bytes)
         }
         _ => PacketFate::Pass(passing.bytes),
     });
     let (one, two) = pair(&network).await;
+
     let random = SeededRandom::new(seed + 1);
     let mut calls = JoinSet::new();
     for number in 0..CALLS {
@@ -62,6 +63,7 @@ async fn run(seed: u64) -> Run {
         body[..8].copy_from_slice(&number.to_le_bytes());
         let mut request = Request::new(REMEMBER, body.clone());
         request.has_priority = below(&random, 4) == 0;
+
         let begins = Instant::now() + Duration::from_millis(below(&random, 20_000));
         let deadline = begins + Duration::from_millis(below(&random, 3_000));
         let links = one.links.clone();
@@ -79,9 +81,11 @@ async fn run(seed: u64) -> Run {
             (number, told)
         });
     }
+
     let told = calls.join_all().await.into_iter().collect();
     two.links.shutdown(soon()).await;
     one.links.shutdown(soon()).await;
+
     let remembered = two.remembered.lock().unwrap().clone();
     let events = [one.seen.events(), two.seen.events()];
     Run {
@@ -104,6 +108,7 @@ async fn reported_outcomes_match_how_often_a_call_ran() {
                 .filter(|remembered| **remembered == number)
                 .count();
             let told = run.told[&number];
+
             let is_true = match told {
                 CallOutcome::Done => times == 1,
                 CallOutcome::NotSent => times == 0,
@@ -116,14 +121,15 @@ async fn reported_outcomes_match_how_often_a_call_ran() {
             seen[told as usize] += 1;
         }
     }
-    // Each of the three was really tried.
+
+    // Each of the three outcomes must have occurred often.
     assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
 }
 
 #[test]
 fn a_seed_gives_the_same_run_again() {
     for seed in 0..4 {
-        // Each with a runtime of its own: timers have milliseconds, counted from its start.
+        // Each run needs a new runtime, because timers round to milliseconds since the runtime started.
         let [first, second] = [runtime().block_on(run(seed)), runtime().block_on(run(seed))];
         assert_eq!(first, second);
     }

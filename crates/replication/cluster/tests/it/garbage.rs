@@ -1,4 +1,4 @@
-//! Whatever bytes come in, a node neither panics nor waits for more than its limits allow.
+//! Arbitrary input never makes a node panic or wait beyond the configured limits.
 
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,13 +8,14 @@ use link::Security;
 use crate::memory::{From, Memory, PacketFate};
 use crate::node::{ECHO, Event, setup, soon};
 
-/// Bytes that are more or less a handshake, more or less frames.
+/// Generates random bytes, some of which resemble a handshake message.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let any_bytes = || proptest::collection::vec(any::<u8>(), 0..300);
     let message = (0..7_u8, any_bytes()).prop_map(|(kind, payload)| {
         let length = u16::try_from(payload.len()).unwrap().to_le_bytes();
         [b"HFLK".as_slice(), &[kind], &length, &payload].concat()
     });
+
     prop_oneof![
         any_bytes(),
         message.clone(),
@@ -22,7 +23,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-/// Frames as a peer that has proved itself could send them: the checksum is right, and the rest is anything.
+/// Generates the fields of arbitrary frames from an authenticated peer. [`forge`] adds a valid checksum.
 fn payloads() -> impl Strategy<Value = Vec<(u8, u8, u64, Vec<u8>)>> {
     let payload = prop_oneof![
         proptest::collection::vec(any::<u8>(), 0..40),
@@ -37,6 +38,7 @@ fn payloads() -> impl Strategy<Value = Vec<(u8, u8, u64, Vec<u8>)>> {
             [head, vec![0; bytes]].concat()
         }),
     ];
+
     proptest::collection::vec((0..10_u8, 0..16_u8, 0..4_u64, payload), 1..12)
 }
 
@@ -58,10 +60,12 @@ proptest! {
                 setup.options.security = Security::Insecure;
             }
             let _one = setup.start(&network).await;
+
             let mut stranger = network.connect("one:7901").unwrap();
             stranger.write_all(&bytes).await.unwrap();
             let mut answer = Vec::new();
-            // Closed at once, or when the handshake takes too long.
+
+            // The node closes the connection immediately, or at the handshake timeout.
             let read = tokio::time::timeout_at(soon(), stranger.read_to_end(&mut answer)).await;
             prop_assert!(read.is_ok());
             prop_assert!(answer.len() < 4096);
@@ -73,12 +77,13 @@ proptest! {
     fn any_frames_of_a_peer_end_the_connection_or_are_served(frames in payloads()) {
         runtime().block_on(async {
             let network = Memory::new();
-            // Frames without a seal, which somebody in the middle may replace by his own.
+            // Insecure frames are not authenticated, so the interceptor can substitute forged frames.
             let insecure = |id, address| {
                 let mut setup = setup(id, address);
                 setup.options.security = Security::Insecure;
                 setup
             };
+
             let forged = std::sync::Mutex::new(Vec::new());
             network.set_middle(move |passing| {
                 let mut hello = forged.lock().unwrap();
@@ -94,13 +99,17 @@ proptest! {
                 }
                 PacketFate::Pass(passing.bytes)
             });
+
             let one = insecure(1, "one:7901").start(&network).await;
             let two = insecure(2, "two:7901").start(&network).await;
-            // It is answered by chance at most; what counts is that the node lives.
+
+            // The result of this call is irrelevant. The node only has to keep serving other peers.
             drop(one.ask(&two, ECHO, "x").await);
+
             network.clear_middle();
             let three = insecure(3, "three:7901").start(&network).await;
             prop_assert_eq!(three.ask(&two, ECHO, "x").await.unwrap(), "x");
+
             let forged = |event: &Event| matches!(event, Event::Lost(_, _, link::LossReason::Forged(0)));
             prop_assert!(!two.seen.events().iter().any(forged), "the frames were not let in");
             Ok(())
@@ -108,7 +117,7 @@ proptest! {
     }
 }
 
-/// Both ends seed the checksums with the hash of what was said first.
+/// Returns the checksum seed, which both ends derive from the first handshake messages.
 fn checksum_seed(first_messages: &[u8]) -> u32 {
     let hash = ring::digest::digest(&ring::digest::SHA256, first_messages);
     crc32c::crc32c_append(1, hash.as_ref())
@@ -120,6 +129,7 @@ fn forge(seed: u32, sequence: u32, (kind, flags, call, payload): &(u8, u8, u64, 
     frame.extend([*kind, *flags]);
     frame.extend(call.to_le_bytes());
     frame.extend(payload);
+
     let sum = crc32c::crc32c_append(seed, &u64::from(sequence).to_le_bytes());
     let sum = crc32c::crc32c_append(sum, &frame);
     frame.extend(sum.to_le_bytes());

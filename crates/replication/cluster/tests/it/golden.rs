@@ -1,4 +1,5 @@
-//! A session of each security, byte for byte as it always was. `docs/internals/formats/link.md` tells how to read it.
+//! The wire format of a session in each security mode matches a fixture byte for byte.
+//! `docs/internals/formats/link.md` describes the format.
 
 use std::fmt::Write;
 use std::fs;
@@ -13,7 +14,7 @@ use crate::authority::Authority;
 use crate::memory::{From, Memory, PacketFate};
 use crate::node::{DISCOVER, ECHO, Event, FAIL, HANG, PIECES, setup, soon, with_secret};
 
-/// Plays a session in which every kind of frame occurs, and returns what each side sent, a message a line.
+/// Runs a session that uses every kind of frame. Returns the bytes that each side sent, one message per line.
 async fn session(network: Arc<Memory>, security: Security) -> String {
     let sent = Arc::new(Mutex::new([String::new(), String::new()]));
     let recorded = sent.clone();
@@ -26,6 +27,7 @@ async fn session(network: Arc<Memory>, security: Security) -> String {
         side.push('\n');
         PacketFate::Pass(passing.bytes)
     });
+
     let [mut first, mut second] = [setup(1, "one:7901"), setup(2, "two:7901")];
     for setup in [&mut first, &mut second] {
         setup.options.security = security.clone();
@@ -36,10 +38,12 @@ async fn session(network: Arc<Memory>, security: Security) -> String {
     }
     let one = first.start(&network).await;
     let two = second.start(&network).await;
+
     assert_eq!(one.ask(&two, ECHO, "a body").await.unwrap(), "a body");
     let vote = Request::new(DISCOVER, "a vote").with_priority();
     one.links.call(&two.target(), vote, soon()).await.unwrap();
     one.ask(&two, FAIL, "").await.unwrap_err();
+
     let body = [20_u32.to_le_bytes(), 2_u32.to_le_bytes()].concat();
     let mut pieces = one
         .links
@@ -50,21 +54,24 @@ async fn session(network: Arc<Memory>, security: Security) -> String {
         assert_eq!(piece.unwrap().len(), 20);
     }
     drop(pieces);
-    // Long enough for a ping, and cancelled then.
+
+    // The call lasts long enough for a ping, and is then cancelled.
     let deadline = Instant::now() + Duration::from_millis(700);
     one.links
         .call(&two.target(), Request::new(HANG, ""), deadline)
         .await
         .unwrap_err();
+
     one.links.forget(&two.target());
     two.seen
         .saw(Event::Lost(one.id, Side::Accepted, LossReason::Closed))
         .await;
+
     let [dialler, acceptor] = &*sent.lock().unwrap();
     format!("dialler\n{dialler}acceptor\n{acceptor}")
 }
 
-/// Compares with a fixture. With `UPDATE_FIXTURES=1` one that does not exist yet is written.
+/// Compares a session with a fixture. `UPDATE_FIXTURES=1` writes the fixture if the file is missing.
 fn compare(name: &str, session: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures")

@@ -1,4 +1,4 @@
-//! Nodes that reach each other by function calls, each with an owner that only remembers what it was handed.
+//! Test harness for Raft nodes that are connected by function calls. Each journal's owner only records events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex};
@@ -12,16 +12,16 @@ use journal::{Event, Journal, LocalOptions, ReplayError, ReplicatedLog, RestoreS
 use simulator::SimDisk;
 use tokio::runtime::Runtime;
 
-/// The nodes that can be reached, and the pairs that cannot reach each other.
+/// The simulated network: the running nodes, and the pairs of nodes that are partitioned.
 #[derive(Debug, Default)]
 pub(crate) struct Switch {
     pub(crate) nodes: Mutex<BTreeMap<u64, Node>>,
     cut: Mutex<BTreeSet<(u64, u64)>>,
-    /// The length of the longest request that each node has got.
+    /// Length of the longest request that each node has received.
     pub(crate) longest_request: Mutex<BTreeMap<u64, usize>>,
-    /// Nodes that were found to have lost what they had acknowledged.
+    /// Nodes that a leader reported for losing acknowledged entries.
     pub(crate) reverted: Mutex<BTreeSet<u64>>,
-    /// Nodes that have committed entries which a leader lacks.
+    /// Nodes that hold committed entries which the leader lacks.
     pub(crate) contradicted: Mutex<BTreeSet<u64>>,
 }
 
@@ -56,6 +56,7 @@ impl Peers for Port {
             if self.switch.cut.lock().unwrap().contains(&(self.from, node)) {
                 return Err(away());
             }
+
             let target = self
                 .switch
                 .nodes
@@ -69,6 +70,7 @@ impl Peers for Port {
                 let longest = lengths.entry(node).or_default();
                 *longest = body.len().max(*longest);
             }
+
             let lost = |reason: String| CallError::Unknown { node, reason };
             match tokio::time::timeout(within, target.answer(kind, body)).await {
                 Ok(answer) => answer.map_err(|error| lost(error.to_string())),
@@ -78,7 +80,7 @@ impl Peers for Port {
     }
 }
 
-/// Nothing is ever restored: no snapshot is made here.
+/// Restore target that always fails, because these tests take no snapshots.
 struct NoRestore;
 
 impl RestoreSnapshot for NoRestore {
@@ -87,7 +89,7 @@ impl RestoreSnapshot for NoRestore {
     }
 }
 
-/// What an owner was handed.
+/// The events that a journal's owner has received.
 #[derive(Debug, Default)]
 pub(crate) struct OwnerRecord {
     pub(crate) entries: Vec<(u64, Vec<u8>)>,
@@ -95,7 +97,7 @@ pub(crate) struct OwnerRecord {
     pub(crate) term: Option<Term>,
 }
 
-/// One node with its owner.
+/// A node, with the journal and the events recorded so far.
 pub(crate) struct Member {
     pub(crate) node: Node,
     pub(crate) journal: ClusterJournal,
@@ -105,10 +107,11 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Takes what is known.
+    /// Records the journal's pending events.
     pub(crate) fn poll(&mut self) {
         let mut events = Vec::new();
         self.journal.poll(&mut events).unwrap();
+
         for event in events {
             match event {
                 Event::Committed { index, source, .. } => {
@@ -146,10 +149,12 @@ impl Member {
             if until(self) {
                 return;
             }
+
             assert!(
                 began.elapsed() < Duration::from_secs(60),
                 "waited in vain: {what}"
             );
+
             let (woken, called) = &*self.woken;
             let guard = woken.lock().unwrap();
             let limit = Duration::from_millis(100);
@@ -161,7 +166,7 @@ impl Member {
     }
 }
 
-/// Some nodes.
+/// A cluster of nodes in one process.
 pub(crate) struct Group {
     pub(crate) runtime: Runtime,
     pub(crate) switch: Arc<Switch>,
@@ -178,23 +183,26 @@ impl Group {
             members: BTreeMap::new(),
             disks: BTreeMap::new(),
         };
+
         for id in ids {
             group.disks.insert(*id, SimDisk::new(*id));
             group.start(*id);
         }
+
         let members = ids.iter().map(|id| (*id, format!("node-{id}"))).collect();
         let first = group.members[&ids[0]].node.clone();
         group.runtime.block_on(first.form(members)).unwrap();
         group
     }
 
-    /// Starts a node on what it has stored.
+    /// Starts a node from the node's stored data.
     pub(crate) fn start(&mut self, id: u64) {
-        // What the process before has written is there, and its lock is not.
+        // Simulate a process kill: the written data survives, and the lock is released.
         let disk = self.disks[&id].kill();
         self.disks.insert(id, disk.clone());
         let disk = Arc::new(disk);
         let (log, recovery) = ReplicatedLog::open(disk, LocalOptions::default(), &mut NoRestore).unwrap();
+
         let options = NodeOptions {
             fresh_id: id,
             election_silence: ElectionSilence::default(),
@@ -214,12 +222,14 @@ impl Group {
             self.runtime.handle(),
         )
         .unwrap();
+
         let woken: Arc<(Mutex<bool>, Condvar)> = Arc::default();
         let waker = Arc::clone(&woken);
         journal.set_waker(Arc::new(move || {
             *waker.0.lock().unwrap() = true;
             waker.1.notify_one();
         }));
+
         self.switch.nodes.lock().unwrap().insert(id, node.clone());
         let member = Member {
             node,
@@ -231,12 +241,12 @@ impl Group {
         self.members.insert(id, member);
     }
 
-    /// Returns a copy of what a node has stored.
+    /// Returns a copy of a node's disk.
     pub(crate) fn image(&self, id: u64) -> SimDisk {
         self.disks[&id].fork()
     }
 
-    /// Returns the commands in the log of a node that is down.
+    /// Returns the commands in the log of a stopped node.
     pub(crate) fn stored_commands(&self, id: u64) -> Vec<Vec<u8>> {
         let disk = Arc::new(self.disks[&id].kill());
         let (log, _) = ReplicatedLog::open(disk, LocalOptions::default(), &mut NoRestore).unwrap();
@@ -245,12 +255,12 @@ impl Group {
         commands.map(|entry| entry.bytes).collect()
     }
 
-    /// Gives a node that is down other data.
+    /// Replaces the disk of a stopped node.
     pub(crate) fn set_disk(&mut self, id: u64, disk: SimDisk) {
         self.disks.insert(id, disk);
     }
 
-    /// Ends a node at once.
+    /// Stops a node immediately.
     pub(crate) fn stop(&mut self, id: u64) -> OwnerRecord {
         self.switch.nodes.lock().unwrap().remove(&id);
         let member = self.members.remove(&id).unwrap();
@@ -258,7 +268,7 @@ impl Group {
         member.seen
     }
 
-    /// Cuts a node off from all others, or connects it again.
+    /// Partitions a node from all other nodes, or heals the partition.
     pub(crate) fn isolate(&self, id: u64, is_cut: bool) {
         let mut cut = self.switch.cut.lock().unwrap();
         for other in self.members.keys().filter(|other| **other != id) {
@@ -272,7 +282,7 @@ impl Group {
         }
     }
 
-    /// Waits for a node that leads, but for these.
+    /// Waits for a leader that is not in `but`, and returns the leader's id.
     pub(crate) fn leader(&mut self, but: &[u64]) -> u64 {
         let began = std::time::Instant::now();
         loop {
@@ -283,6 +293,7 @@ impl Group {
                     return *id;
                 }
             }
+
             assert!(began.elapsed() < Duration::from_secs(60), "nobody leads");
             std::thread::park_timeout(Duration::from_millis(10));
         }

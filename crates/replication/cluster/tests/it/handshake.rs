@@ -1,4 +1,4 @@
-//! Who is let in, and why others are not.
+//! The handshake: which peers are accepted, and the reason reported for each rejection.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::memory::{From, Memory, PacketFate, read_message};
 use crate::node::{DISCOVER, ECHO, Event, Node, Setup, cluster, secret, setup, soon, with_secret};
 
-/// Starts both, lets the first ask the second, and checks that both ends know the reason.
+/// Starts both nodes, sends a request from `one` to `two`, and checks that both ends report `reason`.
 async fn refused(one: Setup, two: Setup, reason: Reason) {
     let network = Memory::new();
     let one = one.start(&network).await;
@@ -49,6 +49,7 @@ async fn an_old_feature_level_is_refused_on_either_side() {
     let mut strict = two();
     strict.options.level_min = types::BASELINE + 1;
     strict.level = types::BASELINE + 1;
+
     refused(one(), strict.clone(), Reason::TooOld).await;
     refused(
         Setup {
@@ -79,6 +80,7 @@ async fn a_node_with_my_id_under_another_address_is_refused() {
 async fn a_node_that_dials_itself_detects_it() {
     let network = Memory::new();
     let one = one().start(&network).await;
+
     let target = Target::anyone("one:7901");
     let answer = one.links.call(&target, Request::new(DISCOVER, ""), soon()).await;
     assert_eq!(answer, Err(LinkError::NotSent(Cause::Refused(Reason::Myself))));
@@ -89,6 +91,7 @@ async fn another_node_at_the_address_is_refused() {
     let network = Memory::new();
     let one = one().start(&network).await;
     let three = setup(3, "two:7901").start(&network).await;
+
     let target = Target::node(link::NodeId::new(2).unwrap(), "two:7901");
     let answer = one.links.call(&target, Request::new(DISCOVER, ""), soon()).await;
     assert_eq!(answer, Err(LinkError::NotSent(Cause::Refused(Reason::OtherNode))));
@@ -96,6 +99,7 @@ async fn another_node_at_the_address_is_refused() {
         .seen
         .saw(Event::Refused(Side::Accepted, Reason::OtherNode))
         .await;
+
     let anyone = Target::anyone("two:7901");
     assert_eq!(
         one.links
@@ -112,7 +116,7 @@ async fn another_version_is_refused_by_either_side() {
         let network = Memory::new();
         network.set_middle(move |mut passing| {
             if passing.is_handshake && passing.index == 0 && passing.from == side {
-                // The lowest version of a hello and the highest, or the version of a challenge.
+                // Change the minimum and maximum versions of a hello, or the version of a challenge.
                 passing.bytes[offset] = 9;
                 if side == From::Dialler {
                     passing.bytes[offset + 1] = 9;
@@ -120,8 +124,10 @@ async fn another_version_is_refused_by_either_side() {
             }
             PacketFate::Pass(passing.bytes)
         });
+
         let one = one().start(&network).await;
         let two = two().start(&network).await;
+
         refused_by(&one, &two, Reason::OtherVersion).await;
     }
 }
@@ -142,8 +148,10 @@ async fn an_acceptor_without_the_secret_is_rejected() {
         }
         PacketFate::Pass(passing.bytes)
     });
+
     let one = one().start(&network).await;
     let two = two().start(&network).await;
+
     let answer = one.ask(&two, DISCOVER, "").await;
     assert_eq!(
         answer,
@@ -153,7 +161,7 @@ async fn an_acceptor_without_the_secret_is_rejected() {
 
 #[tokio::test(start_paused = true)]
 async fn tampering_with_a_handshake_is_detected() {
-    // Addresses, ids, clusters, nonces and times: every byte of both first messages is tried.
+    // Flip every byte of each side's first message, which covers addresses, ids, clusters, nonces and times.
     for (from, length) in [(From::Dialler, 95), (From::Acceptor, 86)] {
         for at in 0..length {
             let network = Memory::new();
@@ -163,8 +171,10 @@ async fn tampering_with_a_handshake_is_detected() {
                 }
                 PacketFate::Pass(passing.bytes)
             });
+
             let one = one().start(&network).await;
             let two = two().start(&network).await;
+
             let answer = one.ask(&two, DISCOVER, "").await;
             assert!(
                 matches!(answer, Err(LinkError::NotSent(_))),
@@ -181,7 +191,9 @@ async fn a_secret_is_changed_without_a_gap() {
         current: secret(current),
         previous: Some(secret(previous)),
     };
-    // Round 1: the new secret is known beside the old one. Round 2: it is the one. Round 3: the old one is gone.
+
+    // A rotation has three rounds: accept the new secret as well, make the new secret current, and drop the
+    // old secret.
     let rounds = [
         (old.clone(), both(7, 8)),
         (both(7, 8), old),
@@ -200,8 +212,11 @@ async fn a_secret_is_changed_without_a_gap() {
         second.options.security = theirs;
         let one = first.start(&network).await;
         let two = second.start(&network).await;
+
         assert_eq!(one.ask(&two, ECHO, "x").await.unwrap(), "x");
     }
+
+    // Nodes that share no secret cannot connect.
     let mut gone = one();
     gone.options.security = with_secret(7);
     let mut done = two();
@@ -215,9 +230,11 @@ async fn no_node_falls_back_to_weaker_security() {
         setup.options.security = Security::Insecure;
         setup
     };
+
     refused(insecure(one()), two(), Reason::OtherSecurity).await;
     refused(one(), insecure(two()), Reason::OtherSecurity).await;
-    // Somebody in the middle who tells each side that the other one is insecure.
+
+    // The interceptor attempts a downgrade, by making each side appear insecure to the other.
     let network = Memory::new();
     network.set_middle(|mut passing| {
         if passing.is_handshake && passing.index == 0 {
@@ -226,8 +243,10 @@ async fn no_node_falls_back_to_weaker_security() {
         }
         PacketFate::Pass(passing.bytes)
     });
+
     let one = one().start(&network).await;
     let two = two().start(&network).await;
+
     refused_by(&one, &two, Reason::OtherSecurity).await;
 }
 
@@ -237,6 +256,7 @@ async fn a_short_secret_works() {
         current: Secret::new("short").unwrap(),
         previous: None,
     };
+
     let network = Memory::new();
     let mut first = one();
     let mut second = two();
@@ -244,6 +264,7 @@ async fn a_short_secret_works() {
     second.options.security = security;
     let one = first.start(&network).await;
     let two = second.start(&network).await;
+
     assert_eq!(one.ask(&two, ECHO, "x").await.unwrap(), "x");
 }
 
@@ -258,11 +279,14 @@ async fn a_clock_that_differs_is_reported_and_not_refused() {
         wall_millis: 1_000_000 - 5_000,
         ..setup(3, "three:7901")
     };
+
     let one = one().start(&network).await;
     let two = behind.start(&network).await;
     let three = near.start(&network).await;
+
     one.ask(&three, ECHO, "x").await.unwrap();
     assert_eq!(one.seen.events(), [Event::Connected(three.id, Side::Dialled)]);
+
     one.ask(&two, ECHO, "x").await.unwrap();
     one.seen.saw(Event::ClockDiffers(two.id, -5_001)).await;
     two.seen.saw(Event::ClockDiffers(one.id, 5_001)).await;
@@ -275,12 +299,15 @@ async fn connections_per_peer_are_limited() {
     narrow.options.limits.connections_per_peer_max = 1;
     let first = one().start(&network).await;
     let two = narrow.start(&network).await;
+
     first.ask(&two, ECHO, "x").await.unwrap();
+
     let mut again = one();
-    // The same node at another place, as after a restart elsewhere.
+    // The same node id at another address, as after a restart on another machine.
     again.options.listen = "elsewhere:7901".to_owned();
     let again = again.start(&network).await;
     refused_by(&again, &two, Reason::TooManyConnections).await;
+
     first.links.forget(&two.target());
     two.seen
         .saw(Event::Lost(first.id, Side::Accepted, link::LossReason::Closed))
@@ -295,11 +322,13 @@ async fn unauthenticated_connections_block_no_node_and_time_out() {
     narrow.options.limits.unauthenticated_max = 2;
     let one = one().start(&network).await;
     let two = narrow.start(&network).await;
+
     let mut silent = [(); 3].map(|()| network.connect("two:7901").unwrap());
-    // The oldest makes room for the next one.
+    // The oldest connection is evicted to admit a newer one.
     assert_eq!(silent[0].read(&mut [0]).await.unwrap(), 0);
     assert_eq!(one.ask(&two, ECHO, "x").await.unwrap(), "x");
-    // The last is cut off in time.
+
+    // The newest connection is closed at the handshake timeout.
     assert_eq!(silent[2].read(&mut [0]).await.unwrap(), 0);
     two.seen
         .saw(Event::Refused(Side::Accepted, Reason::TimedOut))
@@ -310,12 +339,14 @@ async fn unauthenticated_connections_block_no_node_and_time_out() {
 async fn a_handshake_message_that_is_too_long_is_refused_before_it_is_read() {
     let network = Memory::new();
     let two = two().start(&network).await;
+
     let mut stranger = network.connect("two:7901").unwrap();
     let length = u16::to_le_bytes(4096);
     stranger
         .write_all(&[b"HFLK".as_slice(), &[1], &length].concat())
         .await
         .unwrap();
+
     assert!(read_message(&mut stranger).await.is_err());
     two.seen
         .saw(Event::Refused(Side::Accepted, Reason::Malformed))
@@ -326,11 +357,13 @@ async fn a_handshake_message_that_is_too_long_is_refused_before_it_is_read() {
 async fn a_tls_handshake_on_a_plain_port_is_reported_as_a_security_mismatch() {
     let network = Memory::new();
     let two = two().start(&network).await;
+
     let mut stranger = network.connect("two:7901").unwrap();
     stranger
         .write_all(&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc])
         .await
         .unwrap();
+
     two.seen
         .saw(Event::Refused(Side::Accepted, Reason::OtherSecurity))
         .await;
@@ -344,13 +377,16 @@ async fn inconsistent_options_are_rejected_at_the_start() {
         let error = setup.try_start_on(Memory::new()).await.err().unwrap();
         assert_eq!(error.to_string(), due);
     };
+
     refused(
         |setup| setup.advertise = String::leak("x".repeat(256)),
         "the advertised address is too long",
     )
     .await;
+
     let ping = |setup: &mut Setup| setup.options.timing.ping_after = Duration::from_secs(1);
     refused(ping, "dead_after leaves no time for a ping and its answer").await;
+
     let queued = |setup: &mut Setup| setup.options.limits.queued_bytes_max = 1000;
     refused(queued, "queued_bytes_max has no room for one body").await;
 }
@@ -360,7 +396,8 @@ async fn a_node_that_shuts_down_rejects_new_connections() {
     let network = Memory::new();
     let one = one().start(&network).await;
     let two = two().start(&network).await;
-    // The challenge is held back until the acceptor has begun to shut down.
+
+    // Delay the dialler's second handshake message until the acceptor has begun to shut down.
     let links: Links = two.links.clone();
     network.set_middle(move |passing| {
         if passing.from == From::Dialler && passing.is_handshake && passing.index == 1 {
@@ -378,6 +415,7 @@ async fn a_node_that_shuts_down_rejects_new_connections() {
         }
         PacketFate::Pass(passing.bytes)
     });
+
     let answer = one.ask(&two, ECHO, "").await;
     assert!(matches!(answer, Err(LinkError::NotSent(_))), "{answer:?}");
 }

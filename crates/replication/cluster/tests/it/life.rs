@@ -1,4 +1,4 @@
-//! The life of a link: dialled when needed, noticed when dead, dialled again, and ended.
+//! The lifecycle of a link: dialling on demand, failure detection, redialling and shutdown.
 
 use std::time::Duration;
 
@@ -11,18 +11,21 @@ use crate::node::{ECHO, Event, HANG, HandlerEvent, pair, setup, soon};
 #[tokio::test(start_paused = true)]
 async fn a_half_open_link_is_noticed_on_both_ends() {
     let network = Memory::new();
-    // The first request passes in both directions, and then nothing does.
+    // The first request and response pass, and all later frames are dropped.
     network.set_middle(|passing| match (passing.is_handshake, passing.index) {
         (false, 1..) => PacketFate::Swallow,
         _ => PacketFate::Pass(passing.bytes),
     });
     let (one, two) = pair(&network).await;
+
     one.ask(&two, ECHO, "x").await.unwrap();
     let heard = Instant::now();
     assert_eq!(one.links.last_heard(two.id), Some(heard));
+
     let answer = one.ask(&two, ECHO, "").await;
     assert_eq!(answer, Err(LinkError::Unknown(Cause::Lost(LossReason::Silent))));
     assert_eq!(Instant::now(), heard + Duration::from_secs(2));
+
     one.seen
         .saw(Event::Lost(two.id, Side::Dialled, LossReason::Silent))
         .await;
@@ -42,12 +45,14 @@ async fn an_acceptor_detects_a_dialler_that_disappeared_silently() {
         },
     );
     let (one, mut two) = pair(&network).await;
+
     let target = two.target();
     let mut call = Box::pin(one.links.call(&target, Request::new(HANG, ""), soon()));
     tokio::select! {
         _ = &mut call => {}
         () = two.did(|doing| *doing == HandlerEvent::Dropped) => {}
     }
+
     two.seen
         .saw(Event::Lost(one.id, Side::Accepted, LossReason::Silent))
         .await;
@@ -59,12 +64,15 @@ async fn a_link_without_requests_stays_alive_by_pings_and_ends_when_unused() {
     let (one, two) = pair(&network).await;
     one.ask(&two, ECHO, "x").await.unwrap();
     one.ask(&two, ECHO, "x").await.unwrap();
+
     let began = Instant::now();
     tokio::time::timeout_at(began + Duration::from_secs(59), std::future::pending::<()>())
         .await
         .unwrap_err();
     assert!(one.links.peers()[0].is_connected());
     assert!(one.links.last_heard(two.id).unwrap() > began + Duration::from_secs(57));
+
+    // The unused link closes after 60 seconds.
     two.seen
         .saw(Event::Lost(one.id, Side::Accepted, LossReason::Closed))
         .await;
@@ -73,12 +81,14 @@ async fn a_link_without_requests_stays_alive_by_pings_and_ends_when_unused() {
         .await;
     assert_eq!(Instant::now(), began + Duration::from_secs(60));
     assert!(!one.links.peers()[0].is_connected());
-    // Nothing asks, so nothing dials.
+
+    // Without requests, the link is not dialled again.
     let later = began + Duration::from_secs(600);
     tokio::time::timeout_at(later, std::future::pending::<()>())
         .await
         .unwrap_err();
     assert_eq!(*network.dials().borrow(), 1);
+
     one.ask(&two, ECHO, "x").await.unwrap();
     assert_eq!(*network.dials().borrow(), 2);
 }
@@ -87,11 +97,13 @@ async fn a_link_without_requests_stays_alive_by_pings_and_ends_when_unused() {
 async fn a_long_wait_for_an_answer_keeps_the_link() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let deadline = Instant::now() + Duration::from_secs(300);
     let answer = one
         .links
         .call(&two.target(), Request::new(HANG, ""), deadline)
         .await;
+
     assert_eq!(answer, Err(LinkError::Unknown(Cause::Deadline)));
     assert_eq!(*network.dials().borrow(), 1);
 }
@@ -101,6 +113,7 @@ async fn a_call_to_an_unreachable_node_fails_at_once_and_redials_with_backoff() 
     let network = Memory::new();
     let one = setup(1, "one:7901").start(&network).await;
     let target = Target::anyone("two:7901");
+
     let began = Instant::now();
     let answer = one.links.call(&target, Request::new(ECHO, ""), soon()).await;
     assert!(
@@ -108,6 +121,7 @@ async fn a_call_to_an_unreachable_node_fails_at_once_and_redials_with_backoff() 
         "{answer:?}"
     );
     assert_eq!(Instant::now(), began);
+
     let mut dials = network.dials();
     let mut at = began;
     let mut pauses = Vec::new();
@@ -116,6 +130,7 @@ async fn a_call_to_an_unreachable_node_fails_at_once_and_redials_with_backoff() 
         pauses.push(at.elapsed());
         at = Instant::now();
     }
+
     assert!(
         pauses[0] >= Duration::from_millis(25) && pauses[0] <= Duration::from_millis(51),
         "{pauses:?}"
@@ -124,7 +139,8 @@ async fn a_call_to_an_unreachable_node_fails_at_once_and_redials_with_backoff() 
         pauses[9] >= Duration::from_secs(1) && pauses[9] <= Duration::from_millis(2001),
         "{pauses:?}"
     );
-    // A request that comes in a pause waits for the next dial.
+
+    // A request made during a backoff delay waits for the next dial.
     let two = setup(2, "two:7901").start(&network).await;
     assert_eq!(
         one.links
@@ -141,6 +157,7 @@ async fn a_deadline_ends_the_wait_for_a_link() {
     let network = Memory::new();
     network.set_middle(|_| PacketFate::Swallow);
     let (one, two) = pair(&network).await;
+
     let deadline = Instant::now() + Duration::from_millis(300);
     let answer = one
         .links
@@ -148,7 +165,8 @@ async fn a_deadline_ends_the_wait_for_a_link() {
         .await;
     assert_eq!(answer, Err(LinkError::NotSent(Cause::Deadline)));
     assert_eq!(Instant::now(), deadline);
-    // The handshake itself may take two seconds.
+
+    // The handshake timeout is two seconds.
     let answer = one.ask(&two, ECHO, "").await;
     assert!(
         matches!(answer, Err(LinkError::NotSent(Cause::Unreachable(_)))),
@@ -162,10 +180,12 @@ async fn a_node_that_connects_again_is_dialled_without_backoff() {
     let network = Memory::new();
     let one = setup(1, "one:7901").start(&network).await;
     let two_there = Target::node(link::NodeId::new(2).unwrap(), "two:7901");
+
     let mut dials = network.dials();
     drop(one.links.call(&two_there, Request::new(ECHO, ""), soon()).await);
-    // Until the pauses are long.
+    // Wait until the backoff delay is long.
     dials.wait_for(|dials| *dials >= 10).await.unwrap();
+
     let two = setup(2, "two:7901").start(&network).await;
     let began = Instant::now();
     two.ask(&one, ECHO, "I am back").await.unwrap();
@@ -182,6 +202,7 @@ async fn a_lost_link_is_dialled_again() {
     });
     let (one, two) = pair(&network).await;
     one.ask(&two, ECHO, "x").await.unwrap();
+
     network.clear_middle();
     let mut dials = network.dials();
     dials.wait_for(|dials| *dials >= 2).await.unwrap();
@@ -192,6 +213,7 @@ async fn a_lost_link_is_dialled_again() {
 async fn a_shutdown_finishes_accepted_requests_and_rejects_new_ones() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let large = vec![7; 4 << 20];
     let target = two.target();
     let mut call = Box::pin(one.links.call(&target, Request::new(ECHO, large.clone()), soon()));
@@ -200,10 +222,12 @@ async fn a_shutdown_finishes_accepted_requests_and_rejects_new_ones() {
         _ = &mut call => panic!("it cannot be answered before it is served"),
         doing = doings.recv() => assert!(matches!(doing, Some(HandlerEvent::Started(ECHO, _)))),
     }
+
     let began = Instant::now();
     let (answer, ()) = tokio::join!(call, two.links.shutdown(soon()));
     assert_eq!(answer.unwrap(), large);
     assert_eq!(Instant::now(), began);
+
     let request = Request::new(ECHO, "");
     assert_eq!(
         two.links.call(&one.target(), request.clone(), soon()).await,
@@ -217,12 +241,14 @@ async fn a_shutdown_finishes_accepted_requests_and_rejects_new_ones() {
 async fn a_shutdown_drops_unfinished_requests_at_its_deadline() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
+
     let target = two.target();
     let mut call = Box::pin(one.links.call(&target, Request::new(HANG, ""), soon()));
     tokio::select! {
         _ = &mut call => panic!("it is never answered"),
         () = two.did(|doing| matches!(doing, HandlerEvent::Started(HANG, _))) => {}
     }
+
     let deadline = Instant::now() + Duration::from_secs(3);
     let (answer, ()) = tokio::join!(call, two.links.shutdown(deadline));
     assert!(
@@ -230,6 +256,7 @@ async fn a_shutdown_drops_unfinished_requests_at_its_deadline() {
         "{answer:?}"
     );
     assert_eq!(Instant::now(), deadline);
+
     two.did(|doing| *doing == HandlerEvent::Dropped).await;
 }
 
@@ -237,6 +264,7 @@ async fn a_shutdown_drops_unfinished_requests_at_its_deadline() {
 async fn forgetting_a_target_closes_its_link_after_the_calls_in_flight() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
+
     let target = two.target();
     let body = vec![1; 1 << 20];
     let mut call = Box::pin(one.links.call(&target, Request::new(ECHO, body.clone()), soon()));
@@ -244,8 +272,10 @@ async fn forgetting_a_target_closes_its_link_after_the_calls_in_flight() {
         _ = &mut call => panic!("it cannot be answered before it is served"),
         () = two.did(|doing| matches!(doing, HandlerEvent::Started(ECHO, _))) => {}
     }
+
     one.links.forget(&target);
     assert_eq!(call.await.unwrap(), body);
+
     two.seen
         .saw(Event::Lost(one.id, Side::Accepted, LossReason::Closed))
         .await;
@@ -258,8 +288,10 @@ async fn dropping_the_links_ends_everything() {
     let (one, two) = pair(&network).await;
     one.ask(&two, ECHO, "x").await.unwrap();
     two.ask(&one, ECHO, "x").await.unwrap();
+
     let id = one.id;
     drop(one.links);
+
     two.seen
         .saw(Event::Lost(id, Side::Accepted, LossReason::Closed))
         .await;

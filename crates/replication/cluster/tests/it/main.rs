@@ -1,5 +1,5 @@
-//! Links between nodes, over a network in memory whose time is turned by the tests, and over TCP; and nodes of one Raft in
-//! one process.
+//! Tests of links between nodes, over TCP and over an in-memory network with a paused clock, and tests of
+//! Raft clusters in one process.
 
 #[cfg(test)]
 mod agreement;

@@ -1,4 +1,4 @@
-//! A network in memory, with somebody in the middle who may change what passes.
+//! An in-memory network with an optional interceptor that can change or drop traffic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-/// What each direction of a connection holds.
+/// Buffer size of each direction of a connection.
 pub(crate) const PIPE_BYTES: usize = 64 << 10;
 
 /// Starts a runtime for the nodes of a test.
@@ -25,29 +25,29 @@ pub(crate) fn runtime() -> Runtime {
         .unwrap()
 }
 
-/// Where a message comes from.
+/// The side that sent a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum From {
     Dialler,
     Acceptor,
 }
 
-/// What somebody in the middle sees: one message of a handshake, or one frame.
+/// One handshake message or one frame, as seen by the interceptor.
 #[derive(Debug, Clone)]
 pub(crate) struct Packet {
     pub(crate) from: From,
     pub(crate) is_handshake: bool,
-    /// How many came before it, of this direction and sort.
+    /// Position among the sender's handshake messages, or among the sender's frames.
     pub(crate) index: usize,
     pub(crate) bytes: Vec<u8>,
 }
 
-/// What the interceptor does with a packet.
+/// The interceptor's decision about a packet.
 #[derive(Debug)]
 pub(crate) enum PacketFate {
     Pass(Vec<u8>),
     PassAndCut(Vec<u8>),
-    /// Nothing passes any more in this direction, and nothing says so.
+    /// Silently drops this packet and all later packets in the same direction.
     Swallow,
 }
 
@@ -56,7 +56,7 @@ type Interceptor = Arc<dyn Fn(Packet) -> PacketFate + Send + Sync>;
 pub(crate) struct Memory {
     listeners: Mutex<BTreeMap<String, mpsc::UnboundedSender<(BoxStream, String)>>>,
     middle: Mutex<Option<Interceptor>>,
-    /// The certificates of whoever is in the middle, if he has some that both ends trust.
+    /// The interceptor's TLS configuration, with certificates that both ends trust.
     certificates: Mutex<Option<(TlsAcceptor, TlsConnector)>>,
     dials: watch::Sender<usize>,
     names: AtomicUsize,
@@ -79,12 +79,12 @@ impl Memory {
         })
     }
 
-    /// Puts somebody in the middle of every connection dialled from now on.
+    /// Installs an interceptor on every connection dialled from now on.
     pub(crate) fn set_middle(&self, middle: impl Fn(Packet) -> PacketFate + Send + Sync + 'static) {
         *self.middle.lock().unwrap() = Some(Arc::new(middle));
     }
 
-    /// Lets whoever is in the middle look into TLS.
+    /// Lets the interceptor terminate TLS and inspect the plaintext.
     pub(crate) fn set_certificates(&self, acceptor: TlsAcceptor, connector: TlsConnector) {
         *self.certificates.lock().unwrap() = Some((acceptor, connector));
     }
@@ -101,6 +101,7 @@ impl Memory {
         self.dials.send_modify(|dials| *dials += 1);
         let listeners = self.listeners.lock().unwrap();
         let listener = listeners.get(address).ok_or(io::ErrorKind::ConnectionRefused)?;
+
         let (here, there) = duplex(PIPE_BYTES);
         let there = match self.middle.lock().unwrap().clone() {
             None => there,
@@ -115,6 +116,7 @@ impl Memory {
                 acceptor
             }
         };
+
         let name = format!("dialler {}", self.names.fetch_add(1, Ordering::Relaxed));
         listener
             .send((Box::new(there), name))
@@ -156,11 +158,12 @@ impl Listener for Queue {
     }
 }
 
-/// Reads a message of a handshake, or a frame.
+/// Reads one handshake message or frame. Returns whether the bytes are a handshake message, and the bytes.
 pub(crate) async fn read_message(stream: &mut (impl AsyncReadExt + Unpin)) -> io::Result<(bool, Vec<u8>)> {
     let mut bytes = vec![0; 4];
     stream.read_exact(&mut bytes).await?;
     let is_handshake = bytes == b"HFLK";
+
     let rest = if is_handshake {
         bytes.resize(7, 0);
         stream.read_exact(&mut bytes[4..]).await?;
@@ -168,6 +171,7 @@ pub(crate) async fn read_message(stream: &mut (impl AsyncReadExt + Unpin)) -> io
     } else {
         u32::from_le_bytes(bytes[..4].try_into().unwrap()) as usize
     };
+
     let header = bytes.len();
     bytes.resize(header + rest, 0);
     stream.read_exact(&mut bytes[header..]).await?;
@@ -217,6 +221,7 @@ async fn pump(
             index,
             bytes,
         };
+
         match middle(passing) {
             PacketFate::Pass(bytes) => {
                 if write.write_all(&bytes).await.is_err() || write.flush().await.is_err() {

@@ -1,4 +1,4 @@
-//! Nodes for tests: a handler whose doings can be watched, and an observer that remembers.
+//! Test nodes, with a handler and an observer that record events for assertions.
 
 use std::future::pending;
 use std::io;
@@ -18,28 +18,28 @@ use types::WallTime;
 
 use crate::memory::Memory;
 
-/// Answers with its body, outside of a cluster too.
+/// Echoes the body, even for peers outside the cluster.
 pub(crate) const DISCOVER: u16 = 1;
-/// Answers with its body.
+/// Echoes the body.
 pub(crate) const ECHO: u16 = 300;
 pub(crate) const LONG_ANSWER: u16 = 399;
-/// Never answers.
+/// Never responds.
 pub(crate) const HANG: u16 = 301;
-/// Sends pieces of the length and number that its body says, both as u32.
+/// Streams pieces. The body holds the piece length and the piece count, each as a `u32`.
 pub(crate) const PIECES: u16 = 302;
-/// Fails.
+/// Returns a handler error.
 pub(crate) const FAIL: u16 = 303;
-/// Remembers its body's first eight bytes, and answers with all of it.
+/// Records the first eight bytes of the body, and echoes the body.
 pub(crate) const REMEMBER: u16 = 305;
 /// Panics.
 pub(crate) const PANIC: u16 = 304;
 
-/// The deadline of calls that are meant to be answered, and the longest that a test waits for a condition.
+/// Returns the deadline for calls that should succeed and for conditions that a test waits for.
 pub(crate) fn soon() -> Instant {
     Instant::now() + Duration::from_secs(30)
 }
 
-/// What a handler did.
+/// An event in the life of a request handler.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum HandlerEvent {
     Started(u16, Peer),
@@ -56,14 +56,14 @@ struct DropReporter(mpsc::UnboundedSender<HandlerEvent>);
 
 impl Drop for DropReporter {
     fn drop(&mut self) {
-        // The test may be over.
+        // The test may have finished and dropped the receiver.
         drop(self.0.send(HandlerEvent::Dropped));
     }
 }
 
 impl WatchedHandler {
     fn started(&self, kind: u16, peer: Peer) {
-        // The test may not watch.
+        // The test may have dropped the receiver.
         drop(self.doings.send(HandlerEvent::Started(kind, peer)));
     }
 }
@@ -71,6 +71,7 @@ impl WatchedHandler {
 impl Handler for WatchedHandler {
     async fn call(&self, peer: Peer, kind: u16, body: Bytes) -> Result<Bytes, HandlerError> {
         self.started(kind, peer);
+
         match kind {
             DISCOVER | ECHO => Ok(body),
             LONG_ANSWER => Ok(vec![0; 4 << 20].into()),
@@ -98,6 +99,7 @@ impl Handler for WatchedHandler {
     ) -> Result<(), HandlerError> {
         self.started(kind, peer);
         let _says = DropReporter(self.doings.clone());
+
         match kind {
             PIECES => {
                 let field = |at: usize| u32::from_le_bytes(body[at..at + 4].try_into().unwrap());
@@ -117,7 +119,7 @@ impl Handler for WatchedHandler {
     }
 }
 
-/// What an observer saw.
+/// An event reported to the [`Observer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Event {
     Refused(Side, Reason),
@@ -144,7 +146,7 @@ impl Recorder {
         self.events.borrow().clone()
     }
 
-    /// Waits until this was seen.
+    /// Waits until the event `due` has been recorded.
     pub(crate) async fn saw(&self, due: Event) {
         let mut events = self.events.subscribe();
         let seen = tokio::time::timeout_at(soon(), events.wait_for(|events| events.contains(&due))).await;
@@ -178,7 +180,7 @@ impl Observer for Recorder {
     }
 }
 
-/// How a node of a test is made.
+/// Configuration of a test node.
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
     pub(crate) id: u64,
@@ -241,6 +243,7 @@ impl Setup {
             advertise: self.advertise.to_owned(),
             level: self.level,
         };
+
         let seen = Recorder::new();
         let outside = Environment {
             network,
@@ -248,6 +251,7 @@ impl Setup {
             clock: Arc::new(ManualClock::new(WallTime::from_millis(self.wall_millis))),
             observer: seen.clone(),
         };
+
         let (sender, doings) = mpsc::unbounded_channel();
         let sent_bytes = Arc::<AtomicU64>::default();
         let remembered = Arc::<Mutex<Vec<u64>>>::default();
@@ -256,6 +260,7 @@ impl Setup {
             sent_bytes: sent_bytes.clone(),
             remembered: remembered.clone(),
         };
+
         let links = Links::start(identity, self.options, outside, handler).await?;
         let address = links.listen_address().to_owned();
         Ok(Node {
@@ -286,7 +291,7 @@ impl Node {
             .await
     }
 
-    /// Waits until the handler did this.
+    /// Waits for a handler event that matches `due`.
     pub(crate) async fn did(&mut self, due: impl Fn(&HandlerEvent) -> bool) {
         loop {
             let doing = tokio::time::timeout_at(soon(), self.doings.recv()).await;
@@ -297,7 +302,7 @@ impl Node {
     }
 }
 
-/// Two members of a cluster.
+/// Starts two members of one cluster.
 pub(crate) async fn pair(network: &Arc<Memory>) -> (Node, Node) {
     (
         setup(1, "one:7901").start(network).await,

@@ -1,4 +1,4 @@
-//! A node's directory becomes that of a new cluster in one step, whenever the power fails.
+//! Recovery converts a surviving node's directory into a new cluster atomically, even across a power cut.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn encode(command: &Command) -> Vec<u8> {
     bytes
 }
 
-/// Returns the entries that create a queue, and send one message to it.
+/// Returns one entry that creates a queue and one entry that sends a message to that queue.
 fn entries() -> [Vec<u8>; 2] {
     let create = encode(&Command::CreateQueue {
         key: QueueKey {
@@ -43,9 +43,11 @@ fn entries() -> [Vec<u8>; 2] {
         tags: Vec::new(),
         deleted_name_wait_seconds: 0,
     });
+
     let mut state = RecoveredPartition::default();
     state.apply(LogIndex(1), &create, None).unwrap();
     let queue = state.partition.queues().next().unwrap().id();
+
     let entries = vec![EnqueueEntry {
         message_id: MessageId::from_random([1; 16]),
         content: vec![b'x'; BODY_BYTES as usize].into(),
@@ -58,20 +60,24 @@ fn entries() -> [Vec<u8>; 2] {
     [create, encode(&Command::Enqueue { queue, entries })]
 }
 
-/// Returns a node with one message in its snapshot, so many after it, and one more that Raft has truncated.
+/// Returns the disk of a node with one message in the snapshot, `after_snapshot` messages in the log, and one
+/// more message that Raft has truncated.
 fn node(after_snapshot: u64) -> SimDisk {
     let disk = SimDisk::new(1);
     let [create, send] = entries();
+
     let (mut journal, _) =
         LocalJournal::open(Arc::new(disk.clone()), options(), &mut DiscardingSink).unwrap();
     for entry in [&create, &send] {
         journal.propose(entry, journal.term().unwrap()).unwrap();
         journal.wait(&mut Vec::new()).unwrap();
     }
+
     let disk = disk.kill();
     let describe =
         |index| first_node(index, OLD, &SeededRandom::new(1)).map(|node| (node.snapshot, node.mark));
     broker::convert(Arc::new(disk.clone()), disk.lock().unwrap(), describe).unwrap();
+
     let mut log = open(&disk);
     for _ in 0..=after_snapshot {
         let id = LogId {
@@ -85,6 +91,7 @@ fn node(after_snapshot: u64) -> SimDisk {
         }])
         .unwrap();
     }
+
     log.truncate_after(LogIndex(2 + after_snapshot)).unwrap();
     log.sync().unwrap();
     disk.kill()
@@ -106,7 +113,8 @@ fn recover(disk: &SimDisk) -> Result<(), JournalError> {
     survivor.convert(shared(disk), disk.lock().unwrap(), &first.snapshot, &first.mark)
 }
 
-/// Checks that a directory is intact, and returns the address that its membership has for the node in its mark.
+/// Checks that a directory is intact and holds `messages` messages. Returns the node's own address in the
+/// stored membership.
 fn address_of(disk: &SimDisk, messages: u64) -> String {
     let (found, survivor) = Survivor::inspect(&shared(disk)).unwrap();
     assert!(found.is_whole(), "{found:?}");
@@ -120,6 +128,7 @@ fn a_power_cut_at_any_step_leaves_the_old_node_or_the_new_one() {
     for after_snapshot in [0, 5] {
         let whole = node(after_snapshot);
         let messages = 1 + after_snapshot;
+
         let mut seen = Vec::new();
         for at in 1.. {
             let halted = whole.fork();
@@ -127,11 +136,13 @@ fn a_power_cut_at_any_step_leaves_the_old_node_or_the_new_one() {
                 at,
                 bytes: 7 * at as usize,
             });
+
             if recover(&halted).is_ok() {
                 halted.disarm();
                 assert_eq!(address_of(&halted.crash(at), messages), NEW);
                 break;
             }
+
             for disk in [
                 halted.fork().kill(),
                 halted.fork().crash(at),
@@ -142,6 +153,7 @@ fn a_power_cut_at_any_step_leaves_the_old_node_or_the_new_one() {
                 assert_eq!(address_of(&disk.crash(at), messages), NEW, "halted at {at}");
             }
         }
+
         assert!(
             [OLD, NEW]
                 .iter()
@@ -162,6 +174,7 @@ fn a_full_disk_leaves_the_old_node() {
 #[test]
 fn a_content_that_was_copied_forward_is_read_at_its_new_place() {
     let disk = node(5);
+
     // Version 1, slot 0, entry 2, ordinal 0: see `docs/internals/formats/copies.md`.
     let head = [
         &[1, 0, 0, 0, 0][..],
@@ -170,12 +183,15 @@ fn a_content_that_was_copied_forward_is_read_at_its_new_place() {
         &BODY_BYTES.to_le_bytes(),
     ]
     .concat();
+
     let mut log = open(&disk);
     log.copy_forward(LogIndex(4), &[head, vec![b'x'; BODY_BYTES as usize]].concat())
         .unwrap();
     log.sync().unwrap();
+
     let disk = disk.kill();
     recover(&disk).unwrap();
+
     disk.remove(&journal::segment_name(1)).unwrap();
     assert_eq!(address_of(&disk, 6), NEW);
 }
@@ -183,9 +199,11 @@ fn a_content_that_was_copied_forward_is_read_at_its_new_place() {
 #[test]
 fn damage_in_the_log_leaves_no_survivor() {
     let disk = node(5);
+
     let place = open(&disk).reader().place(LogIndex(4)).unwrap();
     open(&disk).seal().unwrap();
     disk.flip(&journal::segment_name(place.segment), u64::from(place.offset), 1);
+
     let (found, survivor) = Survivor::inspect(&shared(&disk)).unwrap();
     assert!(survivor.is_none() && !found.is_whole(), "{found:?}");
 }

@@ -1,4 +1,4 @@
-//! One node's way into a network in memory: its name service, and a relay that delays and slows what passes.
+//! One node's route into the in-memory network: a DNS resolver, and a relay that adds latency and limits bandwidth.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::memory::{Memory, PIPE_BYTES};
 
-/// How the name service answers.
+/// Behaviour of the DNS resolver.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Dns {
     After(Duration),
@@ -21,7 +21,7 @@ pub(crate) enum Dns {
     Silent,
 }
 
-/// A relay whose buffers take everything.
+/// A relay with unbounded buffers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Relay {
     pub(crate) round_trip: Duration,
@@ -32,7 +32,7 @@ pub(crate) struct Relay {
 pub(crate) struct Route {
     memory: Arc<Memory>,
     dns: Mutex<Dns>,
-    /// Any other name leads to the listener of that name.
+    /// DNS records. A name without a record resolves to the listener of the same name.
     records: Mutex<BTreeMap<String, Vec<String>>>,
     relay: Option<Relay>,
 }
@@ -70,6 +70,7 @@ impl Network for Route {
                 Dns::Fails => return Err(io::ErrorKind::NotFound.into()),
                 Dns::Silent => pending().await,
             }
+
             let record = self.records.lock().unwrap().get(address).cloned();
             Ok(record.unwrap_or_else(|| vec![address.to_owned()]))
         })
@@ -83,10 +84,12 @@ impl Network for Route {
             let Some(relay) = self.relay else {
                 return self.memory.dial(endpoint).await;
             };
+
             sleep_until(Instant::now() + relay.round_trip).await;
             let (from_acceptor, to_acceptor) = split(self.memory.connect(endpoint)?);
             let (here, there) = duplex(PIPE_BYTES);
             let (from_dialler, to_dialler) = split(there);
+
             tokio::spawn(relay.carry(from_dialler, to_acceptor));
             tokio::spawn(relay.carry(from_acceptor, to_dialler));
             Ok(Box::new(here) as BoxStream)
@@ -101,6 +104,7 @@ impl Network for Route {
 impl Relay {
     async fn carry(self, mut read: impl AsyncRead + Unpin, mut write: impl AsyncWrite + Unpin) {
         let (buffer, mut buffered) = mpsc::unbounded_channel();
+
         let take = async move {
             let mut bytes = vec![0; 16 << 10];
             let mut free_at = Instant::now();
@@ -110,6 +114,7 @@ impl Relay {
                 drop(buffer.send((free_at + self.round_trip / 2, bytes[..length].to_vec())));
             }
         };
+
         let give = async move {
             while let Some((due, bytes)) = buffered.recv().await {
                 sleep_until(due).await;
@@ -117,6 +122,7 @@ impl Relay {
             }
             write.shutdown().await
         };
+
         drop(tokio::join!(take, give));
     }
 }

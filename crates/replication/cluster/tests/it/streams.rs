@@ -1,4 +1,4 @@
-//! Streams: order, completeness, back-pressure, cancelling, and how they share a connection with others.
+//! Streams: ordering, completeness, backpressure, cancellation, and sharing a connection with other calls.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +21,7 @@ async fn pieces(one: &Node, two: &Node, length: u32, count: u32) -> Pieces {
 async fn pieces_arrive_intact_in_order_and_completely() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     for (length, count) in [
         (0, 100_000),
         (1, 1000),
@@ -43,6 +44,7 @@ async fn pieces_arrive_intact_in_order_and_completely() {
 async fn a_stream_ends_with_the_result_of_its_handler() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let ask = async |kind| {
         let mut stream = one
             .links
@@ -51,9 +53,11 @@ async fn a_stream_ends_with_the_result_of_its_handler() {
             .unwrap();
         stream.next().await
     };
+
     let failed = LinkError::Unknown(Cause::Failed("no luck".to_owned()));
     assert_eq!(ask(FAIL).await, Some(Err(failed)));
     assert_eq!(ask(999).await, Some(Err(LinkError::NotSent(Cause::UnknownKind))));
+
     let mut too_large = pieces(&one, &two, 5 << 20, 1).await;
     let error = too_large.next().await.unwrap().unwrap_err();
     assert!(matches!(error, LinkError::Unknown(Cause::Failed(_))), "{error}");
@@ -63,13 +67,16 @@ async fn a_stream_ends_with_the_result_of_its_handler() {
 async fn an_unread_stream_stops_at_its_window() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let mut stream = pieces(&one, &two, 1 << 20, 64).await;
-    // Whatever can happen without a piece being taken has happened before time moves.
+    // The paused clock advances only after the sender has made all possible progress.
     tokio::time::advance(Duration::from_millis(1)).await;
     one.ask(&two, ECHO, "others go on").await.unwrap();
+
     // The window is 4 MiB and 64 KiB, and each piece costs a little more than its length.
     assert_eq!(two.sent_bytes.load(Ordering::SeqCst), 4 << 20);
     assert!(one.seen.received_bytes.load(Ordering::SeqCst) < 5 << 20);
+
     for _ in 0..64 {
         assert_eq!(stream.next().await.unwrap().unwrap().len(), 1 << 20);
         let sent = two.sent_bytes.load(Ordering::SeqCst);
@@ -82,15 +89,18 @@ async fn an_unread_stream_stops_at_its_window() {
 async fn streams_beyond_the_window_capacity_are_rejected_as_busy() {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let mut open = Vec::new();
-    // 64 MiB for windows of 4 MiB and 64 KiB.
+    // The capacity of 64 MiB fits 15 windows of 4 MiB plus 64 KiB.
     for _ in 0..15 {
         let mut stream = pieces(&one, &two, 1000, 1_000_000).await;
         stream.next().await.unwrap().unwrap();
         open.push(stream);
     }
+
     let busy = Some(Err(LinkError::NotSent(Cause::Busy)));
     assert_eq!(pieces(&one, &two, 1, 1).await.next().await, busy);
+
     open.pop();
     assert!(pieces(&one, &two, 1, 1).await.next().await.unwrap().is_ok());
 }
@@ -99,11 +109,14 @@ async fn streams_beyond_the_window_capacity_are_rejected_as_busy() {
 async fn dropping_a_stream_drops_its_handler() {
     let network = Memory::new();
     let (one, mut two) = pair(&network).await;
+
     let mut stream = pieces(&one, &two, 1000, 1_000_000).await;
     stream.next().await.unwrap().unwrap();
+
     drop(stream);
     two.did(|doing| *doing == HandlerEvent::Dropped).await;
     assert!(two.sent_bytes.load(Ordering::SeqCst) < 20 << 20);
+
     one.ask(&two, ECHO, "alive").await.unwrap();
     assert_eq!(*network.dials().borrow(), 1);
 }
@@ -118,11 +131,13 @@ async fn a_lost_link_ends_a_stream_with_an_error() {
         },
     );
     let (one, mut two) = pair(&network).await;
+
     let mut stream = pieces(&one, &two, 65_536, 1000).await;
     let mut last = stream.next().await;
     while matches!(last, Some(Ok(_))) {
         last = stream.next().await;
     }
+
     assert_eq!(
         last,
         Some(Err(LinkError::Unknown(Cause::Lost(LossReason::Closed))))
@@ -130,13 +145,14 @@ async fn a_lost_link_ends_a_stream_with_an_error() {
     two.did(|doing| *doing == HandlerEvent::Dropped).await;
 }
 
-/// Asks, and returns how many bytes came to `watched` until the answer did.
+/// Sends a request, and returns the number of bytes that `watched` received before the response arrived.
 ///
-/// In a task of its own, since the task of the test has its turn only now and then.
+/// The request runs in a separate task, because the test's main task is polled too rarely for an exact count.
 async fn vote(one: &Node, two: &Node, watched: &Node, has_priority: bool) -> u64 {
     let links = one.links.clone();
     let target = two.target();
     let seen = watched.seen.clone();
+
     let asking = tokio::spawn(async move {
         let before = seen.received_bytes.load(Ordering::SeqCst);
         let mut request = Request::new(ECHO, "vote");
@@ -147,12 +163,14 @@ async fn vote(one: &Node, two: &Node, watched: &Node, has_priority: bool) -> u64
     asking.await.unwrap()
 }
 
-/// Answers how much of the stream had come when the answer came.
+/// Returns the number of stream bytes that arrived while a vote was in flight.
 async fn passes(has_priority: bool) -> u64 {
     let network = Memory::new();
     let (one, two) = pair(&network).await;
+
     let mut stream = pieces(&one, &two, 1 << 20, 64).await;
     stream.next().await.unwrap().unwrap();
+
     let taking = async {
         let mut count = 1;
         while let Some(piece) = stream.next().await {
@@ -161,6 +179,7 @@ async fn passes(has_priority: bool) -> u64 {
         }
         assert_eq!(count, 64);
     };
+
     let asking = vote(&one, &two, &one, has_priority);
     let ((), came) = tokio::join!(taking, asking);
     came
@@ -168,10 +187,12 @@ async fn passes(has_priority: bool) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn a_vote_overtakes_a_stream_of_64_mib() {
-    // What had left the outbox: one write, and what the pipe holds, both ways.
+    // A priority request waits only for bytes that have left the outbox: one write and one full pipe in each
+    // direction.
     let came = passes(true).await;
     assert!(came <= 4 * PIPE_BYTES as u64, "{came}");
-    // Without priority it waits its turn, which is no long way either.
+
+    // A request without priority takes turns with the stream, which adds little delay.
     let came = passes(false).await;
     assert!(came <= 6 * PIPE_BYTES as u64, "{came}");
 }
@@ -182,6 +203,7 @@ async fn a_vote_overtakes_large_requests_from_the_same_node() {
     let (one, mut two) = pair(&network).await;
     let target = two.target();
     one.ask(&two, ECHO, "connects").await.unwrap();
+
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..12 {
         let links = one.links.clone();
@@ -190,8 +212,10 @@ async fn a_vote_overtakes_large_requests_from_the_same_node() {
         calls.spawn(async move { links.call(&target, request, soon()).await });
     }
     tokio::task::yield_now().await;
+
     let came = vote(&one, &two, &two, true).await;
     assert!(came <= 4 * PIPE_BYTES as u64, "{came}");
+
     for _ in 0..12 {
         two.did(|doing| matches!(doing, HandlerEvent::Started(HANG, _)))
             .await;

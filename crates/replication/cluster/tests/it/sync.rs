@@ -1,4 +1,4 @@
-//! A node that is far behind gets the whole state, over a way that breaks off.
+//! State transfer to a node that is far behind, over an unreliable connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,7 +18,7 @@ use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{Notify, Semaphore};
 use types::{LogIndex, MessageId, QueueKey, Slot, TenantId, Term, Timestamp, WallTime};
 
-/// Whether a part of a state gets through: the request is lost, or its answer, or neither.
+/// The message of a state transfer call that is lost, if any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Loss {
     Request,
@@ -26,24 +26,26 @@ enum Loss {
     None,
 }
 
-/// The way to the only other node there is.
+/// The connection from one node to the other, with injected faults and counters.
 #[derive(Default)]
 struct Way {
     other: Mutex<Option<Node>>,
-    /// What happens to the requests about states, the last first; nothing is lost behind the first.
+    /// Losses for the next state transfer requests, in reverse order. Nothing is lost once the list is empty.
     losses: Mutex<Vec<Loss>>,
-    /// How many requests about states there were, and how many of them began one.
+    /// Number of state transfer requests, including `SyncBegin`.
     parts: AtomicUsize,
+    /// Number of `SyncBegin` requests.
     begins: AtomicUsize,
-    /// The request about a state that waits, by its number, until it may go.
+    /// Number of the state transfer request that blocks until `may_go` is notified.
     held: Mutex<Option<usize>>,
     may_go: Notify,
-    /// Whether the other node counts as not heard, and how often that was asked.
+    /// Whether the peer is reported as silent.
     is_silent: AtomicBool,
+    /// Number of calls to `is_heard`.
     looks: AtomicUsize,
-    /// Whether the node at this end has a committed entry that its leader lacks.
+    /// Whether the local node holds a committed entry that the leader lacks.
     contradicted: AtomicBool,
-    /// If there is one, each long append takes a permit of it.
+    /// If set, each append of more than 1 KiB consumes one permit.
     slow: Mutex<Option<Arc<Semaphore>>>,
 }
 
@@ -85,10 +87,12 @@ impl Peers for Port {
             };
             let other = self.0.other.lock().unwrap().clone();
             let other = other.ok_or_else(|| lost("nobody is there"))?;
+
             let slow = self.0.slow.lock().unwrap().clone();
             if let Some(slow) = slow.filter(|_| kind == Kind::Append && body.len() > 1_024) {
                 slow.acquire().await.unwrap().forget();
             }
+
             let mut loss = Loss::None;
             if matches!(kind, Kind::SyncBegin | Kind::SyncPart) {
                 let begins = usize::from(kind == Kind::SyncBegin);
@@ -100,9 +104,11 @@ impl Peers for Port {
                     self.0.may_go.notified().await;
                 }
             }
+
             if loss == Loss::Request {
                 return Err(lost("the request was lost"));
             }
+
             let answer = tokio::time::timeout(within, other.answer(kind, body)).await;
             match answer {
                 _ if loss == Loss::Answer => Err(lost("the answer was lost")),
@@ -113,7 +119,7 @@ impl Peers for Port {
     }
 }
 
-/// A node with an owner that applies what it hears, and no more.
+/// A node with a minimal owner that only applies the journal's events.
 struct Owner {
     node: Node,
     journal: ClusterJournal,
@@ -137,6 +143,7 @@ impl Owner {
         let mut state = recover();
         let (log, recovery) =
             ReplicatedLog::open(Arc::new(disk.clone()), local(), &mut SnapshotRestorer(&mut state)).unwrap();
+
         let options = NodeOptions {
             fresh_id: id,
             election_silence: ElectionSilence::default(),
@@ -146,6 +153,7 @@ impl Owner {
         let port = Arc::new(Port(Arc::clone(way)));
         let process = Arc::new(OsProcess);
         let (node, journal) = Node::start(&options, log, recovery.copies, port, process, runtime).unwrap();
+
         Self {
             node,
             journal,
@@ -160,6 +168,7 @@ impl Owner {
     fn poll(&mut self) {
         let mut events = Vec::new();
         self.journal.poll(&mut events).unwrap();
+
         for event in events {
             match event {
                 Event::Committed {
@@ -192,6 +201,7 @@ impl Owner {
             if until(self) {
                 return;
             }
+
             assert!(
                 began.elapsed() < Duration::from_secs(60),
                 "waited in vain: {what}"
@@ -206,6 +216,7 @@ impl Owner {
             EntryEncoder::begin(&mut entry, Timestamp::from_millis(1), WallTime::from_millis(1));
         commands.iter().for_each(|command| encoder.push(command));
         encoder.finish();
+
         self.wait("this node leads", |owner| owner.term.is_some());
         let ticket = self.journal.propose(&entry, self.term.unwrap()).unwrap();
         self.own.insert(ticket.0, entry);
@@ -227,29 +238,31 @@ impl Owner {
         self.propose(&[Command::Enqueue { queue, entries }]);
     }
 
-    /// Makes a snapshot of what is applied. Raft lets the log before it go.
+    /// Takes a snapshot of the applied state, which allows Raft to purge the earlier log.
     fn snapshot(&mut self) {
         let state = self.state.partition.snapshot();
         let contents = self.state.contents.snapshot();
         let segments: BTreeSet<u32> = self.stored().map(|(_, stored)| stored.place.segment).collect();
         let segments: Vec<u32> = segments.into_iter().collect();
+
         let mut bytes = Vec::new();
         write_snapshot(self.state.last_wall, &state, &contents, &mut bytes).unwrap();
+
         let mut sink = self.journal.begin_snapshot(self.state.index, &segments).unwrap();
         sink.write(&bytes).unwrap();
         let receipt = sink.finish().unwrap();
         self.journal.complete_snapshot(receipt).unwrap();
     }
 
-    /// Makes a snapshot, and waits until the log before it has gone.
+    /// Takes a snapshot, and waits until the earlier log is purged.
     fn purge(&mut self) {
         self.snapshot();
-        // Raft counts from 0.
+        // Raft indexes start at 0.
         let last = self.state.index.0 - 1;
         self.wait("the log is purged", |owner| owner.node.view().purged >= last);
     }
 
-    /// Returns where the contents of all messages lie.
+    /// Returns the disk location of every message's content.
     fn stored(&self) -> impl Iterator<Item = (Slot, StoredContent)> {
         let slots = (0..self.state.partition.slots()).map(|slot| Slot(slot as u32));
         slots.filter_map(|slot| {
@@ -270,6 +283,7 @@ impl Owner {
             let read = file
                 .read_at(&mut content, u64::from(stored.place.offset))
                 .unwrap();
+
             assert!(
                 read == content.len() && stored.fits(&content),
                 "{slot:?} is damaged"
@@ -293,7 +307,7 @@ fn key() -> QueueKey {
     }
 }
 
-/// A content that tells one message from all others.
+/// Returns a content that is unique to message `number`.
 fn content(number: u32, bytes: usize) -> Vec<u8> {
     let seed = number.to_le_bytes();
     (0..bytes).map(|at| seed[at % 4] ^ (at as u8)).collect()
@@ -301,21 +315,23 @@ fn content(number: u32, bytes: usize) -> Vec<u8> {
 
 struct Pair {
     runtime: Runtime,
-    /// From the first to the second, and back.
+    /// The connection from `first` to `second`, and the reverse connection.
     ways: [Arc<Way>; 2],
     first: Owner,
     second: Owner,
 }
 
 impl Pair {
-    /// A cluster of one with messages, and a node that has nothing.
+    /// Creates a one-node cluster that holds `messages` messages, and an empty second node.
     fn new(messages: u32, bytes: usize) -> Self {
         let runtime = crate::memory::runtime();
         let ways = [Arc::<Way>::default(), Arc::default()];
         let mut first = Owner::start(1, SimDisk::new(1), &ways[0], runtime.handle());
         let second = Owner::start(2, SimDisk::new(2), &ways[1], runtime.handle());
+
         let members = BTreeMap::from([(1, "first".to_owned())]);
         runtime.block_on(first.node.form(members)).unwrap();
+
         first.propose(&[Command::CreateQueue {
             key: key(),
             attributes: Vec::new(),
@@ -325,6 +341,7 @@ impl Pair {
         for from in (0..messages).step_by(10) {
             first.send((from..messages.min(from + 10)).map(|number| content(number, bytes)));
         }
+
         *ways[0].other.lock().unwrap() = Some(second.node.clone());
         *ways[1].other.lock().unwrap() = Some(first.node.clone());
         Self {
@@ -335,19 +352,21 @@ impl Pair {
         }
     }
 
-    /// A cluster of one with messages whose entries are no longer in its log, and a node that has nothing.
+    /// Creates a pair like [`Self::new`] and purges the log, so that the second node needs a state transfer.
     fn purged(messages: u32, bytes: usize) -> Self {
         let mut pair = Self::new(messages, bytes);
         pair.first.purge();
         pair
     }
 
-    /// Adds the second node, while the first does what it is told meanwhile.
+    /// Adds the second node as a learner, runs `meanwhile` on the first node, and waits until the learner has
+    /// caught up.
     fn join(&mut self, meanwhile: impl FnOnce(&mut Owner)) {
         let node = self.first.node.clone();
         let adding = self
             .runtime
             .spawn(async move { node.add_learner(2, "second".to_owned()).await });
+
         meanwhile(&mut self.first);
         let began = Instant::now();
         while !adding.is_finished() {
@@ -356,6 +375,7 @@ impl Pair {
             assert!(began.elapsed() < Duration::from_secs(60), "it never caught up");
             std::thread::park_timeout(Duration::from_millis(2));
         }
+
         self.runtime.block_on(adding).unwrap().unwrap();
         let last = self.first.state.index;
         self.second
@@ -379,8 +399,10 @@ impl Pair {
 #[test]
 fn the_whole_state_is_transferred_and_survives_a_restart() {
     let mut pair = Pair::purged(300, 20_000);
+
     pair.join(|_| ());
     pair.check();
+
     let contents = pair.first.contents();
     pair.second.state = recover();
     let Pair {
@@ -389,8 +411,9 @@ fn the_whole_state_is_transferred_and_survives_a_restart() {
         second,
         first,
     } = pair;
+
     let disk = second.end(&runtime);
-    // The power goes as well: everything was durable before it counted.
+    // Cut the power too: the transferred state must have been synced before the state was installed.
     let second = Owner::start(2, disk.crash(5), &ways[1], runtime.handle());
     assert!(second.contents() == contents);
     second.end(&runtime);
@@ -403,15 +426,18 @@ fn a_broken_transfer_resumes_at_the_lost_part() {
     pair.join(|_| ());
     let whole = pair.parts();
     assert!(whole >= 8, "the state has {whole} parts");
+
     for loss in [Loss::Request, Loss::Answer] {
         for lost in 1..whole {
             let mut pair = Pair::purged(300, 20_000);
             let mut losses = vec![Loss::None; lost];
             losses.insert(0, loss);
             *pair.ways[0].losses.lock().unwrap() = losses;
+
             pair.join(|_| ());
             pair.check();
-            // Once more the beginning, and the part that was not taken.
+
+            // The retry repeats `SyncBegin`, and also the part if the request was lost.
             let again = if loss == Loss::Request { 2 } else { 1 };
             assert_eq!(pair.parts(), whole + again, "{loss:?} of part {lost}");
         }
@@ -422,6 +448,7 @@ fn a_broken_transfer_resumes_at_the_lost_part() {
 fn entries_after_a_state_are_kept_during_its_transfer_if_the_disk_has_space() {
     let margin = broker::Margin { left: 0, reserve: 0 };
     let tight = |spare_bytes| Fullness::Tight { spare_bytes, margin };
+
     for (fullness, stay) in [
         (Fullness::Roomy, true),
         (tight(1 << 20), true),
@@ -431,26 +458,31 @@ fn entries_after_a_state_are_kept_during_its_transfer_if_the_disk_has_space() {
         let way = Arc::clone(&pair.ways[0]);
         let runtime = pair.runtime.handle().clone();
         *way.held.lock().unwrap() = Some(2);
+
         pair.join(|first| {
             first.wait("contents are on their way", |_| {
                 way.parts.load(Ordering::Relaxed) > 2
             });
+
             let purged = first.node.view().purged;
-            // Each snapshot would let the log before it go, and the node would never catch up.
+            // If every snapshot purged the log, the learner would never catch up.
             for number in 1_000..1_010 {
                 first.send([content(number, 100)].into_iter());
                 first.snapshot();
                 first.node.trim(0, fullness, &runtime);
             }
-            // Raft has heard of the last one when it has done something else.
+
+            // Commit more entries, to be sure that Raft has processed the last snapshot.
             for number in 2_000..2_010 {
                 first.send([content(number, 100)].into_iter());
             }
             first.wait("the log is purged", |owner| {
                 stay || owner.node.view().purged > purged
             });
+
             way.may_go.notify_one();
         });
+
         assert!(pair.second.contents() == pair.first.contents());
         assert_eq!(way.begins.load(Ordering::Relaxed) == 1, stay, "{fullness:?}");
     }
@@ -461,15 +493,19 @@ fn no_entries_are_kept_for_a_silent_node() {
     let mut pair = Pair::purged(10, 20_000);
     let way = Arc::clone(&pair.ways[0]);
     way.is_silent.store(true, Ordering::Relaxed);
+
     pair.join(|first| {
         first.wait("it tried to send the state", |_| {
             way.looks.load(Ordering::Relaxed) > 0
         });
+
         first.send([content(1_000, 100)].into_iter());
         first.purge();
         assert_eq!(way.begins.load(Ordering::Relaxed), 0);
+
         way.is_silent.store(false, Ordering::Relaxed);
     });
+
     pair.check();
 }
 
@@ -477,21 +513,25 @@ fn no_entries_are_kept_for_a_silent_node() {
 fn a_tight_disk_keeps_no_entries_for_a_slow_node() {
     let mut pair = Pair::new(1, 100);
     pair.join(|_| ());
+
     let slow = Arc::new(Semaphore::new(0));
     *pair.ways[0].slow.lock().unwrap() = Some(Arc::clone(&slow));
     for number in 1_000..1_040 {
         pair.first.send([content(number, 500_000)].into_iter());
     }
+
     pair.first.snapshot();
     let last = pair.first.state.index.0 - 1;
-    // These take five appends or more, and only three get through.
+    // The backlog needs at least five appends, and only three are permitted.
     for number in 2_000..2_030 {
         pair.first.node.trim(0, Fullness::Short, pair.runtime.handle());
         pair.first.send([content(number, 100)].into_iter());
         slow.add_permits(usize::from(number % 10 == 9));
     }
+
     pair.first
         .wait("the log is purged", |owner| owner.node.view().purged >= last);
+
     slow.add_permits(100);
     pair.join(|_| ());
     pair.check();
@@ -503,10 +543,12 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
     let way = Arc::clone(&pair.ways[0]);
     *way.held.lock().unwrap() = Some(2);
     let runtime = pair.runtime.handle().clone();
+
     pair.join(|first| {
         first.wait("contents are on their way", |_| {
             way.parts.load(Ordering::Relaxed) > 2
         });
+
         let queue = first.state.partition.queue_id(&key()).unwrap();
         first.propose(&[Command::PurgeQueue {
             queue,
@@ -515,12 +557,15 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
         while first.state.partition.has_garbage() {
             first.propose(&[Command::Tick]);
         }
+
         first.snapshot();
         first.node.trim(0, Fullness::Short, &runtime);
         let last = first.state.index.0 - 1;
         first.wait("the log is purged", |owner| owner.node.view().purged >= last);
+
         way.may_go.notify_one();
     });
+
     pair.check();
     assert!(pair.parts() < 10, "{} parts", pair.parts());
 }
@@ -528,18 +573,22 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
 #[test]
 fn a_local_snapshot_does_not_discard_a_partly_received_state() {
     let mut pair = Pair::new(300, 20_000);
-    // This comes by the log. Behind it there is no entry of Raft's own.
+
+    // The second node catches up from the log. The last entry is a message, not an internal Raft entry.
     pair.join(|_| ());
     pair.first.send([content(999, 20_000)].into_iter());
     let last = pair.first.state.index;
     pair.second
         .wait("it has everything", |owner| owner.state.index >= last);
     assert_eq!(pair.second.replaced, 0);
+
+    // Disconnect the second node until the entries that the node needs are purged.
     *pair.ways[0].other.lock().unwrap() = None;
     for number in 1_000..1_100 {
         pair.first.send([content(number, 20_000)].into_iter());
     }
     pair.first.purge();
+
     let way = Arc::clone(&pair.ways[0]);
     let near_the_end = way.parts.load(Ordering::Relaxed) + 8;
     *way.held.lock().unwrap() = Some(near_the_end);
@@ -547,8 +596,11 @@ fn a_local_snapshot_does_not_discard_a_partly_received_state() {
     pair.first.wait("most of it has come", |_| {
         way.parts.load(Ordering::Relaxed) > near_the_end
     });
+
+    // The second node takes a local snapshot while the transfer is paused.
     pair.second.purge();
     way.may_go.notify_one();
+
     let last = pair.first.state.index;
     pair.second
         .wait("it has everything", |owner| owner.state.index >= last);
@@ -559,18 +611,23 @@ fn a_local_snapshot_does_not_discard_a_partly_received_state() {
 #[test]
 fn contents_that_a_node_has_already_are_not_stored_again() {
     let mut pair = Pair::new(300, 20_000);
+
     pair.join(|_| ());
     pair.first.send([content(999, 20_000)].into_iter());
     let last = pair.first.state.index;
     pair.second
         .wait("it has everything", |owner| owner.state.index >= last);
+
     pair.second.purge();
     let before: Vec<_> = pair.second.stored().collect();
+
+    // Disconnect the second node until the entries that the node needs are purged.
     *pair.ways[0].other.lock().unwrap() = None;
     for number in 1_000..1_020 {
         pair.first.send([content(number, 20_000)].into_iter());
     }
     pair.first.purge();
+
     let way = Arc::clone(&pair.ways[0]);
     let midway = way.parts.load(Ordering::Relaxed) + 12;
     *way.held.lock().unwrap() = Some(midway);
@@ -578,16 +635,19 @@ fn contents_that_a_node_has_already_are_not_stored_again() {
     pair.first.wait("half of it has come", |_| {
         way.parts.load(Ordering::Relaxed) > midway
     });
-    // As if it had copied them all forward: its own snapshot needs the old segments no more.
+
+    // Take a local snapshot that references no old segments, as if all contents had been copied forward.
     let sink = pair.second.journal.begin_snapshot(last, &[]).unwrap();
     let receipt = sink.finish().unwrap();
     pair.second.journal.complete_snapshot(receipt).unwrap();
+
     way.may_go.notify_one();
     let last = pair.first.state.index;
     pair.second
         .wait("it has everything", |owner| owner.state.index >= last);
     pair.check();
     assert!(pair.second.stored().take(before.len()).eq(before));
+
     let contents = pair.first.contents();
     let way = Arc::clone(&pair.ways[1]);
     let disk = pair.second.end(&pair.runtime);
@@ -599,8 +659,10 @@ fn contents_that_a_node_has_already_are_not_stored_again() {
 fn a_leader_knows_when_its_quorum_answers_but_takes_no_entries() {
     let mut pair = Pair::new(1, 100);
     pair.join(|_| ());
+
     let node = pair.first.node.clone();
     pair.runtime.block_on(node.set_voters([1, 2].into())).unwrap();
+
     let slow = Arc::new(Semaphore::new(0));
     *pair.ways[0].slow.lock().unwrap() = Some(Arc::clone(&slow));
     pair.runtime.spawn(async move {
@@ -610,6 +672,7 @@ fn a_leader_knows_when_its_quorum_answers_but_takes_no_entries() {
         }
         slow.add_permits(100);
     });
+
     pair.first.send([content(1_000, 20_000)].into_iter());
     pair.first.wait("it goes on", |owner| !owner.node.is_stalled());
 }
@@ -617,12 +680,14 @@ fn a_leader_knows_when_its_quorum_answers_but_takes_no_entries() {
 #[test]
 fn a_damaged_content_is_not_sent() {
     let mut pair = Pair::purged(20, 20_000);
+
     let stored = pair.first.state.contents.get(Slot(7), 20_000);
     let HeldContent::Disk(stored) = stored else {
         panic!("it lies on the disk")
     };
     let file = pair.first.journal.segment(stored.place.segment).unwrap();
     file.write_at(b"?", u64::from(stored.place.offset) + 100).unwrap();
+
     let node = pair.first.node.clone();
     let adding = pair
         .runtime
@@ -631,6 +696,7 @@ fn a_damaged_content_is_not_sent() {
     pair.first
         .wait("it is tried again", |_| way.parts.load(Ordering::Relaxed) > 3);
     adding.abort();
+
     assert_eq!(pair.second.replaced, 0);
     assert_eq!(pair.second.state.index, LogIndex(0));
 }
@@ -640,6 +706,7 @@ fn a_node_counts_as_added_only_when_it_has_everything() {
     let mut pair = Pair::purged(100, 20_000);
     let way = Arc::clone(&pair.ways[0]);
     *way.held.lock().unwrap() = Some(1);
+
     let node = pair.first.node.clone();
     let adding = pair
         .runtime
@@ -647,10 +714,12 @@ fn a_node_counts_as_added_only_when_it_has_everything() {
     pair.first.wait("the state is on its way", |_| {
         way.parts.load(Ordering::Relaxed) > 1
     });
+
     for number in 1_000..1_010 {
         pair.first.send([content(number, 100)].into_iter());
     }
     assert!(!adding.is_finished());
+
     way.may_go.notify_one();
     pair.first.wait("it is added", |_| adding.is_finished());
     pair.runtime.block_on(adding).unwrap().unwrap();
@@ -661,10 +730,12 @@ fn a_node_counts_as_added_only_when_it_has_everything() {
 #[test]
 fn a_node_is_added_while_entries_go_on_coming() {
     let mut pair = Pair::purged(100, 20_000);
+
     let node = pair.first.node.clone();
     let adding = pair
         .runtime
         .spawn(async move { node.add_learner(2, "second".to_owned()).await });
+
     let began = Instant::now();
     let mut number = 1_000;
     while !adding.is_finished() {
@@ -673,6 +744,7 @@ fn a_node_is_added_while_entries_go_on_coming() {
         number += 1;
         assert!(began.elapsed() < Duration::from_secs(60), "it is never added");
     }
+
     pair.runtime.block_on(adding).unwrap().unwrap();
     let last = pair.first.state.index;
     pair.second
@@ -681,7 +753,7 @@ fn a_node_is_added_while_entries_go_on_coming() {
 }
 
 impl Pair {
-    /// Starts the first node again on this disk, out of reach of the second.
+    /// Restarts the first node on `disk`, disconnected from the second node.
     fn restart_first(&mut self, disk: SimDisk) {
         self.ways.iter().for_each(|way| *way.other.lock().unwrap() = None);
         self.runtime.block_on(self.first.node.shutdown()).unwrap();
@@ -701,7 +773,7 @@ impl Pair {
             .wait("it has the entry", |owner| owner.state.index == last);
     }
 
-    /// Waits until the second node refuses its leader, and checks that its messages stay.
+    /// Waits until the second node rejects the leader, and checks that the node's messages are unchanged.
     fn expect_refusal(&mut self) {
         let before = self.second.contents();
         let way = Arc::clone(&self.ways[1]);
@@ -715,11 +787,14 @@ impl Pair {
 fn the_state_of_a_leader_that_forgot_entries_does_not_replace_them() {
     let mut pair = Pair::new(10, 100);
     pair.join(|_| ());
+
     let older = pair.first.disk.fork();
     pair.send_to_both(100);
+
     pair.restart_first(older);
     (200..220).for_each(|number| pair.first.send([content(number, 100)].into_iter()));
     pair.first.purge();
+
     pair.connect();
     pair.expect_refusal();
 }
@@ -728,16 +803,19 @@ fn the_state_of_a_leader_that_forgot_entries_does_not_replace_them() {
 fn a_leader_that_wins_a_term_twice_is_known_by_the_contents_of_its_entries() {
     let mut pair = Pair::new(10, 100);
     pair.join(|_| ());
+
     let older = pair.first.disk.fork();
     pair.restart_first(older.fork());
     pair.connect();
     pair.send_to_both(100);
     pair.send_to_both(101);
+
     let term = pair.first.term;
     pair.restart_first(older);
     assert_eq!(pair.first.term, term);
     pair.connect();
-    // Only entries that are sent can be compared, so the leader has to know first where the other log agrees with its own.
+
+    // Only entries that are sent can be compared, so the leader must first learn the follower's matching index.
     pair.first.wait("it has heard of the other log", |owner| {
         owner.node.replicated_to(2) > 0
     });

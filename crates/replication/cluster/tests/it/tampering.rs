@@ -1,4 +1,4 @@
-//! Somebody in the middle of a session: whatever is changed ends the connection, with a reason.
+//! Tampering with a session closes the connection and reports the reason.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,7 +22,8 @@ async fn pair_with(network: &Arc<Memory>, security: &Security) -> (Node, Node) {
     )
 }
 
-/// Lets a few requests through and changes frames of the dialler; expects this end of the connection.
+/// Applies `change` to the dialler's frames. Checks that the second request ends the connection with reason
+/// `due`, and that a new connection works.
 async fn dialler_tampered(
     change: impl Fn(Packet) -> PacketFate + Send + Sync + Clone + 'static,
     due: LossReason,
@@ -35,12 +36,15 @@ async fn dialler_tampered(
             _ => PacketFate::Pass(passing.bytes),
         });
         let (one, two) = pair_with(&network, &security).await;
+
         assert_eq!(one.ask(&two, ECHO, "first").await.unwrap(), "first");
+
         let answer = one.ask(&two, ECHO, "second").await;
         assert!(matches!(answer, Err(LinkError::Unknown(_))), "{answer:?}");
         two.seen
             .saw(Event::Lost(one.id, Side::Accepted, due.clone()))
             .await;
+
         network.clear_middle();
         assert_eq!(one.ask(&two, ECHO, "again").await.unwrap(), "again");
     }
@@ -50,12 +54,13 @@ async fn dialler_tampered(
 async fn a_changed_frame_is_rejected() {
     let change = |mut passing: Packet| {
         if passing.index == 1 {
-            // In the middle of the body.
+            // Flip a bit in the middle of the body.
             let at = passing.bytes.len() - 18;
             passing.bytes[at] ^= 1;
         }
         PacketFate::Pass(passing.bytes)
     };
+
     dialler_tampered(change, LossReason::Forged(1)).await;
 }
 
@@ -82,6 +87,7 @@ async fn a_replayed_frame_is_rejected() {
         }
         PacketFate::Pass(passing.bytes)
     };
+
     dialler_tampered(change, LossReason::OutOfSequence { expected: 1, got: 0 }).await;
 }
 
@@ -100,6 +106,7 @@ async fn a_replayed_frame_with_the_expected_number_is_rejected() {
         }
         PacketFate::Pass(passing.bytes)
     };
+
     dialler_tampered(change, LossReason::Forged(1)).await;
 }
 
@@ -109,7 +116,7 @@ async fn reordered_frames_are_rejected() {
     let change = move |passing: Packet| {
         let mut held = held.lock().unwrap();
         match passing.index {
-            // Held back until the ping that follows it.
+            // Delay this frame until after the next ping.
             1 => {
                 *held = Some(passing.bytes);
                 PacketFate::Pass(Vec::new())
@@ -118,6 +125,7 @@ async fn reordered_frames_are_rejected() {
             _ => PacketFate::Pass(passing.bytes),
         }
     };
+
     dialler_tampered(change, LossReason::OutOfSequence { expected: 1, got: 2 }).await;
 }
 
@@ -158,6 +166,7 @@ async fn an_oversized_frame_is_rejected() {
 async fn a_frame_of_another_session_is_rejected() {
     for security in securities() {
         let network = Memory::new();
+
         let recorded = Arc::new(Mutex::new(Vec::new()));
         let frames = recorded.clone();
         network.set_middle(move |passing| {
@@ -171,8 +180,10 @@ async fn a_frame_of_another_session_is_rejected() {
             }
             PacketFate::Pass(passing.bytes)
         });
+
         let (one, two) = pair_with(&network, &security).await;
         assert_eq!(one.ask(&two, ECHO, "first").await.unwrap(), "first");
+
         one.links.forget(&two.target());
         let answer = one.ask(&two, ECHO, "second").await;
         assert!(matches!(answer, Err(LinkError::Unknown(_))), "{answer:?}");
@@ -186,6 +197,7 @@ async fn a_frame_of_another_session_is_rejected() {
 async fn a_frame_sent_back_to_its_sender_is_rejected() {
     for security in securities() {
         let network = Memory::new();
+
         let asked = Arc::new(Mutex::new(Vec::new()));
         network.set_middle(move |passing| {
             let mut asked = asked.lock().unwrap();
@@ -196,6 +208,7 @@ async fn a_frame_sent_back_to_its_sender_is_rejected() {
             }
             PacketFate::Pass(passing.bytes)
         });
+
         let (one, two) = pair_with(&network, &security).await;
         assert!(one.ask(&two, ECHO, "x").await.is_err());
         one.seen
@@ -215,6 +228,7 @@ async fn a_changed_response_is_rejected() {
             }
             PacketFate::Pass(passing.bytes)
         });
+
         let (one, two) = pair_with(&network, &security).await;
         let answer = one.ask(&two, ECHO, "a body of some length").await;
         assert!(matches!(answer, Err(LinkError::Unknown(_))), "{answer:?}");
@@ -237,14 +251,17 @@ async fn a_whole_session_replayed_to_the_acceptor_is_rejected() {
         }
         PacketFate::Pass(passing.bytes)
     });
+
     let (one, mut two) = pair_with(&network, &with_secret(7)).await;
     one.ask(&two, ECHO, "once").await.unwrap();
     while two.doings.try_recv().is_ok() {}
+
     network.clear_middle();
     let session = recorded.lock().unwrap().clone();
     let mut stranger = network.connect(&two.address).unwrap();
     stranger.write_all(&session).await.unwrap();
     drop(stranger.read_to_end(&mut Vec::new()).await);
+
     two.seen
         .saw(Event::Refused(Side::Accepted, link::Reason::WrongSecret))
         .await;

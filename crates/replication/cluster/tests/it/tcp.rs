@@ -1,4 +1,4 @@
-//! Over real sockets, and TLS.
+//! Links over real TCP sockets, with and without TLS.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::node::{DISCOVER, ECHO, Event, Node, PIECES, Setup, setup, soon, with_
 async fn start(id: u64, security: Security) -> Node {
     let mut setup: Setup = setup(id, "127.0.0.1:0");
     setup.options.security = security;
-    // Port 0 is not what others dial, but it must differ from node to node.
+    // Peers do not dial the advertised address here, but each node needs a distinct one.
     setup.advertise = String::leak(format!("node-{id}:7901"));
     setup.start_on(Arc::new(Tcp)).await
 }
@@ -18,6 +18,7 @@ async fn start(id: u64, security: Security) -> Node {
 async fn refused(one: Security, two: Security, by_dialler: Reason, by_acceptor: Option<Reason>) {
     let one = start(1, one).await;
     let two = start(2, two).await;
+
     let answer = one.ask(&two, DISCOVER, "").await;
     assert_eq!(answer, Err(LinkError::NotSent(Cause::Refused(by_dialler))));
     one.seen.saw(Event::Refused(Side::Dialled, by_dialler)).await;
@@ -37,10 +38,12 @@ async fn requests_and_streams_over_each_security() {
     ] {
         let one = start(1, first).await;
         let two = start(2, second).await;
+
         for length in [0, 1000, 4 << 20] {
             let body = vec![5; length];
             assert_eq!(one.ask(&two, ECHO, body.clone()).await.unwrap(), body);
         }
+
         let body = [(1_u32 << 20).to_le_bytes(), 64_u32.to_le_bytes()].concat();
         let request = Request::new(PIECES, body);
         let mut stream = one.links.stream(&two.target(), request, soon()).await.unwrap();
@@ -50,6 +53,7 @@ async fn requests_and_streams_over_each_security() {
             count += 1;
         }
         assert_eq!(count, 64);
+
         two.links.shutdown(soon()).await;
         one.links.shutdown(soon()).await;
     }
@@ -68,6 +72,7 @@ async fn many_tasks_call_and_cancel_concurrently() {
     let one = start(1, with_secret(7)).await;
     let two = start(2, with_secret(7)).await;
     one.ask(&two, ECHO, "connects").await.unwrap();
+
     let mut tasks = tokio::task::JoinSet::new();
     for task in 0..8_usize {
         let links = one.links.clone();
@@ -78,7 +83,7 @@ async fn many_tasks_call_and_cancel_concurrently() {
                 let body = vec![number as u8; length];
                 let call = links.call(&target, Request::new(ECHO, body.clone()), soon());
                 if number % 3 == 0 {
-                    // Given up as soon as it is begun.
+                    // Cancel the call immediately after the first poll.
                     drop(tokio::time::timeout_at(tokio::time::Instant::now(), call).await);
                 } else {
                     assert_eq!(call.await.unwrap(), body);
@@ -86,9 +91,11 @@ async fn many_tasks_call_and_cancel_concurrently() {
             }
         });
     }
+
     while let Some(task) = tasks.join_next().await {
         task.unwrap();
     }
+
     let lost = |event: &Event| matches!(event, Event::Lost(..));
     assert!(!one.seen.events().iter().any(lost), "{:?}", one.seen.events());
     two.links.shutdown(soon()).await;
@@ -98,6 +105,7 @@ async fn many_tasks_call_and_cancel_concurrently() {
 async fn a_name_is_looked_up() {
     let one = start(1, with_secret(7)).await;
     let two = start(2, with_secret(7)).await;
+
     let port = two.address.rsplit_once(':').unwrap().1;
     let target = Target::anyone(format!("localhost:{port}"));
     assert_eq!(
@@ -113,6 +121,7 @@ async fn a_name_is_looked_up() {
 async fn a_certificate_of_another_authority_is_refused() {
     let ours = Authority::new();
     let theirs = Authority::new();
+
     let security = ours.security(&["127.0.0.1"], None);
     refused(
         security,
@@ -137,6 +146,7 @@ async fn a_dialler_with_a_certificate_of_another_authority_is_refused() {
     .unwrap();
     let one = start(1, Security::Tls(trusting)).await;
     let two = start(2, ours.security(&["127.0.0.1"], None)).await;
+
     let answer = one.ask(&two, DISCOVER, "").await;
     assert!(matches!(answer, Err(LinkError::NotSent(_))), "{answer:?}");
     two.seen.saw(Event::Refused(Side::Accepted, Reason::Tls)).await;
@@ -147,6 +157,7 @@ async fn a_certificate_for_another_host_is_refused_unless_one_name_is_agreed_on(
     let authority = Authority::new();
     let elsewhere = || authority.security(&["elsewhere"], None);
     refused(elsewhere(), elsewhere(), Reason::Tls, Some(Reason::Tls)).await;
+
     let agreed = || authority.security(&["holdfast"], Some("holdfast"));
     let one = start(1, agreed()).await;
     let two = start(2, agreed()).await;
@@ -173,6 +184,7 @@ fn each_kind_of_unusable_certificate_has_its_own_error() {
     let load = |ca: &str, certificate: &str, key: &str, name: Option<&str>| {
         Tls::from_pem(ca.as_bytes(), certificate.as_bytes(), key.as_bytes(), name)
     };
+
     assert!(load(&ca, &certificate, &key, None).is_ok());
     assert!(matches!(
         load("", &certificate, &key, None),
@@ -194,6 +206,7 @@ fn each_kind_of_unusable_certificate_has_its_own_error() {
         load(&ca, &certificate, &key, Some("no name")),
         Err(CertificateError::Unusable(_))
     ));
+
     let printed = format!("{:?}", load(&ca, &certificate, &key, None).unwrap());
     assert!(!printed.contains("PRIVATE"), "{printed}");
 }

@@ -1,5 +1,5 @@
-//! Whole nodes with their brokers: what a follower's client does not get of a leader's answer goes back, and the longest
-//! answers come.
+//! Receives forwarded by a follower, on nodes with real brokers. Messages in an undelivered response return
+//! to the queue, and responses of maximum size are delivered.
 
 use std::io::Read;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -67,6 +67,7 @@ impl Member {
             peers: Some(Arc::new(cluster.clone())),
             encryption: broker::Encryption::default(),
         };
+
         let opening = cluster.clone();
         let opener = move |recovered: &mut RecoveredPartition| {
             let disk = Arc::new(SimDisk::new(number));
@@ -74,6 +75,7 @@ impl Member {
             let opened = opening.open(disk, lock, LocalOptions::default(), &mut Restore(recovered));
             Ok(Box::new(opened.unwrap().0) as Box<dyn Journal>)
         };
+
         let (broker, thread) = Broker::start(options, Box::new(opener), |opened| opened.unwrap()).unwrap();
         cluster.serve(broker.clone());
         Self {
@@ -97,13 +99,14 @@ impl Member {
             deduplication: None,
             job: None,
         };
+
         let results = self.broker.enqueue(key(), vec![entry]).await?;
         assert!(results[0].is_ok());
         Ok(())
     }
 
     fn receive(&self, wait_seconds: u32) -> impl Future<Output = Result<ReceivedBatch, BrokerError>> + use<> {
-        // Nobody waits for the end of the lease.
+        // The lease outlasts every test.
         self.receive_for(3_600, wait_seconds)
     }
 
@@ -131,7 +134,7 @@ fn key() -> QueueKey {
     }
 }
 
-/// Repeats a call whose link has ended: on a busy machine, a node can be silent for too long.
+/// Retries a call after a lost link, because a node on a busy machine can miss the link's liveness timeout.
 async fn patiently<T>(mut call: impl AsyncFnMut() -> Result<T, BrokerError>) -> T {
     let until = soon();
     loop {
@@ -142,8 +145,8 @@ async fn patiently<T>(mut call: impl AsyncFnMut() -> Result<T, BrokerError>) -> 
     }
 }
 
-/// Starts three nodes, and gives a follower and the leader to a test when all can do what this version can. `middle` decides
-/// what becomes of what the nodes send each other.
+/// Starts three nodes, waits until all report the current feature level, and runs `test` with a follower and
+/// the leader. `middle` intercepts the traffic between the nodes.
 fn with_cluster(
     middle: impl Fn(Packet) -> PacketFate + Send + Sync + 'static,
     test: impl AsyncFnOnce(&Member, &Member),
@@ -167,6 +170,7 @@ fn with_elections_after(
     let members: Vec<_> = (1..=3)
         .map(|number| Member::start(number, &network, runtime.handle(), silence))
         .collect();
+
     runtime.block_on(async {
         let elected = async {
             loop {
@@ -183,27 +187,31 @@ fn with_elections_after(
             }
         };
         let leader = timeout_at(soon(), elected).await.expect("one leads");
+
         let front = &members[(leader + 1) % 3];
         patiently(async || front.broker.create_queue(key(), Vec::new(), Vec::new()).await).await;
-        // From here on the follower is connected, and can open handles.
+        // After this receive, the follower is connected and can open handles.
         assert!(
             patiently(async || front.receive(0).await)
                 .await
                 .messages
                 .is_empty()
         );
+
         test(front, &members[leader]).await;
+
         for member in &members {
             member.broker.stop();
             member.cluster.shutdown(Duration::from_secs(1)).await;
         }
     });
+
     for member in members {
         member.thread.join().unwrap();
     }
 }
 
-/// What a node sends that is longer than this is an answer with the content of a message.
+/// Size above which a packet must be a response that carries a message's content.
 const ANSWER_BYTES: usize = 32 << 10;
 
 fn is_answer(passing: &Packet) -> bool {
@@ -213,7 +221,7 @@ fn is_answer(passing: &Packet) -> bool {
 #[test]
 fn messages_in_an_answer_that_its_client_did_not_wait_for_are_given_back_at_once() {
     let (sender, mut passed) = watch::channel(false);
-    // It holds the answer back, which could otherwise arrive within the first poll.
+    // The gate delays the response, which could otherwise arrive within the first poll.
     let gate = Arc::new(Mutex::new(()));
     let in_middle = gate.clone();
     let middle = move |passing| {
@@ -223,8 +231,10 @@ fn messages_in_an_answer_that_its_client_did_not_wait_for_are_given_back_at_once
         }
         PacketFate::Pass(passing.bytes)
     };
+
     with_cluster(middle, async |front, leader| {
         front.send(1, ANSWER_BYTES).await;
+
         let mut receive = Box::pin(front.receive(0));
         let polled = {
             let _closed = gate.lock().unwrap();
@@ -233,12 +243,14 @@ fn messages_in_an_answer_that_its_client_did_not_wait_for_are_given_back_at_once
         assert!(polled.is_pending());
         passed.wait_for(|passed| *passed).await.unwrap();
         drop(receive);
+
         let again = leader.receive(20).await.unwrap();
         let [message] = &*again.messages else {
             panic!("the message is not there again: {again:?}");
         };
         assert_eq!(message.delivery.receive_count, 1);
         again.take.unwrap().delivered();
+
         let rest = leader.receive(0).await.unwrap();
         assert!(rest.messages.is_empty(), "it is there twice");
     });
@@ -258,11 +270,14 @@ fn messages_in_an_answer_that_a_link_lost_are_given_back_at_once() {
             PacketFate::Pass(passing.bytes)
         }
     };
+
     with_cluster(middle, async |front, _| {
         front.send(1, ANSWER_BYTES).await;
+
         let lost = front.receive(0).await;
         assert_eq!(lost.unwrap_err(), BrokerError::Unknown);
-        // The first answer to this poll is lost as well.
+
+        // The first response to this long poll is lost too.
         let received = front.receive(20).await.unwrap();
         let [message] = &*received.messages else {
             panic!("the message is not there again: {received:?}");
@@ -283,6 +298,7 @@ fn messages_lost_on_a_silent_link_go_to_the_next_consumer() {
             sender.send_replace(true);
             PacketFate::Swallow
         };
+
         with_cluster(middle, async |front, leader| {
             let dead = QueueKey {
                 name: "dead".parse().unwrap(),
@@ -290,16 +306,19 @@ fn messages_lost_on_a_silent_link_go_to_the_next_consumer() {
             };
             let created = front.broker.create_queue(dead.clone(), Vec::new(), Vec::new());
             created.await.unwrap();
+
             let policy = RedrivePolicy {
                 dead_letter_queue: dead,
                 max_receive_count: 1,
             };
             let change = vec![AttributeChange::RedrivePolicy(Some(policy))];
             front.broker.set_queue_attributes(key(), change).await.unwrap();
+
             leader.send(1, ANSWER_BYTES).await;
             let lost = tokio::spawn(front.receive_for(lease_seconds, 0));
             swallowed.wait_for(|swallowed| *swallowed).await.unwrap();
-            // Nobody knows yet that the answer is lost.
+
+            // Neither node has detected the lost response yet.
             let received = leader.receive(20).await.unwrap();
             let [message] = &*received.messages else {
                 panic!("the message is not there again: {received:?}");
@@ -320,12 +339,15 @@ fn undelivered_messages_of_a_stopped_leader_are_available_at_the_next_leader() {
         }
         PacketFate::Swallow
     };
+
     with_elections_after(ElectionSilence::default(), middle, async |front, leader| {
         front.send(1, ANSWER_BYTES).await;
         let lost = tokio::spawn(front.receive(0));
         swallowed.wait_for(|swallowed| *swallowed).await.unwrap();
+
         leader.cluster.shutdown(Duration::ZERO).await;
         assert_eq!(lost.await.unwrap().unwrap_err(), BrokerError::Unknown);
+
         let received = patiently(async || front.receive(20).await).await;
         let [message] = &*received.messages else {
             panic!("the message is not there again: {received:?}");
@@ -340,7 +362,7 @@ fn a_follower_returns_as_many_maximum_size_messages_as_the_leader() {
     let middle = |passing: Packet| PacketFate::Pass(passing.bytes);
     with_cluster(middle, async |front, _| {
         let mut tried = Vec::new();
-        // A content that begins with 3 counts as encrypted.
+        // Avoid the first byte 3, which marks a content as encrypted.
         for number in 10..20 {
             let send = async || {
                 tried.push(number);
@@ -348,6 +370,7 @@ fn a_follower_returns_as_many_maximum_size_messages_as_the_leader() {
             };
             patiently(send).await;
         }
+
         let received = patiently(async || front.receive(20).await).await;
         let mut first_bytes: Vec<u8> = received
             .messages
@@ -355,7 +378,7 @@ fn a_follower_returns_as_many_maximum_size_messages_as_the_leader() {
             .map(|message| message.content[0])
             .collect();
         assert_eq!(first_bytes.len(), 10);
-        // A send that was repeated may have been stored twice.
+        // A retried send may have been stored twice.
         first_bytes.dedup_by(|one, before| one == before && tried.windows(2).any(|pair| pair == [*one; 2]));
         assert_eq!(first_bytes, (10..20).take(first_bytes.len()).collect::<Vec<_>>());
         received.take.unwrap().delivered();
