@@ -204,7 +204,7 @@ async fn a_lost_link_ends_its_calls_and_drops_their_handlers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_whose_end_was_never_written_was_surely_not_sent() {
+async fn a_partly_written_request_is_reported_as_not_sent() {
     let network = Memory::new();
     network.set_middle(
         |passing| match (passing.from, passing.is_handshake, passing.index) {
@@ -287,7 +287,7 @@ async fn a_call_that_is_dropped_in_the_middle_of_its_body_is_not_served() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn outside_of_a_cluster_only_discovery_is_served_until_it_is_joined() {
+async fn only_discovery_is_served_until_a_node_joins_the_cluster() {
     let network = Memory::new();
     let mut fresh = setup(1, "one:7901");
     fresh.cluster = None;

@@ -329,7 +329,7 @@ fn former_members_that_meet_the_recovered_node_halt_instead_of_electing() {
 }
 
 #[test]
-fn two_clusters_that_serve_after_a_recovery_both_know_it() {
+fn the_former_and_the_recovered_cluster_both_report_the_conflict() {
     let site = Site::new();
     let mut nodes = site.form(&PRODUCTION);
 

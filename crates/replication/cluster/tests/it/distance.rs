@@ -66,7 +66,7 @@ async fn the_first_dial_waits_for_a_late_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_that_leads_elsewhere_is_followed_as_soon_as_it_resolves() {
+async fn a_changed_dns_record_is_followed_as_soon_as_it_resolves() {
     for (dns, failures_max) in [(Dns::After(Duration::from_millis(20)), 0), (LATE, 10)] {
         let memory = Memory::new();
         let (route, one, two) = pair(&memory, None).await;

@@ -656,7 +656,7 @@ fn contents_that_a_node_has_already_are_not_stored_again() {
 }
 
 #[test]
-fn a_leader_knows_when_its_quorum_answers_but_takes_no_entries() {
+fn a_leader_reports_a_stall_when_its_quorum_responds_but_appends_nothing() {
     let mut pair = Pair::new(1, 100);
     pair.join(|_| ());
 
@@ -800,7 +800,7 @@ fn the_state_of_a_leader_that_forgot_entries_does_not_replace_them() {
 }
 
 #[test]
-fn a_leader_that_wins_a_term_twice_is_known_by_the_contents_of_its_entries() {
+fn a_leader_that_reuses_a_term_is_detected_by_comparing_entry_contents() {
     let mut pair = Pair::new(10, 100);
     pair.join(|_| ());
 

@@ -44,7 +44,7 @@ fn the_ballast_takes_disk_space_but_counts_as_free() {
 }
 
 #[test]
-fn a_filled_disk_takes_entries_and_then_the_snapshot_that_frees_it() {
+fn the_reserve_lets_a_full_disk_accept_entries_and_then_a_snapshot() {
     let disk = SimDisk::new(1);
     let (mut journal, _) = used_journal(&disk, RESERVE_BYTES);
     fill(&disk);
@@ -79,7 +79,7 @@ fn without_a_reserve_a_filled_disk_takes_no_snapshot() {
 }
 
 #[test]
-fn a_restart_takes_over_the_ballast_and_can_give_it_back() {
+fn the_ballast_survives_a_restart_and_can_be_released() {
     let disk = SimDisk::new(1);
     let (journal, _) = used_journal(&disk, RESERVE_BYTES);
     let held = disk.content("reserve").len() as u64;

@@ -260,7 +260,7 @@ fn every_flipped_byte_of_the_only_snapshot_is_detected() {
 }
 
 #[test]
-fn a_start_removes_the_snapshot_that_a_stop_left_behind() {
+fn recovery_deletes_an_obsolete_snapshot() {
     let (disk, names) = log_with_snapshots(true);
     assert_eq!(names.len(), 2);
 

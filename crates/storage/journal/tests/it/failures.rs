@@ -10,7 +10,7 @@ use types::LogIndex;
 use crate::support::{commit, entry, open, propose, small, try_open, wait};
 
 #[test]
-fn a_short_write_is_a_full_disk_and_leaves_no_half_record() {
+fn a_short_write_reports_a_full_disk_and_leaves_no_partial_record() {
     // The entry ends in zeros, like the unwritten rest of the segment, so a partial write could pass for a
     // complete record.
     let mut refused = entry(7, 1_000);

@@ -161,7 +161,7 @@ fn version_2_is_still_read_and_written_byte_for_byte() {
 }
 
 #[test]
-fn version_3_is_that_of_a_cluster_and_is_still_read_and_written_byte_for_byte() {
+fn the_cluster_format_version_3_is_still_read_and_written_byte_for_byte() {
     let now = replicated_written_now();
     check_written(REPLICATED, &now, &[SEGMENT, SECOND_SEGMENT, SNAPSHOT]);
     check_replicated_read(REPLICATED);

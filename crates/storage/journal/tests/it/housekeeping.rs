@@ -296,7 +296,7 @@ fn contents_copied_while_a_snapshot_is_written_stay_until_the_next_one() {
 }
 
 #[test]
-fn without_fsync_the_segment_in_which_the_log_begins_is_durable_before_older_ones_go() {
+fn without_fsync_the_first_needed_segment_is_synced_before_older_ones_are_deleted() {
     for seed in 0..20 {
         let disk = SimDisk::new(4);
         let options = LocalOptions {

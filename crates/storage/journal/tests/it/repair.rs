@@ -274,7 +274,7 @@ fn a_damaged_snapshot_loses_nothing_if_an_older_one_or_the_log_replaces_it() {
 }
 
 #[test]
-fn the_only_snapshot_of_a_log_that_begins_later_leaves_nothing() {
+fn repair_keeps_nothing_if_the_only_snapshot_of_a_compacted_log_is_damaged() {
     let disk = sealed(&SNAPSHOTS[1..], false);
     let (mut journal, ..) = open(&disk);
     for name in names_of(&disk, "log-") {
@@ -430,7 +430,7 @@ fn a_repair_that_is_interrupted_anywhere_is_run_again() {
 }
 
 #[test]
-fn a_lost_segment_that_holds_contents_is_replaced_by_one_that_is_called_damaged() {
+fn repair_replaces_a_missing_content_segment_with_a_placeholder_reported_as_damaged() {
     let disk = sealed(&SNAPSHOTS[1..], true);
     let name = "log-00000000000000000002.seg";
     disk.remove(name).unwrap();

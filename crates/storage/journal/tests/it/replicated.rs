@@ -316,7 +316,7 @@ fn a_full_disk_refuses_an_install_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_snapshot_of_another_node_that_the_log_agrees_with_leaves_the_entries_behind_it() {
+fn installing_a_snapshot_keeps_later_entries_only_if_the_log_matches() {
     let disk = SimDisk::new(2);
     let (mut log, ..) = start(&disk);
     for number in 1..=10 {
@@ -653,7 +653,7 @@ fn is_converted(disk: &SimDisk, before: &ReplayRecord, what: &str) -> bool {
 }
 
 #[test]
-fn a_single_node_becomes_a_cluster_whatever_interrupts_it() {
+fn conversion_to_a_cluster_node_is_atomic_under_interruption() {
     for snapshot_at in [None, Some(9), Some(20)] {
         let original = single_node(snapshot_at);
         let before = open(&original.fork()).2;
