@@ -1,4 +1,5 @@
-//! What a queue's view says of why messages wait: seeded runs against a record of what the workers did, and named cases.
+//! The reasons for waiting messages that a queue's view reports: seeded runs against a record of the workers'
+//! actions, and named cases.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +71,7 @@ fn change_visibility(queue: &mut JobQueue, handle: Handle, seconds: u32) {
     queue.node.apply(&change).outcome.unwrap();
 }
 
-/// The last thing that a run did to a job.
+/// The last event that a run applied to a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LastEvent {
     Nothing,
@@ -96,6 +97,7 @@ impl Run {
             .keys()
             .nth(self.rng.index(self.jobs.len().max(1)))
             .copied();
+
         match (self.rng.below(100), chosen) {
             (0..25, _) => self.submit(id),
             (25..45, _) => self.claimed.extend(self.queue.claim(2)),
@@ -127,10 +129,11 @@ impl Run {
         let kind = self.rng.pick(&["charge", "mail", "resize"]);
         let is_delayed = self.rng.percent(20);
         self.queue.submit(EnqueueEntry {
-            // No run lasts as long.
+            // The delay outlasts every run.
             delay_seconds: is_delayed.then_some(30_000_000),
             ..job(id, kind)
         });
+
         let last = if is_delayed {
             LastEvent::Delayed
         } else {
@@ -143,6 +146,7 @@ impl Run {
         let Some(claimed) = self.claimed.pop() else {
             return;
         };
+
         let code = self.rng.pick(&["ConnectionError", "KeyError"]);
         let (step, last, counted) = match self.rng.below(10) {
             0..2 => (WorkerReport::Succeed(None), LastEvent::Nothing, Some(0)),
@@ -151,6 +155,7 @@ impl Run {
             7..9 => (refusal(), LastEvent::Refused, Some(2)),
             _ => (WorkerReport::Snooze { seconds: 600 }, LastEvent::Snoozed, None),
         };
+
         self.queue.work(claimed, step).unwrap();
         self.jobs.get_mut(&claimed.0).unwrap().1 = last;
         if let Some(counted) = counted {
@@ -166,10 +171,11 @@ impl Run {
         }
     }
 
-    /// Recounts everything, and returns how many causes there are.
+    /// Compares the view with a full recount, and returns the number of causes.
     fn check(&mut self) -> usize {
         let mut backlog = JobBacklog::default();
         let mut causes = BTreeMap::new();
+
         for (id, (kind, last)) in &self.jobs {
             let job = self.queue.job(*id).unwrap();
             let state = job.state;
@@ -183,6 +189,7 @@ impl Run {
                 (State::Quarantined, _) => &mut backlog.quarantined,
                 (State::Succeeded | State::Cancelled | State::Discarded, _) => continue,
             } += 1;
+
             let mut count = |cause: String| *causes.entry(cause).or_insert(0) += 1;
             match (state, last) {
                 (State::Quarantined, _) => count(format!("quarantined {}", job.error_code().unwrap())),
@@ -195,10 +202,12 @@ impl Run {
                 }
             }
         }
+
         let view = view(&mut self.queue);
         assert_eq!(view.job_backlog, backlog);
         assert_eq!(named_causes(&view), causes);
         assert_eq!(view.causes.is_none(), causes.is_empty());
+
         let totals = view.totals;
         let counted = [
             totals.succeeded,
@@ -207,6 +216,7 @@ impl Run {
             totals.expired_leases,
         ];
         assert_eq!(counted, self.totals);
+
         causes.len()
     }
 }
@@ -214,12 +224,14 @@ impl Run {
 fn named_causes(view: &QueueView) -> BTreeMap<String, u64> {
     let causes = view.causes.clone().unwrap_or_default();
     let mut named = BTreeMap::new();
+
     for entry in causes.kinds() {
         let kind = entry.kind.as_ref().unwrap();
         named.insert(format!("waiting {kind}"), entry.waiting);
         named.insert(format!("running {kind}"), entry.running);
     }
     named.retain(|_, jobs| *jobs > 0);
+
     for entry in causes.codes() {
         named.insert(format!("code {}", entry.code), entry.jobs);
     }
@@ -232,6 +244,7 @@ fn named_causes(view: &QueueView) -> BTreeMap<String, u64> {
             entry.jobs,
         );
     }
+
     named
 }
 
@@ -245,6 +258,7 @@ fn a_view_counts_what_the_workers_did() {
             claimed: Vec::new(),
             totals: [0; 4],
         };
+
         let mut causes = 0;
         for id in 0..250 {
             run.step(id);
@@ -259,11 +273,13 @@ fn a_kind_that_always_fails_is_distinguished_from_an_occasional_retry() {
     let mut queue = JobQueue::new(false, true);
     queue.run(job(0, "mail"), transient("SMTPError"));
     let first = queue.node.partition.clock();
+
     for id in 1..=10 {
         queue.run(job(2 * id, "charge"), transient("ConnectionError"));
         queue.run(job(2 * id + 1, "mail"), WorkerReport::Succeed(None));
         queue.node.tick(5_000);
     }
+
     let causes = view(&mut queue).causes.unwrap();
     let [mail, charge] = causes.kinds() else {
         panic!("{causes:?}")
@@ -272,6 +288,7 @@ fn a_kind_that_always_fails_is_distinguished_from_an_occasional_retry() {
         (mail.waiting, mail.failures, mail.successes, mail.streak),
         (1, 1, 10, None)
     );
+
     assert_eq!((charge.waiting, charge.failures, charge.successes), (10, 10, 0));
     let streak = charge.streak.unwrap();
     assert_eq!(
@@ -284,12 +301,14 @@ fn a_kind_that_always_fails_is_distinguished_from_an_occasional_retry() {
 #[test]
 fn a_kind_keeps_its_streak_while_its_only_job_is_tried_again() {
     let mut queue = JobQueue::new(false, true);
+
     queue.run(job(0, "charge"), transient("KeyError"));
     queue.node.tick(601_000);
     let claimed = queue.claim(1)[0];
     queue.work(claimed, transient("ValueError")).unwrap();
     queue.node.tick(601_000);
     let claimed = queue.claim(1)[0];
+
     let causes = view(&mut queue).causes.unwrap();
     let kind = &causes.kinds()[0];
     assert_eq!(
@@ -297,6 +316,7 @@ fn a_kind_keeps_its_streak_while_its_only_job_is_tried_again() {
         (1, 1, 2)
     );
     assert_eq!(&*kind.code, "ValueError");
+
     queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
     let view = view(&mut queue);
     assert_eq!((view.causes, view.totals.streak), (None, None));
@@ -361,7 +381,7 @@ fn a_renewed_lease_is_distinguished_from_an_expired_or_released_one() {
         assert_eq!((totals.expired_leases, totals.released), (1, 1));
         assert_eq!(totals.streak.unwrap().count, 2);
 
-        // A lease of no length counts when the message is received again.
+        // A zero-length lease counts as expired when the message is received again.
         let handle = [0, 0].map(|seconds| queue.node.take(queue.home, 1, seconds)[0].handle)[1];
         assert!(view(&mut queue).totals.expired_leases > 1);
         queue.node.delete(handle);
@@ -373,6 +393,7 @@ fn a_renewed_lease_is_distinguished_from_an_expired_or_released_one() {
 fn a_reported_failure_of_a_plain_message_is_no_expired_lease() {
     let mut queue = JobQueue::new(false, false);
     queue.node.send(queue.home, 1, 0, None);
+
     for step in [
         Some(transient("HttpError")),
         Some(WorkerReport::Snooze { seconds: 5 }),
@@ -385,6 +406,7 @@ fn a_reported_failure_of_a_plain_message_is_no_expired_lease() {
         }
         queue.node.tick(601_000);
     }
+
     let totals = view(&mut queue).totals;
     assert_eq!((totals.failed_attempts, totals.expired_leases), (1, 1));
 }
@@ -402,10 +424,12 @@ fn a_worker_that_stops_a_cancelled_job_has_not_failed() {
 #[test]
 fn a_view_reports_what_holds_due_jobs_back() {
     let mut queue = JobQueue::new(false, true);
+
     let held = |queue: &mut JobQueue| {
         let view = view(queue);
         (view.hold, view.job_backlog.due, view.job_backlog.held)
     };
+
     let limit = |queue: &mut JobQueue, concurrency, rate| {
         let limits = JobLimits {
             concurrency,
@@ -419,16 +443,21 @@ fn a_view_reports_what_holds_due_jobs_back() {
         };
         queue.node.apply(&command).outcome.unwrap();
     };
+
     for id in 0..10 {
         queue.submit(job(id, "charge"));
     }
+
     queue.pause(true);
     assert_eq!(held(&mut queue), (Some(Hold::Pause), 0, 10));
+
     queue.pause(false);
     limit(&mut queue, Some(2), None);
     assert_eq!(held(&mut queue), (None, 2, 8), "no worker has come");
+
     queue.claim(10);
     assert_eq!(held(&mut queue), (Some(Hold::Concurrency), 0, 8));
+
     limit(
         &mut queue,
         None,
@@ -440,7 +469,7 @@ fn a_view_reports_what_holds_due_jobs_back() {
     queue.claim(10);
     assert_eq!(held(&mut queue), (Some(Hold::Rate), 0, 5));
 
-    // The window of the rate ends without a command.
+    // The rate window ends without a command.
     let later = Timestamp::from_millis(queue.node.at + 120_000);
     let views = queue.node.partition.queue_views_after(None, 10, later);
     assert!(views.iter().all(|view| view.hold.is_none()));
@@ -485,7 +514,7 @@ fn messages_behind_the_first_job_of_a_group_are_due_only_while_it_runs() {
         (Some("charge"), Some("ValueError"))
     );
 
-    // Another group is served all the same.
+    // Another group is still served.
     queue.submit(grouped(2, "b"));
     queue.node.tick(5_000);
     assert_eq!(blocked(&mut queue), (HeadState::Quarantined, 1, Some(5)));
@@ -497,16 +526,20 @@ fn a_group_whose_first_message_fails_is_named_before_an_older_one_that_is_worked
     let home = queue.home;
     queue.node.send_as(home, "slow", "0");
     queue.node.send_as(home, "slow", "1");
+
     let slow = queue.node.take(home, 1, 30)[0].handle;
     change_visibility(&mut queue, slow, 3_600);
     queue.node.tick(60_000);
+
     let named = |queue: &mut JobQueue| {
         let view = view(queue);
         let group = view.blocked_group.unwrap();
         (group.group.to_string(), group.head, group.failures)
     };
+
     assert_eq!(named(&mut queue), ("slow".to_owned(), HeadState::Renewed, 0));
     assert_eq!(view(&mut queue).oldest_due.unwrap().as_secs(), 60);
+
     queue.node.send_as(home, "poison", "2");
     queue.node.send_as(home, "poison", "3");
     queue.node.take(home, 1, 30);

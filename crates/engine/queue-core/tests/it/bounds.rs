@@ -38,14 +38,17 @@ fn a_fifo_queue_at_its_limit_returns_no_messages_and_no_error() {
     let mut node = Node::new();
     let queue = node.create(2, Vec::new());
     node.send(queue, 120_005, 0, None);
+
     let first = node.receive(queue, 600)[0].handle;
     assert_eq!(node.drain(queue, 600), 119_990);
+
     assert_eq!(node.receive_as(queue, 600, false), Ok(Vec::new()));
     assert_eq!(node.receive_as(queue, 600, true), Ok(Vec::new()));
     assert!(
         !node.partition.has_available(queue),
         "what cannot be received wakes nobody"
     );
+
     let applied = node.delete(first);
     assert!(
         applied.effects.contains(&Effect::Available(queue)),
@@ -76,6 +79,7 @@ fn a_changed_delay_shows_at_most_1_000_messages_at_once_and_the_others_soon() {
     node.apply(&Command::RaiseLevel { level: LEVEL });
     let queue = node.create(2, vec![AttributeChange::DelaySeconds(900)]);
     node.send(queue, 5_000, 0, None);
+
     let change = |seconds| Command::SetQueueAttributes {
         queue,
         attributes: vec![AttributeChange::DelaySeconds(seconds)],
@@ -88,13 +92,16 @@ fn a_changed_delay_shows_at_most_1_000_messages_at_once_and_the_others_soon() {
         counters(0, 5_000, 0),
         "a millisecond before"
     );
+
     node.partition = restored(&node.partition);
     node.apply(&change(0));
     assert_eq!(node.counters(queue), counters(1_000, 4_000, 0));
     let due = node.partition.next_due().unwrap();
     assert!(due <= node.partition.clock(), "what is left is due now");
+
     node.apply(&Command::Tick);
     assert_eq!(node.counters(queue), counters(3_048, 1_952, 0));
+
     node.apply(&Command::Tick);
     assert_eq!(node.counters(queue), counters(5_000, 0, 0));
     node.partition.check_invariants();
@@ -107,8 +114,10 @@ fn a_move_task_moves_at_most_128_messages_with_an_entry_however_many_commands_th
     let dead = node.create(0, Vec::new());
     node.create(1, vec![redrive(0)]);
     let target = node.create(4, Vec::new());
+
     node.send(dead, 5_000, 0, None);
     node.start(dead, Some(4), None);
+
     let receive = Command::Receive {
         queue: target,
         max: 1,
@@ -123,6 +132,7 @@ fn a_move_task_moves_at_most_128_messages_with_an_entry_however_many_commands_th
         node.apply_too(&receive);
     }
     assert_eq!(node.counters(target).total(), 128);
+
     node.apply_too(&Command::Tick);
     assert_eq!(node.counters(target).total(), 128 + 1_024);
     node.partition.check_invariants();
@@ -147,15 +157,18 @@ fn a_receive_ends_a_bounded_number_of_due_timers_and_the_next_ones_go_on() {
     let many = node.create(0, Vec::new());
     let one = node.create(1, Vec::new());
     let none = node.create(5, Vec::new());
+
     node.send(many, 20_000, 10, None);
     node.send(one, 1, 10, None);
     node.at += 11_000;
+
     assert!(node.receive(none, 30).is_empty());
     assert_eq!(
         node.counters(many),
         counters(1_000, 19_000, 0),
         "there is nothing to wait for"
     );
+
     for ended in (4_052..20_000).step_by(1_000 + 2_048 + 4) {
         assert!(node.receive(one, 30).is_empty());
         assert_eq!(node.counters(many), counters(ended, 20_000 - ended, 0));
@@ -163,21 +176,24 @@ fn a_receive_ends_a_bounded_number_of_due_timers_and_the_next_ones_go_on() {
     assert_eq!(node.receive(one, 30).len(), 1);
 }
 
-/// Returns a node at a feature level on which one account has 50,000 due delays and as many expired messages, a queue of that
-/// account, and one of another account whose only delay has ended after all those.
+/// Returns a node at `level` and two queues. The first queue's account has 50,000 due delays and 50,000
+/// expired messages. The second queue belongs to another account, whose only delay ended last.
 fn flooded(level: u32) -> (Node, QueueId, QueueId) {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel { level });
     let delays = node.create(0, Vec::new());
     let expires = node.create(1, vec![AttributeChange::MessageRetentionPeriod(60)]);
     let neighbour = node.create(4, vec![AttributeChange::MessageRetentionPeriod(60)]);
+
     node.send(delays, 50_000, 10, None);
     node.send(expires, 50_000, 0, None);
+
     node.at += 1;
     node.send(neighbour, 1, 0, None);
     node.at += 5_000;
     node.send(neighbour, 1, 10, None);
     node.at += 56_000;
+
     (node, delays, neighbour)
 }
 
@@ -186,6 +202,7 @@ fn the_timers_of_one_account_do_not_delay_those_of_another() {
     for level in [legacy::LEVEL_2, LEVEL] {
         let (mut node, _, neighbour) = flooded(level);
         node.apply(&Command::RaiseLevel { level: LEVEL });
+
         if level == legacy::LEVEL_2 {
             assert_eq!(
                 node.counters(neighbour),
@@ -195,6 +212,7 @@ fn the_timers_of_one_account_do_not_delay_those_of_another() {
             node.apply(&Command::Tick);
         }
         assert_eq!(node.counters(neighbour), counters(1, 0, 0));
+
         let now = node.partition.clock();
         let [own, other] = [0, 4].map(|queue| key(queue).tenant);
         assert!(node.partition.next_due_of(own).unwrap() <= now);
@@ -240,25 +258,29 @@ fn the_receives_of_an_entry_dead_letter_a_bounded_number_of_messages_together() 
         max_receive_count: 1,
     };
     let queue = node.create(1, vec![AttributeChange::RedrivePolicy(Some(policy))]);
+
     node.send(queue, 20_000, 0, None);
     node.drain(queue, 1);
     node.at += 2_000;
     (0..10).for_each(|_| drop(node.apply(&Command::Tick)));
+
     for _ in 0..200 {
         node.apply_too(&short_poll(queue));
     }
     assert_eq!(node.counters(dead).visible, 2_048 + 4 * (200 - 21));
+
     node.apply(&short_poll(queue));
     assert_eq!(node.counters(dead).visible, 2_048 + 4 * (200 - 21) + 100);
 }
 
-/// Stale entries are not stored, so they must decide nothing: not which account goes first, and not who gets how much.
+/// Stale entries are not stored, so they must affect neither the order of accounts nor each account's share.
 #[test]
 fn accounts_take_the_same_turns_after_a_restore() {
     for seed in 0..20 {
         let mut node = Node::new();
         let mut rng = Rng::new(seed);
         node.apply(&Command::RaiseLevel { level: LEVEL });
+
         let settings = || {
             vec![
                 AttributeChange::MessageRetentionPeriod(60),
@@ -266,6 +288,7 @@ fn accounts_take_the_same_turns_after_a_restore() {
             ]
         };
         let queues = [0, 1, 2, 4, 5].map(|queue| node.create(queue, settings()));
+
         for _ in 0..30 {
             let queue = rng.pick(&queues);
             node.send(queue, rng.below_u32(900) + 1, rng.below_u32(40), None);
@@ -275,9 +298,11 @@ fn accounts_take_the_same_turns_after_a_restore() {
             node.at += rng.below(1_500);
         }
         node.at += rng.below(60_000);
+
         let mut twin = Node::new();
         twin.partition = restored(&node.partition);
         twin.at = node.at;
+
         let nothing = Command::RaiseLevel { level: LEVEL };
         for _ in 0..15 {
             assert!(
@@ -316,6 +341,7 @@ fn one_receive_moves_at_most_100_messages_and_loses_none() {
         let target = node.create(dlq, Vec::new());
         let queue = node.create(queue, vec![redrive(dlq)]);
         node.send(queue, 250, 0, group);
+
         let mut moved_at_once = 0;
         for _ in 0..30 {
             let mut taken = 1;
@@ -329,6 +355,7 @@ fn one_receive_moves_at_most_100_messages_and_loses_none() {
             }
             node.at += 5_000;
         }
+
         assert_eq!(node.counters(target).visible, 250);
         assert_eq!(moved_at_once, most);
     }
@@ -356,12 +383,14 @@ fn a_purge_is_done_at_once_and_reclaimed_bit_by_bit() {
         let id = node.create(queue, Vec::new());
         node.send(id, 5_000, 0, None);
         node.receive(id, 30);
+
         let purge = Command::PurgeQueue {
             queue: id,
             purge_wait_seconds: 60,
         };
         assert_eq!(node.apply(&purge).outcome, Ok(Outcome::Done));
         assert_eq!(node.counters(id), counters(0, 0, 0));
+
         let mut freed = 0;
         while node.partition.has_garbage() {
             let receive = Command::Receive {
@@ -382,6 +411,7 @@ fn a_purge_is_done_at_once_and_reclaimed_bit_by_bit() {
             );
             freed += applied.effects.len();
         }
+
         assert_eq!(freed, 5_000, "every slot is freed once");
         node.partition.check_invariants();
     }
@@ -392,13 +422,15 @@ fn hidden_messages_reappear_after_many_short_lived_ones() {
     for queue in [0, 2] {
         let mut node = Node::new();
         let id = node.create(queue, vec![AttributeChange::MessageRetentionPeriod(3_600)]);
-        // Two that stay: one hidden for half an hour, one for an hour. Behind them thousands come and go,
-        // whose timers and ages are forgotten in bulk.
+
+        // Two messages stay hidden, for half an hour and for an hour. Thousands of short-lived messages
+        // follow, whose timers and ages are removed in bulk.
         node.send(id, 1, 0, Some("stays"));
         assert_eq!(node.receive(id, 1_800).len(), 1);
         node.at += 1;
         node.send_as(id, "waits", "waits");
         assert_eq!(node.receive(id, 3_600).len(), 1);
+
         for n in 0..6_000 {
             node.send_as(id, "passes", &format!("passes-{n}"));
             let passing = node.receive(id, 3_000);
@@ -410,6 +442,7 @@ fn hidden_messages_reappear_after_many_short_lived_ones() {
             }
         }
         assert_eq!(node.counters(id), counters(0, 0, 2));
+
         node.at += 1_800_000 - 2;
         node.apply(&Command::Tick);
         assert_eq!(
@@ -417,9 +450,11 @@ fn hidden_messages_reappear_after_many_short_lived_ones() {
             counters(0, 0, 2),
             "a millisecond before the lease ends"
         );
+
         node.at += 1;
         node.apply(&Command::Tick);
         assert_eq!(node.counters(id), counters(1, 0, 1), "when the lease ends");
+
         node.at = 1_000 + 3_599_999;
         node.apply(&Command::Tick);
         assert_eq!(
@@ -427,9 +462,11 @@ fn hidden_messages_reappear_after_many_short_lived_ones() {
             counters(1, 0, 1),
             "a millisecond before the first expires"
         );
+
         node.at += 1;
         node.apply(&Command::Tick);
         assert_eq!(node.counters(id), counters(0, 0, 1), "when the first expires");
+
         node.at += 1;
         node.apply(&Command::Tick);
         assert_eq!(node.counters(id), counters(0, 0, 0), "when the second expires");

@@ -1,7 +1,7 @@
-//! The clients of one account: they use all that an account can have, and keep every handle.
+//! The clients of one account, which use every feature of an account and keep every handle.
 //!
-//! What they do depends on their random numbers and on what they were told. What they say of an answer leaves out the numbers that a
-//! partition chooses, so two accounts that behave alike give the same texts, wherever they live.
+//! Calls depend only on random numbers and earlier responses. The description of a response omits the numbers
+//! that a partition chooses, so equivalent accounts produce the same text on any partition.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::jobs::submission;
 use crate::schedules::definition;
 use queue_model::rng::Rng;
 
-/// Each of the first two pairs is a dead-letter queue and its source. The last one is deleted and created again.
+/// Two pairs of a dead-letter queue and its source queue, then a queue that is deleted and created again.
 const QUEUES: [&str; 5] = ["dead", "work", "dead.fifo", "work.fifo", "spare"];
 const JOBS: u8 = 12;
 
@@ -27,13 +27,13 @@ const JOBS: u8 = 12;
 pub(crate) struct Client {
     pub(crate) account: TenantId,
     rng: Rng,
-    /// Each with the id of its job.
+    /// Received handles, each with the job's id.
     handles: Vec<(Handle, JobId)>,
     last_published: u64,
 }
 
 impl Client {
-    /// Creates the queues of an account, and a topic that leads to two of them.
+    /// Creates the queues of an account, and a topic to which two of the queues subscribe.
     pub(crate) fn new(host: &mut Host, account: TenantId, seed: u64) -> Self {
         let client = Self {
             account,
@@ -41,9 +41,11 @@ impl Client {
             handles: Vec::new(),
             last_published: 0,
         };
+
         for name in QUEUES {
             host.ask(&client.create(name)).unwrap();
         }
+
         let create = TopicStep::Create {
             seed: [1; 16],
             attributes: Texts::new(),
@@ -54,6 +56,7 @@ impl Client {
             host.ask(&Command::Topic(Box::new(TopicChange { key, step })))
                 .unwrap();
         }
+
         client
     }
 
@@ -95,7 +98,7 @@ impl Client {
         }
     }
 
-    /// Makes one call, and says what it came to.
+    /// Makes one call, and returns a description of the outcome.
     pub(crate) fn act(&mut self, host: &mut Host) -> String {
         let command = match self.rng.below(100) {
             0..28 => self.send(host),
@@ -152,6 +155,7 @@ impl Client {
         let job = one.claim.as_ref().and_then(|claim| claim.job.as_ref());
         let id = job.map_or_else(|| JobId::known("none"), |job| job.spec.id.clone());
         self.handles.push((one.handle, id));
+
         let counts = (
             one.handle.sequence,
             one.receive_count,
@@ -166,11 +170,12 @@ impl Client {
         format!("{counts:?} {content:?} {:?}\n", job.map(describe_job))
     }
 
-    /// Says all that the account's operators could see.
+    /// Returns a description of all state that the account's operators can see.
     pub(crate) fn look(&self, host: &Host) -> Vec<String> {
         let partition = &host.partition;
         let state = host.partition.snapshot();
         let mut seen = vec![format!("{:?}", partition.usage(self.account))];
+
         for queue in QUEUES
             .iter()
             .filter_map(|name| partition.queue(self.id(host, name)))
@@ -185,6 +190,7 @@ impl Client {
                     queue.attributes()
                 )
             ));
+
             for one in state.messages(id, PeekOptions::after(Sequence(0), 10_000)) {
                 let times = (one.state, one.visible_in, one.age, one.receive_count, one.is_job);
                 let rest = (&one.group, &one.dead_letter_source, &host.contents[&one.slot]);
@@ -194,11 +200,13 @@ impl Client {
                     one.sequence
                 ));
             }
+
             for name in (0..JOBS).map(job_id) {
                 let output = partition.job_output(id, &name).map(|slot| &host.contents[&slot]);
                 let job = partition.job(id, &name);
                 seen.extend(job.map(|(job, _)| format!("{} {output:?}", describe_job(&job))));
             }
+
             seen.extend(
                 partition
                     .move_tasks(id)
@@ -210,6 +218,7 @@ impl Client {
             seen.extend(
                 replay.map(|replay| format!("{:?}", (replay.status, replay.replayed, replay.succeeded))),
             );
+
             let schedules = partition.schedule_page(id, None, 10).schedules;
             seen.extend(
                 schedules
@@ -217,6 +226,7 @@ impl Client {
                     .map(|one| format!("{:?}", (&one.name, one.is_paused))),
             );
         }
+
         seen
     }
 
@@ -247,12 +257,15 @@ impl Client {
         let content = self.some_content();
         let rng = &mut self.rng;
         let is_fifo = queue.ends_with(".fifo");
-        // Only one FIFO group can be held back by a limit: several come back in the order of their indexes, which a move changes.
+
+        // A limit may hold back only one FIFO group. Several groups would be released in index order, which a
+        // move changes.
         let group = match (is_fifo, rng.percent(50)) {
             (_, true) => Some("a".to_owned()),
             (true, false) => Some(rng.next().to_string()),
             (false, false) => rng.percent(50).then(|| "b".to_owned()),
         };
+
         let mut job = submission(0, 0).job.filter(|_| rng.percent(40));
         if let Some(job) = &mut job {
             job.spec.id = job_id(rng.bytes::<1>()[0] % JOBS);
@@ -263,6 +276,7 @@ impl Client {
             job.extras.timeout_seconds = rng.percent(20).then_some(20);
             job.extras.unique_key = rng.percent(10).then(|| UniqueKey("key".into()));
         }
+
         EnqueueEntry {
             message_id: MessageId::from_random(rng.bytes()),
             content,
@@ -279,6 +293,7 @@ impl Client {
         let queue = self.id(host, name);
         let rng = &mut self.rng;
         let is_claim = rng.percent(50);
+
         Command::Receive {
             queue,
             max: rng.pick(&[1, 2, 5]),
@@ -290,15 +305,17 @@ impl Client {
         }
     }
 
-    /// Uses one of the last handles, however many moves ago it was handed out.
+    /// Uses a recent handle, even one issued several moves ago.
     fn use_handle(&mut self) -> Command {
         let Some(at) = self.handles.len().checked_sub(1 + self.rng.index(6)) else {
             return Command::Tick;
         };
+
         let (handle, id) = self.handles[at].clone();
         let queue = handle.queue;
         let handles = vec![handle];
         let seconds = self.rng.pick(&[0, 10, 100]);
+
         let step = match self.rng.below(12) {
             0 | 1 => return Command::Delete { queue, handles },
             2 => return Command::GiveBack { queue, handles },
@@ -320,6 +337,7 @@ impl Client {
                 max_attempts: None,
             },
         };
+
         let step = JobChange::Work(handle, step);
         let call = Box::new(JobCall { id, step });
         Command::Job { queue, call }
@@ -331,6 +349,7 @@ impl Client {
             queue: "work".parse().unwrap(),
             entry,
         });
+
         let success = Box::new(Success {
             id,
             handle,
@@ -357,6 +376,7 @@ impl Client {
         let numbers = topic
             .into_iter()
             .flat_map(|topic| topic.subscriptions.keys().copied());
+
         let content = SharedContent {
             bytes: self.some_content(),
             size_bytes: 7,
@@ -368,6 +388,7 @@ impl Client {
             contents: vec![content],
             ..PublishEntry::default()
         };
+
         Command::Publish(Box::new(Publish {
             key: self.topic(),
             revision: None,
@@ -376,11 +397,12 @@ impl Client {
         }))
     }
 
-    /// Brings dead letters back, by a task or by a bulk replay.
+    /// Returns dead letters to the source queue, by a move task or a bulk replay.
     fn rework(&mut self, host: &Host) -> Command {
         let (dead, work) = self.rng.pick(&[("dead", "work"), ("dead.fifo", "work.fifo")]);
         let source = self.id(host, dead);
         let rate = self.rng.pick(&[None, Some(1), Some(1)]);
+
         match self.rng.below(3) {
             0 => Command::StartMoveTask {
                 source,
@@ -419,6 +441,7 @@ impl Client {
         let name = self.some_queue();
         let queue = self.id(host, name);
         let is_set = self.rng.percent(40);
+
         match self.rng.below(9) {
             0 => self.purge(host),
             1 => Command::DeleteQueue {

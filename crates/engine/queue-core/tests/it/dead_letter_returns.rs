@@ -84,6 +84,7 @@ impl SharedQueue {
             size_bytes: 7,
             subscriptions: vec![subscription],
         };
+
         let publish = Publish {
             key: topic(),
             revision: None,

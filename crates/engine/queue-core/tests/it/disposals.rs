@@ -1,4 +1,4 @@
-//! Moving and deleting chosen messages: what the model does not cover, and the stored bytes.
+//! Moving and deleting chosen messages: cases that the model does not cover, and the stored bytes.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::node::{Node, counters, redrive};
 use crate::runner::restored;
 use queue_model::steps::key;
 
-/// One command of each form, for the golden files.
+/// Returns one command of each form, for the golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 2] {
     let listed = ChosenMessages::Listed(vec![(Sequence(7), Slot(3)), (Sequence(300), Slot(0))]);
     let matching = matching(300, Origins::Among([key(1)].into()), Some(50));
@@ -57,7 +57,7 @@ fn matching(until: u64, origins: Origins, rate: Option<u32>) -> ChosenMessages {
     }
 }
 
-/// Returns a node, a queue, and its dead-letter queue with so many messages from it.
+/// Returns a node, a queue, and the queue's dead-letter queue with `count` dead letters.
 fn with_dead_letters(count: u32, level: u32) -> (Node, QueueId, QueueId) {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel { level });
@@ -87,19 +87,23 @@ fn a_scan_is_spread_over_entries_and_goes_on_after_a_restore() {
         .messages(dead, PeekOptions::after(Sequence(0), 200), 1_000);
     let until = first.unwrap().last().unwrap().sequence.0;
     node.send(dead, 20_000, 0, None);
+
     let chosen = matching(until, Origins::Among([key(1)].into()), None);
     let started = node.apply(&dispose(dead, DisposalAction::MoveBack, chosen));
     assert_eq!(started.outcome, Ok(Outcome::Done));
+
     let mut entries = 0;
     while node.task(dead).0 == TaskStatus::Running {
-        // Unlike a tick, it has only the background work of any entry.
+        // Unlike a tick, `Compare` does only the background work that every entry does.
         node.apply(&Command::Compare);
         entries += 1;
+
         let copy = restored(&node.partition);
         copy.check_invariants();
         assert_eq!(copy.state_hash(), node.partition.state_hash());
         node.partition = copy;
     }
+
     assert!((4..10).contains(&entries), "{entries}");
     let task = node.partition.move_tasks(dead).next().unwrap();
     assert_eq!(
@@ -129,18 +133,22 @@ fn a_task_passes_many_messages_in_flight_and_comes_back_for_them() {
 fn sources_are_counted_by_name_also_when_a_queue_is_gone() {
     let (mut node, home, dead) = with_dead_letters(3, LEVEL);
     node.send(dead, 2, 0, None);
-    // Receives from the dead-letter queue are not those that led there.
+    // Receives from the dead-letter queue do not count as receives from the source queue.
     node.drain(dead, 30);
+
     let counted = |node: &Node, until| {
         let sources = node.partition.snapshot().sources(dead, Sequence(until));
         let counts = sources.counts.into_iter();
         let counts = counts.map(|(key, count)| (key, count.messages, count.receives, count.can_return));
         (sources.until.0, counts.collect::<Vec<_>>())
     };
+
     let all = vec![(None, 2, 0, false), (Some(key(1)), 3, 1, true)];
     assert_eq!(counted(&node, u64::MAX), (5, all));
+
     node.apply(&Command::DeleteQueue { queue: home });
     assert_eq!(counted(&node, 2), (2, vec![(Some(key(1)), 2, 1, false)]));
+
     let asked = BTreeSet::from([Sequence(2), Sequence(6)]);
     let found = node.partition.snapshot().slots_of(dead, &asked);
     assert_eq!(found.into_keys().collect::<Vec<_>>(), [Sequence(2)]);

@@ -1,4 +1,4 @@
-//! Fair queues by name: how long a quiet group waits behind a noisy one.
+//! Named cases of fair queues: how long a quiet group waits behind a noisy group.
 
 use queue_core::{AttributeChange, Delivery, Handle};
 use types::QueueId;
@@ -8,18 +8,20 @@ use crate::runner::restored;
 use queue_model::rng::Rng;
 
 const NOISY: u32 = 10_000;
-/// Most takes that a group with nothing in flight waits.
+/// Maximum number of receives that a group with no message in flight waits.
 const TAKES_MAX: usize = 4;
 
-/// Sends what a noisy group has, and lets consumers hold some of it, or get rid of it, or give it back.
+/// Returns a queue flooded by a noisy group. Consumers have held, deleted or given back some of the messages.
 fn flooded(rng: &mut Rng) -> (Node, QueueId) {
     let mut node = Node::new();
     let queue = node.create(0, vec![AttributeChange::VisibilityTimeout(600)]);
+
     for n in 0..NOISY {
-        // Some without a group: together they are one group more.
+        // Messages without a group together count as one more group.
         let group = (n % 7 > 0).then_some("noisy");
         node.send_to(queue, group);
     }
+
     for _ in 0..rng.below(300) {
         let max = rng.pick(&[1, 2, 10]);
         let taken = node.take(queue, max, 600);
@@ -31,6 +33,7 @@ fn flooded(rng: &mut Rng) -> (Node, QueueId) {
             _ => {}
         }
     }
+
     (node, queue)
 }
 
@@ -39,11 +42,13 @@ fn a_quiet_group_waits_a_few_takes_behind_10_000_of_a_noisy_one() {
     for seed in 0..30 {
         let mut rng = Rng::new(seed);
         let (mut node, queue) = flooded(&mut rng);
+
         for round in 0..5 {
             let quiet = node.send_to(queue, Some("quiet"));
             if rng.percent(50) {
                 node.partition = restored(&node.partition);
             }
+
             let is_quiet = |delivery: &Delivery| delivery.handle.sequence == quiet;
             let mut takes = 1;
             while !node.take(queue, 1, 600).iter().any(is_quiet) {
@@ -51,6 +56,7 @@ fn a_quiet_group_waits_a_few_takes_behind_10_000_of_a_noisy_one() {
             }
             assert!(takes <= TAKES_MAX, "seed {seed}, round {round}: {takes} takes");
         }
+
         node.partition.check_invariants();
     }
 }
@@ -70,7 +76,8 @@ fn a_batch_brings_a_quiet_group_at_once() {
     }
 }
 
-/// Every fourth take is the oldest, so that even the group with the most in flight gets on.
+/// Every fourth receive takes the oldest message, so even the group with the most messages in flight
+/// progresses.
 #[test]
 fn no_group_starves_while_others_come_and_go() {
     let mut node = Node::new();
@@ -78,18 +85,21 @@ fn no_group_starves_while_others_come_and_go() {
     node.send_to(queue, Some("waits"));
     node.take(queue, 1, 43_200);
     let waits = node.send_to(queue, Some("waits"));
+
     let mut takes = 0;
     loop {
         for n in 0..3 {
             node.send_to(queue, Some(&format!("{takes}-{n}")));
         }
         takes += 1;
+
         let taken = node.take(queue, 1, 600);
         if taken[0].handle.sequence == waits {
             break;
         }
         node.delete(taken[0].handle);
     }
+
     assert!(takes <= TAKES_MAX, "{takes} takes");
 }
 
@@ -100,6 +110,7 @@ fn groups_of_one_message_come_in_the_order_of_sending() {
     for n in 0..20 {
         node.send_to(queue, Some(&format!("first-{n}")));
     }
+
     for n in 0..200 {
         let taken = node.take(queue, 1, 600);
         assert_eq!(taken[0].handle.sequence.0, n + 1);
@@ -136,9 +147,11 @@ fn a_moved_message_without_a_group_is_no_worse_off_in_a_fair_queue() {
         node.send_to(target, Some("noisy"));
     }
     node.take(target, 10, 600);
+
     node.send_to(source, None);
     node.take(source, 1, 0);
     assert_eq!(node.take(source, 1, 0), Vec::new());
+
     let is_moved = |delivery: &Delivery| delivery.dead_letter_source.is_some();
     let mut takes = 1;
     while !node.take(target, 1, 600).iter().any(is_moved) {
@@ -147,7 +160,7 @@ fn a_moved_message_without_a_group_is_no_worse_off_in_a_fair_queue() {
     assert!(takes <= TAKES_MAX, "{takes} takes");
 }
 
-/// A restore runs this check. With a pass over all messages for each group, it would not end within the time limit of a test.
+/// A restore runs this check. A pass over all messages for each group would exceed the test's time limit.
 #[test]
 fn the_invariant_check_finishes_with_500_000_groups() {
     let mut node = Node::new();

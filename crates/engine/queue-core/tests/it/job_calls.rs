@@ -1,4 +1,4 @@
-//! The calls of workers and operators about one job, each row of the rules by itself.
+//! Calls of workers and operators about one job, with a test for each rule.
 
 use job_core::{Checkpoint, EventRefusal, Failure, FailureClass, Job, ResultRef, State, Word};
 use queue_core::{
@@ -18,7 +18,7 @@ struct Workers {
 }
 
 impl Workers {
-    /// Makes a queue with a quarantine, and so many jobs in it.
+    /// Creates a queue with a quarantine and `jobs` jobs.
     fn with_jobs(jobs: u8) -> Self {
         let (node, home, dead) = Node::for_jobs(false, true);
         let mut workers = Self { node, home, dead };
@@ -35,6 +35,7 @@ impl Workers {
         } else {
             job_core::SubmissionSource::Call
         };
+
         let entries = vec![entry];
         match self
             .node
@@ -59,6 +60,7 @@ impl Workers {
             name: 0,
             worker: Some(Word::known("worker-7")),
         };
+
         match self.node.apply(&claim).outcome {
             Ok(Outcome::Received(taken)) => taken,
             other => panic!("{other:?}"),
@@ -81,7 +83,7 @@ impl Workers {
         Ok(*answer)
     }
 
-    /// Returns the state and attempt that a call comes to, or why it is refused.
+    /// Applies a call, and returns the job's state and attempt, or the reason for the rejection.
     fn tell(&mut self, id: u8, step: JobChange) -> Result<(State, u32), EventRefusal> {
         let answer = self.call(id, step).unwrap();
         let job = answer.job.unwrap();
@@ -138,9 +140,11 @@ const HEARTBEAT: WorkerReport = WorkerReport::Heartbeat {
 #[test]
 fn a_success_ends_a_job_with_its_result_and_may_be_repeated() {
     let mut workers = Workers::with_jobs(1);
+
     let taken = workers.claim(1);
     let job = job_of(&taken[0]);
     assert_eq!((job.state, job.attempt), (State::Running, 1));
+
     let first = taken[0].handle;
     assert_eq!(
         workers.work(0, first, WorkerReport::SetResult(result("r/1"))),
@@ -152,6 +156,7 @@ fn a_success_ends_a_job_with_its_result_and_may_be_repeated() {
             Ok((State::Succeeded, 1))
         );
     }
+
     let other = Handle {
         token: first.token.next(),
         ..first
@@ -160,6 +165,7 @@ fn a_success_ends_a_job_with_its_result_and_may_be_repeated() {
         workers.work(0, other, WorkerReport::Succeed(None)),
         Err(EventRefusal::LeaseLost)
     );
+
     let answer = workers.call(0, JobChange::Cancel { is_forced: true }).unwrap();
     assert_eq!(answer.refused, Some(EventRefusal::Ended));
     let job = answer.job.unwrap();
@@ -186,6 +192,7 @@ fn the_lease_of_one_job_does_nothing_to_another() {
 fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
     let mut workers = Workers::with_jobs(1);
     let handle = workers.claim_one();
+
     for _ in 0..3 {
         workers.node.tick(20_000);
         let step = WorkerReport::Heartbeat {
@@ -200,10 +207,12 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
         assert!(answer.lease_until.is_some() && answer.refused.is_none());
         assert_eq!(workers.claim(10), []);
     }
-    // It comes back in time: nobody has got the job since.
+
+    // The worker returns in time: no other worker has claimed the job.
     workers.node.tick(31_000);
     assert_eq!(workers.state(0), State::Queued);
     assert_eq!(workers.work(0, handle, HEARTBEAT), Ok((State::Running, 1)));
+
     workers.node.tick(61_000);
     let taken = workers.claim(1);
     assert_eq!(job_of(&taken[0]).checkpoint, Some(Checkpoint("page 7".into())));
@@ -213,6 +222,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
 #[test]
 fn a_workers_report_decides_when_a_job_runs_again() {
     let mut workers = Workers::with_jobs(1);
+
     for (step, seconds, attempt) in [
         (WorkerReport::Snooze { seconds: 7 }, 7, 0),
         (fail(FailureClass::Transient, Some(9)), 9, 1),
@@ -225,10 +235,12 @@ fn a_workers_report_decides_when_a_job_runs_again() {
                 Ok((State::Waiting, attempt))
             );
         }
+
         workers.node.tick(seconds * 1_000 - 1);
         assert_eq!(workers.claim(1), [], "{step:?}");
         workers.node.tick(2);
     }
+
     let handle = workers.claim_one();
     for _ in 0..2 {
         let failed = workers.work(0, handle, fail(FailureClass::Permanent, None));
@@ -240,6 +252,7 @@ fn a_workers_report_decides_when_a_job_runs_again() {
 #[test]
 fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
     let mut workers = Workers::with_jobs(3);
+
     for others in [2, 2, 0] {
         let taken = workers.claim(10);
         assert_eq!(taken.len(), 1 + others);
@@ -250,6 +263,7 @@ fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
         }
         workers.node.tick(31_000);
     }
+
     assert_eq!(workers.state(0), State::Quarantined);
     assert_eq!(workers.claim(10).len(), 2);
 }
@@ -261,8 +275,10 @@ fn a_job_is_cancelled_at_once_or_after_its_worker_is_notified() {
         workers.tell(2, JobChange::Cancel { is_forced: false }),
         Ok((State::Cancelled, 0))
     );
+
     let taken = workers.claim(10);
     assert_eq!(taken.len(), 2);
+
     let cancelled = workers
         .call(0, JobChange::Cancel { is_forced: false })
         .unwrap()
@@ -273,8 +289,10 @@ fn a_job_is_cancelled_at_once_or_after_its_worker_is_notified() {
         workers.work(0, taken[0].handle, HEARTBEAT),
         Ok((State::Running, 1))
     );
+
     let failed = workers.work(0, taken[0].handle, fail(FailureClass::Transient, None));
     assert_eq!(failed, Ok((State::Cancelled, 1)));
+
     assert_eq!(
         workers.tell(1, JobChange::Cancel { is_forced: true }),
         Ok((State::Cancelled, 1))
@@ -293,12 +311,14 @@ fn a_quarantined_job_is_replayed_or_discarded() {
         workers.tell(0, JobChange::Replay),
         Err(EventRefusal::NotQuarantined)
     );
+
     for id in [0, 1] {
         let handle = workers.claim_one();
         workers
             .work(id, handle, fail(FailureClass::Permanent, None))
             .unwrap();
     }
+
     assert_eq!(workers.tell(0, JobChange::Replay), Ok((State::Queued, 0)));
     let code = Word::known("obsolete");
     assert_eq!(
@@ -306,6 +326,7 @@ fn a_quarantined_job_is_replayed_or_discarded() {
         Ok((State::Discarded, 1))
     );
     assert_eq!(workers.tell(1, JobChange::Replay), Err(EventRefusal::Ended));
+
     assert_eq!(workers.node.counters(workers.dead), counters(0, 0, 0));
     assert_eq!(workers.node.counters(workers.home), counters(1, 0, 0));
     assert_eq!(workers.call(7, JobChange::Replay), Err(QueueError::NoSuchJob));
@@ -319,6 +340,7 @@ fn a_job_may_be_resubmitted_with_another_payload_unless_it_has_succeeded() {
         workers.submit(0, 1, true),
         Err(QueueError::NotReplayed(EventRefusal::NotQuarantined))
     );
+
     let taken = workers.claim(3);
     workers
         .work(0, taken[0].handle, fail(FailureClass::Permanent, None))
@@ -327,19 +349,23 @@ fn a_job_may_be_resubmitted_with_another_payload_unless_it_has_succeeded() {
         .work(1, taken[1].handle, WorkerReport::Succeed(None))
         .unwrap();
     workers.tell(2, JobChange::Cancel { is_forced: true }).unwrap();
+
     assert_eq!(
         workers.submit(1, 1, true),
         Err(QueueError::NotReplayed(EventRefusal::Ended))
     );
+
     for id in [0, 2] {
         workers.submit(id, 1, true).unwrap();
         workers.node.partition.check_invariants();
     }
     assert_eq!(workers.node.counters(workers.dead), counters(0, 0, 0));
+
     for delivery in workers.claim(10) {
         let job = job_of(&delivery).clone();
         assert_eq!((job.epoch, job.attempt, job.spec.digest), (1, 1, [1; 8]));
     }
+
     assert_eq!(
         workers.submit(0, 0, false),
         Err(QueueError::JobConflict),
@@ -352,11 +378,13 @@ fn worker_calls_also_apply_to_a_plain_message() {
     let mut workers = Workers::with_jobs(0);
     workers.node.send(workers.home, 3, 0, None);
     let taken = workers.claim(10);
+
     let tell = |workers: &mut Workers, at: usize, step: WorkerReport| {
         let answer = workers.call(9, JobChange::Work(taken[at].handle, step)).unwrap();
         assert_eq!(answer.job, None);
         answer.refused
     };
+
     assert!(
         taken
             .iter()
@@ -364,8 +392,10 @@ fn worker_calls_also_apply_to_a_plain_message() {
     );
     assert_eq!(tell(&mut workers, 0, HEARTBEAT), None);
     assert_eq!(tell(&mut workers, 0, WorkerReport::Succeed(None)), None);
+
     assert_eq!(tell(&mut workers, 1, fail(FailureClass::Permanent, None)), None);
     assert_eq!(workers.node.counters(workers.dead), counters(1, 0, 0));
+
     assert_eq!(
         tell(&mut workers, 2, fail(FailureClass::Transient, Some(40))),
         None
@@ -373,12 +403,13 @@ fn worker_calls_also_apply_to_a_plain_message() {
     workers.node.tick(39_000);
     assert_eq!(workers.claim(10), []);
     assert_eq!(workers.node.counters(workers.dead), counters(1, 0, 0));
+
     workers.node.tick(2_000);
     assert_eq!(workers.claim(10), [], "its queue allows one receive");
     assert_eq!(workers.node.counters(workers.dead), counters(2, 0, 0));
 }
 
-/// Commands about jobs whose bytes are stored.
+/// Returns the job commands that have golden files.
 pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     let queue = QueueId(7);
     let handle = Handle {
@@ -387,6 +418,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         sequence: Sequence(0x1112_1314_1516_1719),
         token: LeaseToken(0x2122_2324_2526_2729),
     };
+
     let claim = Command::Receive {
         queue,
         max: 10,
@@ -397,6 +429,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         worker: Some(Word::known("worker-7")),
     };
     let failed = JobChange::Work(handle, fail(FailureClass::Permanent, Some(9)));
+
     vec![
         ("claim", claim),
         ("job-fail", command(queue, 0, failed)),

@@ -56,11 +56,13 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         sequence: Sequence(2),
         token: LeaseToken(3),
     };
+
     let mut failed = fail(FailureClass::Transient, None);
     if let WorkerReport::Fail { backoff, .. } = &mut failed {
         *backoff = Some(Backoff::DEFAULT);
     }
     let entries = vec![full()];
+
     vec![
         ("enqueue-job-extras", Command::Enqueue { queue, entries }),
         (
@@ -75,7 +77,8 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     ]
 }
 
-/// Returns a state with a running job that has only a handler's fields, and a waiting one that has its own.
+/// Returns a state with a running job that has only a handler's fields, and a waiting job with job-level
+/// fields.
 pub(crate) fn partition() -> Partition {
     let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
     queue.run(entry(1, |_| {}), heartbeat());
@@ -104,9 +107,11 @@ fn a_job_is_recognised_by_the_value_of_its_payload_and_an_older_one_by_its_bytes
         entry.job.as_mut().unwrap().spec.digest = [bytes; 8];
         entry
     };
+
     let mut queue = JobQueue::new(false, false);
     assert!(queue.submit(spelled(0, 1, Some(9))) && queue.submit(spelled(1, 1, None)));
     assert!(queue.job(0).unwrap().extras().is_empty(), "it stores one digest");
+
     let again = vec![
         spelled(0, 1, Some(9)),
         spelled(0, 2, Some(9)),
@@ -153,8 +158,10 @@ fn a_lease_ends_at_the_timeout_and_the_failure_reports_the_timeout() {
     queue.submit(with(0, |extras| extras.timeout_seconds = Some(10)));
     let claimed = queue.claim(1)[0];
     let deadline = queue.node.wall + 10_000;
+
     queue.node.wall += 4_000;
     queue.node.tick(4_000);
+
     let mut beat = command(queue.home, 0, JobChange::Work(claimed.1, heartbeat()));
     if let Command::Job { call, .. } = &mut beat {
         call.id = "0".parse().unwrap();
@@ -163,10 +170,12 @@ fn a_lease_ends_at_the_timeout_and_the_failure_reports_the_timeout() {
         panic!("no answer")
     };
     assert_eq!(answer.lease_until.map(|until| until.as_millis()), Some(deadline));
+
     queue.node.tick(6_001);
     let job = queue.job(0).unwrap();
     assert_eq!((job.state, job.crashes), (State::Waiting, 0));
     assert_eq!(&*job.error.unwrap().code, "timeout");
+
     assert_eq!(
         queue.work(claimed, WorkerReport::Succeed(None)),
         Err(EventRefusal::LeaseLost)

@@ -13,7 +13,7 @@ const DAY_MILLIS: u64 = 24 * 3_600 * 1_000;
 /// Whether a queue is FIFO, and whether it has a dead-letter queue.
 const KINDS: [(bool, bool); 4] = [(false, false), (false, true), (true, false), (true, true)];
 
-/// Returns a queue with so many jobs in two groups.
+/// Returns a queue with `jobs` jobs in two groups.
 fn backlog((is_fifo, has_dead_letters): (bool, bool), jobs: usize) -> JobQueue {
     let mut queue = JobQueue::new(is_fifo, has_dead_letters);
     for id in 0..jobs {
@@ -64,12 +64,14 @@ fn a_backlog_behind_a_rate_runs_to_its_end() {
                 per_seconds: 86_400,
             })
         });
+
         let mut succeeded = 0;
         for day in 0..10 {
             for claimed in queue.claim(10) {
                 queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
                 succeeded += 1;
             }
+
             // Once, the worker is away for longer than the retention.
             queue.node.tick(if day == 3 {
                 6 * DAY_MILLIS
@@ -78,6 +80,7 @@ fn a_backlog_behind_a_rate_runs_to_its_end() {
             });
             queue.restart();
         }
+
         assert_eq!(succeeded, 20, "{kind:?}");
     }
 }
@@ -94,11 +97,13 @@ fn a_backlog_behind_running_jobs_runs_to_its_end() {
             queue: queue.home,
             attributes,
         });
+
         match which {
             0 => limit(&mut queue, |limits| limits.concurrency = Some(1)),
             1 => limit(&mut queue, |limits| limits.concurrency_per_group = Some(1)),
             _ => _ = queue.node.apply(&Command::SetLimits { in_flight_max: 1 }),
         }
+
         for _ in 0..6 {
             let claimed = queue.claim(10);
             queue.node.tick(3_600_000);
@@ -109,6 +114,7 @@ fn a_backlog_behind_running_jobs_runs_to_its_end() {
             queue.restart();
             queue.node.tick(59_000);
         }
+
         assert_eq!(
             queue.summary().counts[State::Succeeded as usize],
             6,
@@ -129,12 +135,14 @@ fn the_retention_starts_when_a_hold_ends() {
             })
         },
     ];
+
     for (kind, hold) in KINDS.into_iter().flat_map(|kind| holds.map(|hold| (kind, hold))) {
         let mut queue = backlog(kind, 2);
         queue.operate(OperatorChange::CreateTenant {
             tenant: account(&queue),
             name: "shop".into(),
         });
+
         hold(&mut queue, true);
         queue.node.tick(30 * DAY_MILLIS);
         queue.node.tick(3 * DAY_MILLIS);
@@ -144,6 +152,7 @@ fn the_retention_starts_when_a_hold_ends() {
             Some(Duration::ZERO),
             "{kind:?}"
         );
+
         hold(&mut queue, false);
         assert_whole_retention(&mut queue);
     }
@@ -154,16 +163,20 @@ fn an_expired_job_keeps_its_payload_until_it_is_replayed() {
     for kind in KINDS {
         let mut queue = backlog(kind, 3);
         limit(&mut queue, |limits| limits.concurrency = Some(100));
+
         let payload = |queue: &JobQueue| {
             let (_, slot) = queue.node.partition.job(queue.home, "0").unwrap();
             queue.node.partition.payload(slot.unwrap()).unwrap().id
         };
         let before = payload(&queue);
+
         assert_whole_retention(&mut queue);
+
         queue.node.tick(1_000 * DAY_MILLIS);
         queue.restart();
         assert_eq!(queue.summary().counts[State::Discarded as usize], 0);
         assert_eq!(queue.claim(10), []);
+
         assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
         assert_eq!((queue.claim_ids(), payload(&queue)), (vec![0], before));
     }

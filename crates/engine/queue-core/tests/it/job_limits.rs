@@ -1,4 +1,4 @@
-//! Limits on concurrency and rate: seeded runs against rules that recount everything, and named cases.
+//! Limits on concurrency and rate: seeded runs against a full recount, and named cases.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ const ALL: JobLimits = JobLimits {
     }),
 };
 
-/// The commands whose bytes are kept.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 1] {
     let queue = QueueId(7);
     [("limit-jobs", Command::LimitJobs { queue, limits: ALL })]
@@ -41,9 +41,11 @@ pub(crate) fn node_with_limits() -> Node {
     let queue = node.create(2, Vec::new());
     node.send(queue, 2, 0, Some("a"));
     let head = node.take(queue, 2, 60)[0].handle;
+
     node.apply(&Command::LimitJobs { queue, limits: ALL });
     node.give_back(head);
     node.send_to(queue, Some("b"));
+
     assert_eq!(
         node.take(queue, 10, 60).len(),
         1,
@@ -113,7 +115,7 @@ struct Run {
     /// The job that each message carries.
     jobs: BTreeMap<Sequence, usize>,
     handles: Vec<Handle>,
-    /// When messages were delivered since a rate was set.
+    /// Delivery times since a rate was set.
     starts: Vec<u64>,
     sent: usize,
 }
@@ -123,6 +125,7 @@ impl Run {
         let is_fifo = seed & 1 == 1;
         let has_dead_letters = seed & 2 == 2;
         let (node, queue, _) = Node::for_jobs(is_fifo, has_dead_letters);
+
         Self {
             rng: Rng::new(seed),
             node,
@@ -142,7 +145,7 @@ impl Run {
         self.node.partition.messages(self.queue, all, 10_000).unwrap()
     }
 
-    /// Counts what runs by the name of its group, which is empty for none.
+    /// Counts running messages by group name. Messages without a group have the empty name.
     fn running(&self) -> BTreeMap<String, u32> {
         let mut running = BTreeMap::new();
         for message in self.messages() {
@@ -156,10 +159,11 @@ impl Run {
         running
     }
 
-    /// Applies a command, and checks what must hold after any.
+    /// Applies a command, and checks the invariants of the limits.
     fn apply(&mut self, command: &Command) -> Applied {
         let before = self.running();
         let could_start = self.node.partition.has_available(self.queue);
+
         self.twin.at = self.node.at;
         let applied = self.node.apply(command);
         assert_eq!(
@@ -167,6 +171,7 @@ impl Run {
             applied.outcome,
             "a restored state"
         );
+
         let after = self.running();
         let partition = &self.node.partition;
         let all_before: u32 = before.values().sum();
@@ -176,6 +181,7 @@ impl Run {
             all <= all_before.max(self.limits.concurrency.unwrap_or(u32::MAX)),
             "{command:?}"
         );
+
         for (group, running) in after.iter().filter(|(group, _)| !group.is_empty()) {
             let most = self.limits.concurrency_per_group.unwrap_or(u32::MAX);
             assert!(
@@ -183,12 +189,14 @@ impl Run {
                 "{command:?}"
             );
         }
+
         if !could_start && partition.has_available(self.queue) {
             assert!(
                 applied.effects.contains(&Effect::Available(self.queue)),
                 "nobody is woken by {command:?}"
             );
         }
+
         applied
     }
 
@@ -228,9 +236,11 @@ impl Run {
             concurrency_per_group: self.rng.pick(&most),
             rate: self.rng.percent(40).then_some(Rate { jobs, per_seconds }),
         };
+
         if self.limits.rate.is_none() {
             self.starts.clear();
         }
+
         let queue = self.queue;
         let limits = self.limits;
         self.apply(&Command::LimitJobs { queue, limits }).outcome.unwrap();
@@ -243,18 +253,21 @@ impl Run {
         entry.deduplication = self
             .is_fifo
             .then(|| Deduplication::Id(self.sent.to_string().into()));
+
         let is_job = self.rng.percent(60);
         entry.job.take_if(|_| !is_job);
+
         let queue = self.queue;
         let entries = vec![entry];
         let Ok(Outcome::Enqueued(results)) = self.apply(&Command::Enqueue { queue, entries }).outcome else {
             panic!("nothing was sent");
         };
+
         let sequence = results[0].as_ref().unwrap().sequence;
         self.jobs.extend(is_job.then_some((sequence, self.sent)));
     }
 
-    /// Returns how many messages may start by the limits on concurrency.
+    /// Returns the number of messages that the concurrency limits allow to start.
     fn startable(&self) -> u32 {
         let mut running = self.running();
         let mut blocked = Vec::new();
@@ -264,6 +277,7 @@ impl Run {
             .concurrency
             .unwrap_or(u32::MAX)
             .saturating_sub(running.values().sum());
+
         for message in self.messages() {
             let group = group_of(&message);
             let most = self.limits.concurrency_per_group.filter(|_| !group.is_empty());
@@ -275,10 +289,11 @@ impl Run {
                 found += 1;
             }
         }
+
         found.min(slots)
     }
 
-    /// Returns how many deliveries the rate allows if each counts so much longer than the window.
+    /// Returns the number of deliveries that the rate allows if the window is extended by `extra_millis`.
     fn allowed(&self, extra_millis: u64) -> u32 {
         self.limits.rate.map_or(u32::MAX, |rate| {
             let millis = u64::from(rate.per_seconds) * 1_000 + extra_millis;
@@ -290,13 +305,15 @@ impl Run {
     fn receive(&mut self) {
         let max = self.rng.pick(&[1, 2, 10]);
         let is_claim = self.rng.percent(50);
-        // Without limits a lease of no time takes no slot.
+        // Without limits, a zero-length lease takes no slot.
         let seconds = self.rng.below_u32(4) + u32::from(self.limits == JobLimits::default());
+
         let startable = self.startable().min(max);
         let least = startable.min(self.allowed(32));
         let most = startable.min(self.allowed(0));
         let partition = &self.node.partition;
         let is_promised = partition.can_start_more_than(self.queue, 0, partition.clock());
+
         let applied = self.apply(&Command::Receive {
             queue: self.queue,
             max,
@@ -309,7 +326,8 @@ impl Run {
         let Ok(Outcome::Received(taken)) = applied.outcome else {
             panic!("{applied:?}");
         };
-        // A claim may take a job alone, and takes one of each FIFO group.
+
+        // A claim may return a single job, and returns at most one job of each FIFO group.
         let least = if is_claim { least.min(1) } else { least };
         let count = u32::try_from(taken.len()).unwrap();
         let is_moved = |effect: &Effect| matches!(effect, Effect::DeadLettered { .. });
@@ -318,10 +336,12 @@ impl Run {
                 (least..=most).contains(&count),
                 "{count} is not from {least} to {most}"
             );
-            // Only a receive finds out that a FIFO group is beyond a limit that was lowered.
+            // Only a receive detects that a FIFO group exceeds a lowered limit.
             assert!(is_promised == (count > 0) || (is_promised && self.is_fifo));
         }
+
         assert!(count <= self.allowed(0));
+
         for delivery in taken {
             self.starts.extend(self.limits.rate.map(|_| self.node.at));
             self.handles.push(delivery.handle);
@@ -334,11 +354,13 @@ impl Run {
         let queue = self.queue;
         let handle = self.rng.pick(recent);
         let id = self.jobs.get(&handle.sequence).copied().unwrap_or_default();
+
         let call = |step| {
             let id = id.to_string().parse().unwrap();
             let call = Box::new(JobCall { id, step });
             Command::Job { queue, call }
         };
+
         let handles = vec![handle];
         let entries = vec![(handle, self.rng.pick(&[0, 2]))];
         let command = match self.rng.below(13) {
@@ -377,14 +399,17 @@ fn a_lapsed_lease_is_regained_only_while_a_slot_is_free() {
     limit(&mut jobs, per_group(1));
     jobs.submit(grouped(1, Some("a")));
     jobs.submit(grouped(2, Some("a")));
+
     let first = jobs.claim(10)[0];
     jobs.work(first, WorkerReport::Snooze { seconds: 1 }).unwrap();
     let second = jobs.claim(10)[0];
     jobs.work(second, heartbeat()).unwrap();
+
     jobs.node.tick(4_000);
     let first = jobs.claim(10)[0];
     assert_eq!(first.0, 1);
     assert_eq!(jobs.work(second, heartbeat()), Err(EventRefusal::LeaseLost));
+
     let queue = jobs.home;
     let entries = vec![(second.1, 30)];
     let refused = Outcome::Entries(vec![Err(QueueError::VisibilityNotChangeable)]);
@@ -394,6 +419,7 @@ fn a_lapsed_lease_is_regained_only_while_a_slot_is_free() {
             .outcome,
         Ok(refused)
     );
+
     jobs.work(first, WorkerReport::Succeed(None)).unwrap();
     assert_eq!(jobs.work(second, heartbeat()), Ok(State::Running));
 }
@@ -404,6 +430,7 @@ fn a_job_that_is_given_back_as_unsupported_does_not_spend_the_rate() {
         jobs: 2,
         per_seconds: 24 * 3_600,
     });
+
     for (level, class, next) in [
         (LEVEL, FailureClass::Unsupported, &[3][..]),
         (LEVEL, FailureClass::Transient, &[]),
@@ -415,14 +442,17 @@ fn a_job_that_is_given_back_as_unsupported_does_not_spend_the_rate() {
             ..JobLimits::default()
         };
         limit(&mut jobs, limits);
+
         for id in 1..=4 {
             jobs.submit(entry(id, |_| {}));
         }
+
         let first = jobs.claim(10)[0];
         // A repeated report gets no second refund.
         for _ in 0..2 {
             assert_eq!(jobs.work(first, failure(class)), Ok(State::Waiting));
         }
+
         jobs.restart();
         assert_eq!(jobs.claim_ids(), next, "{class:?} at level {level}");
     }
@@ -439,12 +469,14 @@ fn a_retry_that_waits_in_a_fifo_queue_takes_no_slot() {
             ..grouped(id, Some(group))
         });
     }
+
     let first = jobs.claim(10);
     assert_eq!(first.len(), 1);
     assert_eq!(
         jobs.work(first[0], failure(FailureClass::Transient)),
         Ok(State::Waiting)
     );
+
     jobs.restart();
     assert_eq!(jobs.claim_ids(), [2]);
 }
@@ -480,16 +512,19 @@ fn limits_count_for_their_account_outlast_a_purge_and_go_with_their_queue() {
     let held = |jobs: &JobQueue| jobs.node.partition.held(key(1).tenant).memory;
     let queue = jobs.home;
     let before = held(&jobs);
+
     let (_, added) = jobs
         .node
         .partition
         .addition(&Command::LimitJobs { queue, limits: ALL })
         .unwrap();
+
     limit(&mut jobs, ALL);
     jobs.purge(queue);
     jobs.restart();
     assert_eq!(jobs.node.partition.limits_status(queue).unwrap().limits, ALL);
     assert_eq!(held(&jobs), before + added.memory);
+
     jobs.node.apply(&Command::DeleteQueue { queue });
     jobs.restart();
     assert_eq!(held(&jobs), before / 2);

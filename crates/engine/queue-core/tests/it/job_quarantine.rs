@@ -34,7 +34,7 @@ impl FailedJob {
     }
 }
 
-/// Quarantines up to 30 jobs, in another order than they were submitted in. Returns them oldest first.
+/// Quarantines up to 30 jobs in random order, and returns the jobs in the order of quarantine.
 fn fill(queue: &mut JobQueue, rng: &mut Rng) -> Vec<FailedJob> {
     let specs: Vec<_> = (0..rng.below(31))
         .map(|_| (rng.pick(&KINDS), rng.pick(&[1, 2])))
@@ -44,6 +44,7 @@ fn fill(queue: &mut JobQueue, rng: &mut Rng) -> Vec<FailedJob> {
             (spec.kind, spec.payload_version) = (kind.map(Word::known), *version)
         }));
     }
+
     let mut running = queue.claim(100);
     let mut failed = Vec::new();
     while !running.is_empty() {
@@ -61,6 +62,7 @@ fn fill(queue: &mut JobQueue, rng: &mut Rng) -> Vec<FailedJob> {
             at,
         });
     }
+
     failed
 }
 
@@ -115,6 +117,7 @@ impl Model {
         let has_passed = self.replayed >= self.plan.canary && self.running.is_empty();
         let limit = if has_passed { u64::MAX } else { self.plan.canary };
         let max = self.plan.max.unwrap_or(u64::MAX);
+
         let mut expected = Vec::new();
         while self.status == ReplayStatus::Running
             && self.replayed < limit.min(max)
@@ -123,7 +126,8 @@ impl Model {
             expected.push(id);
             self.replayed += 1;
         }
-        // As the owner does: only when the partition asks for it.
+
+        // Like the partition's owner, tick only when the partition requests a tick.
         if queue
             .node
             .partition
@@ -132,6 +136,7 @@ impl Model {
         {
             queue.node.tick(0);
         }
+
         let claimed = queue.claim(100);
         assert_eq!(
             claimed.iter().map(|(id, _)| *id).collect::<Vec<_>>(),
@@ -139,9 +144,11 @@ impl Model {
             "seed {seed}"
         );
         self.running.extend(claimed);
+
         if self.replayed > self.plan.canary || self.running.is_empty() {
             self.end(ReplayStatus::Completed);
         }
+
         let found = queue.replay();
         assert_eq!(
             (found.status, found.replayed, found.succeeded, found.quarantined),
@@ -164,7 +171,7 @@ impl Model {
             }
             4..8 if !self.left.is_empty() => {
                 let id = self.left.remove(rng.index(self.left.len())).unwrap();
-                // Quarantined anew, it is no longer among the jobs of this replay.
+                // A job that is quarantined again no longer belongs to this replay.
                 queue.call(id, JobChange::Replay).unwrap();
                 let claimed = queue.claim(1)[0];
                 queue.work(claimed, permanent("boom")).unwrap();
@@ -176,6 +183,7 @@ impl Model {
 
     fn work(&mut self, queue: &mut JobQueue, rng: &mut Rng) {
         let job = self.running.swap_remove(rng.index(self.running.len()));
+
         match rng.below(8) {
             0 => {
                 queue.work(job, permanent("boom")).unwrap();
@@ -207,6 +215,7 @@ fn a_bulk_replay_follows_its_model_with_a_restart_at_any_point() {
         let mut rng = Rng::new(seed);
         let mut queue = JobQueue::new(false, rng.percent(50));
         let failed = fill(&mut queue, &mut rng);
+
         let plan = ReplayPlan {
             filter: draw_filter(&mut rng),
             canary: rng.below(5),
@@ -214,6 +223,7 @@ fn a_bulk_replay_follows_its_model_with_a_restart_at_any_point() {
             ..ReplayPlan::default()
         };
         queue.set_replay(Some(plan.clone())).unwrap();
+
         let left = failed
             .iter()
             .filter(|job| job.matches(&plan.filter))
@@ -228,14 +238,17 @@ fn a_bulk_replay_follows_its_model_with_a_restart_at_any_point() {
             succeeded: 0,
             quarantined: 0,
         };
+
         for _ in 0..12 {
             between(&mut queue);
             model.tick(&mut queue, seed);
             between(&mut queue);
             model.step(&mut queue, &mut rng);
         }
+
         queue.node.partition.state_hash()
     };
+
     for seed in seeds(SEEDS) {
         assert_eq!(play(seed, |_| {}), play(seed, JobQueue::restart), "seed {seed}");
     }
@@ -248,14 +261,16 @@ fn a_bulk_replay_keeps_its_rate_however_often_ticks_come() {
         let mut rng = Rng::new(seed);
         let rate = rng.pick(&[10, 50, 200, 2_000]);
         let began = queue.node.at;
+
         queue.start_at_rate(rate);
         while queue.replay().status == ReplayStatus::Running {
             queue.node.tick(rng.below(u64::from(4_000 / rate).min(100)));
-            // All that are due up to the end of this millisecond.
+            // Number of jobs due by the end of this millisecond.
             let due = ((queue.node.at - began + 1) * u64::from(rate)).div_ceil(1_000);
             assert_eq!(queue.replay().replayed, due.min(30), "seed {seed}");
             queue.restart();
         }
+
         assert_eq!(queue.claim_ids(), (0..30).collect::<Vec<_>>(), "seed {seed}");
     }
 }
@@ -277,11 +292,13 @@ fn only_a_canary_stops_a_bulk_replay() {
         ..ReplayPlan::default()
     };
     queue.set_replay(Some(plan)).unwrap();
+
     for step in [WorkerReport::Succeed(None), permanent("boom"), permanent("boom")] {
         queue.node.tick(1_000);
         let claimed = queue.claim(1)[0];
         queue.work(claimed, step).unwrap();
     }
+
     let replay = queue.replay();
     assert_eq!((replay.status, replay.quarantined), (ReplayStatus::Completed, 2));
 }
@@ -307,6 +324,7 @@ fn a_command_inspects_at_most_256_quarantined_jobs() {
         let mut plan = ReplayPlan::default();
         plan.filter.code = Some(Word::known(code));
         queue.set_replay(Some(plan)).unwrap();
+
         for status in [
             ReplayStatus::Running,
             ReplayStatus::Running,
@@ -316,6 +334,7 @@ fn a_command_inspects_at_most_256_quarantined_jobs() {
             assert!(queue.claim_ids().len() <= 256);
             assert_eq!(queue.replay().status, status);
         }
+
         assert_eq!(queue.replay().replayed, replayed);
     }
 }
@@ -327,10 +346,12 @@ fn a_purge_of_either_queue_ends_a_bulk_replay() {
         queue.start_at_rate(1);
         queue.node.tick(0);
         assert_eq!(queue.claim_ids(), [0]);
+
         queue.purge(if is_home { queue.home } else { queue.dead });
         queue.restart();
         queue.node.tick(5_000);
         assert_eq!(queue.claim(10), []);
+
         let found = queue
             .summary()
             .replay
@@ -340,15 +361,17 @@ fn a_purge_of_either_queue_ends_a_bulk_replay() {
             queue.node.counters(queue.dead).total(),
             if is_home { 4 } else { 0 }
         );
+
         queue.start_at_rate(1);
     }
 }
 
-/// Returns a queue with quarantined and with cancelled jobs, in a partition where another queue has the same ids.
+/// Returns a queue with quarantined and cancelled jobs. Another queue in the partition uses the same job ids.
 fn mixed(rng: &mut Rng) -> (JobQueue, Vec<(FailedJob, State)>) {
     let mut queue = JobQueue::new(false, true);
     fill(&mut queue, rng);
     queue.home = queue.node.create(4, Vec::new());
+
     let failed = fill(&mut queue, rng).into_iter();
     let jobs = failed.map(|job| {
         if rng.percent(25) {
@@ -362,6 +385,7 @@ fn mixed(rng: &mut Rng) -> (JobQueue, Vec<(FailedJob, State)>) {
             (job, State::Quarantined)
         }
     });
+
     let jobs = jobs.collect();
     (queue, jobs)
 }
@@ -373,6 +397,7 @@ fn a_quarantine_is_grouped_by_code_kind_and_version() {
         let (queue, mut jobs) = mixed(&mut rng);
         let filter = draw_filter(&mut rng);
         jobs.retain(|(job, state)| *state == State::Quarantined && job.matches(&filter));
+
         let mut expected: BTreeMap<_, Vec<FailedJob>> = BTreeMap::new();
         for (job, _) in &jobs {
             expected
@@ -380,6 +405,7 @@ fn a_quarantine_is_grouped_by_code_kind_and_version() {
                 .or_default()
                 .push(*job);
         }
+
         let snapshot = queue.node.partition.ledger().snapshot();
         let found = snapshot.quarantine(queue.summary().home, &filter);
         assert_eq!(
@@ -391,6 +417,7 @@ fn a_quarantine_is_grouped_by_code_kind_and_version() {
             found.groups.is_sorted_by(|one, next| one.count >= next.count),
             "seed {seed}"
         );
+
         for group in found.groups {
             let jobs = expected
                 .remove(&(group.code, group.kind, group.payload_version))
@@ -410,6 +437,7 @@ fn the_pages_of_a_list_hold_every_matching_job_once_in_the_order_of_ids() {
     for seed in seeds(SEEDS) {
         let mut rng = Rng::new(seed);
         let (mut queue, mut jobs) = mixed(&mut rng);
+
         let mut search = Search {
             state: rng.pick(&[None, Some(State::Quarantined), Some(State::Cancelled)]),
             filter: draw_filter(&mut rng),
@@ -419,14 +447,18 @@ fn the_pages_of_a_list_hold_every_matching_job_once_in_the_order_of_ids() {
         jobs.retain(|(job, state)| {
             job.matches(&search.filter) && search.state.is_none_or(|wanted| wanted == *state)
         });
+
         let mut expected: Vec<_> = jobs.iter().map(|(job, _)| job.id.to_string()).collect();
         expected.retain(|id| id.starts_with(&search.prefix));
         expected.sort();
+
         let snapshot = queue.node.partition.ledger().snapshot();
         let home = queue.summary().home;
-        // A snapshot does not change with its ledger.
+
+        // Later changes to the ledger do not affect the snapshot.
         queue.purge(queue.home);
         queue.node.tick(0);
+
         let max = 1 + rng.index(6);
         for page in expected.chunks(max) {
             let found = snapshot.list(home, &search, max);
@@ -440,6 +472,7 @@ fn the_pages_of_a_list_hold_every_matching_job_once_in_the_order_of_ids() {
             );
             search.after.clone_from(page.last().unwrap());
         }
+
         assert_eq!(snapshot.list(home, &search, max), [], "seed {seed}");
     }
 }

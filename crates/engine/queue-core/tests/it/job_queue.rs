@@ -1,4 +1,4 @@
-//! A queue with numbered jobs, for tests that need many of them.
+//! A queue with numbered jobs, for tests that need many jobs.
 
 use job_core::{EventRefusal, Failure, FailureClass, Job, Spec, State, SubmissionSource, Word};
 use queue_core::{
@@ -10,7 +10,7 @@ use crate::jobs::submission;
 use crate::node::Node;
 use crate::runner::restored;
 
-/// No test waits as long.
+/// A lease that outlasts every test.
 const LEASE_SECONDS: u32 = 40_000;
 
 pub(crate) struct JobQueue {
@@ -19,7 +19,7 @@ pub(crate) struct JobQueue {
     pub(crate) dead: QueueId,
 }
 
-/// Returns a job to submit, after `change` has changed it.
+/// Returns a job to submit, with `change` applied to the job's spec.
 pub(crate) fn entry(id: usize, change: impl FnOnce(&mut Spec)) -> EnqueueEntry {
     let mut entry = submission(0, 0);
     let job = entry.job.as_mut().unwrap();
@@ -69,10 +69,12 @@ impl JobQueue {
             name: 0,
             worker: Some(Word::known("worker")),
         };
+
         let outcome = self.node.apply(&claim).outcome;
         let Ok(Outcome::Received(taken)) = outcome else {
             panic!("{outcome:?}")
         };
+
         let claimed = taken
             .into_iter()
             .map(|taken| (taken.claim.unwrap().job.unwrap(), taken.handle));
@@ -82,7 +84,7 @@ impl JobQueue {
             .collect()
     }
 
-    /// Claims all that it can, and returns their ids.
+    /// Claims all available jobs, and returns their ids.
     pub(crate) fn claim_ids(&mut self) -> Vec<usize> {
         self.claim(10_000).into_iter().map(|(id, _)| id).collect()
     }
@@ -105,7 +107,7 @@ impl JobQueue {
         self.call(id, JobChange::Work(handle, step))
     }
 
-    /// Submits a job to a queue that has no other to deliver, claims it and reports on it.
+    /// Submits, claims and reports on one job. The queue must have no other job to deliver.
     pub(crate) fn run(&mut self, entry: EnqueueEntry, step: WorkerReport) {
         assert!(self.submit(entry));
         let claimed = self.claim(1)[0];

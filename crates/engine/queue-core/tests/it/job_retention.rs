@@ -1,6 +1,7 @@
-//! Retention and jobs: only time that a job spends due and unclaimed counts, and plain messages around it expire as ever.
+//! Retention of jobs counts only the time that a job is due and unclaimed. Plain messages in the same queue
+//! expire as usual.
 //!
-//! The seeded test watches what operators see after each step, and holds it against both halves of the rule.
+//! The seeded test checks both halves of the rule against the operators' view after each step.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use queue_model::steps::key;
 const DAY_MILLIS: u64 = 24 * 3_600 * 1_000;
 const RETENTION_MILLIS: u64 = 60_000;
 
-/// Returns all messages of a queue, after checking that pages from its own lists show the same.
+/// Returns all messages of a queue, after checking that pages from the queue's own lists match.
 fn messages(queue: &JobQueue, id: QueueId) -> Vec<MessageView> {
     let partition = &queue.node.partition;
     let all = PeekOptions::after(Sequence(0), 1_000);
@@ -32,21 +33,24 @@ fn messages(queue: &JobQueue, id: QueueId) -> Vec<MessageView> {
         max: 3,
         ..all
     };
+
     for options in [all, newest, PeekOptions::after(Sequence(4), 3)] {
         assert_eq!(
             partition.messages(id, options, 10_000),
             Some(snapshot.messages(id, options))
         );
     }
+
     snapshot.messages(id, all)
 }
 
-/// What the watcher knows of a job in its own queue.
+/// The observed state of a job in its home queue.
 struct WatchedJob {
     id: usize,
-    /// Since when neither it nor an earlier message of its FIFO group was hidden, nor its queue paused.
+    /// Time since which the queue has not been paused, and neither the job nor an earlier message of its FIFO
+    /// group has been hidden.
     due_since: Option<u64>,
-    /// Since when it has also been the first of that group.
+    /// Time since which the job has also been the head of its FIFO group.
     claimable_since: Option<u64>,
 }
 
@@ -54,7 +58,7 @@ struct Run {
     rng: Rng,
     queue: JobQueue,
     is_fifo: bool,
-    /// Whether it restarts now and then. It draws the same steps either way.
+    /// Whether the run includes restarts. The run draws the same steps either way.
     restarts: bool,
     submitted: usize,
     leases: Vec<(usize, Handle)>,
@@ -70,6 +74,7 @@ impl Run {
         let group = self.is_fifo.then(|| self.rng.pick(&["a", "b"]));
         let home = self.queue.home;
         let id = self.rng.index(self.submitted.max(1));
+
         match self.rng.below(20) {
             0..4 => {
                 let mut job = entry(self.submitted, |_| {});
@@ -93,7 +98,7 @@ impl Run {
                 ];
                 let step = steps[self.rng.index(3)].clone();
                 if let Some(lease) = self.leases.pop() {
-                    // The lease may be over.
+                    // The lease may have expired.
                     _ = self.queue.work(lease, step);
                 }
             }
@@ -112,6 +117,7 @@ impl Run {
                     .tick(self.rng.pick(&[1, 10_001, 29_999, 30_000, 60_000]))
             }
         }
+
         self.queue.node.tick(0);
         if self.is_paused {
             self.paused_at = Some(self.queue.node.at);
@@ -129,6 +135,7 @@ impl Run {
         let now = self.queue.node.at;
         let home = messages(&self.queue, self.queue.home);
         self.queue.node.partition.check_invariants();
+
         let mut before = std::mem::take(&mut self.watched);
         for (at, message) in home.iter().enumerate() {
             if !message.is_job {
@@ -138,10 +145,12 @@ impl Run {
                 );
                 continue;
             }
-            // A job that is quarantined in place has left the line like one that was moved.
+
+            // A job that is quarantined in place has left the delivery order, like a job that was moved.
             if self.queue.job(self.id_in(message)).unwrap().state == State::Quarantined {
                 continue;
             }
+
             let ahead: Vec<_> = home[..at]
                 .iter()
                 .filter(|other| self.is_fifo && other.group == message.group)
@@ -158,14 +167,17 @@ impl Run {
                     old.and_then(|old| old.claimable_since),
                 ),
             };
+
             if watched
                 .claimable_since
                 .is_some_and(|since| since + RETENTION_MILLIS <= now)
             {
                 return Err(format!("job {} has not expired", watched.id));
             }
+
             self.watched.insert(message.sequence, watched);
         }
+
         for left in before.values() {
             let job = self.queue.job(left.id).unwrap();
             let has_expired = matches!(job.state, State::Quarantined | State::Discarded)
@@ -175,26 +187,30 @@ impl Run {
                 return Err(format!("job {} has expired too early", left.id));
             }
         }
+
         self.check_queues(&home)
     }
 
-    /// Checks what both queues hold, and the ages that operators see.
+    /// Checks the messages in both queues, and the ages that operators see.
     fn check_queues(&mut self, home: &[MessageView]) -> Result<(), String> {
         let kept = messages(&self.queue, self.queue.dead);
         let discarded = self.queue.summary().counts[State::Discarded as usize];
         if discarded > 0 {
             return Err("a job was discarded".into());
         }
+
         assert!(
             kept.iter()
                 .all(|message| message.is_job || message.age.as_millis() < u128::from(RETENTION_MILLIS))
         );
+
         let aging = home
             .iter()
             .filter(|message| !message.is_job || message.state == MessageState::Visible);
         let views = self.queue.node.partition.queue_views();
         let view = views.iter().find(|view| view.id == self.queue.home).unwrap();
         assert_eq!(view.oldest, home.iter().map(|message| message.age).max());
+
         let oldest = aging.map(|message| message.age).max();
         let since_pause = self
             .paused_at
@@ -223,17 +239,20 @@ fn play(seed: u64, level: u32, restarts: bool) -> Result<(u64, usize), String> {
         paused_at: None,
         is_paused: false,
     };
+
     for queue in [run.queue.home, run.queue.dead] {
         let attributes = vec![AttributeChange::MessageRetentionPeriod(60)];
         run.queue
             .node
             .apply(&Command::SetQueueAttributes { queue, attributes });
     }
+
     for step in 0..150 {
         run.step();
         run.check()
             .map_err(|error| format!("seed {seed}, step {step}: {error}"))?;
     }
+
     Ok((run.queue.node.partition.state_hash(), run.expired))
 }
 
@@ -259,11 +278,13 @@ fn jobs_from_before_the_level_stay_once_it_is_raised() {
         let mut queue = JobQueue::at_level(legacy::LEVEL_11, false, has_dead_letters);
         queue.run(entry(0, |_| {}), permanent("boom"));
         queue.node.tick(3 * DAY_MILLIS);
+
         if is_raised {
             queue.node.apply(&Command::RaiseLevel { level: LEVEL });
         }
         queue.restart();
         queue.node.tick(1_000 * DAY_MILLIS);
+
         let expected = if is_raised {
             State::Quarantined
         } else {
@@ -279,12 +300,15 @@ fn a_job_that_is_due_in_400_days_runs_then_and_has_the_whole_retention() {
     let delay = u64::from(DELAY_SECONDS_MAX) * 1_000;
     let run_at = WallTime::from_millis(queue.node.wall + delay);
     queue.submit(entry(0, |spec| spec.run_at = Some(run_at)));
+
     queue.node.tick(delay);
     queue.restart();
     assert_eq!(queue.claim(1), []);
+
     queue.node.tick(1);
     queue.node.tick(4 * DAY_MILLIS - 1);
     let claimed = queue.claim(1)[0];
+
     queue.node.tick(3_600_000);
     assert_eq!(
         queue.work(claimed, WorkerReport::Succeed(None)),
@@ -310,7 +334,7 @@ fn only_the_time_since_a_message_became_due_counts_for_the_oldest_due_one() {
     queue.node.tick(600_000);
     assert_eq!([home, dead].map(|id| due_seconds(&mut queue, id)), [None, None]);
 
-    // The delayed message is older, and hides nothing.
+    // The delayed message is older, but does not affect the age of the oldest due message.
     queue.submit(entry(4, |_| {}));
     queue.node.tick(20_000);
     assert_eq!(due_seconds(&mut queue, home), Some(20));
@@ -363,15 +387,19 @@ fn the_redrive_policy_of_a_dead_letter_queue_discards_no_job() {
         queue: queue.dead,
         attributes,
     });
+
     queue.run(entry(0, |_| {}), permanent("boom"));
     assert_eq!(queue.node.take(queue.dead, 1, 0).len(), 1);
     assert_eq!(queue.node.take(queue.dead, 1, 0), []);
+
     queue.node.tick(30 * DAY_MILLIS);
     assert_eq!(queue.node.counters(last).total(), 1);
+
     queue.node.start(last, None, None);
     queue.node.tick(0);
     queue.restart();
     assert_eq!(queue.node.counters(queue.dead).total(), 1);
+
     assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
     assert_eq!(queue.claim_ids(), [0]);
 }
@@ -380,6 +408,7 @@ fn the_redrive_policy_of_a_dead_letter_queue_discards_no_job() {
 fn jobs_that_pass_a_quarantined_one_leave_no_memory_behind() {
     let mut queue = JobQueue::new(false, false);
     queue.run(entry(0, |_| {}), permanent("boom"));
+
     let mut run = |ids: std::ops::Range<usize>| {
         for id in ids {
             queue.run(entry(id, |_| {}), WorkerReport::Snooze { seconds: 0 });
@@ -388,6 +417,7 @@ fn jobs_that_pass_a_quarantined_one_leave_no_memory_behind() {
         }
         queue.node.partition.memory_bytes()
     };
+
     let early = run(1..3_000);
     let late = run(3_000..12_000);
     assert!(late < early + 20_000, "{early} and then {late} bytes");

@@ -1,4 +1,4 @@
-//! When jobs run, in which order, and how long they are remembered.
+//! The start times of jobs, the order of jobs, and how long ended jobs are remembered.
 
 use job_core::{EventRefusal, FailureClass, State, SubmissionSource};
 use queue_core::{EnqueueEntry, JobChange, WorkerReport};
@@ -29,7 +29,7 @@ fn pair(is_fifo: bool, has_dead_letters: bool) -> JobQueue {
 fn schedule(queue: &mut JobQueue, id: usize, seconds: u32) -> u64 {
     let run_at = queue.node.wall + u64::from(seconds) * 1_000;
     let mut entry = entry(id, |spec| spec.run_at = Some(WallTime::from_millis(run_at)));
-    // As a follower whose date is ahead would propose it.
+    // A follower whose wall clock is ahead would propose this delay.
     entry.delay_seconds = Some(0);
     queue.submit(entry);
     run_at
@@ -41,6 +41,7 @@ fn a_job_starts_at_its_run_at_and_never_before_although_the_state_clock_stood_st
         let mut queue = JobQueue::new(false, false);
         let mut rng = Rng::new(seed);
         let mut waiting = Vec::new();
+
         for id in 0..30 {
             waiting.push((id, schedule(&mut queue, id, 1 + rng.below_u32(6))));
             match rng.below(10) {
@@ -51,6 +52,7 @@ fn a_job_starts_at_its_run_at_and_never_before_although_the_state_clock_stood_st
                 1..4 => queue.restart(),
                 _ => {}
             }
+
             let next = queue
                 .node
                 .partition
@@ -58,6 +60,7 @@ fn a_job_starts_at_its_run_at_and_never_before_although_the_state_clock_stood_st
                 .next_start()
                 .map(|at| at.as_millis());
             assert_eq!(next, waiting.iter().map(|(_, at)| *at).min(), "seed {seed}");
+
             let millis = rng.pick(&[1, 999, 1_000]);
             queue.node.wall += millis;
             queue.node.tick(rng.pick(&[0, millis]));
@@ -85,6 +88,7 @@ fn a_run_at_does_not_cut_a_later_wait_short() {
 fn an_ended_job_is_remembered_for_14_days_from_its_last_end() {
     let mut queue = JobQueue::new(false, false);
     queue.run(entry(0, |_| {}), WorkerReport::Succeed(None));
+
     queue.submit(entry(1, |_| {}));
     queue.call(1, JobChange::Cancel { is_forced: false }).unwrap();
     let first_end = queue.node.at;
@@ -92,17 +96,20 @@ fn an_ended_job_is_remembered_for_14_days_from_its_last_end() {
     let mut again = entry(1, |_| {});
     again.job.as_mut().unwrap().via = SubmissionSource::Replay;
     queue.run(again, WorkerReport::Succeed(None));
-    // The time of day has no say in it.
+
+    // A jump of the wall clock does not shorten the 14 days.
     queue.node.wall += 100 * DAY_MILLIS;
     for (id, end) in [(0, first_end), (1, queue.node.at)] {
         queue.node.tick(end + 14 * DAY_MILLIS - queue.node.at);
         assert!(!queue.submit(entry(id, |_| {})));
+
         queue.restart();
         let wait = queue.node.partition.next_task().unwrap().as_millis() - queue.node.at;
         assert!(wait < 60_000, "{wait}");
         queue.node.tick(wait);
         assert_eq!(queue.job(id), None);
     }
+
     assert_eq!(queue.node.partition.next_task(), None);
     assert_eq!(queue.summary().counts, [0; 7]);
     assert!(queue.submit(entry(0, |_| {})));
@@ -129,7 +136,7 @@ fn a_held_job_blocks_its_message_group_and_a_dead_letter_does_not() {
             let claimed = queue.claim(1)[0];
             queue.work(claimed, permanent("boom")).unwrap();
         },
-        // With visibility 0, the receive after the last attempt quarantines it.
+        // With a visibility timeout of 0, the receive after the last attempt quarantines the job.
         |queue| (0..3).for_each(|_| assert_eq!(queue.node.take(queue.home, 1, 0).len(), 1)),
     ];
     for quarantine in ways {
@@ -160,9 +167,11 @@ fn a_report_without_a_wait_counts_once_and_ends_the_lease() {
             let claimed = queue.claim(1)[0];
             assert_eq!(queue.work(claimed, step.clone()), Ok(State::Waiting));
             let once = queue.job(0);
+
             assert_eq!(queue.work(claimed, step.clone()), Ok(State::Waiting));
             queue.node.give_back(claimed.1);
             assert_eq!(queue.job(0), once);
+
             assert_eq!(
                 queue.work(claimed, WorkerReport::Succeed(None)),
                 Err(EventRefusal::LeaseLost)

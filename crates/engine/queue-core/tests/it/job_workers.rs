@@ -42,7 +42,8 @@ fn limited(id: usize, max_attempts: Option<u16>) -> EnqueueEntry {
     job
 }
 
-/// Returns the report of a handler that allows so many attempts, and has raised an error with this type and stack.
+/// Returns the report of a handler that allows `most` attempts, and has raised an error with `text` as type
+/// and stack.
 fn raised(most: u16, text: &str) -> WorkerReport {
     let mut step = fail(FailureClass::Transient, Some(0));
     if let WorkerReport::Fail {
@@ -92,7 +93,7 @@ pub(crate) fn partition() -> Partition {
     queue.node.partition
 }
 
-/// Returns a state with a job that has failed in a step, and one that is delayed.
+/// Returns a state with a job that has failed in a step, and a delayed job.
 pub(crate) fn partition_with_wait_reasons() -> Partition {
     let mut queue = JobQueue::at_level(legacy::LEVEL_23, false, false);
     queue.run(limited(0, None), raised_in_step());
@@ -118,6 +119,7 @@ fn a_moved_account_keeps_its_holds_and_the_wait_of_an_unsupported_job() {
     let mut queue = JobQueue::new(false, false);
     queue.submit(limited(0, None));
     queue.submit(limited(1, None));
+
     queue.pause(true);
     queue.node.tick(3 * DAY_SECONDS * 1_000);
     queue.pause(false);
@@ -125,21 +127,26 @@ fn a_moved_account_keeps_its_holds_and_the_wait_of_an_unsupported_job() {
     queue
         .work(claimed, fail(FailureClass::Unsupported, None))
         .unwrap();
+
     let mut source = Host::of(queue.node.partition, queue.node.at, 100);
     let image = source.partition.snapshot();
     for (slot, _, _) in image.account_contents(key(0).tenant) {
         source.contents.insert(slot, (*b"payload").into());
     }
+
     let mut target = Host::new(1, 9_000_000_000);
     target.apply(&Command::RaiseLevel {
         level: legacy::LEVEL_21,
     });
+
     source.move_to(&mut target, key(0).tenant, 1);
+
     let job = |host: &Host, id| host.partition.job(queue.home, id).unwrap().0;
     assert_eq!(
         job(&target, "0").extras().unsupported_since,
         Some(target.partition.clock())
     );
+
     for (millis, state) in [
         (4 * DAY_SECONDS * 1_000 - 1, State::Queued),
         (1, State::Quarantined),
@@ -150,16 +157,19 @@ fn a_moved_account_keeps_its_holds_and_the_wait_of_an_unsupported_job() {
     }
 }
 
-/// Calls a job unsupported until it is quarantined, each time so much later than it is due. Returns the pauses.
+/// Reports a job as unsupported until the job is quarantined, each time `late_seconds` after the due time.
+/// Returns the delays between attempts.
 fn unsupported_pauses(level: u32, late_seconds: u64) -> Vec<u64> {
     let mut queue = JobQueue::at_level(level, false, true);
     queue.run(limited(0, None), fail(FailureClass::Unsupported, None));
+
     let mut pauses = Vec::new();
     while let Some(job) = queue.job(0).filter(|job| job.state == State::Waiting) {
         let pause = job.events.iter().last().unwrap().number;
         pauses.push(pause);
         queue.node.tick(pause * 1_000);
         assert_eq!(queue.claim(1), []);
+
         queue.node.tick(late_seconds * 1_000 + 1);
         queue.restart();
         let claimed = queue.claim(1)[0];
@@ -167,6 +177,7 @@ fn unsupported_pauses(level: u32, late_seconds: u64) -> Vec<u64> {
             .work(claimed, fail(FailureClass::Unsupported, None))
             .unwrap();
     }
+
     let job = queue.job(0).unwrap();
     assert_eq!((job.attempt, &*job.error.unwrap().code), (0, "unsupported"));
     pauses
@@ -189,16 +200,18 @@ fn snoozes_and_unsupported_deliveries_count_towards_no_limit() {
     ] {
         let mut queue = JobQueue::new(false, true);
         queue.submit(limited(0, Some(2)));
+
         for step in std::iter::repeat_n(step, 1_100).chain([raised(2, "KeyError")]) {
             let claimed = queue.claim(1)[0];
             assert_eq!(queue.work(claimed, step), Ok(State::Waiting));
             queue.call(0, JobChange::Run).unwrap();
         }
+
         assert_eq!(queue.job(0).unwrap().attempt, 1);
     }
 }
 
-/// Reports the same on every delivery, and returns how many there were.
+/// Sends the same report for every delivery, and returns the number of deliveries.
 fn runs(queue: &mut JobQueue, step: &WorkerReport) -> usize {
     let run = || {
         let claimed = queue.claim(1).pop()?;
@@ -227,6 +240,7 @@ fn the_limit_of_a_handler_holds_for_a_job_without_its_own() {
         queue.node.apply(&Command::RaiseLevel {
             level: legacy::LEVEL_21,
         });
+
         assert_eq!(runs(&mut queue, &raised(of_handler, "KeyError")), expected);
         assert_eq!(queue.job(0).unwrap().state, State::Quarantined);
     }
@@ -246,15 +260,19 @@ fn a_key_until_started_is_free_after_the_first_delivery_or_an_expiry() {
     let mut queue = JobQueue::new(false, false);
     let job = |id| keyed(id, UniqueUntil::Started);
     assert!(queue.submit(job(0)) && !queue.submit(job(1)));
+
     let claimed = queue.claim(1)[0];
     assert!(queue.submit(job(1)));
+
     queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
     assert!(
         !queue.submit(job(2)),
         "the end of the first job leaves the key with the second"
     );
+
     queue.node.tick(4 * DAY_SECONDS * 1_000);
     assert!(queue.submit(job(2)));
+
     assert_eq!(queue.call(1, JobChange::Replay), Ok(State::Queued));
     queue.restart();
 }
@@ -273,6 +291,7 @@ fn submissions_that_a_quarantined_job_keeps_out_are_counted_until_it_leaves() {
             .map(|view| view.blocked_submissions)
             .sum()
     };
+
     queue.run(job(0), permanent("boom"));
     queue.node.tick(30 * DAY_SECONDS * 1_000);
     assert!((0..3).all(|id| !queue.submit(job(id))));
@@ -281,6 +300,7 @@ fn submissions_that_a_quarantined_job_keeps_out_are_counted_until_it_leaves() {
         2,
         "a repetition of the holder is no other job"
     );
+
     queue.call(0, JobChange::Replay).unwrap();
     assert_eq!(blocked(&mut queue), 0);
 }
@@ -291,6 +311,7 @@ fn no_kind_of_replay_takes_a_key_from_the_job_that_has_it() {
     let job = |id| keyed(id, UniqueUntil::Failed);
     queue.run(job(0), permanent("boom"));
     assert!(queue.submit(job(1)));
+
     let call = Box::new(JobCall {
         id: "0".parse().unwrap(),
         step: JobChange::Replay,
@@ -305,6 +326,7 @@ fn no_kind_of_replay_takes_a_key_from_the_job_that_has_it() {
             .outcome,
         Err(QueueError::JobConflict)
     );
+
     queue.node.apply(&Command::ReplayJobs {
         queue: queue.home,
         plan: Some(Box::default()),
@@ -314,6 +336,7 @@ fn no_kind_of_replay_takes_a_key_from_the_job_that_has_it() {
     queue.restart();
     assert_eq!(queue.summary().replay.unwrap().replayed, 0);
     assert_eq!(queue.node.counters(queue.dead).total(), 1);
+
     assert_eq!(runs(&mut queue, &WorkerReport::Succeed(None)), 1);
     assert_eq!(queue.call(0, JobChange::Replay), Ok(State::Queued));
     assert!(!queue.submit(job(2)));

@@ -1,7 +1,8 @@
 //! Jobs against a model: seeded calls of SQS clients, workers and operators, on standard and FIFO queues, with and without a
 //! dead-letter queue.
 //!
-//! `known.rs` has the rules for one job, `run.rs` those for its queue, and `mutant.rs` the bugs that the model must find.
+//! `known.rs` has the rules for one job, `run.rs` the rules for the queue, and `mutant.rs` the bugs that the
+//! model must find.
 
 mod known;
 mod mutant;
@@ -37,7 +38,8 @@ fn the_model_finds_every_planted_bug() {
     }
 }
 
-/// Returns the seeds of a test: `HOLDFAST_SEED` alone, or as many as `HOLDFAST_SEQUENCES` says, or `count`.
+/// Returns the seeds of a test: only `HOLDFAST_SEED` if set, else `HOLDFAST_SEQUENCES` seeds, else `count`
+/// seeds.
 pub(crate) fn seeds(count: u64) -> Range<u64> {
     let count = number("HOLDFAST_SEQUENCES").unwrap_or(count);
     number("HOLDFAST_SEED").map_or(0..count, |seed| seed..seed + 1)
@@ -47,7 +49,7 @@ fn name(id: u8) -> String {
     format!("job-{id}")
 }
 
-/// Makes a message a job with a value in every field.
+/// Turns a message into a job with a value in every field.
 pub(crate) fn full(message: EnqueueEntry) -> EnqueueEntry {
     let spec = Spec {
         id: "export-42-2020-05".parse().unwrap(),
@@ -64,6 +66,7 @@ pub(crate) fn full(message: EnqueueEntry) -> EnqueueEntry {
         via: job_core::SubmissionSource::Message,
         extras: job_core::Extras::default(),
     };
+
     EnqueueEntry {
         job: Some(Box::new(job)),
         ..message
@@ -78,6 +81,7 @@ pub(crate) fn submission(id: u8, payload: u8) -> EnqueueEntry {
         digest: [payload; 8],
         run_at: None,
     };
+
     EnqueueEntry {
         message_id: MessageId::from_random([id; 16]),
         content: Arc::from(*b"payload"),

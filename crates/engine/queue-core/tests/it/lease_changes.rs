@@ -10,7 +10,7 @@ use crate::runner::restored;
 const LEASE_SECONDS: u32 = 30;
 const CHANGED: Result<(), QueueError> = Err(QueueError::VisibilityNotChangeable);
 
-/// Returns the commands whose bytes are kept.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 1] {
     let handle = Handle {
         queue: QueueId(7),

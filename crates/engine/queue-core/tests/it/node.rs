@@ -1,4 +1,4 @@
-//! A partition with a clock that only the test moves, for tests that name what they do.
+//! A partition with a manual clock, and a method for each command that tests commonly apply.
 
 use std::sync::Arc;
 
@@ -30,12 +30,13 @@ impl Node {
         }
     }
 
-    /// Returns a node that takes jobs, with a queue for them and a second one, which may be its dead-letter queue.
+    /// Returns a node that accepts jobs, a job queue, and a second queue that may serve as the dead-letter
+    /// queue.
     pub(crate) fn for_jobs(is_fifo: bool, has_dead_letters: bool) -> (Self, QueueId, QueueId) {
         Self::for_jobs_at(LEVEL, is_fifo, has_dead_letters)
     }
 
-    /// Does the same at a feature level.
+    /// Returns the same as [`Self::for_jobs`], at a given feature level.
     pub(crate) fn for_jobs_at(level: u32, is_fifo: bool, has_dead_letters: bool) -> (Self, QueueId, QueueId) {
         let mut node = Self::new();
         node.apply(&Command::RaiseLevel { level });
@@ -56,7 +57,7 @@ impl Node {
         self.apply_too(command)
     }
 
-    /// Applies a command of the same entry as the last one.
+    /// Applies a command in the same journal entry as the previous command.
     pub(crate) fn apply_too(&mut self, command: &Command) -> Applied {
         let context = Context {
             at: Timestamp::from_millis(self.at),
@@ -80,7 +81,7 @@ impl Node {
         }
     }
 
-    /// Sends messages, each in a group of its own on a FIFO queue unless `group` says otherwise.
+    /// Sends `count` messages. On a FIFO queue, each message has a separate group unless `group` is set.
     pub(crate) fn send(&mut self, queue: QueueId, count: u32, delay_seconds: u32, group: Option<&str>) {
         let is_fifo = self.partition.queue(queue).unwrap().is_fifo();
         let entry = |n: u32| EnqueueEntry {
@@ -92,6 +93,7 @@ impl Node {
             deduplication: is_fifo.then(|| Deduplication::Id(format!("{n}").into())),
             job: None,
         };
+
         let command = Command::Enqueue {
             queue,
             entries: (0..count).map(entry).collect(),
@@ -99,7 +101,7 @@ impl Node {
         assert!(self.apply(&command).outcome.is_ok());
     }
 
-    /// Sends one message; group and deduplication id count on a FIFO queue.
+    /// Sends one message. The group and the deduplication id apply only on a FIFO queue.
     pub(crate) fn send_as(&mut self, queue: QueueId, group: &str, id: &str) {
         let is_fifo = self.partition.queue(queue).unwrap().is_fifo();
         let entry = EnqueueEntry {
@@ -111,6 +113,7 @@ impl Node {
             deduplication: is_fifo.then(|| Deduplication::Id(id.into())),
             job: None,
         };
+
         assert!(
             self.apply(&Command::Enqueue {
                 queue,
@@ -121,7 +124,7 @@ impl Node {
         );
     }
 
-    /// Sends one message of a group, or of none, to a queue of any type.
+    /// Sends one message, with or without a group, to a queue of any type.
     pub(crate) fn send_to(&mut self, queue: QueueId, group: Option<&str>) -> Sequence {
         let is_fifo = self.partition.queue(queue).unwrap().is_fifo();
         let entry = EnqueueEntry {
@@ -133,6 +136,7 @@ impl Node {
             deduplication: is_fifo.then(|| Deduplication::Id(format!("{}", self.index).into())),
             job: None,
         };
+
         let command = Command::Enqueue {
             queue,
             entries: vec![entry],
@@ -143,12 +147,12 @@ impl Node {
         }
     }
 
-    /// Receives at most so many.
+    /// Receives at most `max` messages.
     pub(crate) fn take(&mut self, queue: QueueId, max: u32, seconds: u32) -> Vec<Delivery> {
         self.take_as(queue, max, seconds, None).unwrap()
     }
 
-    /// Receives under an attempt id.
+    /// Receives messages with an attempt id.
     pub(crate) fn take_as(
         &mut self,
         queue: QueueId,
@@ -165,6 +169,7 @@ impl Node {
             name: 0,
             worker: None,
         };
+
         match self.apply(&command).outcome {
             Ok(Outcome::Received(deliveries)) => Ok(deliveries),
             Ok(other) => panic!("not a receive: {other:?}"),
@@ -195,13 +200,13 @@ impl Node {
         task
     }
 
-    /// Returns how the newest task of a source stands, and how many messages it moved.
+    /// Returns the status of the newest move task of `source`, and the number of messages moved.
     pub(crate) fn task(&self, source: QueueId) -> (TaskStatus, u64) {
         let task = self.partition.move_tasks(source).next().unwrap();
         (task.status, task.moved)
     }
 
-    /// Lets time go on by a tick.
+    /// Advances the clock by `millis`, and applies a tick.
     pub(crate) fn tick(&mut self, millis: u64) -> Applied {
         self.at += millis;
         self.apply(&Command::Tick)
@@ -222,6 +227,7 @@ impl Node {
             name: 0,
             worker: None,
         };
+
         match self.apply(&command).outcome {
             Ok(Outcome::Received(deliveries)) => Ok(deliveries),
             Ok(other) => panic!("not a receive: {other:?}"),
@@ -233,7 +239,7 @@ impl Node {
         self.receive_as(queue, seconds, true).unwrap()
     }
 
-    /// Receives until nothing comes, and returns how many came.
+    /// Receives until no message is returned, and returns the number of messages received.
     pub(crate) fn drain(&mut self, queue: QueueId, seconds: u32) -> usize {
         std::iter::repeat_with(|| self.receive(queue, seconds).len())
             .take_while(|count| *count > 0)

@@ -1,4 +1,4 @@
-//! Retention does not run while a seal key is missing, and the state records the key that its nodes seal with.
+//! Retention pauses while a seal key is missing, and the state records the seal key that the nodes use.
 
 use job_core::State;
 use queue_core::{AttributeChange, Command, LockedQueues, OperatorChange, QueueError, SealChange, legacy};
@@ -31,7 +31,7 @@ fn record(id: u8, replaces: Option<u8>) -> Command {
     seal(SealChange::RecordSealKey { id, replaces })
 }
 
-/// The commands that have golden files.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 3] {
     [
         ("operate-record-seal-key", record(5, Some(4))),
@@ -90,11 +90,13 @@ fn a_key_is_recorded_only_over_the_one_that_the_proposer_has_seen() {
 fn a_message_gets_the_rest_of_its_retention_after_a_pause() {
     for (locked, restarts) in [(only(0), false), (only(0), true), (LockedQueues::All, true)] {
         let (mut node, [queue, other]) = backlog();
+
         let restart = |node: &mut Node| {
             if restarts {
                 node.partition = restored(&node.partition);
             }
         };
+
         node.apply(&pause(locked.clone())).outcome.unwrap();
         restart(&mut node);
         assert_eq!(after(&mut node, DAY_MILLIS, queue), 1);
@@ -107,13 +109,16 @@ fn a_message_gets_the_rest_of_its_retention_after_a_pause() {
             1,
             "a receive must not expire it either"
         );
-        // This one has no age yet when the pause ends.
+
+        // This message is sent during the pause, so its age is still zero when the pause ends.
         node.send(queue, 1, 0, None);
         node.tick(DAY_MILLIS);
         node.apply(&pause(LockedQueues::None)).outcome.unwrap();
         restart(&mut node);
+
         assert_eq!(after(&mut node, 39_999, queue), 2);
         assert_eq!(after(&mut node, 1, queue), 1);
+
         node.send(queue, 1, 0, None);
         assert_eq!(after(&mut node, 19_999, queue), 2);
         assert_eq!(after(&mut node, 1, queue), 1);
@@ -159,6 +164,7 @@ fn an_account_that_moves_during_a_pause_keeps_the_paused_time() {
         let level = legacy::LEVEL_23;
         host.ask(&Command::RaiseLevel { level }).unwrap();
     }
+
     let create = Command::CreateQueue {
         key: key(0),
         attributes: vec![AttributeChange::MessageRetentionPeriod(60)],
@@ -167,14 +173,17 @@ fn an_account_that_moves_during_a_pause_keeps_the_paused_time() {
     };
     source.ask(&create).unwrap();
     let queue = source.partition.queue_id(&key(0)).unwrap();
+
     let mut message = entry(0, |_| {});
     message.job = None;
     let entries = vec![message];
     source.ask(&Command::Enqueue { queue, entries }).unwrap();
+
     source.now = 20_000;
     source.ask(&pause(LockedQueues::All)).unwrap();
     source.now += DAY_MILLIS;
     source.move_to(&mut target, key(0).tenant, 4);
+
     for (now, expected) in [(39_999, 1), (40_000, 0)] {
         target.now = now;
         target.ask(&Command::Tick).unwrap();

@@ -12,7 +12,7 @@ use queue_model::model::{Coverage, Verdict};
 use queue_model::shrink::{name, number, report, shrink};
 use queue_model::steps::{Step, sequence};
 
-/// Sequences in all, spread over the tests of this file so that they run beside each other.
+/// Total number of sequences. They are spread over the tests of this file, which run in parallel.
 const SEQUENCES: u64 = 8_000;
 const PARTS: u64 = 4;
 
@@ -46,6 +46,7 @@ fn sequences_in_which_operators_move_and_delete_messages() {
         )
     };
     let seen: Vec<_> = (0..count).map(|seed| seen(seed).disposed).collect();
+
     let counts = |n: usize| {
         let each = seen
             .iter()
@@ -53,13 +54,14 @@ fn sequences_in_which_operators_move_and_delete_messages() {
         each.sum::<u64>()
     };
     let counts = [0, 1, 2, 3].map(counts);
+
     assert!(
         counts.iter().all(|n| *n >= count / 20),
         "unknown: only {counts:?}"
     );
 }
 
-/// One partition through many sequences, so that what is cleaned up only now and then is cleaned up.
+/// Runs many sequences on one partition, so that infrequent cleanups run too.
 #[test]
 fn sequences_on_one_partition() {
     for n in 0..12 {
@@ -87,7 +89,7 @@ fn check(seed: u64) -> Coverage {
     check_steps(&name(seed), &sequence(seed))
 }
 
-/// Runs the steps, and panics with what is left of them if the model does not agree.
+/// Runs the steps. If the model disagrees, panics with a shrunk list of steps.
 fn check_steps(name: &str, steps: &[Step]) -> Coverage {
     let (verdict, seen) = attempt(steps);
     if verdict.is_err() {

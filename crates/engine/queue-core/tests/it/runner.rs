@@ -13,14 +13,14 @@ use queue_model::model::{Coverage, Model, Verdict};
 use queue_model::play::Play;
 use queue_model::steps::{Op, QUEUES, Step, key};
 
-/// What is tested: a partition, or one with a planted bug.
+/// The subject under test: a correct partition, or a partition with a planted bug.
 pub(crate) trait Subject {
     fn apply(&mut self, context: Context, command: &Command) -> Applied;
-    /// Writes the state, reads it back and goes on with the copy.
+    /// Writes a snapshot, and continues with the state restored from the snapshot.
     fn restart(&mut self);
     fn partition(&self) -> &Partition;
 
-    // The names of reads differ from those of the partition, so that none can call itself.
+    // These methods are named differently from the partition's methods, to rule out accidental recursion.
     fn counts(&self, id: QueueId) -> Option<Counters> {
         self.partition().queue(id).map(|queue| queue.counters())
     }
@@ -38,7 +38,7 @@ pub(crate) trait Subject {
     }
 }
 
-/// Moves all that can be moved, which must change no outcome.
+/// Relocates as much as possible, which must not change any outcome.
 fn relocate(partition: &mut Partition) {
     let mut queue = None;
     let mut topic = None;
@@ -78,7 +78,7 @@ impl Subject for Partition {
     }
 }
 
-/// Returns the partition as it is read back from its snapshot.
+/// Returns a copy of the partition, restored from a snapshot.
 pub(crate) fn restored(partition: &Partition) -> Partition {
     let mut bytes = Vec::new();
     partition
@@ -91,15 +91,15 @@ pub(crate) fn restored(partition: &Partition) -> Partition {
     restored
 }
 
-/// One subject, the model beside it, and what the clients know.
+/// A subject, its model, and the clients' state.
 struct Run<S> {
     subject: S,
-    /// The same commands on a partition that is never restored: another node. Not beside planted bugs, which the
-    /// model has to find alone.
+    /// A second node's partition, which applies the same commands and is never restored. Absent with planted
+    /// bugs, which the model must find unaided.
     twin: Option<Partition>,
     model: Model,
     play: Play,
-    /// The id in the content of every slot, as the owner keeps it.
+    /// The message id in each slot's content, as the partition's owner stores it.
     contents: BTreeMap<u32, MessageId>,
 }
 
@@ -112,7 +112,7 @@ impl<S: Subject> Run<S> {
         }
         let command = self.play.command(&step.op, &self.model);
         self.apply(context, &command)?;
-        // Reads are of a state whose timers were settled.
+        // A tick settles due timers before the state is read.
         self.apply(context, &Command::Tick)?;
         self.compare()
     }
@@ -123,8 +123,10 @@ impl<S: Subject> Run<S> {
         self.model
             .step(&context, &command, &applied)
             .map_err(|error| format!("{error}\nat {command:?}"))?;
+
         self.play.learn(&command, &applied);
         self.keep_contents(&command, &applied);
+
         if let Some(twin) = &mut self.twin {
             let other = twin.apply(context, &command);
             if other != applied {
@@ -133,10 +135,11 @@ impl<S: Subject> Run<S> {
                 ));
             }
         }
+
         Ok(())
     }
 
-    /// Does what the owner does: drops and adds contents, in this order.
+    /// Drops and then adds contents, as the partition's owner does.
     fn keep_contents(&mut self, command: &Command, applied: &Applied) {
         for effect in &applied.effects {
             match effect {
@@ -151,6 +154,7 @@ impl<S: Subject> Run<S> {
                 | Effect::Job { .. } => {}
             }
         }
+
         if let (Command::Enqueue { entries, .. }, Ok(Outcome::Enqueued(results))) =
             (command, &applied.outcome)
         {
@@ -166,8 +170,10 @@ impl<S: Subject> Run<S> {
         for (slot, id) in self.model.message_ids() {
             must_be("id in a content", &self.contents.get(&slot), &Some(&id))?;
         }
+
         self.compare_payloads()?;
         self.subject.partition().check_invariants();
+
         for queue in 0..QUEUES {
             let found = self.subject.partition().queue_id(&key(queue));
             let want = self.model.find(&key(queue));
@@ -177,6 +183,7 @@ impl<S: Subject> Run<S> {
                     key(queue)
                 ));
             }
+
             let Some(want) = want else { continue };
             let counters = self.subject.counts(want.id);
             if counters != Some(want.counters()) {
@@ -186,10 +193,12 @@ impl<S: Subject> Run<S> {
                     key(queue)
                 ));
             }
+
             let available = self.subject.partition().has_available(want.id);
             if available != want.has_available() {
                 return Err(format!("{} has available: {available}", key(queue)));
             }
+
             let queue = self.subject.partition().queue(want.id);
             let tags: Vec<_> = queue.iter().flat_map(|queue| queue.tags()).collect();
             let known = want.tags.iter();
@@ -198,11 +207,14 @@ impl<S: Subject> Run<S> {
                 &tags,
                 &known.map(|(tag, value)| (&**tag, &**value)).collect(),
             )?;
+
             self.compare_tasks(want.id)?;
             self.compare_pages(want.id)?;
         }
+
         self.compare_timers()?;
         self.compare_losses()?;
+
         match &self.twin {
             Some(twin) if twin.state_hash() != self.subject.partition().state_hash() => {
                 Err("the state hash of a second partition differs".to_owned())
@@ -211,7 +223,7 @@ impl<S: Subject> Run<S> {
         }
     }
 
-    /// A page that is found in a queue's own lists is the one that a scan finds, and the lists have every page.
+    /// Checks that a queue's own lists contain every page, and that each page equals the result of a scan.
     fn compare_pages(&self, queue: QueueId) -> Verdict {
         let partition = self.subject.partition();
         let snapshot = partition.snapshot();
@@ -219,6 +231,7 @@ impl<S: Subject> Run<S> {
         let middle = all
             .get(all.len() / 2)
             .map_or(Sequence(0), |message| message.sequence);
+
         for (state, page) in [
             (None, Page::Newest),
             (None, Page::After(middle)),
@@ -229,23 +242,27 @@ impl<S: Subject> Run<S> {
             let listed = |entries_max| partition.messages(queue, options, entries_max);
             must_be("a page", &listed(3).or_else(|| listed(usize::MAX)), &scanned)?;
         }
+
         Ok(())
     }
 
-    /// Every message that is there names its content, and no other slot that a content is kept for does.
+    /// Checks that every stored message has a payload, and that no other slot with a content has one.
     fn compare_payloads(&self) -> Verdict {
         let partition = self.subject.partition();
         let shown = self.contents.keys().filter_map(|slot| {
             let payload = partition.payload(Slot(*slot))?;
             Some((*slot, payload.queue, (payload.id, payload.content_bytes)))
         });
+
         let mut known: Vec<_> = self.model.payloads().collect();
         known.sort_unstable_by_key(|(slot, ..)| *slot);
+
         for (slot, _, sequence, _) in &known {
             let payload = partition.payload(Slot(*slot));
             let shown = payload.map(|payload| payload.sequence.0);
             must_be("sequence of a payload", &shown, &sequence.or(shown))?;
         }
+
         let known = known
             .into_iter()
             .map(|(slot, queue, _, payload)| (slot, queue, payload));
@@ -275,13 +292,14 @@ impl<S: Subject> Run<S> {
         })
     }
 
-    /// The owner must be woken no later than something happens by itself.
+    /// Checks that the owner is woken no later than the model's next timer.
     fn compare_timers(&self) -> Verdict {
         let millis = |at: Option<Timestamp>| at.map_or(u64::MAX, Timestamp::as_millis);
         let due = millis(self.subject.wakes_at());
         let expiry = millis(self.subject.partition().next_expiry());
         let task = self.subject.task_at().map(Timestamp::as_millis);
         must_be("next step of a task", &task, &self.model.task_times().min())?;
+
         let messages = || {
             self.model
                 .queues
@@ -297,16 +315,18 @@ impl<S: Subject> Run<S> {
             .map(|(queue, m)| m.age_from + queue.retention_millis())
             .min()
             .unwrap_or(u64::MAX);
+
         if due > shown || expiry > expired {
             return Err(format!(
                 "the next timers stand at {due} and {expiry}, but something happens at {shown} or {expired}"
             ));
         }
+
         Ok(())
     }
 
-    /// What is purged, deleted or expired gives its slot back in the end, and every attribute is what was set last: a
-    /// queue is found again by all of them.
+    /// Checks that each queue is found again by the attributes set last, and that all purged, deleted and
+    /// expired messages eventually free their slots.
     fn finish(&mut self) -> Verdict {
         for (key, attributes) in self.model.attributes() {
             let command = Command::CreateQueue {
@@ -318,6 +338,7 @@ impl<S: Subject> Run<S> {
             let context = self.play.context(queue_model::steps::Clock::Stay, &self.model);
             self.apply(context, &command)?;
         }
+
         for _ in 0..100 {
             if !self.subject.partition().has_garbage() {
                 break;
@@ -325,6 +346,7 @@ impl<S: Subject> Run<S> {
             let context = self.play.context(queue_model::steps::Clock::Stay, &self.model);
             self.apply(context, &Command::Tick)?;
         }
+
         match self.model.unreclaimed() {
             0 => Ok(()),
             slots => Err(format!(
@@ -334,7 +356,7 @@ impl<S: Subject> Run<S> {
     }
 }
 
-/// Runs the steps and says what went wrong, and what was seen.
+/// Runs the steps, and returns the verdict and the coverage.
 pub(crate) fn run(subject: impl Subject, twin: Option<Partition>, steps: &[Step]) -> (Verdict, Coverage) {
     let mut run = Run {
         subject,
@@ -343,6 +365,7 @@ pub(crate) fn run(subject: impl Subject, twin: Option<Partition>, steps: &[Step]
         play: Play::new(),
         contents: BTreeMap::new(),
     };
+
     let mut verdict = Ok(());
     for (at, step) in steps.iter().enumerate() {
         verdict = run
@@ -352,11 +375,12 @@ pub(crate) fn run(subject: impl Subject, twin: Option<Partition>, steps: &[Step]
             break;
         }
     }
+
     let verdict = verdict.and_then(|()| run.finish());
     (verdict, run.model.seen)
 }
 
-/// Every command is applied as the journal gives it back.
+/// Encodes and decodes a command, so that the command is applied as read from the journal.
 pub(crate) fn through_bytes(context: Context, command: &Command) -> Result<Command, String> {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, context.at, context.wall);

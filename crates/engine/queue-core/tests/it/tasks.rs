@@ -1,4 +1,4 @@
-//! Message move tasks by name: their pace, their end, and many of them at once.
+//! Named cases of message move tasks: rate, completion and concurrent tasks.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::node::{Node, counters, redrive};
 use crate::runner::restored;
 use queue_model::steps::key;
 
-/// A dead-letter queue and its source, both standard or both FIFO.
+/// Creates a dead-letter queue and its source queue, both standard or both FIFO.
 fn pair(node: &mut Node, dlq: usize) -> (QueueId, QueueId) {
     let target = node.create(dlq, Vec::new());
     (target, node.create(dlq + 1, vec![redrive(dlq)]))
@@ -38,14 +38,17 @@ fn a_task_waits_for_the_timers_of_its_own_account_only() {
         let flooded = node.create(0, vec![AttributeChange::MessageRetentionPeriod(60)]);
         let target = node.create(1, vec![redrive(0)]);
         let calm = node.create(4, vec![redrive(4)]);
+
         node.send(flooded, 20_000, 0, None);
         node.send(calm, 50, 0, None);
         node.at += 61_000;
+
         node.start(flooded, Some(1), None);
         node.start(calm, Some(4), None);
         node.tick(1);
         assert!(node.counters(flooded).total() > 0);
         assert_eq!(node.task(calm).1, moved);
+
         while node.task(flooded).0 == TaskStatus::Running {
             node.tick(1);
         }
@@ -59,24 +62,30 @@ fn a_task_moves_each_message_once_whenever_the_server_starts_again() {
     for dlq in [0, 2] {
         let mut node = Node::new();
         let (source, target) = pair(&mut node, dlq);
+
         node.send(source, 9_000, 0, None);
         let held = node.receive(source, 3);
+
         node.start(source, Some(dlq + 1), None);
         node.send_as(source, "later", "later");
+
         let mut steps = 0;
         while node.task(source).0 == TaskStatus::Running {
             steps += 1;
             node.partition = restored(&node.partition);
             node.tick(1_000);
+
             let moved = node.task(source).1;
             let left = node.counters(source).total();
             let there = node.counters(target).visible;
             assert_eq!((left, there), (9_001 - moved, moved));
         }
+
         assert_eq!(node.task(source), (TaskStatus::Completed, 9_000));
         let ids = node.take(target, 10_000, 30).into_iter();
         let ids: BTreeSet<_> = ids.filter_map(|delivery| delivery.message_id).collect();
         assert_eq!(ids.len(), 9_000, "each has an id of its own");
+
         assert_eq!(node.counters(source), counters(1, 0, 0), "what came later stays");
         assert!(
             (3..8).contains(&steps),
@@ -105,15 +114,18 @@ fn a_slow_task_never_moves_two_within_a_second() {
     let mut node = Node::new();
     let (source, _) = pair(&mut node, 0);
     node.send(source, 20, 0, None);
+
     node.start(source, Some(1), Some(1));
+
     let mut moves: Vec<u64> = Vec::new();
-    // The server stands still now and then.
+    // The long intervals simulate a stalled server.
     for millis in [0, 1, 999, 5_000, 1, 1, 998, 10_000, 1_000, 1_500, 499, 1, 500] {
         let before = node.task(source).1;
         node.tick(millis);
         let moved = node.task(source).1 - before;
         moves.extend((0..moved).map(|_| node.at));
     }
+
     assert!(
         moves.len() >= 7 && moves.windows(2).all(|two| two[1] - two[0] >= 1_000),
         "{moves:?}"
@@ -126,19 +138,22 @@ fn a_task_finds_its_message_behind_any_number_of_new_groups() {
     let (source, target) = pair(&mut node, 2);
     node.send_as(source, "old", "old");
     assert_eq!(node.receive(source, 10).len(), 1);
+
     node.start(source, Some(3), None);
     node.send(source, 20_000, 0, None);
     node.at += 10_000;
+
     for _ in 0..5 {
         node.tick(1_000);
         node.partition = restored(&node.partition);
         node.partition.check_invariants();
     }
+
     assert_eq!(node.task(source), (TaskStatus::Completed, 1));
     assert_eq!(node.counters(target).visible, 1);
 }
 
-/// A group that was passed over comes back to the head of the order when its receive is given back.
+/// A skipped group returns to the head of the order when the group's receive is given back.
 #[test]
 fn a_task_finds_a_message_that_was_given_back() {
     let mut node = Node::new();
@@ -159,11 +174,14 @@ fn tasks_take_turns() {
     let mut node = Node::new();
     let (long, _) = pair(&mut node, 0);
     let (short, _) = pair(&mut node, 2);
+
     node.send(long, 50_000, 0, None);
     node.send(short, 10, 0, None);
+
     node.start(long, Some(1), None);
     node.start(short, Some(3), None);
     node.receive(long, 0);
+
     assert_eq!(node.task(short), (TaskStatus::Completed, 10));
     let (status, moved) = node.task(long);
     assert!(
@@ -206,6 +224,7 @@ fn a_task_whose_destination_is_deleted_leaves_the_remaining_messages() {
 fn waiting_tasks_are_polled_at_the_same_instants() {
     let mut node = Node::new();
     let mut next = Vec::new();
+
     for dlq in [0, 2] {
         let (source, _) = pair(&mut node, dlq);
         node.send(source, 1, 0, None);
@@ -215,6 +234,7 @@ fn waiting_tasks_are_polled_at_the_same_instants() {
         node.tick(0);
         next.push(node.partition.next_task());
     }
+
     assert_eq!(next[0], next[1]);
     assert!(next[0].is_some_and(|at| at > node.partition.clock()));
 }

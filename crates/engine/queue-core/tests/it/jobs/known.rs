@@ -13,7 +13,7 @@ pub(super) const HANDLER_BACKOFF: Backoff = Backoff {
     jitter_thousandths: 0,
 };
 
-/// What happened to the last delivery.
+/// The state of the last delivery's lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lease {
     Running,
@@ -21,7 +21,7 @@ enum Lease {
     TakenBack,
 }
 
-/// What the jobs of a run share.
+/// The queue state that all jobs of a run share.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     pub(super) is_fifo: bool,
@@ -29,16 +29,17 @@ pub(super) struct Queue {
     /// Whether jobs and handlers have timeouts and backoffs.
     pub(super) has_timeouts: bool,
     pub(super) has_keys: bool,
-    /// How long jobs with even and with odd ids hold their keys.
+    /// How long jobs with even and with odd ids hold a unique key.
     pub(super) unique_until: [UniqueUntil; 2],
-    /// The limit of jobs that name none.
+    /// Attempt limit for jobs that specify no limit.
     pub(super) max_attempts: u16,
     pub(super) now: u64,
     pub(super) last_place: u64,
 }
 
 impl Queue {
-    /// Returns the optional fields of a job. One in four has no backoff, and so never a timeout, after which chance would decide.
+    /// Returns the optional fields of a job. One job in four has no backoff, and therefore no timeout,
+    /// because the delay after the timeout would be random.
     pub(super) fn extras(&self, id: u8) -> Extras {
         let backoff = Backoff {
             first_seconds: 1,
@@ -54,7 +55,7 @@ impl Queue {
         }
     }
 
-    /// Returns the limit that the submission of a job names.
+    /// Returns the attempt limit that a job's submission specifies.
     pub(super) fn own_max_attempts(id: u8) -> Option<u16> {
         (id % 3 != 1).then_some(MAX_ATTEMPTS)
     }
@@ -71,39 +72,39 @@ impl Queue {
 
 #[derive(Debug, Clone)]
 pub(super) struct KnownJob {
-    /// None once its queue was purged: the message is a plain one then.
+    /// The job's id, or `None` after a purge of the job's queue, which leaves a plain message.
     pub(super) id: Option<u8>,
     pub(super) payload: u8,
     pub(super) content: PayloadId,
-    /// Orders the messages of a queue.
+    /// Position of the message in the queue's order.
     pub(super) place: u64,
     pub(super) hidden_until: Option<u64>,
     pub(super) state: State,
     pub(super) epoch: u32,
     pub(super) attempt: u32,
     pub(super) crashes: u8,
-    /// Why it was quarantined or discarded.
+    /// Error code with which the job was quarantined or discarded.
     pub(super) code: Option<&'static str>,
     pub(super) is_cancel_requested: bool,
-    /// Whether an SQS client holds it in flight in the dead-letter queue.
+    /// Whether an SQS client holds the job in flight in the dead-letter queue.
     pub(super) is_being_moved: bool,
-    /// The units of work that its worker reported last.
+    /// Units of work that the worker last reported.
     pub(super) done: Option<u64>,
-    /// Whether its last failure came with a stack trace.
+    /// Whether the last failure had a stack trace.
     pub(super) has_stack: bool,
-    /// Submissions that it has kept out since it was quarantined.
+    /// Number of submissions that the job has blocked since being quarantined.
     pub(super) blocked: u64,
     has_started: bool,
     max_attempts: u16,
     delivered_at: u64,
     handler_timeout: Option<u32>,
     failures: u16,
-    /// When each of the last workers in a row called it unsupported.
+    /// Times of the latest consecutive reports that the job is unsupported.
     unsupported: Vec<u64>,
     checkpoint: Option<types::FreeText>,
     is_claimed: bool,
     is_confirmed: bool,
-    /// The last delivery, while its worker may still use it.
+    /// The last delivery, while the worker may still use the lease.
     lease: Option<(Handle, Lease)>,
     /// The worker that ended the last attempt, and may repeat that call.
     settled_by: Option<Handle>,
@@ -145,7 +146,7 @@ impl KnownJob {
         matches!(self.state, State::Succeeded | State::Cancelled | State::Discarded)
     }
 
-    /// Whether it can run only while no other job holds its key.
+    /// Whether the job can run only while no other job holds the same unique key.
     pub(super) fn needs_key(&self, queue: &Queue) -> bool {
         !self.has_started || self.extras(queue).unique_until != UniqueUntil::Started
     }
@@ -193,7 +194,7 @@ impl KnownJob {
         self.id.map(|id| queue.extras(id)).unwrap_or_default()
     }
 
-    /// Returns when its last attempt times out; never, if it has no timeout.
+    /// Returns the time at which the last attempt times out. A job without a timeout never times out.
     fn deadline(&self, queue: &Queue) -> u64 {
         let timeout = self.extras(queue).timeout_seconds.or(self.handler_timeout);
         timeout.map_or(u64::MAX, |seconds| {
@@ -205,7 +206,8 @@ impl KnownJob {
         self.hidden_until = queue.after(seconds).map(|until| until.min(self.deadline(queue)));
     }
 
-    /// Returns the wait after one more failure: 1 and then 3 seconds by its own backoff, else that of the handler.
+    /// Returns the delay after one more failure: 1 and then 3 seconds with the job's own backoff, else the
+    /// handler's backoff.
     fn backoff(&self, queue: &Queue) -> u32 {
         let own = self.extras(queue).backoff;
         own.map_or(HANDLER_BACKOFF.first_seconds, |_| {
@@ -213,7 +215,7 @@ impl KnownJob {
         })
     }
 
-    /// The time for which it was hidden is over.
+    /// Ends the period for which the job was hidden.
     pub(super) fn end_wait(&mut self, queue: &mut Queue) {
         if self.state == State::Running && self.hidden_until >= Some(self.deadline(queue)) {
             self.time_out(queue);
@@ -231,19 +233,22 @@ impl KnownJob {
         }
     }
 
-    /// Its lease or its wait is over.
+    /// Ends the job's lease or wait.
     pub(super) fn lapse(&mut self, queue: &mut Queue) {
         self.hidden_until = None;
         let Some((handle, Lease::Running)) = self.lease else {
             return;
         };
+
         if self.is_cancel_requested {
             return self.leave(State::Cancelled, None);
         }
+
         self.crashes += u8::from(self.is_claimed);
         self.failures += u16::from(!self.is_claimed);
         self.state = State::Queued;
         self.lease = Some((handle, Lease::Lapsed));
+
         if self.crashes == 3 {
             self.quarantine(queue, "worker_crashed");
         } else if self.failures >= self.max_attempts {
@@ -306,6 +311,7 @@ impl KnownJob {
             }
             JobChange::Run => {}
         }
+
         Ok(())
     }
 
@@ -316,6 +322,7 @@ impl KnownJob {
             let is_repeated = is_final && fits && self.settled_by == Some(handle);
             return is_repeated.then_some(()).ok_or(EventRefusal::LeaseLost);
         }
+
         if let WorkerReport::Fail {
             failure,
             max_attempts,
@@ -326,6 +333,7 @@ impl KnownJob {
         {
             self.limit_attempts(*max_attempts);
         }
+
         match step {
             WorkerReport::Succeed(_) => self.delete(queue, handle),
             WorkerReport::Heartbeat {
@@ -341,12 +349,14 @@ impl KnownJob {
                 self.done = progress.as_ref().map_or(self.done, |progress| progress.done);
                 self.handler_timeout = timeout_seconds.or(self.handler_timeout);
                 self.extend_lease(queue, seconds.unwrap());
+
                 if let Some(new) = checkpoint
                     && self.checkpoint.as_ref() != Some(&new.0)
                 {
                     self.checkpoint = Some(new.0.clone());
                     self.crashes = 0;
                 }
+
                 if self.deadline(queue) <= queue.now {
                     self.time_out(queue);
                     return Err(EventRefusal::LeaseLost);
@@ -371,6 +381,7 @@ impl KnownJob {
                 self.wait(queue, *seconds);
             }
         }
+
         self.settled_by = is_final.then_some(handle);
         Ok(())
     }
@@ -393,13 +404,14 @@ impl KnownJob {
                 (pause, count >= 10 && millis >= 86_400_000, "unsupported")
             }
         };
+
         self.wait(queue, seconds);
         if is_last {
             self.quarantine(queue, code);
         }
     }
 
-    /// It goes to the end of its queue, unless its message group has waited for it.
+    /// Moves the job to the end of the queue, unless the job's message group has waited for the job.
     pub(super) fn replay(&mut self, queue: &mut Queue) {
         let place = self.place;
         self.replay_with(queue, self.payload, self.content);
@@ -421,7 +433,7 @@ impl KnownJob {
         };
     }
 
-    /// Moves it to a state in which no lease counts.
+    /// Moves the job to a state in which no lease is valid.
     pub(super) fn leave(&mut self, state: State, code: Option<&'static str>) {
         self.state = state;
         self.code = code;
@@ -444,14 +456,15 @@ impl KnownJob {
         }
     }
 
-    /// A lease counts until another attempt begins or its timeout has passed; on a FIFO queue, until its time is over.
+    /// Whether a lease is valid. A lease is valid until another attempt begins or the job times out, and on a
+    /// FIFO queue until the lease expires.
     fn accepts(&self, queue: &Queue, handle: Handle) -> bool {
         self.lease.is_some_and(|(own, _)| own == handle)
             && queue.now < self.deadline(queue)
             && (!queue.is_fifo || self.is_hidden())
     }
 
-    /// Its worker is back before another one got it.
+    /// Returns the job to a worker that came back before another worker claimed the job.
     fn regain(&mut self) {
         let was_lost = self.state != State::Running;
         self.undo_loss();

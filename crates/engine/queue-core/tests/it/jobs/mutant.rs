@@ -1,4 +1,5 @@
-//! The partition under test, with at most one planted bug. A bug changes commands and answers from outside.
+//! The partition under test, with at most one planted bug. A wrapper plants the bug by changing commands and
+//! outcomes.
 
 use std::collections::BTreeMap;
 
@@ -12,37 +13,37 @@ use crate::node::Node;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bug {
-    /// A job that has ended is unknown when it is submitted again.
+    /// An ended job is treated as unknown when submitted again.
     TerminalForgotten,
-    /// An old lease counts as the current one.
+    /// An old lease is accepted as the current lease.
     LateWorkerAccepted,
-    /// A repeated submission is answered as one, but adds a message.
+    /// A repeated submission is reported as a duplicate, but adds a message.
     DuplicateRuns,
     /// Another payload under a known id counts as a repetition.
     ConflictAccepted,
     /// A transient failure uses up no attempt.
     AttemptLost,
-    /// A claim clears the crashes before it.
+    /// A claim clears the count of earlier crashes.
     CrashUncounted,
-    /// A receive gets quarantined jobs.
+    /// A receive returns quarantined jobs.
     QuarantineDelivers,
     /// A permanent failure loses the message.
     QuarantineLoses,
-    /// A replayed job goes on counting its attempts.
+    /// A replay does not reset a job's attempts.
     ReplayKeepsAttempts,
-    /// Cancelling a running job is answered, and does nothing.
+    /// Cancelling a running job succeeds, but has no effect.
     CancelIgnored,
     /// Ids from before a purge still suppress submissions.
     PurgeKeepsJobs,
     /// Reclaiming a purged message discards a job that came after the purge.
     RowOfAnother,
-    /// A job's timeout does not limit its lease.
+    /// A job's timeout does not limit the lease.
     TimeoutIgnored,
-    /// A handler's timeout does not either.
+    /// A handler's timeout does not limit the lease.
     HandlerTimeoutIgnored,
     /// Two unfinished jobs can have one unique key.
     KeyIgnored,
-    /// Every job holds its key until it ends.
+    /// Every job holds the unique key until the job ends.
     KeyKept,
     /// A handler's `max_attempts` is ignored.
     HandlerLimitIgnored,
@@ -115,9 +116,11 @@ impl Subject {
         {
             return Ok(outcome);
         }
+
         self.before(bug, &command);
         let outcome = self.node.apply(&command).outcome?;
         self.after(bug, &outcome);
+
         Ok(outcome)
     }
 
@@ -127,11 +130,12 @@ impl Subject {
             .collect()
     }
 
-    /// Changes a submission, or answers it.
+    /// Changes a submission, or returns a forged outcome.
     fn submit(&mut self, bug: Bug, command: &mut Command) -> Option<Outcome> {
         let Command::Enqueue { entries, .. } = command else {
             return None;
         };
+
         let message_id = entries[0].message_id;
         let new = entries[0]
             .job
@@ -144,6 +148,7 @@ impl Subject {
             sequence,
             slot: None,
         })]);
+
         match (bug, self.job(id)) {
             (Bug::TerminalForgotten, Some(job)) if job.has_ended() => {
                 let before = Timestamp::NEVER;
@@ -159,15 +164,17 @@ impl Subject {
             (Bug::PurgeKeepsJobs, None) if self.purged.contains(&id) => return Some(repeated),
             _ => {}
         }
+
         None
     }
 
-    /// Changes a call about a job, or answers it.
+    /// Changes a call about a job, or returns a forged outcome.
     fn call(&mut self, bug: Bug, command: &mut Command) -> Option<Outcome> {
         let Command::Job { call, .. } = command else {
             return None;
         };
         let job = self.job(number(&call.id))?;
+
         match (bug, &mut call.step) {
             (Bug::LateWorkerAccepted, JobChange::Work(handle, _)) => *handle = self.latest[&handle.sequence],
             (Bug::AttemptLost, JobChange::Work(_, step)) => {
@@ -204,6 +211,7 @@ impl Subject {
             }
             _ => {}
         }
+
         None
     }
 

@@ -43,18 +43,20 @@ struct Run {
     ids: u8,
     claim_percent: u64,
     known: Vec<KnownJob>,
-    /// Every delivery so far, with its job.
+    /// Every delivery so far, with the job's id.
     handles: Vec<(u8, Handle)>,
     log: Vec<(u64, Command)>,
 }
 
-/// Plays a seed. An error says where the partition and the model differ, and what led there.
+/// Plays a seed. An error reports where the partition and the model differ, and the preceding steps.
 pub(super) fn play(seed: u64, bug: Option<Bug>) -> CheckResult {
     let mut rng = Rng::new(seed);
     let is_fifo = rng.percent(35);
     let has_dead_letters = rng.percent(60);
-    // Each seed has its own mix, so that some reach what takes several like steps in a row.
+    // Each seed has different weights, so that some seeds reach states that need several similar steps in a
+    // row.
     let weights = WEIGHTS.map(|(weight, step)| (weight * rng.pick(&[1, 4, 8]), step));
+
     let mut run = Run {
         subject: Subject::new(is_fifo, has_dead_letters, bug),
         queue: Queue {
@@ -73,10 +75,12 @@ pub(super) fn play(seed: u64, bug: Option<Bug>) -> CheckResult {
         log: Vec::new(),
         rng,
     };
+
     let played = (0..STEPS).try_for_each(|_| {
         run.rng.weighted(&weights)(&mut run)?;
         run.check()
     });
+
     played.map_err(|error| {
         let log = run.log.iter().map(|(at, command)| format!("{at} {command:?}"));
         format!("{error}\n{:?}\n{}", run.queue, log.collect::<Vec<_>>().join("\n"))
@@ -100,6 +104,7 @@ impl Run {
     fn apply(&mut self, command: Command) -> Result<Outcome, QueueError> {
         let now = self.subject.node.at;
         self.queue.now = now;
+
         if !matches!(command, Command::GiveBack { .. }) {
             self.known.sort_by_key(|job| (job.hidden_until, job.place));
             let is_due = |job: &&mut KnownJob| job.hidden_until.is_some_and(|until| until <= now);
@@ -108,6 +113,7 @@ impl Run {
                 .filter(is_due)
                 .for_each(|job| job.end_wait(&mut self.queue));
         }
+
         self.known.sort_by_key(|job| job.place);
         self.log.push((now, command.clone()));
         self.subject.apply(command)
@@ -145,6 +151,7 @@ impl Run {
         new.extras = self.queue.extras(id);
         new.max_attempts = Queue::own_max_attempts(id);
         entry.group = self.queue.is_fifo.then(|| "group".into());
+
         let queue = self.subject.home;
         let entries = vec![entry];
         let slot = self
@@ -155,6 +162,7 @@ impl Run {
                 };
                 Ok(results.remove(0)?.slot)
             });
+
         let rival = self.rival(id);
         let is_key_taken = rival.is_some();
         let job = find(&mut self.known, id);
@@ -179,11 +187,13 @@ impl Run {
                 Ok(via == SubmissionSource::Message && job.code == Some("deleted") && !is_key_taken)
             }
         };
+
         same(
             "whether a message is added",
             slot.clone().map(|slot| slot.is_some()),
             is_added,
         )?;
+
         let Ok(slot) = slot else { return Ok(()) };
         let content = slot.map(|slot| self.subject.node.partition.payload(slot).unwrap().id);
         match (job, content) {
@@ -201,10 +211,11 @@ impl Run {
                 holder.blocked += u64::from(holder.state == State::Quarantined);
             }
         }
+
         Ok(())
     }
 
-    /// Returns the place in `known` of another job that holds the unique key that this one needs.
+    /// Returns the index in `known` of another job that holds the unique key that job `id` needs.
     fn rival(&self, id: u8) -> Option<usize> {
         let key_of = |id| self.queue.extras(id).unique_key;
         let own = self.known.iter().find(|job| job.id == Some(id));
@@ -224,6 +235,7 @@ impl Run {
             name: 0,
             worker: is_claim.then(|| Word::known("worker")),
         };
+
         match self.apply(receive) {
             Ok(Outcome::Received(taken)) => taken,
             other => panic!("{other:?}"),
@@ -233,9 +245,10 @@ impl Run {
     fn receive(&mut self) -> CheckResult {
         let max = 1 + self.rng.below_u32(3);
         let is_claim = self.rng.percent(self.claim_percent);
-        // A plain message is deleted at once, which takes a running lease.
+        // A plain message is deleted at once, which requires an unexpired lease.
         let needs_lease = is_claim || self.known.iter().any(|job| job.id.is_none());
         let seconds = self.rng.below_u32(4).max(needs_lease.into());
+
         let taken = self.take(self.subject.home, max, seconds, is_claim);
         let next = self.next_in_line(max as usize, is_claim);
         let expected: Vec<_> = next.iter().map(|at| self.known[*at].content).collect();
@@ -244,6 +257,7 @@ impl Run {
             taken.iter().map(|taken| taken.payload).collect(),
             expected,
         )?;
+
         let mut handles = Vec::new();
         for (at, Delivery { handle, claim, .. }) in next.into_iter().zip(taken) {
             let job = &mut self.known[at];
@@ -259,18 +273,21 @@ impl Run {
                 None => handles.push(handle),
             }
         }
+
         let Some(&Handle { queue, .. }) = handles.first() else {
             return Ok(());
         };
+
         self.known
             .retain(|job| job.id.is_some() || job.state != State::Running);
         self.accept(Command::Delete { queue, handles })
     }
 
-    /// Returns the jobs that a receive gets, by their place in `known`.
+    /// Returns the indexes in `known` of the jobs that a receive returns.
     fn next_in_line(&mut self, max: usize, is_claim: bool) -> Vec<usize> {
         let queue = &mut self.queue;
         let mut next = Vec::new();
+
         for (at, job) in self.known.iter_mut().enumerate() {
             // A lease of 0 seconds ends when the next receive reaches the job.
             if !job.is_hidden() {
@@ -279,15 +296,18 @@ impl Run {
             if !job.is_at_home(queue) || (job.is_hidden() && !queue.is_fifo) {
                 continue;
             }
+
             let is_alone = is_claim && job.crashes >= 2;
             if job.is_hidden() || (is_alone && !next.is_empty()) {
                 break;
             }
+
             next.push(at);
             if is_alone || (is_claim && queue.is_fifo) || next.len() == max {
                 break;
             }
         }
+
         next
     }
 
@@ -295,6 +315,7 @@ impl Run {
         let Some((id, handle)) = self.draw_handle() else {
             return Ok(());
         };
+
         let seconds = self.rng.below_u32(3);
         let has_backoff = self.queue.extras(id).backoff.is_some();
         let limit = self.rng.pick(&[None, Some(1), Some(2), Some(5)]);
@@ -330,6 +351,7 @@ impl Run {
                 steps: None,
             },
         };
+
         if let WorkerReport::Fail {
             detail, max_attempts, ..
         } = &mut step
@@ -337,6 +359,7 @@ impl Run {
             *detail = ErrorDetail::new(None, self.rng.pick(&[None, Some("at main")]));
             *max_attempts = limit;
         }
+
         self.call(id, &JobChange::Work(handle, step))
     }
 
@@ -363,16 +386,18 @@ impl Run {
                 };
                 (answer.refused, answer.job.map(|job| job.state))
             });
+
         let is_quarantined = find(&mut self.known, id).is_some_and(|job| job.state == State::Quarantined);
         if *step == JobChange::Replay && is_quarantined && self.rival(id).is_some() {
             return same("answer", found, Err(QueueError::JobConflict));
         }
+
         let expected =
             find(&mut self.known, id).map(|job| (job.call(&mut self.queue, step).err(), Some(job.state)));
         same("answer", found, expected.ok_or(QueueError::NoSuchJob))
     }
 
-    /// Applies an SQS command with a drawn handle, and the rule for it.
+    /// Applies an SQS command with a random handle, and the model's rule for that command.
     fn with_handle(
         &mut self,
         command: impl FnOnce(QueueId, Handle) -> Command,
@@ -415,7 +440,7 @@ impl Run {
         self.with_handle(command, |job, _, handle| job.give_back(handle))
     }
 
-    /// Receives from the dead-letter queue, and deletes the message or releases it.
+    /// Receives from the dead-letter queue, and deletes or releases the message.
     fn receive_dead(&mut self) -> CheckResult {
         let queue = self.subject.dead;
         let taken = self.take(queue, 1, 1, false).pop();
@@ -425,22 +450,26 @@ impl Run {
             taken.as_ref().map(|taken| taken.payload),
             job.as_ref().map(|job| job.content),
         )?;
+
         let Some((job, Delivery { handle, .. })) = job.zip(taken) else {
             return Ok(());
         };
+
         if self.rng.percent(50) {
             if let Some(id) = job.id.filter(|_| self.rng.percent(50)) {
                 job.is_being_moved = true;
                 let payload = job.payload;
                 self.submit_as(id, payload, SubmissionSource::Message)?;
-                // A refused job is still in flight there, and is released.
+                // A rejected job is still in flight in the dead-letter queue, and is released.
                 if !std::mem::take(&mut find(&mut self.known, id).unwrap().is_being_moved) {
                     return Ok(());
                 }
             }
+
             let entries = vec![(handle, 0)];
             return self.accept(Command::ChangeVisibility { queue, entries });
         }
+
         job.leave(State::Discarded, Some("deleted"));
         let handles = vec![handle];
         self.accept(Command::Delete { queue, handles })
@@ -451,6 +480,7 @@ impl Run {
         if self.subject.node.counters(self.subject.dead).total() > 0 {
             self.subject.node.start(self.subject.dead, None, None);
         }
+
         for at in 0..self.known.len() {
             let rival = self.known[at].id.and_then(|id| self.rival(id));
             let job = &mut self.known[at];
@@ -460,6 +490,7 @@ impl Run {
                 (false, _) => {}
             }
         }
+
         self.accept(Command::Tick)
     }
 
@@ -469,6 +500,7 @@ impl Run {
             queue,
             purge_wait_seconds: 0,
         })?;
+
         if queue == self.subject.home {
             self.known.retain(|job| job.is_dead(&self.queue));
             self.known.iter_mut().for_each(|job| job.id = None);
@@ -476,6 +508,7 @@ impl Run {
             let dead = self.known.iter_mut().filter(|job| job.is_dead(&self.queue));
             dead.for_each(|job| job.leave(State::Discarded, Some("purged")));
         }
+
         Ok(())
     }
 
@@ -489,6 +522,7 @@ impl Run {
             (2, 30_001),
             (1, 900_001),
         ];
+
         self.subject.node.at += self.rng.weighted(&millis);
         if self.rng.percent(50) {
             self.accept(Command::Tick)
@@ -507,6 +541,7 @@ impl Run {
     fn check(&self) -> CheckResult {
         let Subject { node, home, dead, .. } = &self.subject;
         node.partition.check_invariants();
+
         for id in 0..self.ids {
             let known = self.known.iter().find(|job| job.id == Some(id));
             let found = self.subject.job(id);
@@ -518,6 +553,7 @@ impl Run {
                 let has_stack = job.extras().error_detail.is_some();
                 (job.state, job.epoch, job.attempt, code, live, done, has_stack)
             });
+
             let expected = known.map(|job| {
                 let live = (!job.has_ended()).then_some((job.crashes, job.is_cancel_requested));
                 (
@@ -530,8 +566,10 @@ impl Run {
                     job.has_stack,
                 )
             });
+
             same((id, known), found, expected)?;
         }
+
         let summary = node.partition.job_summary(*home, node.partition.clock()).unwrap();
         let holders = self
             .known
@@ -545,6 +583,7 @@ impl Run {
                 holders.map(|job| job.blocked).sum(),
             )?;
         }
+
         let count = |is_there: fn(&KnownJob, &Queue) -> bool| {
             self.known.iter().filter(|job| is_there(job, &self.queue)).count() as u64
         };
