@@ -1,4 +1,4 @@
-//! Which time a running broker gives to its entries and to other nodes. A wrong one ends leases early.
+//! The time that a running broker puts in entries and reports to other nodes. A wrong time ends leases early.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use crate::requests::key;
 use crate::served::{poll_once, receive, send, until};
 use crate::shared_log::{RunningBroker, SharedLog};
 
-/// A clock whose date counts its readings, and which holds up the thread after each.
+/// A clock whose wall time is the number of readings so far. Each reading briefly blocks the calling thread.
 #[derive(Debug, Default)]
 struct HaltingClock(AtomicU64);
 
@@ -43,8 +43,10 @@ async fn leader(log: &SharedLog, clock: Arc<dyn Clock>) -> RunningBroker {
 #[tokio::test]
 async fn no_request_gets_a_timestamp_from_before_its_arrival() {
     const SENDS: usize = 30;
+
     let clock = Arc::new(HaltingClock::default());
     let leader = leader(&SharedLog::new(1), clock.clone()).await;
+
     for _ in 0..SENDS {
         let came = clock.0.load(Ordering::SeqCst);
         drop(poll_once(&mut Box::pin(send(
@@ -53,6 +55,7 @@ async fn no_request_gets_a_timestamp_from_before_its_arrival() {
         ))));
         until("the clock is read", || clock.0.load(Ordering::SeqCst) > came).await;
     }
+
     let mut seen = 0;
     while seen < SENDS {
         let received = receive(leader.broker.clone(), 20).await.unwrap();
@@ -63,6 +66,7 @@ async fn no_request_gets_a_timestamp_from_before_its_arrival() {
             seen += 1;
         }
     }
+
     leader.stop();
 }
 
@@ -73,10 +77,12 @@ async fn a_follower_reports_the_leaders_time_instead_of_its_own() {
     let follower = log.start_with(1, ahead.clone());
     ahead.advance(Duration::from_secs(60));
     let leader = leader(&log, behind).await;
+
     until("it goes by the leader's entries", || {
         follower.broker.time() == Some(Timestamp::ZERO)
     })
     .await;
+
     follower.stop();
     leader.stop();
 }

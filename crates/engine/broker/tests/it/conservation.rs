@@ -1,8 +1,9 @@
-//! Random clients against one owner, seeded: nothing is lost, nothing is leased twice, and nobody waits for nothing.
+//! Seeded random clients against one owner: no message is lost or leased twice, and no poll waits while a message is
+//! available.
 //!
-//! The model knows each message by its text and follows the answers. After every step that lets the owner come to
-//! rest it checks "always" (no poll is parked while a message of its queue is due) and after every answer "never"
-//! (nothing is delivered within its lease, no wait ends early).
+//! The model identifies each message by its text, and tracks the replies. Whenever the owner is idle, the model checks
+//! liveness: no poll is parked while its queue has a due message. After every reply, the model checks safety: no
+//! message is delivered during its lease, and no wait ends early.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,11 +24,11 @@ struct Message {
     queue: usize,
     group: u64,
     number: u64,
-    /// In milliseconds of the state clock.
+    /// Time at which the message becomes visible, in milliseconds of the state clock.
     visible_at: u64,
-    /// What the receive count may be before the next delivery.
+    /// Possible receive counts before the next delivery.
     receive_counts: Vec<u32>,
-    /// Of the last delivery, unless that was given back.
+    /// Handle of the last delivery, unless that delivery was given back.
     handle: Option<Handle>,
 }
 
@@ -40,7 +41,7 @@ struct Poll {
     is_gone: bool,
 }
 
-/// What an outstanding request was.
+/// A request that is waiting for its reply.
 #[derive(Debug, Clone)]
 enum OpenRequest {
     Create(usize),
@@ -70,9 +71,9 @@ struct Run {
     exists: [bool; QUEUES.len()],
     messages: BTreeMap<String, Message>,
     asked: BTreeMap<u64, OpenRequest>,
-    /// Polls whose cancel stood in the inbox before the last turn.
+    /// Polls whose cancellation was in the inbox before the last turn.
     cancelled: BTreeSet<u64>,
-    /// What this turn handed to clients that have gone: the next one undoes it.
+    /// Messages that this turn handed to disconnected clients. The next turn gives these messages back.
     undelivered: Vec<(String, Handle)>,
     last_message: u64,
     delivered: u64,
@@ -91,6 +92,7 @@ impl Run {
             last_message: 0,
             delivered: 0,
         };
+
         for (queue, name) in QUEUES.iter().enumerate() {
             run.ask(create(name, &[]), OpenRequest::Create(queue));
         }
@@ -115,7 +117,7 @@ impl Run {
         usize::try_from(self.random.below(bound as u64)).unwrap()
     }
 
-    /// One action of some client, or of time.
+    /// Performs one random client action, or advances the time.
     fn act(&mut self) {
         let queue = self.index(QUEUES.len());
         match self.below(100) {
@@ -139,7 +141,7 @@ impl Run {
             80..84 => self.refuse(),
             84 => self.restart(),
             85..88 => self.settle(),
-            // One turn alone: what it wakes is still on its way when the next thing happens.
+            // Runs a single turn, so that the woken waiters are still pending during the next action.
             _ => {
                 let played = self.node.turn();
                 self.follow(vec![played]);
@@ -155,12 +157,14 @@ impl Run {
                 format!("{:06}", self.last_message)
             })
             .collect();
+
         let is_fifo = is_fifo(queue);
         let delay_seconds = if is_fifo || self.random.percent(70) {
             0
         } else {
             self.below(4)
         };
+
         let make = |text: &String| {
             if is_fifo {
                 fifo_entry(&group.to_string(), text)
@@ -171,6 +175,7 @@ impl Run {
                 }
             }
         };
+
         let entries = texts.iter().map(make).collect();
         let request = Request::write(key(QUEUES[queue]), |queue| Command::Enqueue { queue, entries });
         self.ask(
@@ -195,11 +200,13 @@ impl Run {
         } else {
             self.below(10)
         };
+
         let mut receive = self
             .node
             .receive(QUEUES[queue], u32::try_from(wait_seconds).unwrap());
         receive.max = u32::try_from(1 + self.below(4)).unwrap();
         receive.visibility_timeout_seconds = Some(u32::try_from(visibility_timeout_seconds).unwrap());
+
         let poll = Poll {
             queue,
             waiter: receive.waiter.0,
@@ -219,7 +226,7 @@ impl Run {
         (!polls.is_empty()).then(|| polls[self.index(polls.len())])
     }
 
-    /// The client of a receive goes, and its connection sees it.
+    /// Disconnects the client of a receive. The connection notices, and cancels the receive.
     fn cancel(&mut self) {
         let Some(reply) = self.some_poll() else { return };
         let Some(OpenRequest::Poll(poll)) = self.asked.remove(&reply) else {
@@ -231,7 +238,7 @@ impl Run {
         });
     }
 
-    /// The client of a receive goes, and nobody sees it before the answer.
+    /// Disconnects the client of a receive. The connection notices only when sending the reply.
     fn leave(&mut self) {
         let Some(reply) = self.some_poll() else { return };
         if let Some(OpenRequest::Poll(poll)) = self.asked.get_mut(&reply) {
@@ -274,7 +281,7 @@ impl Run {
     }
 
     fn give_back(&mut self) {
-        // It has no answer that would tell the model when it was done; so nothing stands before it in the inbox.
+        // A give-back has no reply that shows when it was applied, so the inbox must be empty first.
         self.settle();
         if let Some((text, _, handle)) = self.some_handle() {
             let queue = handle.queue;
@@ -285,7 +292,8 @@ impl Run {
         }
     }
 
-    /// From here on it may be delivered, and once the owner rests it must be.
+    /// Marks a message as given back. The message may be delivered from now on, and must be before the owner becomes
+    /// idle.
     fn model_give_back(&mut self, text: &str, handle: Handle) {
         let clock = self.clock();
         let message = self
@@ -293,6 +301,7 @@ impl Run {
             .get_mut(text)
             .filter(|message| message.handle == Some(handle));
         let Some(message) = message else { return };
+
         message.handle = None;
         message.visible_at = clock;
         let before: Vec<u32> = message.receive_counts.iter().map(|count| count - 1).collect();
@@ -312,27 +321,31 @@ impl Run {
             (2, Some(to_next)) => to_next + millis,
             _ => Duration::from_millis(self.below(3_000)),
         };
-        // Time does not stand still for the owner: it is asked whenever it wants to be.
+
+        // The owner gets a turn at every wake-up that it requests on the way.
         let until = self.node.now + by.min(Duration::from_secs(30));
         self.settle();
         while let Some(at) = self.node.owner.next_wake().filter(|at| *at <= until) {
             self.node.now = self.node.now.max(at);
             self.settle();
         }
+
         self.node.now = until;
-        // Whatever became due by now, the owner asked to be woken for it.
+        // The owner must have requested a wake-up for everything that is due by now.
         self.check_rest();
     }
 
-    /// A batch is not committed, for one reason or the other; then the journal takes batches again.
+    /// Fails one batch with either `NotTaken` or `Unknown`. The journal then accepts batches again.
     fn refuse(&mut self) {
         self.node.refusal = Some(if self.random.percent(50) {
             Reply::NotTaken
         } else {
             Reply::Unknown
         });
+
         let played = self.node.turn();
         self.follow(vec![played]);
+
         self.node.refusal = None;
         self.node.now += Duration::from_millis(200);
         self.settle();
@@ -414,7 +427,8 @@ impl Run {
                 }
             }
             (OpenRequest::Delete { text, handle }, Reply::Entries(results)) => {
-                // A FIFO queue says whether it deleted; a standard one lets any handle delete after the lease.
+                // A FIFO queue reports whether the delete succeeded. A standard queue accepts any handle after the
+                // lease.
                 let is_deleted = self.messages.get(&text).is_some_and(|message| {
                     is_fifo(message.queue) || message.handle == Some(handle) || message.visible_at <= clock
                 });
@@ -450,23 +464,26 @@ impl Run {
         let text = text(received);
         let message = self.messages.get_mut(&text);
         let message = message.unwrap_or_else(|| panic!("{text} is gone and was delivered"));
+
         assert_eq!(message.queue, poll.queue);
         assert!(
             message.visible_at <= clock,
             "{text} was delivered in its lease: {message:?} at {clock}"
         );
+
         let before = received.delivery.receive_count - 1;
         assert!(
             message.receive_counts.contains(&before),
             "{text}: {received:?} of {message:?}"
         );
+
         message.receive_counts = vec![before + 1];
         message.handle = Some(received.delivery.handle);
         message.visible_at = end_of(clock, poll.visibility_timeout_seconds);
         self.delivered += 1;
     }
 
-    /// Whether a receive must find something: a message that is due, in a FIFO queue at the head of its group.
+    /// Returns whether a receive must find a message: a message is due and, in a FIFO queue, at the head of its group.
     fn has_due(&self, queue: usize) -> bool {
         let clock = self.clock();
         let of_queue = || self.messages.values().filter(|message| message.queue == queue);
@@ -477,7 +494,7 @@ impl Run {
         })
     }
 
-    /// Checks what holds whenever the owner has nothing to do at this instant.
+    /// Checks the invariants that hold whenever the owner is idle.
     fn check_rest(&mut self) {
         let polls = self.asked.values().map(|asked| {
             let OpenRequest::Poll(poll) = asked else {
@@ -487,6 +504,7 @@ impl Run {
         });
         let polls: Vec<Poll> = polls.collect();
         assert_eq!(self.node.owner.parked(), polls.len(), "{polls:?}");
+
         for poll in &polls {
             assert!(
                 self.exists[poll.queue],
@@ -505,7 +523,7 @@ impl Run {
         self.cancelled.clear();
     }
 
-    /// Ends all polls and takes what is left out: it must be exactly what the model holds.
+    /// Ends all polls, drains the queues, and checks that the drained messages match the model exactly.
     fn drain(&mut self) {
         self.settle();
         assert_eq!(self.node.ask(Request::EndPolls), Reply::Done);
@@ -513,6 +531,7 @@ impl Run {
             assert!(self.node.is_empty_answer(reply), "{asked:?}");
         }
         assert_eq!(self.node.owner.parked(), 0);
+
         self.node.restart();
         self.node.pass_seconds(20);
         for (queue, name) in QUEUES.iter().enumerate() {
@@ -528,6 +547,7 @@ impl Run {
             left.sort_unstable();
             assert_eq!(left, held, "{name}");
         }
+
         self.node.owner.partition().check_invariants();
     }
 }
@@ -554,6 +574,7 @@ fn random_clients_lose_nothing_and_never_wait_for_nothing() {
         let played = std::panic::catch_unwind(|| play(seed));
         delivered += played.unwrap_or_else(|_| panic!("failed with BROKER_SEED={seed}"));
     }
+
     assert!(
         runs == 1 || delivered > RUNS * 10,
         "{delivered} deliveries: the runs are not empty"

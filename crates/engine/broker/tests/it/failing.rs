@@ -1,4 +1,4 @@
-//! Disks that are full, syncs that fail, and a commit thread that breaks down.
+//! Full disks, failed syncs, and a panic of the commit thread.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
@@ -19,13 +19,15 @@ by_both_drivers!(
 
 const SEGMENT: u64 = 64 << 10;
 
-/// Sends until the disk is full; returns how many were accepted.
+/// Sends until the disk is full, and returns the number of accepted messages.
 async fn fill(served: &TestBroker) -> u64 {
-    // A preparation under way would give its room back when it fails.
+    // A running segment preparation would free its space on failure.
     until("a segment is prepared", || served.gate.prepared() > 0).await;
     served.disk.set_capacity(Some(served.disk.bytes_used()));
+
     let body = "x".repeat(8 << 10);
     let mut accepted = 0;
+
     loop {
         match served.send(&body).await {
             Ok(()) => accepted += 1,
@@ -45,20 +47,24 @@ async fn a_full_disk_refuses_and_serving_goes_on_when_there_is_room(driver: Driv
         ..Settings::of(driver)
     })
     .await;
+
     let accepted = fill(&served).await;
     assert_eq!(
         served.send(&"x".repeat(8 << 10)).await,
         Err(BrokerError::Overloaded)
     );
+
     let counted = served.broker.describe_queue(key("q")).await.unwrap().counters;
     assert_eq!(
         counted.visible, accepted,
         "reads go on, and nothing refused was stored"
     );
     assert_eq!(served.broker.status(), Status::Serving);
+
     served.disk.set_capacity(None);
     served.send("room again").await.unwrap();
     assert_eq!(served.take().await.map(|(_, count)| count), Some(1));
+
     let cut = served.disk.fork().crash(3);
     served.stop();
     let served = TestBroker::start(
@@ -71,6 +77,7 @@ async fn a_full_disk_refuses_and_serving_goes_on_when_there_is_room(driver: Driv
     );
     let counted = served.broker.describe_queue(key("q")).await.unwrap().counters;
     assert_eq!((counted.visible, counted.in_flight), (accepted, 1));
+
     served.stop();
 }
 
@@ -83,6 +90,7 @@ async fn on_a_full_disk_segments_and_snapshots_are_not_tried_again_and_again(dri
     };
     let served = TestBroker::with_queue(&settings).await;
     fill(&served).await;
+
     let preparations = served.gate.preparations();
     let changes = served.disk.counters().changes;
     for _ in 0..200 {
@@ -92,11 +100,13 @@ async fn on_a_full_disk_segments_and_snapshots_are_not_tried_again_and_again(dri
         served.gate.preparations() <= preparations + 1,
         "the clock has not moved"
     );
+
     let changes = served.disk.counters().changes - changes;
     assert!(
         changes < 40,
         "{changes} changes on the disk for requests that need none"
     );
+
     let prepared = served.gate.prepared();
     served.disk.set_capacity(None);
     served.send("room again").await.unwrap();
@@ -108,7 +118,7 @@ async fn on_a_full_disk_segments_and_snapshots_are_not_tried_again_and_again(dri
     served.stop();
 }
 
-/// Receives are written to the log, too, and only the next snapshot gives that room back.
+/// Receives are also written to the log, and only the next snapshot frees that space.
 async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
     let settings = Settings {
         has_real_time: true,
@@ -118,6 +128,7 @@ async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
     };
     let served = TestBroker::with_queue(&settings).await;
     served.disk.set_capacity(Some(2 << 20));
+
     let mut accepted = 0;
     let refusal = loop {
         match served.send("m").await {
@@ -126,6 +137,7 @@ async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
         }
     };
     assert_eq!(refusal, BrokerError::NoRoom, "after {accepted} messages");
+
     for number in 0..20_000 {
         let options = ReceiveOptions {
             max: 1,
@@ -134,7 +146,8 @@ async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
             attempt: None,
             worker: None,
         };
-        // The snapshot that gives room back has its own thread, which receives can outrun.
+
+        // The snapshot that frees space runs on a separate thread, which receives can outrun.
         let began = std::time::Instant::now();
         let received = loop {
             match served.broker.receive(key("q"), options.clone()).await {
@@ -152,20 +165,23 @@ async fn a_commit_thread_that_breaks_down_leaves_nobody_waiting(driver: Driver) 
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let parked = tokio::spawn(served.receive(20));
     until("it is parked", || served.counts.now().parked == 1).await;
-    // From here on the commit thread has nothing to wake for but the end of that wait.
+
+    // From here on, the end of that wait is the commit thread's only wake-up.
     served.clock.advance(Duration::from_secs(1));
     until("the log is sealed", || served.gate.sealed() > 0).await;
+
     served.gate.break_down();
     let answer = tokio::time::timeout(Duration::from_secs(10), served.send("m")).await;
     assert_eq!(answer.expect("nobody waits for it"), Err(BrokerError::Unknown));
     assert_eq!(parked.await.unwrap().unwrap_err(), BrokerError::Unknown);
+
     let broker = served.broker.clone();
     assert!(served.thread.join().is_err());
     assert_eq!(broker.status(), Status::Stopped);
     assert_eq!(broker.find_queue(key("q")).await, Err(BrokerError::Stopping));
 }
 
-/// The process of the next test: it serves on a disk whose sync fails and must not live to answer.
+/// The child process of the next test. A sync fails, and the process must abort before responding.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "aborts; the next test starts it in a process of its own"]
 async fn served_on_a_disk_whose_sync_fails() {
@@ -176,29 +192,32 @@ async fn served_on_a_disk_whose_sync_fails() {
     } else {
         Driver::CommitThread
     };
+
     let served = TestBroker::with_queue(&Settings {
         segment_bytes: SEGMENT,
         reserve_bytes: Some(0),
-        // The armed sync is to be one of the journal.
+        // The failing sync must be a sync of the journal.
         keeps_clock: false,
         ..Settings::of(driver)
     })
     .await;
-    // What is armed from here on meets no sync of the first preparation.
+
+    // The fault that is armed below must not hit a sync of the first preparation.
     until("a segment is prepared", || served.gate.prepared() > 0).await;
     if in_preparation {
         let preparations = served.gate.preparations();
         let body = "x".repeat(8 << 10);
-        // Every sync of the directory is one of a preparation.
+        // Only preparations sync the directory.
         served.disk.arm(Fault::DirSyncFails { at: 1 });
         while served.gate.preparations() == preparations {
             served.send(&body).await.unwrap();
         }
-        // What a poisoned journal refuses is an answer too, and must not be given.
+        // A rejection by a poisoned journal is also a response, and must not be sent.
         while served.send("m").await.is_ok() {}
         println!("answered with a refusal");
         std::process::exit(0);
     }
+
     served.disk.arm(Fault::SyncFails { at: 1 });
     let answer = served.send("m").await;
     println!("answered {answer:?}");
@@ -223,6 +242,7 @@ fn a_failed_sync_ends_the_process_and_nothing_is_answered() {
             .env("BROKER_TEST_FAULT", fault)
             .output()
             .unwrap();
+
         let said = String::from_utf8_lossy(&child.stdout);
         assert_eq!(
             child.status.signal(),

@@ -1,4 +1,4 @@
-//! An owner that begins and ceases to lead, and one with several batches on their way, played by hand.
+//! An owner that gains and loses leadership, or has several batches in flight. The tests drive the owner turn by turn.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ struct Hand {
 }
 
 impl Hand {
-    /// Makes an owner of the queue `q` that may have two batches on their way.
+    /// Creates an owner with the queue `q` that allows two batches in flight.
     fn new() -> Self {
         let mut hand = Self {
             owner: Owner::new(raised(), Limits::RELAXED, now_at(Duration::ZERO)),
@@ -35,7 +35,7 @@ impl Hand {
         hand
     }
 
-    /// Makes a batch of these requests, if they make one. Returns its commands.
+    /// Runs a turn with the requests, and returns the commands of the resulting batch, if any.
     fn step(&mut self, requests: &[(u64, Request)]) -> Option<Vec<Command>> {
         let inputs = requests.iter().map(|(reply, request)| Input {
             request: request.clone(),
@@ -91,10 +91,12 @@ fn a_receive_cancelled_while_its_batch_is_on_its_way_does_not_wait_again() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
+
     let receives = [hand.poll(2, 0), hand.poll(3, 20)];
     hand.propose(3, &receives);
     let cancel = Request::Cancel { waiter: WaiterId(3) };
     assert_eq!(hand.step(&[(4, cancel)]), None);
+
     hand.commit(3);
     assert_eq!(hand.taken(2).len(), 1);
     assert!(hand.taken(3).is_empty(), "whoever is told nothing has gone");
@@ -108,14 +110,17 @@ fn an_answer_that_is_lost_while_its_attempt_is_repeated_takes_nothing_back() {
     hand.commit(2);
     hand.propose(3, &[(3, send_fifo("q.fifo", "g", &["m"]))]);
     hand.commit(3);
+
     let attempt = |reply| {
         let mut receive = receive(reply, "q.fifo", 0);
         receive.attempt = Some([7; 16]);
         (reply, Request::Receive(receive))
     };
+
     hand.propose(4, &[attempt(4)]);
     hand.commit(4);
     let lost = hand.taken(4)[0].delivery.handle;
+
     hand.propose(5, &[attempt(5)]);
     let give_back = Request::Release(Command::GiveBack {
         queue: lost.queue,
@@ -125,6 +130,7 @@ fn an_answer_that_is_lost_while_its_attempt_is_repeated_takes_nothing_back() {
     hand.commit(5);
     hand.commit(6);
     assert_eq!(hand.taken(5)[0].delivery.handle, lost);
+
     let now = Request::Receive(receive(7, "q.fifo", 0));
     assert_eq!(hand.step(&[(7, now)]), None);
     assert!(hand.taken(7).is_empty(), "two clients have it");
@@ -135,6 +141,7 @@ fn a_receive_parks_again_if_an_earlier_batch_took_its_message() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
+
     let first = hand.poll(2, 0);
     let second = hand.poll(3, 20);
     hand.propose(3, &[first]);
@@ -145,10 +152,12 @@ fn a_receive_parks_again_if_an_earlier_batch_took_its_message() {
         None,
         "nothing can be done before one has arrived"
     );
+
     hand.commit(3);
     hand.commit(4);
     assert_eq!(hand.taken(2).len(), 1);
     assert_eq!(hand.owner.parked(), 1);
+
     hand.propose(5, &[(4, send("q", &["n"]))]);
     hand.commit(5);
     assert_eq!(hand.taken(3).len(), 1);
@@ -159,18 +168,23 @@ fn a_give_back_is_proposed_until_it_is_committed() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
+
     let poll = hand.poll(2, 0);
     hand.propose(3, &[poll]);
     hand.commit(3);
     let taken = hand.taken(2);
+
     hand.owner.give_back(&taken);
     let is_give_back = |commands: &[Command]| matches!(commands, [Command::GiveBack { .. }]);
     assert!(is_give_back(&hand.propose(4, &[])));
+
     hand.abandon(4, &Reply::Unknown);
     hand.end_term();
     assert_eq!(hand.step(&[]), None, "it may not");
+
     hand.owner.lead();
     assert!(is_give_back(&hand.propose(5, &[])));
+
     hand.commit(5);
     let poll = hand.poll(6, 0);
     hand.propose(6, &[poll]);
@@ -184,10 +198,12 @@ fn an_uncommitted_tick_is_not_proposed_again_and_wakes_no_waiter() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send_delayed("q", "m", 5))]);
     hand.commit(2);
+
     hand.now = lasting(5);
     assert_eq!(hand.propose(3, &[(2, describe("q"))]), [Command::Tick]);
     assert_eq!(hand.owner.next_wake(), None);
     assert_eq!(hand.step(&[(3, describe("q"))]), None, "it is on its way");
+
     hand.commit(3);
     let visible = |reply: &Reply| {
         if let Reply::Description(description) = reply {
@@ -196,6 +212,7 @@ fn an_uncommitted_tick_is_not_proposed_again_and_wakes_no_waiter() {
             None
         }
     };
+
     let told: Vec<_> = hand
         .replies
         .iter()
@@ -213,14 +230,17 @@ fn a_read_waits_for_a_tick_of_its_own_time() {
     );
     hand.commit(2);
     hand.replies.clear();
+
     hand.now = lasting(5);
     hand.propose(3, &[(2, describe("q"))]);
     hand.now = lasting(6);
     assert_eq!(hand.step(&[(3, describe("q"))]), None);
+
     hand.commit(3);
     let told: Vec<_> = hand.replies.iter().map(|(to, _)| *to).collect();
     assert_eq!(told, [2], "the second was due later");
     assert_eq!(hand.propose(4, &[]), [Command::Tick]);
+
     hand.commit(4);
     assert!(matches!(
         &hand.replies[1],
@@ -233,13 +253,16 @@ fn a_follower_rejects_every_request_and_returns_the_remaining_wait_of_a_poll() {
     let mut hand = Hand::new();
     let poll = hand.poll(1, 20);
     assert_eq!(hand.step(&[poll]), None);
+
     hand.propose(2, &[(2, send_delayed("q", "m", 9))]);
     hand.now = Duration::from_secs(5);
     hand.end_term();
+
     let left = |seconds: u64| Reply::NotLeader {
         wait_left: Some(Duration::from_secs(seconds)),
     };
     assert_eq!(std::mem::take(&mut hand.replies), [(1, left(15))]);
+
     let refused = [
         (3, send("q", &["n"])),
         (4, describe("q")),
@@ -247,6 +270,7 @@ fn a_follower_rejects_every_request_and_returns_the_remaining_wait_of_a_poll() {
         hand.poll(6, 20),
     ];
     assert_eq!(hand.step(&refused), None);
+
     let answers = std::mem::take(&mut hand.replies);
     assert_eq!(answers.len(), 4);
     let not_leader = Reply::NotLeader { wait_left: None };
@@ -255,7 +279,8 @@ fn a_follower_rejects_every_request_and_returns_the_remaining_wait_of_a_poll() {
         "{answers:?}"
     );
     assert_eq!(hand.owner.next_wake(), None);
-    // What was on its way arrives nevertheless.
+
+    // The batch that was in flight still commits.
     hand.commit(2);
     assert!(matches!(&*hand.replies, [(2, Reply::Enqueued(_))]));
 }
@@ -265,8 +290,10 @@ fn a_take_rejected_after_the_term_leaves_its_receive_the_rest_of_its_wait() {
     let mut hand = Hand::new();
     hand.propose(2, &[(1, send("q", &["m"]))]);
     hand.commit(2);
+
     let poll = hand.poll(2, 20);
     hand.propose(3, &[poll]);
+
     hand.now = Duration::from_secs(2);
     hand.end_term();
     hand.replies.clear();
@@ -280,14 +307,17 @@ fn a_new_leader_continues_the_clock_of_the_previous_leaders_entries() {
     let mut leader = Hand::new();
     let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();
-    // Its own clock goes by another start.
+
+    // The follower's monotonic clock has a different origin.
     let ahead = Duration::from_secs(1_000);
     let mut turn = Turn::default();
     let mut entries = vec![leader.entry.clone()];
+
     leader.now = Duration::from_secs(50);
     leader.propose(2, &[(1, send_delayed("q", "m", 10))]);
     entries.push(leader.entry.clone());
     leader.commit(2);
+
     for (index, entry) in (1..).zip(&entries) {
         let mut now = now_at(leader.now);
         now.monotonic += ahead;
@@ -297,6 +327,7 @@ fn a_new_leader_continues_the_clock_of_the_previous_leaders_entries() {
         follower.follow_clock(Term(1), follower.partition().clock());
     }
     assert!(turn.replies.is_empty() && turn.commit == broker::Commit::default());
+
     follower.lead();
     let mut take = |seconds: u64| {
         let mut now = now_at(lasting(seconds));
@@ -313,6 +344,7 @@ fn a_new_leader_continues_the_clock_of_the_previous_leaders_entries() {
         }
         received(turn.replies.remove(0).1).len()
     };
+
     assert_eq!((take(59), take(60)), (0, 1));
 }
 
@@ -322,7 +354,8 @@ fn the_stored_clock_reading_is_the_one_that_the_owner_would_use_as_leader() {
     let mut follower = Owner::<u64>::new(raised(), Limits::RELAXED, now_at(Duration::ZERO));
     follower.suspend();
     let mut turn = Turn::default();
-    // The leader begins anew after its power was lost, and is a minute behind.
+
+    // The leader restarts after a power cut, so its clock is a minute behind.
     let now = now_at(Duration::from_secs(60));
     let entry = leader.entry.clone();
     follower
@@ -332,10 +365,12 @@ fn the_stored_clock_reading_is_the_one_that_the_owner_would_use_as_leader() {
         follower.clock_reading(now).at >= Timestamp::ZERO.plus_seconds(60),
         "by its own clock"
     );
+
     follower.record_leader_entry(Term(2));
     let kept = follower.clock_reading(now);
     assert_eq!(kept.at, follower.partition().clock());
-    // Its own clock would end the leases of that leader early.
+
+    // The follower's own clock would end that leader's leases early.
     follower.lead();
     follower.step(now, &mut Vec::new(), &mut Vec::new(), &mut turn);
     assert_eq!(follower.clock_reading(now), kept);

@@ -1,7 +1,7 @@
-//! What an owner promises, played by hand turn by turn, and what the running broker makes of it.
+//! Integration tests of the broker: an owner that is driven turn by turn, and the running broker with its threads.
 #![allow(clippy::too_many_lines, reason = "a test lists its steps or cases in full")]
 
-/// Runs each case twice: the commit thread takes the commit turns, or the reactor does. With `+ redis`, also over Redis.
+/// Runs each case twice: with commit turns on the commit thread, and on the reactor. `+ redis` adds a run over Redis.
 #[cfg(test)]
 macro_rules! by_both_drivers {
     ($($case:ident $(+ $redis:ident)?,)*) => {$(

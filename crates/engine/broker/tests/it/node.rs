@@ -1,6 +1,7 @@
-//! One owner played by hand: requests and the time go in, answers come out, and the log is a list in memory.
+//! A test harness that drives a single [`Owner`]. The test supplies requests and the time, and the log is a list in
+//! memory.
 //!
-//! It does what the commit thread does, one turn at a time and without a thread, a file or a clock.
+//! The harness does the work of the commit thread, turn by turn, without threads, files or a real clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +15,7 @@ use queue_core::{Command, Entry, EntryEncoder, Handle, LEVEL};
 use types::{LogIndex, Timestamp, WallTime};
 
 const STARTED_AT: u64 = 1_700_000_000_000;
-/// More turns than any amount of work takes at one instant.
+/// Number of turns at a single instant above which the owner is assumed to be in a busy loop.
 const TURNS_MAX: usize = 20_000;
 
 /// Encodes an entry at time 0.
@@ -26,7 +27,7 @@ pub(crate) fn entry_of(commands: &[Command]) -> Vec<u8> {
     entry
 }
 
-/// Returns an empty partition at today's feature level, before its first entry.
+/// Returns an empty partition at the current feature level, before its first entry.
 pub(crate) fn raised() -> RecoveredPartition {
     let mut recovered = recover();
     let raise = entry_of(&[Command::RaiseLevel { level: LEVEL }]);
@@ -34,22 +35,22 @@ pub(crate) fn raised() -> RecoveredPartition {
     recovered
 }
 
-/// What one turn did.
+/// The outcome of a single turn.
 #[derive(Debug, Default)]
 pub(crate) struct PlayedTurn {
-    /// The commands that were journaled; none if there was no batch.
+    /// The journaled commands. Empty if the turn made no batch.
     pub(crate) commands: Vec<Command>,
     pub(crate) entry_bytes: usize,
-    /// The answers in their order.
+    /// The replies, in the order in which the owner produced them.
     pub(crate) replies: Vec<(u64, Reply)>,
 }
 
 pub(crate) struct Node {
     pub(crate) owner: Owner<u64>,
-    /// The reading of the clock of the last turn, as a start finds it.
+    /// The clock reading of the last turn, which a restart recovers.
     kept: Option<ClockReading>,
     pub(crate) now: Duration,
-    /// What the journal answers instead of a commit, for as long as it is set.
+    /// While set, the journal rejects every batch with this reply.
     pub(crate) refusal: Option<Reply>,
     limits: Limits,
     log: Vec<Vec<u8>>,
@@ -77,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Makes a node that has these queues.
+    /// Creates a node, and runs the requests that create its queues.
     pub(crate) fn with(queues: &[Request]) -> Self {
         let mut node = Self::new(Limits::RELAXED);
         for queue in queues {
@@ -87,25 +88,27 @@ impl Node {
         node
     }
 
-    /// Ends the process and starts it again on the same log. Parked receives end with it.
+    /// Simulates a restart on the same log. Parked receives are lost.
     pub(crate) fn restart(&mut self) {
         let mut recovered = raised();
         for (index, entry) in (1..).zip(&self.log) {
             recovered.apply(LogIndex(index), entry, None).unwrap();
         }
+
         recovered.partition.check_invariants();
         assert_eq!(
             recovered.partition.state_hash(),
             self.owner.partition().state_hash(),
             "the log leads to the state that was served"
         );
+
         self.owner = Owner::new(recovered, self.limits, now_at(self.now));
         if let Some(kept) = &self.kept {
             self.owner.recall_clock(kept, now_at(self.now));
         }
     }
 
-    /// Puts a request into the inbox; returns the number under which its answer comes.
+    /// Puts a request into the inbox, and returns the id of its reply.
     pub(crate) fn submit(&mut self, request: Request) -> u64 {
         self.last_reply += 1;
         self.inputs.push(Input {
@@ -115,19 +118,19 @@ impl Node {
         self.last_reply
     }
 
-    /// Puts a request into the inbox that has no answer.
+    /// Puts a request that expects no reply into the inbox.
     pub(crate) fn tell(&mut self, request: Request) {
         self.inputs.push(Input { request, reply: None });
     }
 
-    /// Sends a request and returns its answer.
+    /// Sends a request and returns its reply.
     pub(crate) fn ask(&mut self, request: Request) -> Reply {
         let reply = self.submit(request);
         self.settle();
         self.take_reply(reply).expect("it was answered at once")
     }
 
-    /// Begins a receive of one message; it is answered or parked when this returns.
+    /// Starts a receive of one message. On return, the receive is either complete or parked.
     pub(crate) fn poll(&mut self, name: &str, wait_seconds: u32) -> u64 {
         let receive = self.receive(name, wait_seconds);
         let reply = self.submit(Request::Receive(receive));
@@ -135,7 +138,7 @@ impl Node {
         reply
     }
 
-    /// Writes a receive of one message under a new name.
+    /// Returns a receive of one message with a new waiter id.
     pub(crate) fn receive(&mut self, name: &str, wait_seconds: u32) -> Receive {
         self.last_waiter += 1;
         crate::requests::receive(self.last_waiter, name, wait_seconds)
@@ -149,17 +152,17 @@ impl Node {
         messages.pop()
     }
 
-    /// Says that the client of this answer has gone: its answer cannot be delivered.
+    /// Disconnects the client that waits for `reply`, so that the reply cannot be delivered.
     pub(crate) fn leave(&mut self, reply: u64) {
         self.gone.insert(reply);
     }
 
-    /// Returns the answer, once.
+    /// Removes and returns a reply.
     pub(crate) fn take_reply(&mut self, reply: u64) -> Option<Reply> {
         self.replies.remove(&reply)
     }
 
-    /// Returns the text of the one message that a receive was answered with; `None` if it is still parked.
+    /// Returns the text of the single message in a receive's reply, or `None` if the receive is still parked.
     pub(crate) fn text(&mut self, reply: u64) -> Option<String> {
         let messages = received(self.take_reply(reply)?);
         let [message] = &*messages else {
@@ -172,12 +175,13 @@ impl Node {
         self.take_reply(reply) == Some(Reply::Received(Vec::new()))
     }
 
-    /// One turn: what is in the inbox becomes a batch, is committed and answered.
+    /// Runs one turn: makes a batch from the inbox, commits the batch, and collects the replies.
     pub(crate) fn turn(&mut self) -> PlayedTurn {
         let mut played = PlayedTurn::default();
         let mut entry = Vec::new();
         let mut turn = Turn::default();
         let now = now_at(self.now);
+
         if self.owner.step(now, &mut self.inputs, &mut entry, &mut turn) {
             played.commands = Entry::decode(&entry).unwrap().commands;
             played.entry_bytes = entry.len();
@@ -190,6 +194,7 @@ impl Node {
                 }
             }
         }
+
         self.kept = Some(self.owner.clock_reading(now));
         played.replies.clone_from(&turn.replies);
         for (to, reply) in turn.replies {
@@ -199,10 +204,11 @@ impl Node {
             let earlier = self.replies.insert(to, reply);
             assert_eq!(earlier, None, "answered twice: {to}");
         }
+
         played
     }
 
-    /// Gives messages back as a client's connection does that could not deliver them.
+    /// Gives messages back, as a client's connection does after a failed delivery.
     pub(crate) fn give_back(&mut self, messages: &[TakenMessage]) {
         let handles: Vec<Handle> = messages.iter().map(|message| message.delivery.handle).collect();
         if let Some(first) = handles.first() {
@@ -211,7 +217,7 @@ impl Node {
         }
     }
 
-    /// Takes turns until there is nothing to do at this instant.
+    /// Runs turns until the owner has no more work at this instant.
     pub(crate) fn settle(&mut self) -> Vec<PlayedTurn> {
         let mut all = Vec::new();
         loop {
@@ -223,7 +229,7 @@ impl Node {
         }
     }
 
-    /// Lets time pass, with a turn whenever the owner asks for one.
+    /// Advances the time, and runs a turn at each wake-up that the owner requests.
     pub(crate) fn pass(&mut self, by: Duration) -> Vec<PlayedTurn> {
         let until = self.now + by;
         let mut all = Vec::new();
@@ -239,28 +245,29 @@ impl Node {
         self.pass(Duration::from_secs(seconds))
     }
 
-    /// Returns the entries that were committed.
+    /// Returns the committed entries.
     pub(crate) fn log(&self) -> &[Vec<u8>] {
         &self.log
     }
 
-    /// Returns what is held of contents, by slot, as a snapshot stores and restores it.
+    /// Returns the message contents by slot, after a round trip through a snapshot.
     pub(crate) fn contents(&self) -> BTreeMap<u32, Vec<u8>> {
         let (state, contents) = self.owner.snapshot();
         let mut bytes = Vec::new();
         broker::write_snapshot(WallTime::default(), &state, &contents, &mut bytes).unwrap();
+
         let mut recovered = raised();
         recovered.snapshot(LogIndex(1), &mut &bytes[..]).unwrap();
         contents_of(&recovered)
     }
 
-    /// Returns how many entries were committed.
+    /// Returns the number of committed entries.
     pub(crate) fn entries(&self) -> usize {
         self.log.len()
     }
 }
 
-/// Returns the length of a lease or delay of `seconds`, which has a millisecond more so that it never ends early.
+/// Returns the duration of a lease or delay of `seconds`. The extra millisecond ensures that neither ends early.
 pub(crate) fn lasting(seconds: u64) -> Duration {
     Duration::from_millis(seconds * 1_000 + 1)
 }

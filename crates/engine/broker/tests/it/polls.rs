@@ -1,4 +1,4 @@
-//! Long polls: who parks, who is woken and in which order, and how a wait ends.
+//! Long polls: when a receive parks, the order in which waiters wake, and how a wait ends.
 
 use std::time::Duration;
 
@@ -20,10 +20,12 @@ fn is_receive(command: &Command) -> bool {
 fn a_receive_that_finds_nothing_parks_without_an_entry_and_the_next_send_answers_it() {
     let mut node = Node::with(&[create("q", &[])]);
     let entries = node.entries();
+
     let poll = node.poll("q", 20);
     assert_eq!((node.owner.parked(), node.entries()), (1, entries));
     let deadline = node.owner.next_wake();
     assert_eq!(deadline, Some(Duration::from_secs(20)));
+
     node.pass_seconds(7);
     node.ask(send("q", &["m"]));
     assert_eq!(
@@ -42,6 +44,7 @@ fn a_receive_that_finds_nothing_parks_without_an_entry_and_the_next_send_answers
 fn a_parked_receive_takes_a_message_in_the_entry_that_adds_it() {
     let mut node = Node::with(&[create("q", &[]), create("r", &[])]);
     let polls = [node.poll("q", 20), node.poll("q", 20), node.poll("r", 20)];
+
     node.submit(send("q", &["m"]));
     let played = node.turn();
     assert!(
@@ -54,9 +57,11 @@ fn a_parked_receive_takes_a_message_in_the_entry_that_adds_it() {
     );
     assert_eq!(node.text(polls[0]).as_deref(), Some("m"));
     assert_eq!(node.owner.parked(), 2, "nobody else was woken");
-    // What comes later cannot be taken now.
+
+    // A delayed message cannot be received until its delay ends.
     node.submit(send_delayed("q", "later", 1));
     assert!(!node.turn().commands.iter().any(is_receive));
+
     node.pass(lasting(1));
     assert_eq!(node.text(polls[1]).as_deref(), Some("later"));
 }
@@ -65,9 +70,11 @@ fn a_parked_receive_takes_a_message_in_the_entry_that_adds_it() {
 fn a_rejected_send_leaves_long_polls_parked() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
+
     node.refusal = Some(Reply::NotTaken);
     assert_eq!(node.ask(send("q", &["refused"])), Reply::NotTaken);
     assert_eq!((node.take_reply(poll), node.owner.parked()), (None, 1));
+
     node.refusal = None;
     node.ask(send("q", &["taken"]));
     assert_eq!(node.text(poll).as_deref(), Some("taken"));
@@ -86,12 +93,14 @@ fn a_short_poll_of_an_empty_queue_is_answered_without_an_entry() {
 fn each_message_wakes_one_waiter_and_the_longest_waiting_comes_first() {
     let mut node = Node::with(&[create("q", &[])]);
     let polls: Vec<u64> = (0..4).map(|_| node.poll("q", 20)).collect();
+
     node.submit(send("q", &["1"]));
     let receives = |played: &[crate::node::PlayedTurn]| {
         let commands = played.iter().flat_map(|turn| &turn.commands);
         commands.filter(|command| is_receive(command)).count()
     };
     assert_eq!(receives(&node.settle()), 1, "one message, one take");
+
     node.submit(send("q", &["2", "3"]));
     assert_eq!(receives(&node.settle()), 2);
     let texts: Vec<_> = polls.iter().map(|poll| node.text(*poll)).collect();
@@ -108,10 +117,12 @@ fn waiters_that_were_woken_for_nothing_keep_their_order() {
     first.max = 10;
     let first = node.submit(Request::Receive(first));
     let others: Vec<u64> = (0..3).map(|_| node.poll("q", 20)).collect();
-    // Four messages wake all four; the first takes everything.
+
+    // Four messages wake all four waiters, but the first waiter takes every message.
     node.ask(send("q", &["1", "2", "3", "4"]));
     assert_eq!(crate::node::received(node.take_reply(first).unwrap()).len(), 4);
     assert_eq!(node.owner.parked(), 3);
+
     for (number, poll) in others.iter().enumerate() {
         let text = format!("{number} of the others");
         node.ask(send("q", &[&text]));
@@ -125,15 +136,20 @@ fn the_wait_time_of_a_request_overrides_that_of_the_queue() {
     let mut own = node.receive("q", 0);
     own.wait = None;
     let own = node.submit(Request::Receive(own));
+
     let short = node.poll("q", 0);
     let long = node.poll("q", 5);
     assert!(node.is_empty_answer(short), "a request of 0 does not wait");
+
     node.pass(Duration::from_millis(2_999));
     assert_eq!(node.owner.parked(), 2);
+
     node.pass(Duration::from_millis(1));
     assert!(node.is_empty_answer(own));
+
     node.pass(Duration::from_millis(1_999));
     assert_eq!(node.take_reply(long), None);
+
     node.pass(Duration::from_millis(1));
     assert!(node.is_empty_answer(long));
     assert_eq!((node.owner.parked(), node.owner.next_wake()), (0, None));
@@ -143,6 +159,7 @@ fn the_wait_time_of_a_request_overrides_that_of_the_queue() {
 fn a_message_at_the_very_deadline_is_delivered_or_kept_but_not_lost() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 2);
+
     node.now = Duration::from_secs(2);
     node.submit(send("q", &["m"]));
     node.settle();
@@ -157,11 +174,13 @@ fn a_message_at_the_very_deadline_is_delivered_or_kept_but_not_lost() {
 fn waiters_of_a_deleted_queue_end_and_a_new_queue_of_the_name_does_not_wake_them() {
     let mut node = Node::with(&[create("q", &[])]);
     let polls = [node.poll("q", 20), node.poll("q", 20)];
+
     node.submit(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     let created = node.submit(create("q", &[]));
-    // The new queue and its first message come in the same turn as the end of the old one.
+    // The new queue is created in the same turn that deletes the old queue.
     node.settle();
     node.ask(send("q", &["of the new queue"]));
+
     assert_eq!(node.take_reply(created), Some(Reply::Done));
     for poll in polls {
         assert_eq!(node.take_reply(poll), Some(NO_SUCH_QUEUE));
@@ -174,6 +193,7 @@ fn waiters_of_a_deleted_queue_end_and_a_new_queue_of_the_name_does_not_wake_them
 fn a_waiter_that_was_woken_before_its_queue_was_deleted_ends_too() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
+
     node.submit(send("q", &["m"]));
     node.submit(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     node.settle();
@@ -186,9 +206,11 @@ fn a_cancelled_waiter_is_removed_and_takes_no_message() {
     let mut node = Node::with(&[create("q", &[])]);
     let cancelled = node.poll("q", 20);
     let stays = node.poll("q", 20);
+
     node.tell(Request::Cancel { waiter: WaiterId(1) });
     node.settle();
     assert_eq!(node.owner.parked(), 1);
+
     node.ask(send("q", &["m"]));
     assert_eq!(node.text(stays).as_deref(), Some("m"));
     assert_eq!(node.take_reply(cancelled), None);
@@ -200,10 +222,13 @@ fn a_waiter_cancelled_after_it_was_woken_takes_nothing_and_the_next_one_is_woken
     node.ask(send_delayed("q", "m", 1));
     let cancelled = node.poll("q", 20);
     let stays = node.poll("q", 20);
+
     node.now = lasting(1);
     node.turn();
+
     node.tell(Request::Cancel { waiter: WaiterId(1) });
     let played = node.settle();
+
     let takes = played
         .iter()
         .flat_map(|turn| &turn.commands)
@@ -218,9 +243,11 @@ fn a_waiter_cancelled_after_it_was_woken_takes_nothing_and_the_next_one_is_woken
 fn a_receive_whose_cancel_is_in_the_same_inbox_takes_nothing() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
+
     let receive = node.receive("q", 20);
     let waiter = receive.waiter;
     let reply = node.submit(Request::Receive(receive));
+
     node.tell(Request::Cancel { waiter });
     let played = node.turn();
     assert!(!played.commands.iter().any(is_receive), "{:?}", played.commands);
@@ -231,13 +258,16 @@ fn a_receive_whose_cancel_is_in_the_same_inbox_takes_nothing() {
 fn end_polls_answers_all_with_nothing_and_later_receives_do_not_wait() {
     let mut node = Node::with(&[create("q", &[]), create("r", &[])]);
     let polls = [node.poll("q", 20), node.poll("r", 20), node.poll("q", 5)];
+
     assert_eq!(node.ask(Request::EndPolls), Reply::Done);
     for poll in polls {
         assert!(node.is_empty_answer(poll));
     }
+
     let late = node.poll("q", 20);
     assert!(node.is_empty_answer(late));
     assert_eq!((node.owner.parked(), node.owner.next_wake()), (0, None));
+
     node.ask(send("q", &["m"]));
     let finds = node.poll("q", 20);
     assert_eq!(
@@ -251,9 +281,11 @@ fn end_polls_answers_all_with_nothing_and_later_receives_do_not_wait() {
 fn end_polls_ends_a_waiter_that_was_woken_and_its_message_stays() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
+
     node.submit(send("q", &["m"]));
     node.turn();
     node.ask(Request::EndPolls);
+
     let answer = crate::node::received(node.take_reply(poll).unwrap());
     let left = node.take("q");
     assert_eq!(answer.len() + usize::from(left.is_some()), 1, "handed out once");
@@ -266,6 +298,7 @@ fn requests_to_a_missing_queue_are_refused_without_an_entry() {
     let handles = Vec::new();
     let no_such = key("no-such");
     let receive = Request::Receive(node.receive("no-such", 20));
+
     for request in [
         send("no-such", &["m"]),
         receive,
@@ -285,24 +318,28 @@ fn requests_to_a_missing_queue_are_refused_without_an_entry() {
     ] {
         assert_eq!(node.ask(request.clone()), NO_SUCH_QUEUE, "{request:?}");
     }
+
     assert_eq!((node.entries(), node.owner.parked()), (entries, 0));
 }
 
 #[test]
 fn the_number_of_waiters_is_bounded_and_others_can_wait() {
-    /// Half of all.
+    /// Half of the limit for all accounts together.
     const PARKED_MAX: usize = 100_000;
+
     let mut node = Node::with(&[create("q", &[])]);
     for _ in 0..PARKED_MAX {
         let receive = node.receive("q", 20);
         node.submit(Request::Receive(receive));
     }
+
     let refused = node.poll("q", 20);
     assert_eq!(
         node.take_reply(refused),
         Some(Reply::Throttled(Resource::LongPolls))
     );
     assert_eq!(node.owner.parked(), PARKED_MAX);
+
     let neighbour = QueueKey {
         tenant: "000000000001".parse().unwrap(),
         ..key("q")
@@ -319,13 +356,14 @@ fn the_number_of_waiters_is_bounded_and_others_can_wait() {
     }));
     node.settle();
     assert_eq!(node.owner.parked(), PARKED_MAX + 1);
+
     node.pass_seconds(1);
     node.ask(send("q", &["m"]));
     node.poll("q", 20);
     assert_eq!(node.owner.parked(), PARKED_MAX, "there is room again");
 }
 
-/// Field case: many pollers, no lost wake-up, no early end.
+/// Many concurrent long polls lose no wake-up, and no poll ends early.
 #[test]
 fn five_hundred_polls_of_one_queue_and_of_as_many_queues_end_by_a_message_or_at_their_time() {
     let names: Vec<String> = (0..500).map(|n| format!("q{n}")).collect();
@@ -333,6 +371,7 @@ fn five_hundred_polls_of_one_queue_and_of_as_many_queues_end_by_a_message_or_at_
     let mut node = Node::with(&queues);
     let alone: Vec<u64> = names.iter().map(|name| node.poll(name, 20)).collect();
     let crowd: Vec<u64> = (0..500).map(|_| node.poll("q0", 20)).collect();
+
     for second in 0..19_u64 {
         node.pass_seconds(1);
         let text = second.to_string();
@@ -344,10 +383,13 @@ fn five_hundred_polls_of_one_queue_and_of_as_many_queues_end_by_a_message_or_at_
             1_000 - 2 * (usize::try_from(second).unwrap() + 1)
         );
     }
+
     node.pass(Duration::from_millis(999));
     assert_eq!(node.owner.parked(), 962, "nobody ended early");
+
     node.pass(Duration::from_millis(1));
     assert_eq!(node.owner.parked(), 0, "nor late");
+
     let mut texts = |polls: &[u64]| -> Vec<String> {
         let answers = polls
             .iter()
@@ -357,8 +399,9 @@ fn five_hundred_polls_of_one_queue_and_of_as_many_queues_end_by_a_message_or_at_
             .map(|message| crate::node::text(&message))
             .collect()
     };
+
     let sent: Vec<String> = (0..19).map(|second| second.to_string()).collect();
-    // The longest waiting of the crowd is the one that stood alone at its queue.
+    // The poll that waited alone at `q0` was parked first, so it is served before the crowd.
     assert_eq!(texts(&[&alone[..1], &crowd].concat()), sent);
     assert_eq!(texts(&alone[1..]), sent);
 }

@@ -1,4 +1,4 @@
-//! Short ways to write requests.
+//! Shorthand constructors for requests.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(crate) fn create(name: &str, attributes: &[AttributeChange]) -> Request {
     Request::create_queue(key(name), attributes.to_vec(), Vec::new())
 }
 
-/// Makes a queue whose messages go to another after one receive.
+/// Returns a request that creates a queue whose messages move to `dead_letter_queue` after one receive.
 pub(crate) fn create_source(name: &str, dead_letter_queue: &str) -> Request {
     let policy = RedrivePolicy {
         dead_letter_queue: key(dead_letter_queue),
@@ -26,7 +26,7 @@ pub(crate) fn create_source(name: &str, dead_letter_queue: &str) -> Request {
     create(name, &[AttributeChange::RedrivePolicy(Some(policy))])
 }
 
-/// Makes a message whose content is the text.
+/// Returns a message with `text` as its content.
 pub(crate) fn entry(text: &str) -> EnqueueEntry {
     let mut id = [0; 16];
     text.bytes().zip(&mut id).for_each(|(from, to)| *to = from);
@@ -73,7 +73,7 @@ pub(crate) fn send_fifo(name: &str, group: &str, texts: &[&str]) -> Request {
     })
 }
 
-/// A receive of one message with the queue's visibility timeout; `waiter` names it.
+/// Returns a receive of one message with the queue's visibility timeout. `waiter` is the receive's [`WaiterId`].
 pub(crate) fn receive(waiter: u64, name: &str, wait_seconds: u32) -> Receive {
     Receive {
         waiter: WaiterId(waiter),

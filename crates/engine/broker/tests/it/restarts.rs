@@ -1,4 +1,4 @@
-//! What a broker finds when it starts again on the same disk.
+//! Recovery: the state of a broker after a restart on the same disk.
 
 use std::sync::mpsc;
 
@@ -25,15 +25,18 @@ async fn everything_answered_is_there_after_a_power_cut_and_after_a_clean_stop(d
     let broker = &served.broker;
     let change = AttributeChange::VisibilityTimeout(77);
     broker.set_queue_attributes(key("q"), vec![change]).await.unwrap();
+
     for text in ["deleted", "in flight", "waiting"] {
         served.send(text).await.unwrap();
     }
+
     let mut sealed = Vec::new();
     for _ in 0..2 {
         let received = served.receive(0).await.unwrap();
         received.take.unwrap().delivered();
         sealed.push(broker.seal(TenantId::DEV, &received.messages[0].delivery.handle));
     }
+
     let first = broker.open(TenantId::DEV, &sealed[0]).unwrap();
     broker.delete(key("q"), vec![first]).await.unwrap();
 
@@ -43,6 +46,7 @@ async fn everything_answered_is_there_after_a_power_cut_and_after_a_clean_stop(d
         let served = TestBroker::start(&disk, &Settings::of(driver));
         let description = served.broker.describe_queue(key("q")).await.unwrap();
         assert_eq!(description.attributes.visibility_timeout_seconds, 77);
+
         let expected = Counters {
             visible: 1,
             delayed: 0,
@@ -50,12 +54,14 @@ async fn everything_answered_is_there_after_a_power_cut_and_after_a_clean_stop(d
         };
         assert_eq!(description.counters, expected);
         assert_eq!(served.take().await, Some(("waiting".to_owned(), 1)));
-        // Handles from before open, and prove what they proved.
+
+        // Receipt handles from before the restart are still valid.
         let handles = sealed
             .iter()
             .map(|text| served.broker.open(TenantId::DEV, text).unwrap());
         let results = served.broker.delete(key("q"), handles.collect()).await.unwrap();
         assert_eq!(results, [Ok(()), Ok(())]);
+
         let left = served.broker.describe_queue(key("q")).await.unwrap().counters;
         assert_eq!((left.total(), left.in_flight), (1, 1));
         served.stop();
@@ -71,7 +77,8 @@ async fn a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone(dri
     let served = TestBroker::with_queue(&settings).await;
     let body = "x".repeat(2_000);
     let mut sent = 0;
-    // A segment that is no longer needed is taken for a new one, or removed, on another thread.
+
+    // Another thread reuses or removes a segment that is no longer needed.
     let first = "log-00000000000000000001.seg".to_owned();
     while served.counts.now().snapshots < 3 || served.disk.names().contains(&first) {
         assert!(sent < 5_000, "kept for ever: {:?}", served.disk.names());
@@ -85,6 +92,7 @@ async fn a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone(dri
             served.broker.delete(key("q"), handles).await.unwrap();
         }
     }
+
     let before = served.broker.describe_queue(key("q")).await.unwrap().counters;
     let disk = served.stop().kill();
 
@@ -97,13 +105,16 @@ async fn a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone(dri
         report.last_index.0 - snapshot,
         "{report:?}"
     );
+
     let after = served.broker.describe_queue(key("q")).await.unwrap().counters;
     assert_eq!((before, after.total() > 0), (after, true));
+
     let mut left = Vec::new();
     while let Some((text, _)) = served.take().await {
         assert!(text.ends_with(&body), "the content came with the snapshot");
         left.push(text[..4].to_owned());
     }
+
     let mut sorted = left.clone();
     sorted.sort_unstable();
     sorted.dedup();
@@ -112,23 +123,28 @@ async fn a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone(dri
         (after.visible, &sorted),
         "in order, each once"
     );
+
     served.stop();
 }
 
 async fn a_take_whose_client_went_during_the_last_commit_is_still_given_back(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     served.send("m").await.unwrap();
+
     let came = served.gate.came();
     served.gate.shut();
     let mut receive = Box::pin(served.receive(0));
     assert!(poll_once(&mut receive).is_pending());
     until("the take stands before its sync", || served.gate.came() > came).await;
+
     drop(receive);
     served.broker.stop();
     served.gate.open();
+
     let disk = served.stop().kill();
     let served = TestBroker::start(&disk, &Settings::of(driver));
     assert_eq!(served.take().await, Some(("m".to_owned(), 1)));
+
     served.stop();
 }
 
@@ -142,14 +158,17 @@ async fn requests_are_rejected_at_once_during_recovery() {
             file: "the only one".to_owned(),
         })
     };
+
     let (opened, is_open) = mpsc::channel();
     let opened = move |result: Result<(), JournalError>| opened.send(result.is_ok()).unwrap();
     let (broker, thread) = Broker::start(options(), Box::new(opener), opened).unwrap();
     assert_eq!(broker.status(), Status::Recovering);
+
     until("it says how far it is", || {
         broker.progress().log_bytes() == (5, 10)
     })
     .await;
+
     assert_eq!(broker.find_queue(key("q")).await, Err(BrokerError::Recovering));
     assert_eq!(
         broker.enqueue(key("q"), vec![entry("m")]).await,
@@ -161,6 +180,7 @@ async fn requests_are_rejected_at_once_during_recovery() {
     );
     assert_eq!(broker.knows_handles(), Err(BrokerError::Recovering));
     assert!(!broker.is_answered().await);
+
     go_on.send(()).unwrap();
     thread.join().unwrap();
     assert_eq!((is_open.recv(), broker.status()), (Ok(false), Status::Stopped));
@@ -177,6 +197,7 @@ fn a_stop_during_recovery_ends_the_thread_when_recovery_finishes() {
         let (journal, _) = journal::LocalJournal::open(disk, journal::LocalOptions::default(), recovered)?;
         Ok(Box::new(journal) as Box<dyn journal::Journal>)
     };
+
     let (broker, thread) = Broker::start(options(), Box::new(opener), |result| result.unwrap()).unwrap();
     broker.stop();
     go_on.send(()).unwrap();

@@ -38,6 +38,7 @@ async fn a_message_is_sent_received_and_deleted(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let broker = &served.broker;
     assert_eq!(broker.status(), Status::Serving);
+
     served.send("hello").await.unwrap();
     let received = served.receive(0).await.unwrap();
     let [message] = &*received.messages else {
@@ -47,6 +48,7 @@ async fn a_message_is_sent_received_and_deleted(driver: Driver) {
         (text_of(&message.content).as_str(), message.delivery.receive_count),
         ("hello", 1)
     );
+
     received.take.unwrap().delivered();
     let handle = message.delivery.handle;
     let sealed = broker.seal(TenantId::DEV, &handle);
@@ -56,22 +58,27 @@ async fn a_message_is_sent_received_and_deleted(driver: Driver) {
         Ok(vec![Ok(())])
     );
     assert_eq!(broker.delete(key("q"), vec![handle]).await, Ok(vec![Ok(())]));
+
     let description = broker.describe_queue(key("q")).await.unwrap();
     assert_eq!(description.counters, Counters::default());
+
     let missing: QueueKey = key("no-such");
     let refused = broker.delete(missing, vec![handle]).await;
     assert_eq!(refused, Err(BrokerError::Queue(QueueError::NoSuchQueue)));
+
     let page = broker
         .list_queues(TenantId::DEV, String::new(), None, 10)
         .await
         .unwrap();
     assert_eq!((page.names, page.has_more), (vec![key("q").name], false));
+
     served.stop();
 }
 
 async fn senders_that_come_while_a_sync_runs_share_the_next_one(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let before = served.counts.now();
+
     let came = served.gate.came();
     served.gate.shut();
     let mut senders = vec![tokio::spawn(send(served.broker.clone(), "first".to_owned()))];
@@ -79,25 +86,30 @@ async fn senders_that_come_while_a_sync_runs_share_the_next_one(driver: Driver) 
         served.gate.came() > came
     })
     .await;
+
     for n in 0..64 {
         senders.push(tokio::spawn(send(served.broker.clone(), n.to_string())));
     }
     until("all others wait", || served.broker.waiting() == 64).await;
+
     served.gate.open();
     for sender in senders {
         sender.await.unwrap().unwrap();
     }
+
     let after = served.counts.now();
     assert_eq!(
         (after.sent - before.sent, after.commits - before.commits),
         (65, 2)
     );
-    // An idle log is sealed, which is a sync too.
+
+    // Sealing an idle log also counts as a sync.
     assert!(
         after.syncs - before.syncs <= 4,
         "{} syncs",
         after.syncs - before.syncs
     );
+
     served.stop();
 }
 
@@ -111,6 +123,7 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
         ..Settings::of(driver)
     })
     .await;
+
     let came = served.gate.came();
     served.gate.shut();
     let mut accepted = vec![tokio::spawn(send(served.broker.clone(), "0".to_owned()))];
@@ -118,14 +131,17 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
         served.gate.came() > came
     })
     .await;
+
     for n in 1..=4 {
         accepted.push(tokio::spawn(send(served.broker.clone(), n.to_string())));
         until("it waits", || served.broker.waiting() == n).await;
     }
+
     let throttled = BrokerError::Throttled(Resource::InboxRequests);
     assert_eq!(served.send("too many").await, Err(throttled.clone()));
     assert_eq!(served.receive(20).await.unwrap_err(), throttled);
-    // Another account finds room: its requests are worth as much as those that wait.
+
+    // Another account's request is still accepted, because the first account has used up only its own share.
     let neighbour = QueueKey {
         tenant: "000000000001".parse().unwrap(),
         name: "q".parse().unwrap(),
@@ -135,6 +151,7 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
         async move { broker.find_queue(neighbour).await }
     });
     until("its request waits too", || served.broker.waiting() == 5).await;
+
     let ends = tokio::spawn({
         let broker = served.broker.clone();
         async move { broker.end_polls().await }
@@ -143,6 +160,7 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
         served.broker.waiting() == 6
     })
     .await;
+
     served.gate.open();
     assert_eq!(neighbour.await.unwrap(), Err(QueueError::NoSuchQueue.into()));
     for sender in accepted {
@@ -150,11 +168,13 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
     }
     ends.await.unwrap().unwrap();
     assert_eq!(served.counts.now().sent, 5);
+
     served.stop();
 }
 
 async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
     const MOST: usize = 8;
+
     let inbox = InboxLimits {
         requests_max: MOST,
         ..InboxLimits::default()
@@ -164,10 +184,12 @@ async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
         ..Settings::of(driver)
     })
     .await;
-    // Two fill a batch.
+
+    // Two of these bodies fill a batch.
     let body = "x".repeat(200 * 1024);
     served.gate.shut();
     let mut accepted = Vec::new();
+
     for round in 0..20 {
         let came = served.gate.came();
         loop {
@@ -180,6 +202,7 @@ async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
                 }
             }
         }
+
         if round > 0 {
             served.gate.let_one_pass();
         }
@@ -188,8 +211,10 @@ async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
         })
         .await;
     }
+
     let unanswered = accepted.len() as u64 - served.counts.now().sent;
     assert!(unanswered <= 3 * MOST as u64, "{unanswered} requests wait");
+
     served.gate.open();
     for sender in accepted {
         sender.await.unwrap();
@@ -202,8 +227,10 @@ async fn a_dropped_receive_is_cancelled_and_nothing_is_taken_for_it(driver: Driv
     let mut parked = Box::pin(served.receive(20));
     assert!(poll_once(&mut parked).is_pending());
     until("it is parked", || served.counts.now().parked == 1).await;
+
     drop(parked);
     until("it is out", || served.counts.now().parked == 0).await;
+
     served.send("m").await.unwrap();
     assert_eq!(served.take().await, Some(("m".to_owned(), 1)));
     assert_eq!(
@@ -217,14 +244,17 @@ async fn a_receive_dropped_after_its_answer_was_sent_is_undone(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let mut parked = Box::pin(served.receive(20));
     assert!(poll_once(&mut parked).is_pending());
+
     served.send("m").await.unwrap();
     until("the take is committed", || served.counts.now().received == 1).await;
-    // When a later request is answered, so is every earlier one.
+
+    // Replies are sent in order, so this reply proves that the receive's reply was sent.
     served.broker.find_queue(key("q")).await.unwrap();
     drop(parked);
     let again = served.receive(20).await.unwrap();
     assert_eq!(again.messages[0].delivery.receive_count, 1);
     assert_eq!(served.counts.now().given_back, 1);
+
     again.take.unwrap().delivered();
     served.stop();
 }
@@ -233,9 +263,11 @@ async fn a_take_is_given_back_unless_it_was_delivered(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     served.send("m").await.unwrap();
     let received = served.receive(0).await.unwrap();
+
     drop(received);
     let again = served.receive(20).await.unwrap();
     assert_eq!(again.messages[0].delivery.receive_count, 1);
+
     again.take.unwrap().delivered();
     assert_eq!(served.take().await, None, "the lease runs");
     served.stop();
@@ -245,9 +277,11 @@ async fn polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops(dr
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let parked = tokio::spawn(served.receive(20));
     until("it is parked", || served.counts.now().parked == 1).await;
+
     served.broker.end_polls().await.unwrap();
     assert!(parked.await.unwrap().unwrap().messages.is_empty());
     assert!(served.receive(20).await.unwrap().messages.is_empty());
+
     served.send("accepted while it drains").await.unwrap();
     served.broker.refuse_clients().await;
     assert_eq!(served.send("late").await.err(), Some(BrokerError::Stopping));
@@ -257,6 +291,7 @@ async fn polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops(dr
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let parked = tokio::spawn(served.receive(20));
     until("it is parked", || served.counts.now().parked == 1).await;
+
     served.stop();
     let answer = parked.await.unwrap().map(|received| received.messages.len());
     assert_eq!(answer, Ok(0), "what was accepted is answered");
@@ -264,6 +299,7 @@ async fn polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops(dr
 
 async fn a_stop_answers_what_was_accepted_and_refuses_the_rest(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
+
     let came = served.gate.came();
     served.gate.shut();
     let first = tokio::spawn(send(served.broker.clone(), "1".to_owned()));
@@ -271,11 +307,14 @@ async fn a_stop_answers_what_was_accepted_and_refuses_the_rest(driver: Driver) {
         served.gate.came() > came
     })
     .await;
+
     let second = tokio::spawn(send(served.broker.clone(), "2".to_owned()));
     until("the second waits", || served.broker.waiting() == 1).await;
+
     served.broker.stop();
     assert_eq!(served.send("3").await, Err(BrokerError::Stopping));
     assert_eq!(served.broker.status(), Status::Stopping);
+
     served.gate.open();
     let broker = served.broker.clone();
     served.thread.join().unwrap();
@@ -291,8 +330,10 @@ async fn waits_and_leases_end_in_real_time_also_right_after_a_restart(driver: Dr
     };
     let served = TestBroker::with_queue(&settings).await;
     until("the next segment is there", || served.gate.prepared() > 0).await;
+
     let disk = served.stop().kill();
     let served = TestBroker::start(&disk, &settings);
+
     let began = Instant::now();
     let patience = Duration::from_secs(10);
     let empty = timeout(patience, served.receive(1)).await.expect("its wait ends");
@@ -301,6 +342,7 @@ async fn waits_and_leases_end_in_real_time_also_right_after_a_restart(driver: Dr
         began.elapsed() >= Duration::from_secs(1),
         "and not before its time"
     );
+
     served.send("m").await.unwrap();
     let options = ReceiveOptions {
         max: 1,
@@ -311,24 +353,29 @@ async fn waits_and_leases_end_in_real_time_also_right_after_a_restart(driver: Dr
     };
     let first = served.broker.receive(key("q"), options).await.unwrap();
     first.take.unwrap().delivered();
+
     let again = timeout(patience, served.receive(20))
         .await
         .expect("the lease ends");
     assert_eq!(again.unwrap().messages[0].delivery.receive_count, 2);
+
     served.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_reactor_commits_by_itself_only_while_the_disk_is_quick() {
     let served = TestBroker::with_queue(&Settings::of(Driver::Reactor)).await;
-    // The commit thread may take any turn, as it wakes for other things; the reactor takes those that it is given.
+
+    // The commit thread also wakes for other work and may run any turn, so the reactor runs only some turns.
     commits_on_the_reactor(&served).await;
+
     served.gate.slow_down(Duration::from_millis(50));
     served.send("slow").await.unwrap();
     for _ in 0..20 {
         served.send("slow still").await.unwrap();
         assert!(!served.gate.is_by_reactor(), "the disk is slow");
     }
+
     served.gate.slow_down(Duration::ZERO);
     commits_on_the_reactor(&served).await;
     served.stop();
@@ -338,6 +385,7 @@ async fn the_reactor_commits_by_itself_only_while_the_disk_is_quick() {
 async fn a_batch_is_urgent_only_if_it_changes_a_policy() {
     let served = TestBroker::with_queue(&Settings::of(Driver::CommitThread)).await;
     let before = served.gate.urgent();
+
     served.send("routine").await.unwrap();
     served.receive(0).await.unwrap().take.unwrap().delivered();
     assert_eq!(served.gate.urgent(), before);
@@ -347,6 +395,7 @@ async fn a_batch_is_urgent_only_if_it_changes_a_policy() {
     let mut first = Box::pin(served.send("holds up the others"));
     assert!(poll_once(&mut first).is_pending());
     until("the first send is at the gate", || served.gate.came() > came).await;
+
     let policy = vec![AttributeChange::Policy(Some("{}".into()))];
     let (sent, set, ()) = tokio::join!(
         biased;
@@ -354,8 +403,10 @@ async fn a_batch_is_urgent_only_if_it_changes_a_policy() {
         served.broker.set_queue_attributes(key("q"), policy),
         async { served.gate.open() },
     );
+
     assert!(first.await.is_ok() && sent.is_ok() && set.is_ok());
     assert_eq!(served.gate.urgent(), before + 1);
+
     served.stop();
 }
 
@@ -369,12 +420,14 @@ async fn commits_on_the_reactor(served: &TestBroker) {
     panic!("the commit thread goes on committing");
 }
 
-/// Field case: a few messages in neither state, or two consumers inside one lease.
+/// Under concurrent load, no message is lost and no two consumers hold the same message at once.
 async fn senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing(driver: Driver) {
     const MESSAGES: usize = 4_000;
+
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let held: Arc<Mutex<BTreeSet<String>>> = Arc::default();
     let deleted: Arc<Mutex<BTreeSet<String>>> = Arc::default();
+
     let senders = (0..8).map(|sender| {
         let broker = served.broker.clone();
         tokio::spawn(async move {
@@ -387,6 +440,7 @@ async fn senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing(d
         })
     });
     let senders: Vec<_> = senders.collect();
+
     let consumers = (0..8).map(|seed| {
         let broker = served.broker.clone();
         let held = held.clone();
@@ -394,13 +448,16 @@ async fn senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing(d
         tokio::spawn(consume(broker, seed, held, deleted, MESSAGES))
     });
     let consumers: Vec<_> = consumers.collect();
+
     for task in senders.into_iter().chain(consumers) {
         task.await.unwrap();
     }
     assert_eq!(deleted.lock().unwrap().len(), MESSAGES);
+
     let left = served.broker.describe_queue(key("q")).await.unwrap().counters;
     assert_eq!(left, Counters::default());
     assert_eq!(served.counts.now().parked, 0);
+
     served.stop();
 }
 
@@ -419,10 +476,11 @@ async fn consume(
         attempt: None,
         worker: None,
     };
+
     while deleted.lock().unwrap().len() < messages {
         let mut poll = Box::pin(broker.receive(key("q"), options.clone()));
         if random.percent(20) {
-            // This one goes away, early or after its answer.
+            // This consumer disconnects, either before or after its reply is sent.
             for _ in 0..random.below(20) {
                 if poll_once(&mut poll).is_ready() {
                     break;
@@ -431,7 +489,8 @@ async fn consume(
             }
             continue;
         }
-        // The clock stands still, so a wait has no end of its own.
+
+        // The clock is stopped, so a wait never times out.
         let received = tokio::select! {
             received = poll => received.unwrap(),
             () = until("all is deleted", || deleted.lock().unwrap().len() == messages) => continue,
@@ -444,11 +503,13 @@ async fn consume(
         for text in &texts {
             assert!(held.lock().unwrap().insert(text.clone()), "{text} is held by two");
         }
+
         let release = || {
             texts
                 .iter()
                 .for_each(|text| assert!(held.lock().unwrap().remove(text)))
         };
+
         match random.below(10) {
             0 => {
                 release();
@@ -475,7 +536,7 @@ async fn consume(
     drop(receive(broker, 0).await);
 }
 
-/// Starts a server with a queue whose messages go to another one after one receive.
+/// Starts a broker with a queue whose messages move to a dead-letter queue after one receive.
 async fn with_source(driver: Driver) -> TestBroker {
     let served = TestBroker::start(&SimDisk::new(1), &Settings::of(driver));
     let policy = RedrivePolicy {
@@ -483,6 +544,7 @@ async fn with_source(driver: Driver) -> TestBroker {
         max_receive_count: 1,
     };
     let attributes = vec![AttributeChange::RedrivePolicy(Some(policy))];
+
     for (name, attributes) in [("dead", Vec::new()), ("q", attributes)] {
         let created = served.broker.create_queue(key(name), attributes, Vec::new());
         created.await.unwrap();
@@ -490,7 +552,7 @@ async fn with_source(driver: Driver) -> TestBroker {
     served
 }
 
-/// Receives one message that stays visible.
+/// Receives one message with a visibility timeout of zero.
 fn peek(served: &TestBroker) -> impl Future<Output = Result<ReceivedBatch, BrokerError>> + use<> {
     let broker = served.broker.clone();
     let options = ReceiveOptions {
@@ -506,20 +568,25 @@ fn peek(served: &TestBroker) -> impl Future<Output = Result<ReceivedBatch, Broke
 async fn what_a_receive_hides_from_nobody_counts_only_when_its_answer_has_arrived(driver: Driver) {
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
+
     let peek = || Box::pin(peek(&served));
     let first = peek().await.unwrap();
     let mut second = peek();
     assert!(poll_once(&mut second).is_pending());
     until("the second waits", || served.counts.now().parked == 1).await;
-    // The answer of the first breaks.
+
+    // The first response is lost on its way to the client.
     drop(first);
     let second = second.await.unwrap();
     assert_eq!(second.messages[0].delivery.receive_count, 1);
+
     second.take.unwrap().delivered();
     let third = peek().await.unwrap();
     assert!(third.messages.is_empty(), "it was received once: {third:?}");
+
     let dead = served.broker.describe_queue(key("dead")).await.unwrap();
     assert_eq!(dead.counters.visible, 1);
+
     served.stop();
 }
 
@@ -527,9 +594,12 @@ async fn a_lease_that_ends_before_its_answer_arrives_does_not_count(driver: Driv
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
     let on_its_way = served.receive(0).await.unwrap();
+
     served.clock.advance(Duration::from_secs(60));
     assert_eq!(served.take().await, Some(("m".to_owned(), 1)));
+
     drop(on_its_way);
+
     served.clock.advance(Duration::from_secs(60));
     assert_eq!(served.take().await, None, "it was received once");
     served.stop();
@@ -539,16 +609,20 @@ async fn a_receive_whose_answer_was_on_its_way_when_the_process_ended_does_not_c
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
     let on_its_way = served.receive(0).await.unwrap();
+
     let cut = served.disk.fork().crash(11);
     drop(on_its_way);
     served.stop();
 
     let served = TestBroker::start(&cut, &Settings::of(driver));
     assert_eq!(served.take().await, None, "the lease goes on");
+
     served.clock.advance(Duration::from_secs(60));
     assert_eq!(served.take().await, Some(("m".to_owned(), 1)));
+
     served.clock.advance(Duration::from_secs(60));
     assert_eq!(served.take().await, None, "it was received once");
+
     served.stop();
 }
 
@@ -557,6 +631,7 @@ async fn one_that_hid_nothing_does_not_count_either(driver: Driver) {
     served.send("m").await.unwrap();
     let on_its_way = peek(&served).await.unwrap();
     assert_eq!(on_its_way.messages.len(), 1);
+
     let cut = served.disk.fork().crash(11);
     drop(on_its_way);
     served.stop();
@@ -574,8 +649,10 @@ async fn a_body_that_redis_does_not_send_is_not_damaged_and_its_receive_does_not
     })
     .await;
     served.send("m").await.unwrap();
+
     served.gate.fail_reads(true);
     assert_eq!(served.receive(0).await.unwrap_err(), BrokerError::Overloaded);
+
     served.gate.fail_reads(false);
     let again = served.receive(20).await.unwrap();
     assert_eq!(
@@ -585,6 +662,7 @@ async fn a_body_that_redis_does_not_send_is_not_damaged_and_its_receive_does_not
         ),
         (1, 0)
     );
+
     served.stop();
 }
 
@@ -600,7 +678,9 @@ async fn a_read_counts_as_in_flight_after_its_client_has_gone() {
         ..Settings::of(Driver::Redis)
     })
     .await;
+
     served.send("m").await.unwrap();
+
     let came = served.gate.came();
     served.gate.shut();
     served.gate.let_one_pass();
@@ -609,9 +689,11 @@ async fn a_read_counts_as_in_flight_after_its_client_has_gone() {
         poll_once(&mut receiving).is_pending() && served.gate.came() == came + 2
     })
     .await;
+
     drop(receiving);
     let sent = poll_once(&mut Box::pin(served.send("n")));
     served.gate.open();
     assert_eq!(sent, Poll::Ready(Err(BrokerError::Throttled(Resource::Contents))));
+
     served.stop();
 }

@@ -1,4 +1,4 @@
-//! A running broker on a simulated disk, with a gate in front of the sync and somebody who counts.
+//! A running broker on a simulated disk, with a gate that blocks syncs and an observer that counts events.
 
 use std::fmt;
 use std::future::Future;
@@ -27,23 +27,23 @@ use types::{LogIndex, PartitionId, Term, WallTime};
 use crate::node::text_of;
 use crate::requests::{entry, key};
 
-/// Longest that a test waits for something that has to happen.
+/// Maximum time that a test waits for a condition.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Who takes the commit turns.
+/// The thread that runs the commit turns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Driver {
     CommitThread,
     Reactor,
-    /// The commit thread, over a new Redis in memory instead of the disk.
+    /// The commit thread, with a new in-memory Redis instead of the disk.
     Redis,
 }
 
-/// How a broker of a test differs from the usual one.
+/// The broker options that tests vary.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) driver: Driver,
-    /// Whether the clock goes by itself; otherwise the test turns it.
+    /// Whether the broker uses the real clock. Otherwise the test advances the clock.
     pub(crate) has_real_time: bool,
     pub(crate) segment_bytes: u64,
     pub(crate) snapshot_log_bytes: u64,
@@ -56,7 +56,7 @@ pub(crate) struct Settings {
     pub(crate) memory_max: u64,
     pub(crate) jobs_memory_max: u64,
     pub(crate) configured: ConfiguredAccounts,
-    /// Whether the clock is kept on the disk, which takes a sync whenever its thread gets to it.
+    /// Whether the clock is stored on the disk, which adds syncs at unpredictable times.
     pub(crate) keeps_clock: bool,
 }
 
@@ -109,7 +109,7 @@ impl Settings {
             } else {
                 clock.clone()
             },
-            // A second process must not draw the keys of the first one again.
+            // A restarted process must not generate the same keys again.
             random: Arc::new(SeededRandom::new(disk.nonce().unwrap())),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
@@ -128,7 +128,7 @@ pub(crate) struct TestBroker {
     pub(crate) gate: Arc<Gate>,
     pub(crate) clock: Arc<ManualClock>,
     pub(crate) disk: SimDisk,
-    /// None over Redis.
+    /// The recovery report, or `None` over Redis.
     pub(crate) report: Option<RecoveryReport>,
 }
 
@@ -137,7 +137,7 @@ impl TestBroker {
         Self::start_beside(None, disk, settings)
     }
 
-    /// Starts a further partition in the same broker. The handle of the result is about that one.
+    /// Starts another partition in the same broker. The returned handle addresses the new partition.
     pub(crate) fn hold(&self, id: PartitionId, disk: &SimDisk, settings: &Settings) -> Self {
         Self::start_beside(Some((&self.broker, id)), disk, settings)
     }
@@ -147,17 +147,20 @@ impl TestBroker {
         let gate = Arc::new(Gate::default());
         let clock = Arc::new(ManualClock::new(WallTime::from_millis(1_700_000_000_000)));
         let options = settings.options(disk, &clock, &counts);
+
         let log = LocalOptions {
             first_segment_bytes: settings.segment_bytes,
             segment_bytes: settings.segment_bytes,
             fsync: Fsync::Always,
         };
+
         let on = Arc::new(disk.clone());
         let held = gate.clone();
         let (reported, report) = mpsc::channel();
         let Settings {
             keeps_clock, driver, ..
         } = *settings;
+
         let opener = move |recovered: &mut RecoveredPartition| {
             if driver == Driver::Redis {
                 return over_redis(held, recovered);
@@ -170,6 +173,7 @@ impl TestBroker {
                 keeps_clock,
             }) as Box<dyn Journal>)
         };
+
         let (opened, is_open) = mpsc::channel();
         let opened = move |result| opened.send(result).unwrap();
         let (broker, thread) = match first {
@@ -179,17 +183,20 @@ impl TestBroker {
                 (broker.in_partition(id).unwrap(), thread)
             }
         };
+
         is_open.recv_timeout(PATIENCE).unwrap().unwrap();
         if settings.driver == Driver::Reactor && first.is_none() {
             tokio::spawn(broker.clone().drive());
         }
-        // Over Redis it leads only once it has the lease.
+
+        // Over Redis, the broker becomes the leader only after acquiring the lease.
         let began = Instant::now();
         while driver == Driver::Redis && !broker.leads() {
             assert!(began.elapsed() < PATIENCE, "it does not lead");
             std::thread::yield_now();
         }
         let report = report.recv().ok();
+
         Self {
             broker,
             thread,
@@ -201,7 +208,7 @@ impl TestBroker {
         }
     }
 
-    /// Starts on an empty disk and makes the queue `q`.
+    /// Starts a broker on an empty disk, and creates the queue `q`.
     pub(crate) async fn with_queue(settings: &Settings) -> Self {
         let served = Self::start(&SimDisk::new(1), settings);
         served
@@ -223,7 +230,7 @@ impl TestBroker {
         receive(self.broker.clone(), wait_seconds)
     }
 
-    /// Receives one message without waiting, and keeps it; returns its text and receive count.
+    /// Receives one message without waiting, confirms the delivery, and returns the text and the receive count.
     pub(crate) async fn take(&self) -> Option<(String, u32)> {
         let received = self.receive(0).await.unwrap();
         let message = received.messages.first()?;
@@ -231,7 +238,7 @@ impl TestBroker {
         Some((text_of(&message.content), message.delivery.receive_count))
     }
 
-    /// Ends in order.
+    /// Stops the broker gracefully, and returns the disk.
     pub(crate) fn stop(self) -> SimDisk {
         self.broker.stop();
         self.thread.join().unwrap();
@@ -239,7 +246,7 @@ impl TestBroker {
     }
 }
 
-/// Opens a log whose appends and reads pass the gate, and that keeps only its last record in memory.
+/// Opens a Redis log whose appends and reads pass through the gate. The log keeps only the last record in memory.
 fn over_redis(gate: Arc<Gate>, recovered: &mut RecoveredPartition) -> Result<Box<dyn Journal>, JournalError> {
     let network = move |call| {
         if call == "append" || call == "read" {
@@ -251,6 +258,7 @@ fn over_redis(gate: Arc<Gate>, recovered: &mut RecoveredPartition) -> Result<Box
             Fate::Answered
         }
     };
+
     let redis = FakeRedis::new(Arc::new(OsMachine)).over(Arc::new(network));
     let usual = journal_redis::Options::new(Arc::new(redis), "test");
     let log = RedisLog::new(journal_redis::Options {
@@ -279,12 +287,12 @@ pub(crate) async fn receive(broker: Broker, wait_seconds: u32) -> Result<Receive
     broker.receive(key("q"), options).await
 }
 
-/// Gives the future one chance to come forward.
+/// Polls the future once.
 pub(crate) fn poll_once<F: Future + ?Sized>(future: &mut Pin<Box<F>>) -> Poll<F::Output> {
     future.as_mut().poll(&mut Context::from_waker(Waker::noop()))
 }
 
-/// Waits for something that another thread brings about.
+/// Waits until another thread makes the condition true.
 pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let began = Instant::now();
     while !is_so() {
@@ -293,7 +301,7 @@ pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// Adds up what an observer hears.
+/// An [`Observer`] that sums the reported events.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     state: Mutex<ObservedCounts>,
@@ -358,12 +366,12 @@ impl Observer for Counts {
     }
 }
 
-/// Holds commits back before their sync.
+/// A gate that blocks commits before their sync.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
-    /// Whether no snapshot can begin.
+    /// Whether starting a snapshot fails.
     pub(crate) bars_snapshots: AtomicBool,
-    /// How far a replica is said to be behind.
+    /// The replica lag that the journal reports.
     pub(crate) lag: Mutex<Option<Lag>>,
     state: Mutex<GateState>,
     changed: Condvar,
@@ -373,16 +381,16 @@ pub(crate) struct Gate {
 struct GateState {
     is_shut: bool,
     may_pass: u64,
-    /// Commits that came to the gate.
+    /// Number of commits that have reached the gate.
     came: u64,
-    /// Entries that were not proposed as routine.
+    /// Number of entries that were proposed as urgent instead of routine.
     urgent: u64,
     preparations: u64,
     prepared: u64,
     sealed: u64,
-    /// The thread of the last commit.
+    /// Name of the thread that ran the last commit.
     committed_on: Option<String>,
-    /// How much longer than it did each sync is said to have taken.
+    /// Time added to the reported duration of each sync.
     slower_by: Duration,
     panics: bool,
     fails_reads: bool,
@@ -404,22 +412,22 @@ impl Gate {
         self.changed.notify_all();
     }
 
-    /// Returns how many commits have come to the gate.
+    /// Returns the number of commits that have reached the gate.
     pub(crate) fn came(&self) -> u64 {
         self.state().came
     }
 
-    /// Returns how many entries followers would have to hear of at once.
+    /// Returns the number of urgent entries, which followers must apply without delay.
     pub(crate) fn urgent(&self) -> u64 {
         self.state().urgent
     }
 
-    /// Returns how many preparations were begun.
+    /// Returns the number of segment preparations that have started.
     pub(crate) fn preparations(&self) -> u64 {
         self.state().preparations
     }
 
-    /// Returns how many preparations came to their end.
+    /// Returns the number of segment preparations that have finished.
     pub(crate) fn prepared(&self) -> u64 {
         self.state().prepared
     }
@@ -429,22 +437,22 @@ impl Gate {
         self.state().sealed
     }
 
-    /// Whether the last commit was done by a reactor.
+    /// Returns whether the reactor ran the last commit.
     pub(crate) fn is_by_reactor(&self) -> bool {
         self.state().committed_on.as_deref() != Some("commit")
     }
 
-    /// Lets syncs seem to take so much longer.
+    /// Adds `by` to the reported duration of each sync.
     pub(crate) fn slow_down(&self, by: Duration) {
         self.state().slower_by = by;
     }
 
-    /// Lets Redis answer no reads of the log.
+    /// Sets whether reads of the Redis log are lost.
     pub(crate) fn fail_reads(&self, fails: bool) {
         self.state().fails_reads = fails;
     }
 
-    /// Lets the next commit panic.
+    /// Makes the next commit panic.
     pub(crate) fn break_down(&self) {
         self.state().panics = true;
     }
@@ -453,11 +461,13 @@ impl Gate {
         let mut state = self.state();
         state.came += 1;
         state.committed_on = std::thread::current().name().map(str::to_owned);
+
         if state.panics {
             drop(state);
-            // As a panic, but without a message and its slow backtrace.
+            // Unwinds like a panic, but without the message and the slow backtrace.
             std::panic::resume_unwind(Box::new("broken on purpose"));
         }
+
         while state.is_shut && state.may_pass == 0 {
             state = self.changed.wait(state).unwrap();
         }

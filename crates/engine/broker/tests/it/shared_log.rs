@@ -1,4 +1,4 @@
-//! A log that several brokers share, in memory, and the way between them: what a cluster is to a broker.
+//! A fake cluster for brokers: a shared log in memory, and the transport between the nodes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -30,9 +30,9 @@ struct Seat {
     /// The snapshot that replaces the state.
     snapshot: Option<(LogIndex, Vec<u8>)>,
     snapshots_begun: usize,
-    /// It hears of nothing for as long as it is set.
+    /// While set, the node receives no events.
     is_behind: bool,
-    /// Its commit thread blocks in the journal for as long as this is locked.
+    /// While locked, the node's commit thread blocks in the journal.
     disk: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -43,25 +43,25 @@ struct State {
     entries: Vec<(LogIndex, Vec<u8>)>,
     leader: Option<usize>,
     term: u64,
-    /// The one that leads is not sure of it.
+    /// Whether the leader is unable to confirm its leadership.
     is_unsure: bool,
     last_ticket: u64,
-    /// Nothing commits for as long as it is set.
+    /// While set, no proposal commits.
     is_stuck: bool,
     waiting: VecDeque<(usize, Ticket, Vec<u8>)>,
-    /// The next requests between nodes are not sent, or their answers are lost.
+    /// Errors for the next requests between nodes: the request is not sent, or the response is lost.
     losses: VecDeque<ForwardError>,
     forwarded: usize,
     told: usize,
-    /// That of the brokers that start from now on.
+    /// Encryption settings for the brokers that start from now on.
     encryption: broker::Encryption,
     /// Whether a member never reports its feature level.
     has_silent_member: bool,
-    /// What brokers came to, by entry.
+    /// The checkpoints that the brokers have reported, by entry.
     compared: BTreeMap<LogIndex, Vec<Checkpoint>>,
 }
 
-/// The log, and who leads.
+/// The shared log and the current leader.
 #[derive(Clone, Default)]
 pub(crate) struct SharedLog(Arc<Mutex<State>>);
 
@@ -82,7 +82,7 @@ impl SharedLog {
         self.0.lock().unwrap()
     }
 
-    /// Changes something, and then wakes everybody.
+    /// Changes the state, and then wakes every node.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state();
         let result = change(&mut state);
@@ -92,7 +92,7 @@ impl SharedLog {
         result
     }
 
-    /// Adds a member that is down, or lets that member report today's feature level.
+    /// Adds a member that is down, or lets that member report the current feature level.
     pub(crate) fn set_silent_member(&self, is_silent: bool) {
         self.change(|state| state.has_silent_member = is_silent);
     }
@@ -111,20 +111,21 @@ impl SharedLog {
         self.state().entries.iter().map(decode).collect()
     }
 
-    /// Returns how often a node has begun a snapshot. Each of them fails.
+    /// Returns the number of snapshots that a node has started. Every snapshot fails.
     pub(crate) fn snapshots_begun(&self, node: usize) -> usize {
         self.state().seats[node].snapshots_begun
     }
 
-    /// Ends the term of the one that leads, and begins that of another.
+    /// Ends the current leader's term, and starts a term for `leader`, if any.
     pub(crate) fn elect(&self, leader: Option<usize>) {
         self.change(|state| {
             if let Some(old) = std::mem::replace(&mut state.leader, leader) {
                 let ended = Event::TermChanged { term: None };
                 state.seats[old].events.push_back(ended);
             }
+
             if let Some(new) = leader {
-                // A leader begins with an entry that is none of its owner's.
+                // A new leader starts with an entry that does not come from its owner.
                 state.index += 1;
                 state.term += 1;
                 let term = Some(Term(state.term));
@@ -133,17 +134,17 @@ impl SharedLog {
         });
     }
 
-    /// Lets the one that leads be sure of it or not, for a while and without an event.
+    /// Sets whether the leader is unable to confirm its leadership. No event is sent.
     pub(crate) fn set_unsure(&self, is_unsure: bool) {
         self.change(|state| state.is_unsure = is_unsure);
     }
 
-    /// Lets nothing commit.
+    /// Blocks all commits.
     pub(crate) fn stick(&self) {
         self.state().is_stuck = true;
     }
 
-    /// Commits what waits.
+    /// Commits the pending proposals, and unblocks later commits.
     pub(crate) fn unstick(&self) {
         self.change(|state| {
             state.is_stuck = false;
@@ -151,7 +152,8 @@ impl SharedLog {
         });
     }
 
-    /// Says of everything that waits that nobody knows, and drops or commits it as another's.
+    /// Reports an unknown outcome for every pending proposal. With `commits`, the proposals then commit as foreign
+    /// entries.
     pub(crate) fn lose_track(&self, commits: bool) {
         self.change(|state| {
             for (node, ticket, bytes) in std::mem::take(&mut state.waiting) {
@@ -165,42 +167,44 @@ impl SharedLog {
         });
     }
 
-    /// Returns how many proposals wait.
+    /// Returns the number of pending proposals.
     pub(crate) fn waiting(&self) -> usize {
         self.state().waiting.len()
     }
 
-    /// Loses the next requests between nodes in this way.
+    /// Fails the next requests between nodes with the given errors.
     pub(crate) fn lose(&self, losses: &[ForwardError]) {
         self.state().losses.extend(losses);
     }
 
-    /// Returns how many requests nodes have sent each other.
+    /// Returns the number of requests that the nodes have forwarded.
     pub(crate) fn forwarded(&self) -> usize {
         self.state().forwarded
     }
 
-    /// Returns how many requests were sent that nobody waits for.
-    /// Returns what brokers said that they came to, by entry.
+    /// Returns the checkpoints that the brokers have reported, by entry.
     pub(crate) fn compared(&self) -> BTreeMap<LogIndex, Vec<Checkpoint>> {
         self.state().compared.clone()
     }
 
+    /// Returns the number of notifications that were sent to the leader.
     pub(crate) fn told(&self) -> usize {
         self.state().told
     }
 
-    /// Replaces the state of a node by a snapshot of all that was committed.
+    /// Replaces the state of a node with a snapshot of all committed entries.
     pub(crate) fn replace(&self, node: usize) {
         self.change(|state| {
             let mut recovered = broker::recover();
             for (index, bytes) in &state.entries {
                 recovered.apply(*index, bytes, None).unwrap();
             }
+
             let partition = recovered.partition.snapshot();
             let contents = recovered.contents.snapshot();
             let mut bytes = Vec::new();
             broker::write_snapshot(recovered.last_wall, &partition, &contents, &mut bytes).unwrap();
+
             let seat = &mut state.seats[node];
             seat.snapshot = Some((recovered.index, bytes));
             seat.events.clear();
@@ -208,12 +212,12 @@ impl SharedLog {
         });
     }
 
-    /// Hides entries from a node: they are not handed to it.
+    /// Discards the events that are queued for a node.
     pub(crate) fn forget_events(&self, node: usize) {
         self.state().seats[node].events.clear();
     }
 
-    /// Lets a node hear of nothing, or again of everything.
+    /// Pauses or resumes the delivery of events to a node.
     pub(crate) fn hold_up(&self, node: usize, is_behind: bool) {
         self.change(|state| state.seats[node].is_behind = is_behind);
     }
@@ -228,7 +232,7 @@ impl SharedLog {
         self.state().encryption = encryption;
     }
 
-    /// Whether a committed entry has this text.
+    /// Returns whether a committed entry contains `text`.
     pub(crate) fn contains(&self, text: &str) -> bool {
         self.state()
             .entries
@@ -236,7 +240,7 @@ impl SharedLog {
             .any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
     }
 
-    /// Starts a broker on a seat.
+    /// Starts the broker of a node.
     pub(crate) fn start(&self, node: usize) -> RunningBroker {
         self.start_with(node, Arc::new(OsClock))
     }
@@ -248,6 +252,7 @@ impl SharedLog {
             log: self.clone(),
             runtime: Handle::current(),
         });
+
         let options = BrokerOptions {
             in_flight_max: types::limits::IN_FLIGHT_MAX,
             limits: Limits::RELAXED,
@@ -259,7 +264,7 @@ impl SharedLog {
                 ..HeldLimits::NONE
             },
             kick_on_push: true,
-            // Not to be done: the log commits by itself.
+            // The broker must ignore this option, because the log commits by itself.
             inline: true,
             snapshot_log_bytes: u64::MAX,
             erase_after: None,
@@ -274,6 +279,7 @@ impl SharedLog {
             peers: Some(way),
             encryption: self.state().encryption.clone(),
         };
+
         let log = self.clone();
         let opener =
             move |_: &mut RecoveredPartition| Ok(Box::new(SharedJournal { node, log }) as Box<dyn Journal>);
@@ -281,6 +287,7 @@ impl SharedLog {
         let opened = move |result| opened.send(result).unwrap();
         let (broker, thread) = Broker::start(options, Box::new(opener), opened).unwrap();
         is_open.recv_timeout(Duration::from_secs(30)).unwrap().unwrap();
+
         self.state().seats[node].broker = Some(broker.clone());
         RunningBroker {
             broker,
@@ -303,6 +310,7 @@ impl State {
                 } else {
                     Source::Foreign(bytes.clone())
                 };
+
                 seat.events.push_back(Event::Committed {
                     index,
                     term: Term(self.term),
@@ -315,7 +323,7 @@ impl State {
     }
 }
 
-/// A broker on its seat.
+/// The running broker of a node.
 pub(crate) struct RunningBroker {
     pub(crate) broker: Broker,
     pub(crate) thread: JoinHandle<()>,
@@ -371,7 +379,7 @@ impl Journal for SharedJournal {
 
     fn poll(&mut self, events: &mut Vec<Event>) -> Result<(), JournalError> {
         let disk = self.log.state().seats[self.node].disk.clone();
-        // Held while the events are taken, so that a node which hangs hears nothing that happens afterwards.
+        // Held while the events are taken, so that a hung node receives no later event.
         let _disk = disk.blocking_lock();
         let seat = &mut self.log.state().seats[self.node];
         if !seat.is_behind {
@@ -429,14 +437,14 @@ impl Journal for SharedJournal {
     }
 }
 
-/// Another node, of this version.
+/// A forwarding node of the current version.
 pub(crate) const ASKER: ForwardingNode = ForwardingNode {
     node: Some(types::NodeId(2)),
     answer_bytes_max: broker::ANSWER_BYTES_MAX,
     may_move_clock: false,
 };
 
-/// The way from a node to the one that leads.
+/// The transport from a node to the leader.
 struct Way {
     node: usize,
     log: SharedLog,
@@ -497,6 +505,7 @@ impl Forwarder for Way {
             state.forwarded += 1;
             state.losses.pop_front()
         };
+
         Box::pin(async move {
             if let Some(loss @ (ForwardError::NotSent | ForwardError::NoLeader)) = loss {
                 return Err(loss);
@@ -521,7 +530,7 @@ impl Forwarder for Way {
     fn notify_leader(&self, request: Bytes) {
         self.log.state().told += 1;
         if let Some(target) = self.target() {
-            // One that was elected and does not serve yet is told again.
+            // Retries while the elected leader is not serving yet.
             self.runtime.spawn(async move {
                 let is_early = |answer: &[u8]| matches!(decode_reply(answer), Ok(Reply::NotLeader { .. }));
                 while is_early(&target.serve_forwarded(&request, ASKER).await) {

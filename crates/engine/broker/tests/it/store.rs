@@ -1,4 +1,5 @@
-//! Contents on the disk: they come back as they were, one that stays pins nothing, damage is found, a full disk passes.
+//! Contents on the disk: contents are read back unchanged, a long-lived message pins no segment, damage is detected,
+//! and a full disk recovers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,7 +37,7 @@ by_both_drivers!(
 const SEGMENT_BYTES: u64 = 32 << 10;
 const SNAPSHOT_LOG_BYTES: u64 = 64 << 10;
 
-/// Small files, and nothing in memory that lies on the disk.
+/// Returns settings with small files and no cache, so that contents are read from the disk.
 pub(crate) fn small(driver: Driver) -> Settings {
     Settings {
         segment_bytes: SEGMENT_BYTES,
@@ -57,7 +58,7 @@ pub(crate) async fn take(served: &TestBroker, queue: &str, max: u32) -> Received
     served.broker.receive(key(queue), options).await.unwrap()
 }
 
-/// Receives and keeps; returns texts with receive counts.
+/// Receives messages, confirms the delivery, and returns the texts with their receive counts.
 async fn taken(served: &TestBroker, queue: &str, max: u32) -> Vec<(String, u32)> {
     let ReceivedBatch { messages, take } = take(served, queue, max).await;
     take.into_iter().for_each(broker::Take::delivered);
@@ -66,7 +67,7 @@ async fn taken(served: &TestBroker, queue: &str, max: u32) -> Vec<(String, u32)>
     messages.iter().map(shown).collect()
 }
 
-/// Receives and deletes; returns the texts.
+/// Receives and deletes messages, and returns the texts.
 pub(crate) async fn consume(served: &TestBroker, queue: &str, max: u32) -> Vec<String> {
     let ReceivedBatch { messages, take } = take(served, queue, max).await;
     take.into_iter().for_each(broker::Take::delivered);
@@ -99,15 +100,18 @@ async fn contents_come_back_from_the_disk_as_they_were(driver: Driver) {
     let texts: Vec<_> = (0..200)
         .map(|n| format!("{n} {}", "x".repeat(random.below(3_000) as usize)))
         .collect();
+
     for text in &texts {
         served.send(text).await.unwrap();
     }
     until("a snapshot", || served.counts.now().snapshots > 0).await;
+
     let cut = served.disk.fork().crash(5);
     let stopped = served.stop().kill();
     for disk in [cut, stopped] {
         let served = TestBroker::start(&disk, &settings);
         assert!(served.report.as_ref().unwrap().snapshot.is_some());
+
         let mut found = Vec::new();
         while found.len() < texts.len() {
             let more = taken(&served, "q", 10).await;
@@ -123,37 +127,44 @@ async fn contents_come_back_from_the_disk_as_they_were(driver: Driver) {
 async fn a_message_that_stays_pins_nothing(driver: Driver) {
     const BODY_BYTES: usize = 2_000;
     const STAY: usize = 20;
+
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     create(&served, "stay").await;
     let stays: Vec<_> = (0..STAY)
         .map(|n| format!("{n} {}", "s".repeat(BODY_BYTES)))
         .collect();
-    // What is needed, twice. The log since the last snapshot; segments that are open, ready, spare or being left; two
-    // snapshots.
+
+    // The bound allows for twice the live data, the log since the last snapshot, two snapshots, and the segments that
+    // are open, prepared, spare or being emptied.
     let bound = 2 * (STAY * BODY_BYTES) as u64 + 2 * SNAPSHOT_LOG_BYTES + 10 * SEGMENT_BYTES;
+
     for round in 0..3_000 {
-        // They begin in many segments, each full of others that go.
+        // The long-lived messages are spread over many segments, each full of short-lived messages.
         if let Some(text) = stays.get(round / 20).filter(|_| round % 20 == 0) {
             enqueue(&served, "stay", entry(text)).await.unwrap();
         }
         let text = format!("{round} {}", "p".repeat(BODY_BYTES));
         served.send(&text).await.unwrap();
         assert_eq!(consume(&served, "q", 1).await, [text]);
+
         if round % 100 == 0 {
             until("what passed is gone", || {
-                // The house is looked at now and then.
+                // Maintenance runs only when time passes.
                 served.clock.advance(Duration::from_millis(10));
                 served.disk.bytes_used() <= bound
             })
             .await;
         }
     }
+
     assert!(served.counts.now().copied_bytes > 0);
+
     let cut = served.disk.fork().crash(5);
     let stopped = served.stop().kill();
     for disk in [cut, stopped] {
         let served = TestBroker::start(&disk, &settings);
+
         let mut found = Vec::new();
         while found.len() < STAY {
             let more = consume(&served, "stay", 10).await;
@@ -165,7 +176,7 @@ async fn a_message_that_stays_pins_nothing(driver: Driver) {
     }
 }
 
-/// Changes a byte of a content where it lies, on a disk that nobody uses.
+/// Flips a bit of the stored content `text`. The disk must be idle.
 fn damage(disk: &SimDisk, text: &str) {
     let mut places = 0;
     for name in disk.names().iter().filter(|name| name.ends_with(".seg")) {
@@ -184,13 +195,16 @@ fn damage(disk: &SimDisk, text: &str) {
 async fn a_damaged_content_is_left_out_and_not_counted(driver: Driver) {
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
+
     for text in ["one", "the damaged one", "three"] {
         served.send(text).await.unwrap();
     }
     damage(&served.disk, "the damaged one");
+
     let good = [("one".to_owned(), 1), ("three".to_owned(), 1)];
     assert_eq!(taken(&served, "q", 10).await, good);
     assert_eq!(served.counts.now().damaged, 1);
+
     let counters = served.broker.describe_queue(key("q")).await.unwrap().counters;
     assert_eq!(
         (counters.visible, counters.in_flight),
@@ -198,16 +212,18 @@ async fn a_damaged_content_is_left_out_and_not_counted(driver: Driver) {
         "it stays hidden for its lease"
     );
 
-    // The disk may have been mended by then.
+    // The damage may be fixed by the time that the lease ends.
     damage_mended(&served.disk);
     served
         .broker
         .advance_clock(std::time::Duration::from_secs(31))
         .await
         .unwrap();
+
     let again =
         [("one", 2), ("the damaged one", 1), ("three", 2)].map(|(text, count)| (text.to_owned(), count));
     assert_eq!(taken(&served, "q", 10).await, again);
+
     served.stop();
 }
 
@@ -225,7 +241,7 @@ fn damage_mended(disk: &SimDisk) {
     }
 }
 
-/// A message of a group, stored as the API stores it.
+/// Returns a message of a group, encoded as the API encodes messages.
 fn grouped(group: &str, body: &str) -> EnqueueEntry {
     let content = Content {
         message_id: MessageId::from_random([1; 16]),
@@ -247,10 +263,12 @@ async fn a_damaged_content_lets_none_of_its_group_pass(driver: Driver) {
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     create(&served, "q.fifo").await;
+
     for (group, body) in [("a", "a1"), ("a", "the damaged one"), ("a", "a3"), ("b", "b1")] {
         enqueue(&served, "q.fifo", grouped(group, body)).await.unwrap();
     }
     damage(&served.disk, "the damaged one");
+
     let bodies = |received: ReceivedBatch| {
         received.take.into_iter().for_each(broker::Take::delivered);
         let bodies = received.messages.iter().map(|message| {
@@ -259,11 +277,13 @@ async fn a_damaged_content_lets_none_of_its_group_pass(driver: Driver) {
         });
         bodies.collect::<Vec<_>>()
     };
+
     let mut seen = Vec::new();
     for _ in 0..4 {
         seen.extend(bodies(take(&served, "q.fifo", 10).await));
     }
     assert_eq!(seen, ["a1", "b1"], "what stands behind the damaged one waits");
+
     let counters = served
         .broker
         .describe_queue(key("q.fifo"))
@@ -271,6 +291,7 @@ async fn a_damaged_content_lets_none_of_its_group_pass(driver: Driver) {
         .unwrap()
         .counters;
     assert_eq!((counters.visible, counters.in_flight), (1, 3));
+
     served.stop();
 }
 
@@ -282,9 +303,11 @@ async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
     };
     let served = TestBroker::with_queue(&settings).await;
     served.disk.set_capacity(Some(16 << 20));
+
     let tags: Vec<_> = (0..50)
         .map(|tag| (tag.to_string().into(), "x".repeat(256).into()))
         .collect();
+
     for number in 0.. {
         let mut queue = key(&format!("q{number}"));
         queue.tenant = "000000000001".parse().unwrap();
@@ -293,6 +316,7 @@ async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
             break;
         }
     }
+
     until("sends are accepted", || {
         served.broker.writable() == broker::WriteScope::All
     })
@@ -303,6 +327,7 @@ async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
 
 pub(crate) fn job_entry(number: usize) -> queue_core::EnqueueEntry {
     let mut entry = entry("work");
+
     let spec = Spec {
         id: format!("job-{number}").parse().unwrap(),
         kind: None,
@@ -310,6 +335,7 @@ pub(crate) fn job_entry(number: usize) -> queue_core::EnqueueEntry {
         digest: [0; 8],
         run_at: None,
     };
+
     entry.job = Some(Box::new(NewJob {
         spec,
         source: None,
@@ -338,16 +364,19 @@ async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Dr
         .await
         .unwrap();
     create(&served, "q.fifo").await;
+
     let messages = (0..3_000).map(|number| fifo_entry(&number.to_string(), &number.to_string()));
     served
         .broker
         .enqueue(key("q.fifo"), messages.collect())
         .await
         .unwrap();
+
     let body = "x".repeat(100_000);
     for _ in 0..100 {
         served.send(&body).await.unwrap();
     }
+
     served
         .disk
         .set_capacity(Some(served.disk.bytes_used() + (15 << 20)));
@@ -359,6 +388,7 @@ async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Dr
             .await,
         Err(BrokerError::NoRoom)
     );
+
     let receive = async |attempt: u128| {
         let options = ReceiveOptions {
             max: 1,
@@ -371,12 +401,14 @@ async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Dr
         received.take.unwrap().delivered();
         received.messages[0].delivery.handle
     };
+
     let first = receive(0).await;
     for attempt in 1..2_100 {
         receive(attempt).await;
     }
     assert_eq!(receive(0).await, first);
     assert_ne!(receive(9_000).await, receive(9_000).await, "it is remembered");
+
     served
         .broker
         .enqueue(neighbour, vec![entry("of the neighbour")])
@@ -393,6 +425,7 @@ async fn below_the_reserve_only_sends_are_refused(driver: Driver) {
     };
     let served = TestBroker::with_queue(&settings).await;
     served.disk.set_capacity(Some(64 * SEGMENT_BYTES));
+
     let body = "x".repeat(2_000);
     let mut sent = 0;
     let refused = loop {
@@ -404,6 +437,7 @@ async fn below_the_reserve_only_sends_are_refused(driver: Driver) {
     };
     assert_eq!(refused, BrokerError::NoRoom);
     assert!(sent > 100, "refused after {sent}");
+
     let visible = served
         .broker
         .describe_queue(key("q"))
@@ -413,7 +447,7 @@ async fn below_the_reserve_only_sends_are_refused(driver: Driver) {
         .visible;
     assert_eq!(visible, sent);
 
-    // Everything else goes on, and brings the room back.
+    // All other operations still work, and free the space.
     let mut consumed = 0;
     while consumed < sent {
         let texts = consume(&served, "q", 10).await;
@@ -423,13 +457,15 @@ async fn below_the_reserve_only_sends_are_refused(driver: Driver) {
             consumed += 1;
         }
     }
+
     until("there is room again", || !served.counts.now().is_short).await;
     served.send("again").await.unwrap();
     assert_eq!(consume(&served, "q", 10).await, ["again"]);
+
     served.stop();
 }
 
-/// Replays nothing.
+/// A [`Replay`] for an empty journal, which rejects any snapshot or entry.
 struct NoReplay;
 
 impl Replay for NoReplay {
@@ -451,21 +487,26 @@ async fn contents_that_a_snapshot_embeds_are_moved_to_the_disk(driver: Driver) {
         &mut NoReplay,
     )
     .unwrap();
+
     for _ in 0..9 {
         journal
             .propose(b"in the snapshot", journal.term().unwrap())
             .unwrap();
     }
+
     journal.wait(&mut Vec::new()).unwrap();
     journal::conformance::snapshot(&mut journal, LogIndex(9), &stored);
     drop(journal);
+
     let mut disk = disk.kill();
     for _ in 0..3 {
         let served = TestBroker::start(&disk, &small(driver));
         assert_eq!(served.report.as_ref().unwrap().snapshot, Some(LogIndex(9)));
+
         let ReceivedBatch { messages, take } = take(&served, "q", 10).await;
         let texts: Vec<_> = messages.iter().map(|message| text_of(&message.content)).collect();
         assert_eq!(texts, ["waiting"]);
+
         drop(take);
         let segments = served
             .disk
@@ -490,17 +531,20 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
         ..small(driver)
     };
     let served = TestBroker::with_queue(&settings).await;
+
     for number in 0..4 {
         served
             .send(&format!("{number} {}", "x".repeat(4_000)))
             .await
             .unwrap();
     }
-    // Two answers of 4,000 bytes are on their way; a third would be too much.
+
+    // Two responses of 4,000 bytes are in flight, and a third would exceed the budget.
     let held = [take(&served, "q", 1).await, take(&served, "q", 1).await];
     assert!(held.iter().all(|received| received.messages.len() == 1));
     let throttled = BrokerError::Throttled(Resource::Contents);
     assert_eq!(served.receive(0).await.err(), Some(throttled.clone()));
+
     let first = queue_core::PeekOptions {
         state: None,
         page: queue_core::Page::Newest,
@@ -511,6 +555,7 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
         Some(throttled.clone())
     );
     assert_eq!(served.send(&"x".repeat(4_000)).await, Err(throttled));
+
     until("what was refused is back", || served.counts.now().given_back == 1).await;
     for ReceivedBatch { take, .. } in held {
         take.unwrap().delivered();
@@ -521,6 +566,7 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
         ("2 ", 1),
         "the refused receive is not counted"
     );
+
     served.send(&"x".repeat(4_000)).await.unwrap();
     served.stop();
 }
@@ -535,12 +581,15 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
         ..small(driver)
     })
     .await;
+
     for _ in 0..6 {
         served.send(&"x".repeat(4_000)).await.unwrap();
     }
+
     let first = take(&served, "q", 1).await;
     let next = take(&served, "q", 10).await;
     assert_eq!((first.messages.len(), next.messages.len()), (1, 2));
+
     until("the rest is back", || served.counts.now().given_back == 3).await;
     let mut messages = next.messages;
     let mut next = next.take.unwrap();
@@ -550,9 +599,11 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
         (next.fit(&mut messages, false, escaped).map(drop), messages.len()),
         (Ok(()), 1)
     );
+
     until("one more is back", || served.counts.now().given_back == 4).await;
     drop(next);
     until("all are back", || served.counts.now().given_back == 5).await;
+
     let repeatable = ReceiveOptions {
         max: 10,
         visibility_timeout_seconds: None,
@@ -562,6 +613,7 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     };
     let refused = served.broker.receive(key("q"), repeatable).await.err();
     assert_eq!(refused, Some(BrokerError::Throttled(Resource::Contents)));
+
     until("the refused ones are back", || {
         served.counts.now().given_back == 10
     })
@@ -570,6 +622,7 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     let mut alone = take(&served, "q", 3).await;
     let fitted = alone.take.unwrap().fit(&mut alone.messages, false, |_| 200_000);
     assert_eq!(fitted, Ok(400_000), "no more than half of all");
+
     served.stop();
 }
 
@@ -583,10 +636,12 @@ async fn the_first_answer_of_an_account_leaves_as_much_room_as_it_takes(driver: 
         ..small(driver)
     })
     .await;
+
     for _ in 0..7 {
         served.send(&"x".repeat(4_000)).await.unwrap();
     }
     assert_eq!(take(&served, "q", 10).await.messages.len(), 3);
+
     served.stop();
 }
 
@@ -598,6 +653,7 @@ async fn deduplication_ids_are_bounded_and_none_is_forgotten_early(driver: Drive
     };
     let served = TestBroker::with_queue(&settings).await;
     create(&served, "q.fifo").await;
+
     let began = std::time::Instant::now();
     let throttled = Err(BrokerError::Throttled(Resource::DeduplicationIds));
     let send = |number: u32| enqueue(&served, "q.fifo", fifo_entry("g", &number.to_string()));
@@ -605,8 +661,10 @@ async fn deduplication_ids_are_bounded_and_none_is_forgotten_early(driver: Drive
         send(number).await.unwrap();
     }
     assert_eq!(send(50).await, throttled, "half of them are for others");
+
     send(7).await.unwrap();
     served.send("without an id").await.unwrap();
+
     let neighbour = QueueKey {
         tenant: "000000000001".parse().unwrap(),
         ..key("q.fifo")
@@ -620,18 +678,21 @@ async fn deduplication_ids_are_bounded_and_none_is_forgotten_early(driver: Drive
         let sent = served.broker.enqueue(neighbour.clone(), entries).await.unwrap();
         assert!(sent[0].is_ok(), "{sent:?}");
     }
+
     served
         .broker
         .advance_clock(std::time::Duration::from_secs(301))
         .await
         .unwrap();
-    // It is not known any more, and there is room again without a restart.
+
+    // The id has expired, and its capacity is available again without a restart.
     while send(0).await == throttled {
         assert!(
             began.elapsed() < std::time::Duration::from_secs(60),
             "the ids stay"
         );
     }
+
     let counters = served
         .broker
         .describe_queue(key("q.fifo"))
@@ -639,6 +700,7 @@ async fn deduplication_ids_are_bounded_and_none_is_forgotten_early(driver: Drive
         .unwrap()
         .counters;
     assert_eq!(counters.total(), 51);
+
     served.stop();
 }
 
@@ -648,6 +710,7 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
         ..small(driver)
     };
     let served = TestBroker::with_queue(&settings).await;
+
     let throttled = Err(BrokerError::Throttled(Resource::StateMemory));
     let tag = |number: usize| vec![(format!("tag-{number}").into(), "x".repeat(1_000).into())];
     let create = async |account: &str, number: usize| {
@@ -657,6 +720,7 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
         };
         served.broker.create_queue(key, Vec::new(), tag(0)).await
     };
+
     let mut queues = 0;
     while create("000000000001", queues).await == Ok(()) {
         queues += 1;
@@ -666,8 +730,9 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
         (7..10).contains(&queues),
         "{queues} queues of 5 KB in half of 100 KB"
     );
+
     create("000000000002", 0).await.unwrap();
-    // Whatever takes memory counts.
+    // Messages count against the memory limit too.
     let mut messages = 0;
     while served.send("1").await.is_ok() {
         messages += 1;
@@ -678,6 +743,7 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
         BrokerError::Throttled(Resource::StateMemory)
     );
     assert_eq!(served.broker.tag_queue(key("q"), tag(1)).await, throttled);
+
     served.take().await.unwrap();
     served.stop();
 }
@@ -689,20 +755,24 @@ async fn jobs_that_ended_are_forgotten_when_memory_is_short(driver: Driver) {
         ..small(driver)
     };
     let served = TestBroker::with_queue(&settings).await;
-    // Returns whether the job is a new one.
+
+    // Returns whether the job is new.
     let submit = async |number: usize| {
         let entry = job_entry(number);
         let sent = served.broker.enqueue(key("q"), vec![entry]).await?;
         Ok(sent[0].as_ref().unwrap().slot.is_some())
     };
+
     let mut jobs = 0;
     while submit(jobs).await == Ok(true) {
         assert_eq!(consume(&served, "q", 1).await, ["work"]);
         jobs += 1;
     }
+
     assert!((1_000..5_000).contains(&jobs), "{jobs} jobs in 512 KiB");
     assert_eq!(submit(jobs).await, Err(BrokerError::NoRoom));
     assert_eq!(submit(0).await, Ok(false), "none is forgotten within an hour");
+
     let hours = std::time::Duration::from_secs(2 * 3_600);
     served.broker.advance_clock(hours).await.unwrap();
     let began = std::time::Instant::now();
@@ -712,17 +782,20 @@ async fn jobs_that_ended_are_forgotten_when_memory_is_short(driver: Driver) {
             "there is no room"
         );
     }
+
     while submit(0).await != Ok(true) {
         assert!(
             began.elapsed() < std::time::Duration::from_secs(60),
             "it stays known"
         );
     }
+
     assert_eq!(submit(jobs - 1).await, Ok(false), "the first to end go first");
+
     served.stop();
 }
 
-/// Sends, receives and deletes at random while segments are emptied, and cuts the power at any moment.
+/// Sends, receives and deletes at random while segments are emptied, and cuts the power at random moments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
     let mut copied = 0;
@@ -737,6 +810,7 @@ async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
         let mut served = TestBroker::with_queue(&settings).await;
         let mut there: BTreeMap<u64, String> = BTreeMap::new();
         let mut next = 0;
+
         for _ in 0..1_500 {
             match random.below(100) {
                 0..52 => {
@@ -746,7 +820,7 @@ async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
                     next += 1;
                 }
                 52..99 => {
-                    // Most that are received go; some stay, hidden for longer than the test runs.
+                    // Most received messages are deleted. The rest stay invisible until the end of the test.
                     let keeps = random.below(8) == 0;
                     let ReceivedBatch { messages, take } = take(&served, "q", 3).await;
                     take.into_iter().for_each(broker::Take::delivered);
@@ -773,13 +847,16 @@ async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
                 }
             }
         }
+
         let counters = served.broker.describe_queue(key("q")).await.unwrap().counters;
         assert_eq!(counters.total(), there.len() as u64, "seed {seed}");
+
         served
             .broker
             .advance_clock(std::time::Duration::from_secs(31))
             .await
             .unwrap();
+
         while !there.is_empty() {
             let texts = consume(&served, "q", 10).await;
             assert!(!texts.is_empty(), "seed {seed}: {} are missing", there.len());
@@ -788,10 +865,12 @@ async fn a_power_cut_while_contents_are_copied_loses_and_confuses_nothing() {
                 assert_eq!(there.remove(&number).as_ref(), Some(&text), "seed {seed}");
             }
         }
+
         assert_eq!(served.counts.now().damaged, 0, "seed {seed}");
         copied += served.counts.now().copied_bytes;
         served.stop();
     }
+
     assert!(
         copied > 0 && restarts > 20,
         "{copied} bytes copied, {restarts} restarts"

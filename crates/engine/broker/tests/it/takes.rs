@@ -1,4 +1,4 @@
-//! A take whose answer did not reach its client is undone: as if the receive had never been.
+//! A take is undone if its response does not reach the client, as if the receive had never happened.
 
 use broker::Request;
 use queue_core::Command;
@@ -10,12 +10,15 @@ use crate::requests::{create, send, send_fifo};
 fn a_take_whose_client_has_gone_is_given_back_with_position_and_count() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["1", "2", "3"]));
+
     let receive = node.receive("q", 0);
     let gone = node.submit(Request::Receive(receive));
     node.leave(gone);
     node.settle();
+
     let again = node.take("q").unwrap();
     assert_eq!((text(&again).as_str(), again.delivery.receive_count), ("1", 1));
+
     let next = node.take("q").unwrap();
     assert_eq!((text(&next).as_str(), next.delivery.receive_count), ("2", 1));
 }
@@ -25,6 +28,7 @@ fn a_parked_receive_whose_client_has_gone_gives_back_to_the_next_waiter() {
     let mut node = Node::with(&[create("q", &[])]);
     let gone = node.poll("q", 20);
     node.leave(gone);
+
     let stays = node.poll("q", 20);
     node.ask(send("q", &["m"]));
     let messages = received(node.take_reply(stays).unwrap());
@@ -39,11 +43,14 @@ fn a_group_that_is_given_back_keeps_its_position() {
     let mut node = Node::with(&[create("q.fifo", &[])]);
     node.ask(send_fifo("q.fifo", "g", &["g1", "g2"]));
     node.ask(send_fifo("q.fifo", "h", &["h1"]));
+
     let mut receive = node.receive("q.fifo", 0);
     receive.max = 2;
     let gone = node.submit(Request::Receive(receive.clone()));
+
     node.leave(gone);
     node.settle();
+
     receive.max = 3;
     let again = node.submit(Request::Receive(receive));
     node.settle();
@@ -57,11 +64,13 @@ fn a_repeated_or_stale_give_back_has_no_effect() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
     let first = node.take("q").unwrap();
+
     node.give_back(std::slice::from_ref(&first));
     node.give_back(std::slice::from_ref(&first));
     node.settle();
     let second = node.take("q").unwrap();
     assert_eq!(second.delivery.receive_count, 1);
+
     node.give_back(&[first]);
     node.settle();
     assert_eq!(node.take("q"), None, "the newer lease runs on");
@@ -72,10 +81,12 @@ fn a_give_back_that_the_journal_refuses_is_done_later() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send("q", &["m"]));
     let taken = node.take("q").unwrap();
+
     node.refusal = Some(broker::Reply::NotTaken);
     node.give_back(&[taken]);
     let played = node.settle();
     assert!(matches!(played[0].commands[..], [Command::GiveBack { .. }]));
+
     node.refusal = None;
     let poll = node.poll("q", 20);
     node.pass_seconds(1);

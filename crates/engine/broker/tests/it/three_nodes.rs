@@ -1,8 +1,8 @@
-//! Three owners over one log that several nodes share: batches in flight, changes of leader, snapshots of other nodes.
+//! Three owners that share a log, with batches in flight, changes of leader, and snapshots from other nodes.
 //!
-//! Everything happens in a random order under a seed. What is checked: every owner has the state of the log applied in
-//! order, whatever was its own in it; what a client was told is what happened; nobody waits for ever; no message is with
-//! two clients while a lease holds.
+//! Events happen in a seeded random order. The test checks that every owner has the state of the log applied in order,
+//! whichever owner proposed each entry; that every reply matches the outcome; that no client waits forever; and that no
+//! two clients hold a message during one lease.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,14 +24,14 @@ const IN_FLIGHT_MAX: usize = 3;
 const STEPS: usize = 3_000;
 const VISIBILITY_SECONDS: u32 = 30;
 
-/// An entry of the log; without bytes it is none of the owners'.
+/// An entry of the log. An entry without bytes starts a term, and does not come from an owner.
 struct LogEntry {
     bytes: Option<Vec<u8>>,
     from: Option<(usize, Ticket)>,
     term: u64,
 }
 
-/// What a node hears beside entries.
+/// An event that a node receives in addition to entries.
 enum NodeNotice {
     Rejected(Ticket),
     Unknown(Ticket),
@@ -40,17 +40,17 @@ enum NodeNotice {
 
 struct Member {
     owner: Owner<u64>,
-    /// Entries of the log that it was given.
+    /// Number of log entries delivered to this node.
     given: usize,
-    /// Its proposals that it will hear of by name.
+    /// This node's proposals whose outcome will be reported by ticket.
     own: BTreeSet<Ticket>,
     told: VecDeque<NodeNotice>,
     inputs: Vec<Input<u64>>,
-    /// The term in which it leads, from when it was given all entries before.
+    /// The term in which this node is the leader. Set once the node has applied all earlier entries.
     leads_in: Option<u64>,
 }
 
-/// What a client asked for.
+/// The kind of a client's request.
 enum ClientRequest {
     Send(MessageId),
     Poll { waiter: WaiterId, node: usize },
@@ -66,10 +66,10 @@ struct World {
     leader: usize,
     term: u64,
     last_ticket: u64,
-    /// The log applied in order, and its hash after each entry.
+    /// The reference state: the log applied in order. `hashes` holds the state's hash after each entry.
     reference: RecoveredPartition,
     hashes: BTreeMap<u64, u64>,
-    /// The log applied once more, for what it gives out.
+    /// A second copy of the reference state, which yields the outcome of each command.
     shadow: Partition,
     leases: BTreeMap<(QueueId, Sequence), (Handle, Timestamp)>,
     committed_handles: BTreeSet<Handle>,
@@ -82,7 +82,7 @@ struct World {
     seen: Coverage,
 }
 
-/// What has happened at all, so that a test that checks nothing is noticed.
+/// Counts of the events that occurred, to detect a run that exercises nothing.
 #[derive(Debug, Default)]
 struct Coverage {
     own: u64,
@@ -111,6 +111,7 @@ impl World {
                 leads_in: None,
             }
         };
+
         let mut world = Self {
             random: Random::new(seed),
             now: Duration::ZERO,
@@ -133,6 +134,7 @@ impl World {
             last_request: 0,
             seen: Coverage::default(),
         };
+
         world.elect(0);
         world
     }
@@ -141,9 +143,11 @@ impl World {
         now_at(self.now)
     }
 
-    /// Makes a node the leader. What is not committed may be lost, or commit later; its proposer may learn which.
+    /// Makes a node the leader. An uncommitted entry is either lost or committed later, and its proposer may not learn
+    /// the outcome.
     fn elect(&mut self, leader: usize) {
         let kept = self.committed + self.below(self.log.len() - self.committed + 1);
+
         for position in self.committed..self.log.len() {
             let Some((node, ticket)) = self.log[position].from else {
                 continue;
@@ -153,6 +157,7 @@ impl World {
                 continue;
             }
             self.members[node].own.remove(&ticket);
+
             let is_known = is_lost && self.random.percent(50);
             self.members[node].told.push_back(if is_known {
                 NodeNotice::Rejected(ticket)
@@ -160,14 +165,16 @@ impl World {
                 NodeNotice::Unknown(ticket)
             });
         }
+
         self.log.truncate(kept);
         for member in &mut self.members {
-            // Another may lead from here on, also before a node hears of it.
+            // Another node may be the leader from here on, even before this node is notified.
             member.owner.suspend();
             if member.leads_in.take().is_some() {
                 member.told.push_back(NodeNotice::TermEnded);
             }
         }
+
         self.term += 1;
         self.leader = leader;
         self.log.push(LogEntry {
@@ -181,7 +188,7 @@ impl World {
         usize::try_from(self.random.below(limit as u64)).unwrap()
     }
 
-    /// Commits some of the log, and applies that to the reference.
+    /// Commits up to `most` entries, and applies the entries to the reference state.
     fn commit(&mut self, most: usize) {
         let until = self.committed.saturating_add(most).min(self.log.len());
         for position in self.committed..until {
@@ -197,11 +204,12 @@ impl World {
         self.committed = until;
     }
 
-    /// Applies an entry to a partition of its own, and sees that nothing is leased twice.
+    /// Applies an entry to the shadow partition, and checks that no message is leased twice.
     fn follow_leases(&mut self, index: LogIndex, bytes: &[u8]) {
         let entry = Entry::decode(bytes).unwrap();
         self.shadow.begin_entry(entry_hash(bytes));
         let mut ordinal = 0;
+
         for command in &entry.commands {
             let context = Context {
                 at: entry.at,
@@ -211,6 +219,7 @@ impl World {
             };
             let applied = self.shadow.apply(context, command);
             let clock = self.shadow.clock();
+
             if let Ok(Outcome::Received(deliveries)) = applied.outcome {
                 for handle in deliveries.into_iter().map(|delivery| delivery.handle) {
                     let until = clock.plus_seconds(VISIBILITY_SECONDS);
@@ -220,6 +229,7 @@ impl World {
                     self.committed_handles.insert(handle);
                 }
             }
+
             if let Command::GiveBack { handles, .. } | Command::Delete { handles, .. } = command {
                 let ended: BTreeSet<&Handle> = handles.iter().collect();
                 self.leases.retain(|_, (handle, _)| !ended.contains(handle));
@@ -230,11 +240,12 @@ impl World {
         }
     }
 
-    /// Gives a node the next thing that it has to hear. Returns whether there was one.
+    /// Delivers the next notice or entry to a node. Returns whether anything was pending.
     fn give(&mut self, node: usize) -> bool {
         let now = self.now();
         let mut turn = Turn::default();
         let member = &mut self.members[node];
+
         if let Some(told) = member.told.pop_front() {
             match told {
                 NodeNotice::Rejected(ticket) => {
@@ -269,6 +280,7 @@ impl World {
                     applied.unwrap();
                 }
             }
+
             assert_eq!(
                 member.owner.partition().state_hash(),
                 self.hashes[&index.0],
@@ -277,25 +289,29 @@ impl World {
         } else {
             return false;
         }
+
         self.answer(node, turn);
         true
     }
 
-    /// Takes a turn at a node. Returns whether it made a batch.
+    /// Runs a turn on a node. Returns whether the turn made a batch.
     fn turn(&mut self, node: usize) -> bool {
         let now = self.now();
         let mut turn = Turn::default();
         let mut entry = Vec::new();
         let is_refused = self.random.percent(5);
         let member = &mut self.members[node];
+
         match member.leads_in {
             Some(_) => member.owner.lead(),
             None => member.owner.suspend(),
         }
+
         let mut has_batch = false;
         if member.owner.may_step() {
             has_batch = member.owner.step(now, &mut member.inputs, &mut entry, &mut turn);
         }
+
         if has_batch && is_refused {
             member.owner.abandon(&Reply::NotTaken, &mut turn);
         } else if has_batch {
@@ -312,11 +328,12 @@ impl World {
             });
             self.check_ticks(node);
         }
+
         self.answer(node, turn);
         has_batch
     }
 
-    /// At most one tick of a node is on its way.
+    /// Checks that a node has at most one tick in flight.
     fn check_ticks(&self, node: usize) {
         let own = self.log.iter().filter(|logged| {
             logged
@@ -346,6 +363,7 @@ impl World {
                     }
                 }
             }
+
             if let Reply::NotLeader {
                 wait_left: Some(left),
             } = &reply
@@ -353,6 +371,7 @@ impl World {
                 assert!(*left <= Duration::from_secs(20));
                 self.seen.moved_polls += 1;
             }
+
             let earlier = self.answered.insert(to, reply);
             assert_eq!(earlier, None, "{to} was answered twice");
         }
@@ -368,12 +387,13 @@ impl World {
     }
 
     fn ask_something(&mut self) {
-        // Mostly where the answer is.
+        // Most requests go to the leader.
         let node = if self.random.percent(70) {
             self.leader
         } else {
             self.below(NODES)
         };
+
         match self.random.below(100) {
             0..40 => {
                 let entry = entry(&format!("m{}", self.last_request));
@@ -410,7 +430,7 @@ impl World {
         }
     }
 
-    /// Lets the client of a receive go that was not answered.
+    /// Disconnects the client of a pending receive.
     fn leave(&mut self) {
         let waits = |(to, asked): (&u64, &ClientRequest)| match asked {
             ClientRequest::Poll { waiter, node } if !self.answered.contains_key(to) => {
@@ -422,33 +442,38 @@ impl World {
         if waiting.is_empty() {
             return;
         }
+
         let (to, waiter, node) = waiting[self.below(waiting.len())];
         self.gone.insert(to);
         let request = Request::Cancel { waiter };
         self.members[node].inputs.push(Input { request, reply: None });
     }
 
-    /// Replaces the state of a node that lags behind by a snapshot of the reference.
+    /// Replaces the state of a lagging node with a snapshot of the reference state.
     fn replace(&mut self, node: usize) {
         let is_leading = self.leader == node;
         if is_leading || self.members[node].given + 5 > self.committed {
             return;
         }
+
         let mut bytes = Vec::new();
         let state = self.reference.partition.snapshot();
         let contents = self.reference.contents.snapshot();
         broker::write_snapshot(self.reference.last_wall, &state, &contents, &mut bytes).unwrap();
+
         let mut recovered = raised();
         recovered
             .snapshot(LogIndex(self.committed as u64), &mut &bytes[..])
             .unwrap();
+
         let now = self.now();
         let mut turn = Turn::default();
         let member = &mut self.members[node];
         member.owner.replace(recovered, now, &mut turn);
         member.given = self.committed;
         member.own.clear();
-        // Its proposals are unknown by now, and are not named any more.
+
+        // The node's proposals now have unknown outcomes, so notices about their tickets are dropped.
         member.told.retain(|told| matches!(told, NodeNotice::TermEnded));
         self.seen.replaced += 1;
         self.answer(node, turn);
@@ -460,6 +485,7 @@ impl World {
             self.give(0);
         }
         self.submit(0, create("q", &[]), ClientRequest::Other);
+
         for _ in 0..STEPS {
             match self.random.below(100) {
                 0..30 => self.ask_something(),
@@ -488,10 +514,11 @@ impl World {
                 }
             }
         }
+
         self.come_to_rest();
     }
 
-    /// Lets everything arrive, and time pass until every wait is over.
+    /// Delivers all events, and advances the time until every wait has ended.
     fn come_to_rest(&mut self) {
         let end = self.now + Duration::from_secs(60);
         while self.now < end {
@@ -518,11 +545,13 @@ impl World {
     fn check(&self, seed: u64) {
         let hash = self.reference.partition.state_hash();
         assert_eq!(self.shadow.state_hash(), hash);
+
         for member in &self.members {
             assert_eq!(member.given, self.log.len(), "seed {seed}");
             assert_eq!(member.owner.partition().state_hash(), hash, "seed {seed}");
             assert_eq!(member.owner.parked(), 0, "seed {seed}: somebody waits for ever");
         }
+
         let commands = self
             .log
             .iter()
@@ -537,12 +566,14 @@ impl World {
                 }
             })
             .collect();
+
         for (to, asked) in &self.asked {
             let reply = self.answered.get(to);
             if self.gone.contains(to) {
                 continue;
             }
             let reply = reply.unwrap_or_else(|| panic!("seed {seed}: {to} was never answered"));
+
             if let ClientRequest::Send(id) = asked {
                 let is_there = sent.contains(id);
                 if matches!(reply, Reply::Enqueued(_)) {
@@ -565,6 +596,7 @@ fn three_owners_agree_and_keep_acknowledged_writes_in_any_order_of_events() {
         let mut world = World::new(seed);
         world.play();
         world.check(seed);
+
         let seen = &world.seen;
         all.own += seen.own;
         all.foreign += seen.foreign;
@@ -576,6 +608,7 @@ fn three_owners_agree_and_keep_acknowledged_writes_in_any_order_of_events() {
         all.delivered += seen.delivered;
         all.in_flight_most = all.in_flight_most.max(seen.in_flight_most);
     }
+
     assert_eq!(all.in_flight_most, IN_FLIGHT_MAX);
     let least = [
         all.own,

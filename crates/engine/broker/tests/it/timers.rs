@@ -1,4 +1,4 @@
-//! What happens without a request: due timers, expiry, reclaiming, and the clock that can be turned.
+//! Work that needs no request: due timers, expiry and reclaiming. Also tests advancing the clock.
 
 use std::time::Duration;
 
@@ -32,12 +32,15 @@ fn counters_are_exact_when_timers_are_due_and_cost_an_entry_only_then() {
     node.ask(send("q", &["1", "2"]));
     node.ask(send_delayed("q", "3", 1));
     node.take("q").unwrap();
+
     let entries = node.entries();
     assert_eq!(counters(&mut node, "q"), (1, 1, 1));
     assert_eq!(node.entries(), entries, "nothing was due");
+
     node.pass(lasting(1));
     assert_eq!(counters(&mut node, "q"), (2, 0, 1));
     assert_eq!(node.entries(), entries + 1);
+
     node.pass(lasting(1));
     let reply = node.submit(describe("q"));
     assert_eq!(node.turn().commands, [Command::Tick]);
@@ -73,9 +76,11 @@ fn a_read_waits_for_the_timers_of_its_own_account_only() {
     node.ask(Request::create_queue(key.clone(), Vec::new(), Vec::new()));
     send_many(&mut node, 30_000);
     node.now = Duration::from_secs(6);
+
     let own = node.submit(describe("q"));
     let neighbour = node.submit(Request::Read(ReadRequest::DescribeQueue { key }));
     let operator = node.submit(Request::Read(ReadRequest::Settle));
+
     let answered = |node: &mut Node| {
         node.turn()
             .replies
@@ -84,8 +89,10 @@ fn a_read_waits_for_the_timers_of_its_own_account_only() {
             .collect::<Vec<_>>()
     };
     assert_eq!(answered(&mut node), [neighbour]);
+
     node.now += Duration::from_millis(100);
     assert_eq!(answered(&mut node), [operator]);
+
     node.settle();
     assert!(node.take_reply(own).is_some());
 }
@@ -107,6 +114,7 @@ fn a_read_of_a_queue_that_goes_meanwhile_is_refused() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 1));
     node.now = lasting(1);
+
     let read = node.submit(describe("q"));
     node.submit(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     node.settle();
@@ -120,14 +128,17 @@ fn a_read_of_a_queue_that_goes_meanwhile_is_refused() {
 fn a_purge_is_reclaimed_by_ticks_without_any_request() {
     let mut node = Node::with(&[create("q", &[])]);
     send_many(&mut node, 50_000);
+
     node.submit(Request::purge_queue(key("q")));
     let played = node.settle();
     assert!(!node.owner.partition().has_garbage());
+
     let ticks = played
         .iter()
         .filter(|turn| turn.commands == [Command::Tick])
         .count();
     assert!((5..20).contains(&ticks), "{ticks} ticks");
+
     let wake = node.owner.next_wake();
     assert!(
         wake.is_none_or(|at| at >= Duration::from_secs(3_600)),
@@ -143,9 +154,11 @@ fn an_idle_partition_removes_what_has_expired() {
         node.ask(send("q", &["m"]));
         node.pass(Duration::from_millis(500));
     }
+
     let entries = node.entries();
     node.pass_seconds(50);
     assert_eq!(left(&node), 19, "the first has expired and is gone");
+
     node.pass_seconds(20);
     assert_eq!(left(&node), 0);
     let ticks = node.entries() - entries;
@@ -187,14 +200,18 @@ fn advancing_the_clock_fires_every_timer_due_by_then() {
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
     let poll = node.poll("q", 20);
+
     let by = Duration::from_secs(29);
     assert_eq!(node.ask(Request::AdvanceClock { by }), Reply::Done);
     assert_eq!(node.take_reply(poll), None);
+
     let by = lasting(1);
     assert_eq!(node.ask(Request::AdvanceClock { by }), Reply::Done);
     assert_eq!(node.text(poll).as_deref(), Some("m"), "without any time passing");
+
     node.pass_seconds(29);
     assert_eq!(node.take("q"), None);
+
     node.pass(lasting(1));
     assert!(
         node.take("q").is_some(),
@@ -207,9 +224,12 @@ fn advancing_the_clock_moves_no_deadline_of_a_wait() {
     let mut node = Node::with(&[create("q", &[])]);
     let poll = node.poll("q", 20);
     let by = Duration::from_secs(3_600);
+
     node.ask(Request::AdvanceClock { by });
+
     node.pass_seconds(19);
     assert_eq!(node.owner.parked(), 1);
+
     node.pass_seconds(1);
     assert!(node.is_empty_answer(poll));
 }
@@ -222,16 +242,19 @@ fn the_sqs_waits_after_a_purge_or_a_deletion_apply_only_with_strict_limits() {
         node.ask(create("q", &[]));
         node.ask(Request::purge_queue(key("q")));
     }
+
     let purge = Request::purge_queue(key("q"));
     let in_progress = QueueError::PurgeInProgress;
     let deleted_recently = QueueError::QueueDeletedRecently;
     assert_eq!(strict.ask(purge.clone()), Reply::Refused(in_progress));
     assert_eq!(relaxed.ask(purge), Reply::Done);
+
     for node in [&mut strict, &mut relaxed] {
         node.ask(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     }
     assert_eq!(strict.ask(create("q", &[])), Reply::Refused(deleted_recently));
     assert_eq!(relaxed.ask(create("q", &[])), Reply::Done);
+
     strict.now += Duration::from_secs(60);
     assert_eq!(strict.ask(create("q", &[])), Reply::Done);
 }

@@ -1,4 +1,4 @@
-//! Topics on a running broker: one content for many queues, through crashes, cleaning, repair and backup.
+//! Topics on a running broker: a content shared by many queues survives crashes, cleaning, repair and backup.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub(crate) fn subscription(queue: &str) -> Subscription {
     }
 }
 
-/// Returns a message for the first so many subscriptions.
+/// Returns a message addressed to the subscriptions numbered 1 to `subscriptions`.
 pub(crate) fn message(text: &str, subscriptions: u32) -> PublishEntry {
     let content = SharedContent {
         bytes: text.as_bytes().into(),
@@ -63,7 +63,7 @@ pub(crate) fn message(text: &str, subscriptions: u32) -> PublishEntry {
     }
 }
 
-/// Makes the topic `t` with the queues `q1`, `q2` and so on.
+/// Starts a broker with the topic `t` and its subscribed queues `q1`, `q2` and so on.
 async fn with_topic(settings: &Settings) -> TestBroker {
     let served = TestBroker::with_queue(settings).await;
     served.broker.change_topic(&topic("t"), creation()).await.unwrap();
@@ -103,7 +103,8 @@ fn long(number: usize) -> String {
     format!("<{number}>{}", "s".repeat(2_000))
 }
 
-/// Starts on a disk, and returns what the queues from this one on hold. They must all hold the same.
+/// Starts a broker on `disk`, checks that all queues numbered `from` or higher hold the same texts, and returns the
+/// texts.
 async fn in_all_queues(disk: &SimDisk, settings: &Settings, from: u32) -> Vec<String> {
     let served = TestBroker::start(disk, settings);
     let first = consume(&served, &format!("q{from}"), 1_000).await;
@@ -122,6 +123,7 @@ async fn a_publish_serves_a_waiting_receive_in_its_own_entry(driver: Driver) {
     subscribe(&served, "q", None).await.unwrap();
     let waiting = tokio::spawn(served.receive(20));
     until("it waits", || served.counts.now().parked == 1).await;
+
     let commits = served.counts.now().commits;
     publish(&served, vec![message("news", QUEUES + 1)]).await;
     let received = waiting.await.unwrap().unwrap();
@@ -133,9 +135,11 @@ async fn a_publish_serves_a_waiting_receive_in_its_own_entry(driver: Driver) {
 
 async fn a_publish_that_reaches_nobody_has_no_entry(driver: Driver) {
     let served = with_topic(&Settings::of(driver)).await;
+
     let commits = served.counts.now().commits;
     publish(&served, vec![message("", 0)]).await;
     assert_eq!(served.counts.now().commits, commits);
+
     let stale = Publish {
         key: topic("t"),
         revision: Some(1),
@@ -159,6 +163,7 @@ async fn a_publish_is_in_all_queues_or_in_none_after_a_power_cut(driver: Driver)
         let cut = served.disk.fork().crash(number as u64);
         served.gate.open();
         publishing.await.unwrap();
+
         let found = in_all_queues(&cut, &settings, 1).await;
         assert!(found.len() >= number && found == (0..found.len()).map(long).collect::<Vec<_>>());
     }
@@ -166,9 +171,11 @@ async fn a_publish_is_in_all_queues_or_in_none_after_a_power_cut(driver: Driver)
 
 async fn shared_contents_are_copied_forward_once_and_pin_nothing(driver: Driver) {
     const STAY: usize = 40;
+
     let settings = small(driver);
     let served = with_topic(&settings).await;
-    // One in each segment, where its copies together look like more than the segment holds.
+
+    // Each segment gets one shared content. Counted once for each queue, that content would exceed the segment's size.
     for round in 0..STAY * 15 + 200 {
         if round % 15 == 0 && round / 15 < STAY {
             publish(&served, vec![message(&long(round / 15), QUEUES)]).await;
@@ -180,6 +187,7 @@ async fn shared_contents_are_copied_forward_once_and_pin_nothing(driver: Driver)
         consume(&served, "q", 1).await;
         served.clock.advance(Duration::from_millis(10));
     }
+
     until(
         "the disk has neither 40 old segments nor 20 copies of each message",
         || {
@@ -188,6 +196,7 @@ async fn shared_contents_are_copied_forward_once_and_pin_nothing(driver: Driver)
         },
     )
     .await;
+
     assert!(served.counts.now().copied_bytes > 0);
     for disk in [served.disk.fork().crash(5), served.stop().kill()] {
         assert!(in_all_queues(&disk, &settings, 2).await == (0..STAY).map(long).collect::<Vec<_>>());
@@ -198,19 +207,23 @@ async fn a_backup_has_a_shared_content_once_and_restores_it_to_all(driver: Drive
     let settings = small(driver);
     let served = with_topic(&settings).await;
     publish(&served, vec![message("one", QUEUES), message("two", QUEUES)]).await;
+
     let frozen = served.broker.freeze().await.unwrap();
     let mut state = Vec::new();
     let disk = SimDisk::new(2);
     frozen.write_state(&mut state).unwrap();
     assert_eq!(frozen.contents().count(), 2);
+
     let state = IncompleteState::read(frozen.index(), &state[..]).unwrap();
     let lock = LocalJournal::lock_to_restore(&disk).unwrap();
     let mut restoration = Restoration::begin(Arc::new(disk.clone()), lock, state, 0).unwrap();
+
     for content in frozen.contents().map(Result::unwrap) {
         restoration
             .content(content.id, &frozen.read(&content).unwrap())
             .unwrap();
     }
+
     assert!(restoration.finish("the backup").unwrap().is_whole());
     assert_eq!(in_all_queues(&disk.kill(), &settings, 1).await, ["one", "two"]);
 }
@@ -222,6 +235,7 @@ async fn a_repair_drops_a_damaged_content_from_all_its_queues_and_rescues_the_ot
         publish(&served, vec![message(&long(number), QUEUES)]).await;
     }
     until("a snapshot", || served.counts.now().snapshots > 0).await;
+
     let disk = served.stop().kill();
     for name in disk.names() {
         let mut bytes = disk.content(&name);
@@ -230,6 +244,7 @@ async fn a_repair_drops_a_damaged_content_from_all_its_queues_and_rescues_the_ot
             disk.put(&name, &bytes);
         }
     }
+
     let repaired = repair(
         Arc::new(disk.clone()),
         LocalJournal::lock(&disk).unwrap(),
@@ -245,11 +260,14 @@ async fn a_repair_drops_a_damaged_content_from_all_its_queues_and_rescues_the_ot
 async fn a_backfill_of_several_commands_brings_everything(driver: Driver) {
     let served = with_topic(&Settings::of(driver)).await;
     let texts: Vec<_> = (0..2_100).map(|number| number.to_string()).collect();
+
     publish(&served, texts.iter().map(|text| message(text, 1)).collect()).await;
     subscribe(&served, "q", Some("q1")).await.unwrap();
+
     let name = topic("t");
     let backfill = || served.broker.backfill(&name, QUEUES + 1);
     assert_eq!(tokio::join!(backfill(), backfill()), (Ok(()), Ok(())));
+
     served.broker.delete_queue(key("q1")).await.unwrap();
     assert!(consume(&served, "q", 5_000).await == texts);
 }

@@ -1,4 +1,4 @@
-//! Every way in which a message can become available wakes one waiter, at the instant at which it does.
+//! Each event that makes a message available wakes exactly one waiter, without delay.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::requests::{
 
 const LONG: u32 = 20;
 
-/// Checks that of two waiters the first was answered with this message at this time, and the other waits on.
+/// Checks that the first of two waiters received `text` at time `at`, and that the second is still parked.
 fn check(node: &mut Node, polls: [u64; 2], text: &str, at: Duration) {
     assert_eq!(node.now, at, "at this instant, by the effect of a commit");
     assert_eq!(node.text(polls[0]).as_deref(), Some(text));
@@ -92,6 +92,7 @@ fn a_dead_letter_arrival_wakes_a_poll() {
     node.ask(send("q", &["m"]));
     let taken = node.take("q").unwrap();
     node.ask(change_visibility("q", taken.delivery.handle, 0));
+
     let polls = two_polls(&mut node, "dead");
     assert_eq!(node.take("q"), None, "the second receive moves it");
     check(&mut node, polls, "m", Duration::from_secs(0));
@@ -115,6 +116,7 @@ fn a_receive_that_leaves_its_message_visible() {
     fleeting.visibility_timeout_seconds = Some(0);
     let fleeting = node.submit(Request::Receive(fleeting));
     let polls = two_polls(&mut node, "q");
+
     node.ask(send("q", &["m"]));
     assert_eq!(node.text(fleeting).as_deref(), Some("m"));
     check(&mut node, polls, "m", Duration::from_secs(0));
@@ -125,18 +127,22 @@ fn after_a_restart_a_receive_finds_what_is_available() {
     let mut node = Node::with(&[create("q", &[AttributeChange::VisibilityTimeout(30)])]);
     node.ask(send("q", &["m"]));
     node.restart();
+
     let poll = node.poll("q", LONG);
     assert_eq!(
         node.text(poll).as_deref(),
         Some("m"),
         "at once, without a new message"
     );
+
     node.restart();
     let polls = two_polls(&mut node, "q");
     assert_eq!(node.owner.parked(), 2, "its lease came through the restart");
+
     node.pass_seconds(19);
     node.restart();
     assert_eq!(node.owner.parked(), 0);
+
     let polls_after = two_polls(&mut node, "q");
     node.pass(lasting(11));
     check(&mut node, polls_after, "m", lasting(30));
@@ -148,13 +154,14 @@ fn a_lease_that_ended_while_the_server_was_down() {
     let mut node = Node::with(&[create("q", &[AttributeChange::VisibilityTimeout(30)])]);
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
+
     node.now += Duration::from_secs(31);
     node.restart();
     let poll = node.poll("q", LONG);
     assert_eq!(node.text(poll).as_deref(), Some("m"));
 }
 
-/// Fills the set of messages in flight; returns their handles.
+/// Fills the queue's limit of in-flight messages, and returns their handles.
 fn fill(node: &mut Node, name: &str) -> Vec<queue_core::Handle> {
     let entries: Vec<_> = (0..10).map(|n| entry(&n.to_string())).collect();
     for _ in 0..IN_FLIGHT_MAX / 10 {
@@ -165,6 +172,7 @@ fn fill(node: &mut Node, name: &str) -> Vec<queue_core::Handle> {
         }));
     }
     node.settle();
+
     let receives: Vec<u64> = (0..IN_FLIGHT_MAX / 10)
         .map(|_| {
             let mut receive = node.receive(name, 0);
@@ -174,6 +182,7 @@ fn fill(node: &mut Node, name: &str) -> Vec<queue_core::Handle> {
         })
         .collect();
     node.settle();
+
     let messages = receives
         .into_iter()
         .flat_map(|reply| received(node.take_reply(reply).unwrap()));
@@ -184,17 +193,21 @@ fn fill(node: &mut Node, name: &str) -> Vec<queue_core::Handle> {
 fn room_in_a_full_set_of_messages_in_flight_wakes_as_many_as_it_can_serve() {
     let mut node = Node::with(&[create("q", &[])]);
     let handles = fill(&mut node, "q");
+
     node.ask(send("q", &["1", "2", "3"]));
     assert_eq!(
         node.ask(Request::Receive(crate::requests::receive(0, "q", 0))),
         over_limit()
     );
+
     let polls = [node.poll("q", LONG), node.poll("q", LONG), node.poll("q", LONG)];
     assert_eq!(node.owner.parked(), 3, "a long poll waits for room");
-    // One command makes room for two.
+
+    // A single delete frees capacity for two messages.
     node.ask(delete("q", &handles[..2]));
     let texts = polls.map(|poll| node.text(poll));
     assert_eq!(texts, [Some("1".into()), Some("2".into()), None]);
+
     node.ask(delete("q", &handles[2..3]));
     assert_eq!(node.text(polls[2]).as_deref(), Some("3"));
 }
@@ -216,6 +229,7 @@ fn a_message_behind_more_dead_letters_than_one_receive_moves_wakes_a_poll() {
         receive.visibility_timeout_seconds = Some(1);
         node.ask(Request::Receive(receive));
     }
+
     node.ask(send("q", &["fresh"]));
     node.pass_seconds(1);
     let polls = two_polls(&mut node, "q");
