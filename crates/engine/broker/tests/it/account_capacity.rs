@@ -24,22 +24,23 @@ const TENANT: TenantId = TenantId::DEV;
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 
-/// What a workflow does. Its descendants have its id, and an underscore and a number for each generation.
+/// The behaviour of a workflow. A descendant's id is the workflow's id, plus an underscore and a number for each
+/// generation.
 #[derive(Debug, Clone, Copy, Default)]
 struct Program {
-    /// The length of each result that the workflow records first.
+    /// Length of each step result that the workflow records first.
     steps: &'static [usize],
-    /// How many children it then gathers, how many each of those does, and so on.
+    /// Number of children gathered at each depth, starting with the workflow's own children.
     children: &'static [usize],
-    /// The length of the output of each descendant.
+    /// Length of each descendant's output.
     output_bytes: usize,
-    /// Whether the ids of children are the user's.
+    /// Whether the user chooses the children's ids.
     has_own_ids: bool,
     /// Whether the workflow waits for a signal at the end.
     awaits_signal: bool,
 }
 
-/// A job in the hands of a worker.
+/// A job that a worker has claimed.
 struct Delivery {
     id: String,
     handle: Handle,
@@ -47,13 +48,14 @@ struct Delivery {
     children_per_call: usize,
 }
 
-/// A node with one account, and a worker that does what a library does. Its slots take turns at making one call.
+/// A node with one account, and a worker that behaves like a client library. The worker's slots take turns making a
+/// call.
 struct Shop {
     node: Node,
     concurrency: usize,
     programs: Vec<(String, Program)>,
     slots: VecDeque<Delivery>,
-    /// The workflows that have succeeded, in that order.
+    /// The workflows that have succeeded, in order of completion.
     finished: Vec<String>,
     room_waits: usize,
     most_messages: u64,
@@ -101,7 +103,7 @@ impl Shop {
         self.partition().job(self.queue(), id).map(|(job, _)| job)
     }
 
-    /// Returns whether a job was accepted.
+    /// Submits a job, and returns whether the job was accepted.
     fn try_submit(&mut self, key: QueueKey, id: &str) -> bool {
         let entries = vec![job(id, false)];
         let reply = self
@@ -110,7 +112,7 @@ impl Shop {
         !is_refusal(&reply)
     }
 
-    /// Submits workflows with the ids PREFIX0, PREFIX1 and so on, and returns those.
+    /// Submits `count` workflows with the ids `{prefix}0`, `{prefix}1` and so on, and returns the ids.
     fn submit(&mut self, prefix: &str, count: usize, program: Program) -> Vec<String> {
         let ids: Vec<_> = (0..count).map(|number| format!("{prefix}{number}")).collect();
         for id in &ids {
@@ -120,11 +122,12 @@ impl Shop {
         ids
     }
 
-    /// Works until nothing has happened for a minute.
+    /// Runs the worker until it has been idle for a minute.
     fn work(&mut self) {
         let mut idle_since = self.node.now;
         for _ in 0..1_000_000 {
             while self.slots.len() < self.concurrency && self.claim() {}
+
             if let Some(delivery) = self.slots.pop_front() {
                 let kept = self.make_call(delivery);
                 self.slots.extend(kept);
@@ -135,19 +138,21 @@ impl Shop {
             } else {
                 self.node.pass(Duration::from_millis(50));
             }
+
             self.most_messages = self.most_messages.max(self.partition().usage(TENANT).messages);
             self.most_bytes = self.most_bytes.max(self.partition().held(TENANT).bytes);
         }
         panic!("the worker never comes to rest");
     }
 
-    /// Returns whether there was a job. A refused claim fails the test.
+    /// Claims a job, and returns whether a job was available. A rejected claim fails the test.
     fn claim(&mut self) -> bool {
         let mut receive = self.node.receive("q", 0);
         receive.visibility_timeout_seconds = Some(3_600);
         let Some(taken) = received(self.node.ask(Request::Receive(receive))).pop() else {
             return false;
         };
+
         let id = text(&taken);
         let parts = self
             .partition()
@@ -165,7 +170,7 @@ impl Shop {
         true
     }
 
-    /// Makes the next call of a delivery, and returns the delivery unless that has ended it.
+    /// Makes the next call of a delivery. Returns the delivery, or `None` if the call ended the delivery.
     fn make_call(&mut self, mut delivery: Delivery) -> Option<Delivery> {
         let id = delivery.id.clone();
         let depth = delivery.id.matches('_').count();
@@ -173,6 +178,7 @@ impl Shop {
             .programs
             .iter()
             .find(|(root, _)| id.split('_').next() == Some(root))?;
+
         let mut steps = program.steps.iter().enumerate().filter(|_| depth == 0);
         if let Some((number, bytes)) =
             steps.find(|(number, _)| !delivery.parts.contains(&format!("s{number}")))
@@ -182,12 +188,14 @@ impl Shop {
             }
             return Some(delivery);
         }
+
         let children = program.children.get(depth).copied().unwrap_or(0);
         let added = delivery
             .parts
             .iter()
             .filter(|name| name.starts_with("c."))
             .count();
+
         if added < children {
             let numbers = (added..children).take(delivery.children_per_call);
             let parts: Vec<_> = numbers
@@ -202,12 +210,14 @@ impl Shop {
             }
             return Some(delivery);
         }
+
         if children > 0 {
             delivery = self.wait(delivery, WaitFor::Gather)?;
         }
         if program.awaits_signal && depth == 0 {
             delivery = self.wait(delivery, WaitFor::Signal)?;
         }
+
         self.succeed(
             &delivery,
             if depth == 0 {
@@ -228,20 +238,21 @@ impl Shop {
         }))
     }
 
-    /// Returns whether there was room.
+    /// Adds parts to a workflow, and returns whether the account had capacity for the parts.
     fn add(&mut self, delivery: &mut Delivery, parts: Vec<NewPart>) -> bool {
         let reply = self.tell(&delivery.id, WorkflowStep::Add(delivery.handle, parts));
         let Reply::Workflow(answer) = reply else {
             assert!(is_refusal(&reply), "{reply:?}");
             return false;
         };
+
         delivery
             .parts
             .extend(answer.parts.unwrap().iter().map(|part| part.key.name.to_string()));
         true
     }
 
-    /// Returns the delivery if the wait is over already.
+    /// Starts a wait. Returns the delivery if the wait is already over.
     fn wait(&mut self, delivery: Delivery, target: WaitFor) -> Option<Delivery> {
         self.room_waits += usize::from(matches!(target, WaitFor::Room(_)));
         let name = "c".parse().unwrap();
@@ -254,9 +265,11 @@ impl Shop {
                 seconds,
             },
         );
+
         let Reply::Workflow(answer) = self.tell(&delivery.id, step) else {
             panic!("a wait of {} was refused", delivery.id);
         };
+
         answer.parts.unwrap();
         (answer.state == State::Running).then_some(delivery)
     }
@@ -269,6 +282,7 @@ impl Shop {
             output: Some(vec![b'1'; output_bytes].into()),
             follow_ups: Vec::new(),
         });
+
         let reply = self.node.ask(Request::write(key("q"), |queue| Command::Succeed {
             queue,
             success,
@@ -352,10 +366,12 @@ fn gathers_larger_than_the_quota_of_messages_all_finish_with_few_deliveries() {
     let mut shop = Shop::new(2);
     shop.set_quotas(Some(50), None);
     shop.submit("w", 8, gather(&[60]));
+
     shop.work();
     assert_eq!(shop.finished.len(), 8);
     assert!(shop.most_messages <= 56, "{}", shop.most_messages);
     assert!(shop.room_waits < 80, "{}", shop.room_waits);
+
     let parts = shop
         .job("w0")
         .unwrap()
@@ -373,10 +389,12 @@ fn a_quota_that_is_full_of_parents_drains_also_with_nested_gathers() {
         let mut shop = Shop::new(3);
         let ids = shop.submit("w", parents, gather(&[3, 2, 2]));
         shop.set_quotas(Some(quota), None);
+
         shop.work();
         assert_eq!(shop.finished.len(), parents, "a quota of {quota}");
         assert_eq!(shop.finished[0], ids[0]);
-        // One batch for each generation.
+
+        // The quota may be exceeded by one batch of children for each generation.
         let most = parents as u64 + 3 * (quota / 8).max(1);
         assert!(
             shop.most_messages <= most,
@@ -396,6 +414,7 @@ fn gathers_larger_than_the_memory_all_finish_and_leave_room_for_new_jobs() {
         process_memory_max: 16 * MIB,
         ..HeldLimits::NONE
     };
+
     for (limits, parents, children) in [
         (for_jobs, 3, &[1_200][..]),
         (for_jobs, 2, &[20, 30]),
@@ -404,6 +423,7 @@ fn gathers_larger_than_the_memory_all_finish_and_leave_room_for_new_jobs() {
         let mut shop = Shop::new(8);
         shop.node.owner.set_held_limits(limits);
         shop.submit("w", parents, gather(children));
+
         shop.work();
         assert_eq!(shop.finished.len(), parents, "{children:?}");
         assert!(
@@ -412,6 +432,7 @@ fn gathers_larger_than_the_memory_all_finish_and_leave_room_for_new_jobs() {
             shop.most_bytes
         );
         assert!(shop.try_submit(key("q"), "later"), "{children:?}");
+
         let first = shop.job(&shop.finished[0]).unwrap();
         assert_eq!(first.extras().forgetting, Some(ForgetPhase::Done));
         assert!(first.extras().output.is_some());
@@ -426,6 +447,7 @@ fn parents_do_not_wake_for_each_few_children_that_their_siblings_make_room_for()
         ..HeldLimits::NONE
     });
     shop.submit("w", 4, gather(&[2_500]));
+
     shop.work();
     assert_eq!(shop.finished.len(), 4);
     assert!((4..=16).contains(&shop.room_waits), "{}", shop.room_waits);
@@ -438,9 +460,11 @@ fn refused_results_leave_their_slots_to_plain_jobs_and_are_recorded_in_turn() {
         shop.set_quotas(None, Some(200 * KIB));
         shop.submit("w", 8, record(steps));
         let plain = shop.submit("plain", 5, Program::default());
+
         shop.work();
         assert_eq!(shop.finished.len(), 13, "{steps:?}");
         assert!(!plain.contains(&shop.finished[12]) && shop.room_waits > 0);
+
         let family: usize = steps.iter().sum();
         assert!(
             shop.most_bytes < 420 * KIB + 2 * family as u64,
@@ -463,6 +487,7 @@ fn the_outputs_of_children_may_exceed_the_quota_until_their_parent_has_them() {
             ..gather(&[20])
         },
     );
+
     shop.work();
     assert_eq!(shop.finished.len(), 3);
     assert!(shop.partition().held(TENANT).bytes < 200 * KIB);
@@ -482,8 +507,10 @@ fn a_child_with_the_id_of_a_user_is_not_forgotten_early() {
     );
     shop.submit("random", 1, gather(&[2]));
     shop.work();
+
     shop.set_quotas(None, Some(1));
     assert!(!shop.try_submit(key("q"), "later"));
+
     shop.node.pass_seconds(5);
     assert!(shop.job("own0_1").is_some() && shop.job("random0_1").is_none());
     let parts = |id| shop.job(id).unwrap().workflow().unwrap().totals.unwrap().count();
@@ -503,16 +530,20 @@ fn only_as_many_workflows_are_forgotten_as_make_room_and_none_that_can_be_replay
     );
     let ids = shop.submit("w", 4, record(&[50_000]));
     shop.work();
+
     let call = Box::new(JobCall {
         id: "cancelled0".parse().unwrap(),
         step: JobChange::Cancel { is_forced: true },
     });
     shop.node
         .ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
+
     shop.set_quotas(None, Some(200_000));
     assert!(!shop.try_submit(key("q"), "later"));
+
     shop.work();
     assert!(shop.try_submit(key("q"), "later"));
+
     let is_forgotten = |id: &str| shop.job(id).unwrap().extras().forgetting.is_some();
     let forgotten: Vec<_> = ids.iter().map(|id| is_forgotten(id)).collect();
     assert_eq!(forgotten, [true, false, false, false]);
@@ -532,11 +563,13 @@ fn a_family_that_sleeps_lets_the_next_one_drain_the_quota() {
         },
     );
     shop.submit("w", 7, gather(&[3]));
+
     shop.work();
     assert_eq!(shop.finished.len(), 7);
 }
 
-/// Returns a shop in which the oldest workflow holds far more than the quota while it waits for a signal, and three wait for room.
+/// Returns a shop whose oldest workflow holds far more than the quota and waits for a signal. Three other workflows
+/// wait for capacity.
 fn blocked() -> Shop {
     let mut shop = Shop::new(1);
     shop.set_quotas(None, Some(100 * KIB));
@@ -556,6 +589,7 @@ fn blocked() -> Shop {
             ..record(&[300_000])
         },
     );
+
     shop.work();
     assert_eq!(shop.waiting_for_room(), 3);
     assert!(
@@ -569,10 +603,13 @@ fn blocked() -> Shop {
 fn jobs_that_wait_for_room_cost_no_entry_and_wake_when_the_quota_is_raised() {
     let mut shop = blocked();
     let before = (shop.node.entries(), shop.room_waits);
+
     shop.node.pass_seconds(600);
     assert_eq!((shop.node.entries(), shop.room_waits), before);
-    // A new leader knows the wait list from the state.
+
+    // A new leader rebuilds the wait list from the state.
     shop.node.restart();
+
     // The next family may fill three times the quota, which is enough for one more result.
     shop.set_quotas(None, Some(300_000));
     shop.work();
@@ -582,6 +619,7 @@ fn jobs_that_wait_for_room_cost_no_entry_and_wake_when_the_quota_is_raised() {
         None,
         "the oldest goes first"
     );
+
     shop.set_quotas(None, None);
     shop.work();
     assert_eq!((shop.waiting_for_room(), shop.room_waits), (0, before.1));
@@ -604,12 +642,14 @@ fn the_overdraft_of_the_oldest_family_is_not_taken_from_another_account() {
         jobs_memory_max: 64 * KIB,
         ..HeldLimits::NONE
     });
+
     let neighbour = QueueKey {
         tenant: "000000000001".parse().unwrap(),
         ..key("q")
     };
     shop.node
         .ask(Request::create_queue(neighbour.clone(), Vec::new(), Vec::new()));
+
     shop.submit(
         "w",
         1,
@@ -619,8 +659,10 @@ fn the_overdraft_of_the_oldest_family_is_not_taken_from_another_account() {
         },
     );
     shop.work();
+
     assert!(shop.partition().held_by_jobs(TENANT) > 6 * 64 * KIB);
     assert!(!shop.try_submit(key("q"), "own"));
+
     for number in 0..200 {
         assert!(
             shop.try_submit(neighbour.clone(), &format!("job-{number}")),
@@ -636,6 +678,7 @@ async fn a_job_that_waits_for_the_disk_wakes_when_that_has_room(driver: Driver) 
         ..small(driver)
     };
     let served = TestBroker::with_queue(&settings).await;
+
     let claim = async |wait_seconds| {
         let ReceivedBatch { messages, take } = served.receive(wait_seconds).await.unwrap();
         take.into_iter().for_each(Take::delivered);
@@ -647,12 +690,14 @@ async fn a_job_that_waits_for_the_disk_wakes_when_that_has_room(driver: Driver) 
             .update_workflow(key("q"), WorkflowCall::new("w".parse().unwrap(), step))
     };
     let record = |handle| tell(WorkflowStep::Add(handle, vec![step(0, 5_000)]));
+
     served
         .broker
         .submit_jobs(key("q"), vec![job("w", false)])
         .await
         .unwrap();
     let handle = claim(20).await.unwrap();
+
     served
         .disk
         .set_capacity(Some(served.disk.bytes_used() + 256 * KIB));
@@ -661,6 +706,7 @@ async fn a_job_that_waits_for_the_disk_wakes_when_that_has_room(driver: Driver) 
     })
     .await;
     assert_eq!(record(handle).await, Err(BrokerError::NoRoom));
+
     let target = WaitFor::Room(5_000);
     let name = "s0".parse().unwrap();
     let seconds = 1_000_000;
@@ -679,23 +725,26 @@ async fn a_job_that_waits_for_the_disk_wakes_when_that_has_room(driver: Driver) 
         None,
         "not even the oldest family may take the reserve"
     );
+
     served
         .disk
         .set_capacity(Some(served.disk.bytes_used() + 64 * MIB));
     let handle = claim(20).await.unwrap();
     assert!(record(handle).await.unwrap().parts.unwrap()[0].is_new);
+
     served.stop();
 }
 
 #[test]
 fn the_stored_forms_keep_their_bytes() {
-    // A list of three tags: the seniority with its family, height and job, the random id, and the forgetting that is done.
+    // Three tagged fields: the seniority (family, height and job), the random-id flag, and `ForgetPhase::Done`.
     let stored = [3, 21, 5, 7, 9, 22, 23, 1];
     let block = |bytes: &[u8]| {
         let mut block = Vec::new();
         put_block(&mut block, bytes);
         block
     };
+
     let extras: Extras = postcard(&mut Decoder::new(&block(&stored))).unwrap();
     assert_eq!(
         format!("{:?}", extras.seniority),
@@ -705,6 +754,7 @@ fn the_stored_forms_keep_their_bytes() {
         (extras.has_random_id, extras.forgetting),
         (true, Some(ForgetPhase::Done))
     );
+
     let mut written = Vec::new();
     put_postcard(&mut written, &(extras, JobChange::Wake, JobChange::ForgetParts));
     assert_eq!(written, block(&[&stored[..], &[8, 9]].concat()));

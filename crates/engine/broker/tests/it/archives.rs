@@ -1,4 +1,5 @@
-//! The archive of a topic on a running broker: it makes way for publishes, and its contents can be read.
+//! Topic archives on a running broker: old messages are evicted to free capacity for publishes, and contents can be
+//! read.
 
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,7 @@ pub(crate) async fn publish(broker: &Broker, text: &str, count: usize) -> Result
         }],
         ..PublishEntry::default()
     };
+
     let publish = Publish {
         key: topic("t"),
         revision: None,
@@ -54,7 +56,7 @@ pub(crate) async fn view(broker: &Broker) -> ArchiveView {
     broker.archive(&topic("t")).await.unwrap().unwrap()
 }
 
-/// Advances the clock until a condition holds that the broker's background work brings about.
+/// Advances the clock until the broker's background work makes the condition true.
 pub(crate) async fn work_until(served: &TestBroker, what: &str, is_so: impl AsyncFn() -> bool) {
     let began = Instant::now();
     while !is_so().await {
@@ -81,6 +83,7 @@ async fn newest_text(broker: &Broker) -> String {
 #[tokio::test]
 async fn an_archive_makes_way_before_the_disk_rejects_a_publish() {
     const MESSAGES: u64 = 2_500;
+
     let settings = Settings {
         segment_bytes: 128 << 10,
         snapshot_log_bytes: 256 << 10,
@@ -105,6 +108,7 @@ async fn an_archive_makes_way_before_the_disk_rejects_a_publish() {
     assert_eq!(archive.messages + archive.evicted, MESSAGES);
     assert!(archive.bytes > 2 << 20, "only {} bytes are kept", archive.bytes);
     assert_eq!(newest_text(&served.broker).await, text(MESSAGES));
+
     served.stop();
 }
 
@@ -112,6 +116,7 @@ async fn an_archive_makes_way_before_the_disk_rejects_a_publish() {
 async fn an_archive_makes_way_before_the_memory_limit_rejects_a_publish() {
     const BATCHES: usize = 400;
     const BATCH: usize = 50;
+
     // The headers of 16,384 messages fill this memory.
     let settings = Settings {
         memory_max: 4 << 20,
@@ -128,6 +133,7 @@ async fn an_archive_makes_way_before_the_memory_limit_rejects_a_publish() {
     assert_eq!(archive.messages + archive.evicted, (BATCHES * BATCH) as u64);
     assert!((4_000..=16_384).contains(&archive.messages), "{archive:?}");
     assert_eq!(newest_text(&served.broker).await, BATCHES.to_string());
+
     served.stop();
 }
 
@@ -141,6 +147,7 @@ async fn an_archive_is_stored_encrypted_and_read_as_plain_text() {
 
     assert!(!log.contains(secret));
     assert_eq!(newest_text(&leader.broker).await, secret);
+
     front.stop();
     leader.stop();
 }

@@ -1,4 +1,5 @@
-//! A standing backlog: maintenance writes little while the disk has space to spare, and gives that space back when it has not.
+//! A standing backlog: maintenance writes little while the disk has spare capacity, and frees space when the disk runs
+//! short.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +20,7 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// The bodies are short, so that commands take most of each segment.
+    /// Creates a backlog. The bodies are short, so that commands fill most of each segment.
     async fn on_a_disk_of(capacity: Option<u64>) -> Self {
         let settings = Settings {
             reserve_bytes: Some(RESERVE_BYTES),
@@ -27,6 +28,7 @@ impl Backlog {
         };
         let served = TestBroker::with_queue(&settings).await;
         served.disk.set_capacity(capacity);
+
         let mut backlog = Self {
             served,
             settings,
@@ -44,6 +46,7 @@ impl Backlog {
         let entries = texts.iter().map(|text| entry(text)).collect();
         let queue = key("q");
         self.served.broker.enqueue(queue, entries).await.unwrap();
+
         self.waiting.extend(texts);
         self.sent += 10;
         self.served.clock.advance(Duration::from_millis(20));
@@ -54,7 +57,7 @@ impl Backlog {
         assert_eq!(consume(&self.served, "q", 10).await, expected);
     }
 
-    /// Replaces every message so many times.
+    /// Replaces every message of the backlog `times` times.
     async fn turn_over(&mut self, times: usize) {
         for _ in 0..times * DEPTH / 10 {
             self.send_ten().await;
@@ -82,6 +85,7 @@ impl Backlog {
 async fn a_backlog_that_is_being_consumed_is_not_copied_and_survives_a_power_cut() {
     let mut without_slack = Backlog::on_a_disk_of(None).await;
     without_slack.turn_over(2).await;
+
     until("a copy", || {
         without_slack.served.clock.advance(Duration::from_millis(100));
         without_slack.served.counts.now().copied_bytes > 0
@@ -108,15 +112,18 @@ async fn a_backlog_that_is_being_consumed_is_not_copied_and_survives_a_power_cut
 async fn a_drained_backlog_gives_its_space_back() {
     let mut backlog = Backlog::on_a_disk_of(Some(PLENTY_BYTES)).await;
     backlog.turn_over(4).await;
+
     while !backlog.waiting.is_empty() {
         backlog.consume_ten().await;
     }
+
     let Settings {
         segment_bytes,
         snapshot_log_bytes,
         ..
     } = backlog.settings;
-    // The empty slots stay in the snapshot, and the log may grow to four times its length.
+
+    // Empty slots stay in the snapshot, and the log may grow to four times the snapshot's length.
     let snapshot_bytes = DEPTH as u64 * 24;
     backlog
         .until_it_takes_at_most(5 * snapshot_bytes + snapshot_log_bytes + 6 * segment_bytes)
@@ -127,11 +134,13 @@ async fn a_drained_backlog_gives_its_space_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slack_is_given_back_when_something_else_fills_the_disk() {
     let mut backlog = Backlog::on_a_disk_of(Some(PLENTY_BYTES)).await;
+
     let mut peak_bytes = 0;
     for _ in 0..8 {
         backlog.turn_over(1).await;
         peak_bytes = peak_bytes.max(backlog.bytes_used());
     }
+
     backlog
         .served
         .disk

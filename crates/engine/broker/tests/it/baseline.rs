@@ -1,4 +1,4 @@
-//! Brokers over the log of an old release raise its feature level before they serve.
+//! Brokers raise the feature level of an old release's log before serving requests.
 
 use broker::{BrokerError, Request};
 use queue_core::{Command, LEVEL, legacy};
@@ -9,12 +9,14 @@ use crate::requests::create;
 use crate::served::{poll_once, receive, send, until};
 use crate::shared_log::{RunningBroker, SharedLog};
 
-/// Returns two of three members, which have replayed a log of the first release with the queue `q`. Neither leads.
+/// Returns two of three members, after both have replayed a log of the first release with the queue `q`. Neither is the
+/// leader.
 async fn majority_with_old_log() -> (SharedLog, [RunningBroker; 2]) {
     let Request::Write(create) = create("q", &[]) else {
         panic!("creating a queue is a write");
     };
     let level = legacy::LEVEL_2;
+
     let log = SharedLog::new(2);
     log.set_silent_member(true);
     log.append(entry_of(&[

@@ -1,4 +1,5 @@
-//! Free texts between two brokers over one log. A schedule's payload stands for all of them.
+//! Encryption of free-text fields between two brokers that share a log. A schedule's payload represents all such
+//! fields.
 
 use std::sync::Arc;
 
@@ -33,9 +34,11 @@ async fn a_repeated_text_changes_nothing_and_outlasts_a_new_data_key() {
     let first = put(&front.broker, "q", PAYLOAD).await.unwrap();
     assert_eq!(&*first.definition.job.body, PAYLOAD);
     assert_eq!(put(&leader.broker, "q", PAYLOAD).await.unwrap(), first);
+
     assert_eq!(front.broker.rotate_data_keys().await, Ok(1));
     assert_eq!(payload(front.broker.clone()).await.unwrap(), PAYLOAD);
     assert!(!log.contains(PAYLOAD));
+
     front.stop();
     leader.stop();
 }
@@ -46,14 +49,17 @@ async fn a_text_that_overtakes_its_data_key_waits_for_it_and_is_refused_if_it_do
         let (log, front, leader) = pair([seal_key, 1]).await;
         log.hold_up(0, true);
         put(&leader.broker, "q", PAYLOAD).await.unwrap();
+
         let asked = log.forwarded();
         let read = tokio::spawn(payload(front.broker.clone()));
         until("the follower asks for the last entry too", || {
             log.forwarded() >= asked + 2
         })
         .await;
+
         log.hold_up(0, false);
         assert_eq!(read.await.unwrap(), expected);
+
         front.stop();
         leader.stop();
     }
@@ -62,18 +68,21 @@ async fn a_text_that_overtakes_its_data_key_waits_for_it_and_is_refused_if_it_do
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn encryption_does_not_count_against_the_size_of_a_message() {
     const MAX_BYTES: u32 = 1_024;
-    // The name, type and value of the attribute with the job's id.
+
+    // Subtracts the name, type and value of the attribute that holds the job's id.
     let room = MAX_BYTES as usize - "Holdfast.JobIdStrings-20260101T000000Z".len();
     let (_log, front, leader) = pair([1, 1]).await;
     let small = vec![AttributeChange::MaximumMessageSize(MAX_BYTES)];
     let created = front.broker.create_queue(key("small"), small, Vec::new());
     created.await.unwrap();
+
     put(&front.broker, "small", &"x".repeat(room)).await.unwrap();
     let too_long = QueueError::MessageTooLong { max_bytes: MAX_BYTES };
     assert_eq!(
         put(&front.broker, "small", &"x".repeat(room + 1)).await,
         Err(too_long.into())
     );
+
     front.stop();
     leader.stop();
 }

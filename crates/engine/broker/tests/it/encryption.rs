@@ -1,4 +1,4 @@
-//! Data keys between two brokers over one log.
+//! Data keys between two brokers that share a log.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::shared_log::{RunningBroker, SharedLog};
 
 const BODY: &str = "a secret body";
 
-/// Stands in for a seal key: it opens what has its number in front.
+/// A fake seal key that unwraps only the data keys prefixed with its number.
 #[derive(Debug)]
 struct NumberedKey(u8);
 
@@ -26,7 +26,7 @@ impl KeyWrap for NumberedKey {
     }
 }
 
-/// Returns a follower and its leader, with these seal keys and a queue.
+/// Returns a follower and its leader, with the given seal keys and the queue `q`.
 pub(crate) async fn pair(seal_keys: [u8; 2]) -> (SharedLog, RunningBroker, RunningBroker) {
     let log = SharedLog::new(2);
     let [front, leader] = start_encrypting(&log, seal_keys);
@@ -38,7 +38,7 @@ pub(crate) async fn pair(seal_keys: [u8; 2]) -> (SharedLog, RunningBroker, Runni
     (log, front, leader)
 }
 
-/// Starts two brokers with encryption and these seal keys. Neither leads yet.
+/// Starts two brokers with encryption and the given seal keys. Neither is the leader yet.
 pub(crate) fn start_encrypting(log: &SharedLog, seal_keys: [u8; 2]) -> [RunningBroker; 2] {
     [0, 1].map(|node| {
         log.set_encryption(Encryption {
@@ -61,13 +61,16 @@ fn assert_first_delivery(received: Result<ReceivedBatch, BrokerError>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_sends_of_all_nodes_wait_for_one_data_key() {
     let (log, front, leader) = pair([1, 1]).await;
+
     let nodes = [&front, &leader].repeat(10).into_iter();
     try_join_all(nodes.map(|node| send(node.broker.clone(), BODY.to_owned())))
         .await
         .unwrap();
+
     assert_eq!(leader.broker.operations().sealing.data_keys.len(), 1);
     assert!(!log.contains(BODY));
     assert_first_delivery(receive(front.broker.clone(), 20).await);
+
     front.stop();
     leader.stop();
 }
@@ -78,18 +81,21 @@ async fn a_message_that_overtakes_its_data_key_waits_for_it_and_goes_back_if_it_
         let (log, front, leader) = pair([seal_key, 1]).await;
         log.hold_up(0, true);
         send(leader.broker.clone(), BODY.to_owned()).await.unwrap();
+
         let asked = log.forwarded();
         let poll = tokio::spawn(receive(front.broker.clone(), 20));
         until("the follower asks for the last entry too", || {
             log.forwarded() >= asked + 2
         })
         .await;
+
         log.hold_up(0, false);
         let mut received = poll.await.unwrap();
         if seal_key == 2 {
             assert_eq!(received.unwrap_err(), BrokerError::Locked);
             received = receive(leader.broker.clone(), 20).await;
         }
+
         assert_first_delivery(received);
         front.stop();
         leader.stop();

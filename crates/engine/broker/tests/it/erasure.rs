@@ -1,4 +1,5 @@
-//! Deleted contents leave the disk in time, live ones survive a power cut at any step, and an untouched backlog is not copied.
+//! Erasure: deleted contents leave the disk in time, live contents survive a power cut at any step, and an untouched
+//! backlog is not copied.
 
 use std::time::Duration;
 
@@ -32,16 +33,18 @@ fn erased_at(disk: &SimDisk) -> u64 {
     file.read().map_or(0, |(at, _)| at.as_millis())
 }
 
-/// Lets exactly one round run, and returns a copy of the disk from each of its steps.
+/// Runs exactly one erasure round, and returns a copy of the disk from each step.
 async fn run_round(served: &TestBroker) -> Vec<SimDisk> {
     let before = erased_at(&served.disk);
     let mut disks = Vec::<SimDisk>::new();
-    // The wait after a start begins with the first maintenance.
+
+    // After a start, the erasure interval begins with the first maintenance run.
     for _ in 0..2 {
         served.clock.advance(Duration::from_secs(1));
         served.broker.find_queue(key("q")).await.unwrap();
     }
-    // After a restart the test's clock begins anew.
+
+    // The test's clock starts from zero after a restart.
     served.clock.advance(ERASE_AFTER + Duration::from_millis(before));
     until("a complete round", || {
         served.clock.advance(Duration::from_millis(50));
@@ -74,6 +77,7 @@ async fn a_power_cut_during_erasure_loses_no_live_message() {
     let served = TestBroker::with_queue(&erasing()).await;
     let texts = texts(60);
     create(&served, "secrets").await;
+
     for text in &texts {
         served.send(text).await.unwrap();
         served
@@ -82,12 +86,15 @@ async fn a_power_cut_during_erasure_loses_no_live_message() {
             .await
             .unwrap();
     }
+
     while !consume(&served, "secrets", 10).await.is_empty() {}
     assert!(has_secret(&served.disk));
+
     let steps = run_round(&served).await;
     assert!(!has_secret(&served.disk.fork().crash(1)));
     assert_holds(&served, &texts).await;
     served.stop();
+
     for (seed, disk) in (0..).zip(&steps).step_by(steps.len().div_ceil(20)) {
         let served = TestBroker::start(&disk.crash(seed), &erasing());
         run_round(&served).await;
@@ -104,18 +111,22 @@ async fn a_backlog_is_copied_only_where_something_was_deleted() {
     for text in &texts {
         served.send(text).await.unwrap();
     }
+
     let served = TestBroker::start(&served.stop().kill(), &erasing());
     run_round(&served).await;
     assert_eq!(served.counts.now().copied_bytes, 0);
+
     consume(&served, "q", 1).await;
     run_round(&served).await;
-    // The copies may close the last segment while it is sparse, which ordinary cleaning then empties.
+
+    // The copies may close the last segment while that segment is sparse. Ordinary cleaning then empties it.
     let copied = served.counts.now().copied_bytes;
     assert!(
         (1..=erasing().segment_bytes * 3 / 2).contains(&copied),
         "{copied}"
     );
     assert_holds(&served, &texts[1..]).await;
+
     served.stop();
 }
 
@@ -126,15 +137,18 @@ async fn a_duplicate_that_never_became_a_message_is_erased() {
     let first = fifo_entry("group", "first");
     let mut duplicate = first.clone();
     duplicate.content = entry(SECRET).content;
+
     served
         .broker
         .enqueue(key("q.fifo"), vec![first, duplicate])
         .await
         .unwrap();
     assert!(has_secret(&served.disk));
+
     run_round(&served).await;
     assert!(!has_secret(&served.disk));
     assert_eq!(consume(&served, "q.fifo", 10).await, ["first"]);
+
     served.stop();
 }
 
@@ -156,6 +170,7 @@ async fn an_archived_message_is_erased_only_after_it_has_expired() {
     run_round(&served).await;
     run_round(&served).await;
     assert!(!has_secret(&served.disk));
+
     served.stop();
 }
 
@@ -163,13 +178,16 @@ async fn an_archived_message_is_erased_only_after_it_has_expired() {
 async fn reused_files_keep_nothing_of_their_earlier_use() {
     let served = TestBroker::with_queue(&erasing()).await;
     let texts = texts(40);
+
     for _ in 0..300 {
         served.send(&SECRET.repeat(100)).await.unwrap();
         consume(&served, "q", 1).await;
     }
+
     for text in &texts {
         served.send(text).await.unwrap();
     }
+
     run_round(&served).await;
     assert!(!has_secret(&served.disk));
     assert_holds(&served, &texts).await;

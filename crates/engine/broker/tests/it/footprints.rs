@@ -1,4 +1,4 @@
-//! On a disk that runs short, accounts are refused by what they take of it, not by what a quota counts.
+//! A disk that runs short rejects accounts by their actual disk usage instead of their quota usage.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -54,6 +54,7 @@ fn with_reserve(driver: Driver) -> Settings {
 async fn with_neighbour_and(settings: &Settings) -> (TestBroker, QueueKey) {
     let served = TestBroker::with_queue(settings).await;
     served.disk.set_capacity(Some(16 << 20));
+
     let tenant = "000000000001".parse().unwrap();
     let queue = QueueKey { tenant, ..key("q") };
     served
@@ -64,10 +65,11 @@ async fn with_neighbour_and(settings: &Settings) -> (TestBroker, QueueKey) {
     (served, queue)
 }
 
-/// Creates a topic of the account of a queue.
+/// Creates a topic in the account that owns `queue`.
 async fn create_topic(served: &TestBroker, queue: &QueueKey) -> TopicKey {
     let tenant = queue.tenant;
     let name = "t".parse().unwrap();
+
     let seed = [0; 16];
     let attributes = Texts::default();
     let tags = Texts::default();
@@ -109,7 +111,7 @@ async fn store(served: &TestBroker, bytes: usize) {
     }
 }
 
-/// Waits until the first account can send: the disk is measured only now and then.
+/// Waits until the first account can send. Free space is sampled only periodically.
 async fn is_served(served: TestBroker) {
     let began = Instant::now();
     while served.send("small").await.is_err() {
@@ -118,9 +120,10 @@ async fn is_served(served: TestBroker) {
     served.stop();
 }
 
-/// Subscribes new queues to a new topic of the first account, and returns a publish that reaches all of them.
+/// Subscribes new queues to a new topic of the first account, and returns a publish that reaches every queue.
 async fn fan_out(served: &TestBroker, queues: usize, body: &str) -> Publish {
     let broker = &served.broker;
+
     let topic = create_topic(served, &key("q")).await;
     for name in (0..queues).map(|number| format!("group{number}")) {
         broker
@@ -132,6 +135,7 @@ async fn fan_out(served: &TestBroker, queues: usize, body: &str) -> Publish {
             .await
             .unwrap();
     }
+
     let known = broker.current_topic(&topic).await.unwrap();
     let contents = vec![SharedContent {
         bytes: entry(body).content,
@@ -165,6 +169,7 @@ async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
         };
         let served = TestBroker::with_queue(&settings).await;
         served.disk.set_capacity(Some(16 << 20));
+
         let broker = &served.broker;
         let tenant = managed;
         let name = "team".into();
@@ -172,6 +177,7 @@ async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
             .operate(OperatorChange::CreateTenant { tenant, name })
             .await
             .unwrap();
+
         let body = "x".repeat(20_000);
         let began = Instant::now();
         while served.send(&body).await.is_ok() || (!is_kept && broker.writable() == WriteScope::All) {
@@ -180,6 +186,7 @@ async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
                 "an account that is alone does not reach the reserve"
             );
         }
+
         if is_kept {
             let queue = QueueKey {
                 tenant: later,
@@ -191,6 +198,7 @@ async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
                 .unwrap();
             broker.enqueue(queue, vec![entry(&body)]).await.unwrap();
         }
+
         served.stop();
     }
 }
@@ -205,6 +213,7 @@ async fn a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_n
     let broker = &served.broker;
     let body = "x".repeat(10_000);
     let send_theirs = || broker.enqueue(theirs.clone(), vec![entry(&body)]);
+
     // Interleaved, so that the purge leaves every segment sparse.
     for _ in 0..150 {
         store(&served, 20_000).await;
@@ -212,12 +221,14 @@ async fn a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_n
             send_theirs().await.unwrap();
         }
     }
+
     let frozen = broker.freeze().await.unwrap();
     broker.purge_queue(theirs.clone()).await.unwrap();
     let began = Instant::now();
     while send_theirs().await.is_ok() || broker.writable() != WriteScope::NotByLargest {
         assert!(began.elapsed() < PATIENCE, "no refusal is reported");
     }
+
     store(&served, 100_000).await;
     drop(frozen);
     while broker.writable() != WriteScope::All {
@@ -236,10 +247,12 @@ async fn a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_fre
     let (served, theirs) = with_neighbour_and(&settings).await;
     let broker = &served.broker;
     let body = "x".repeat(10_000);
+
     served.gate.bars_snapshots.store(true, Ordering::Relaxed);
     store(&served, 2 << 20).await;
     while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
     store(&served, 500_000).await;
+
     broker.purge_queue(theirs.clone()).await.unwrap();
     for _ in 0..20 {
         served.clock.advance(Duration::from_millis(200));
@@ -257,8 +270,10 @@ async fn garbage_does_not_get_the_second_largest_account_refused(driver: Driver)
     .await;
     let broker = &served.broker;
     let body = "x".repeat(10_000);
+
     served.gate.bars_snapshots.store(true, Ordering::Relaxed);
     store(&served, 5_000_000).await;
+
     for _ in 0..25 {
         served.clock.advance(Duration::from_millis(200));
         while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
@@ -276,11 +291,13 @@ async fn a_few_deleted_messages_stop_counting_before_their_space_is_free(driver:
     };
     let (served, _) = with_neighbour_and(&settings).await;
     served.disk.set_capacity(Some(23 << 20));
+
     served.gate.bars_snapshots.store(true, Ordering::Relaxed);
     for _ in 0..3 {
         served.clock.advance(Duration::from_millis(200));
         while served.send(&"x".repeat(10_000)).await.is_ok() {}
     }
+
     served.broker.purge_queue(key("q")).await.unwrap();
     served.send("small").await.unwrap();
     served.stop();
@@ -291,15 +308,17 @@ async fn a_published_message_counts_once(driver: Driver) {
     let broker = &served.broker;
     let body = "x".repeat(20_000);
     let publish = fan_out(&served, 20, &body).await;
+
     for _ in 0..30 {
         assert_eq!(broker.publish(publish.clone()).await.unwrap()[0].delivered, 20);
     }
+
     while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
     is_served(served).await;
 }
 
 async fn publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts(driver: Driver) {
-    // The clock stands still, as in a burst.
+    // The clock is stopped, which simulates a burst.
     let settings = Settings {
         segment_bytes: 128 << 10,
         ..with_reserve(driver)
@@ -307,6 +326,7 @@ async fn publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts(drive
     let (mut served, theirs) = with_neighbour_and(&settings).await;
     let mut publish = fan_out(&served, 200, "x").await;
     publish.messages = vec![publish.messages[0].clone(); 10];
+
     let mut accepted = Vec::new();
     for _ in 0..3 {
         served.gate.bars_snapshots.store(true, Ordering::Relaxed);
@@ -322,11 +342,13 @@ async fn publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts(drive
             .unwrap();
         served = TestBroker::start(&served.stop(), &settings);
     }
+
     assert!(accepted[0] > 10 && accepted[1] + accepted[2] <= 2, "{accepted:?}");
+
     served.stop();
 }
 
-/// Submits jobs until the account has its disk, and returns their number.
+/// Submits jobs until the account has filled its share of the disk, and returns the number of jobs.
 async fn fill_with_jobs(served: &TestBroker, queue: &QueueKey) -> usize {
     for jobs in (0..10_000).step_by(10) {
         let entries = (jobs..jobs + 10).map(job_entry).collect();
@@ -338,7 +360,7 @@ async fn fill_with_jobs(served: &TestBroker, queue: &QueueKey) -> usize {
     panic!("these jobs have no room to run");
 }
 
-/// Claims some jobs and says the same of each. Returns how many there were.
+/// Claims up to ten jobs, sends the same report for each, and returns the number of jobs.
 async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkerReport) -> Result<usize, BrokerError> {
     let options = ReceiveOptions {
         max: 10,
@@ -349,6 +371,7 @@ async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkerReport) -> Res
     };
     let ReceivedBatch { messages, take } = served.broker.receive(queue.clone(), options).await?;
     take.into_iter().for_each(Take::delivered);
+
     for delivery in messages.iter().map(|message| &message.delivery) {
         let job = delivery.claim.as_ref().unwrap().job.as_ref().unwrap();
         let call = JobCall {
@@ -375,9 +398,11 @@ async fn a_small_account_with_jobs_is_not_refused_before_a_large_one(driver: Dri
             .broker
             .enqueue(theirs.clone(), numbers.map(job_entry).collect())
     };
+
     for from in (0..1_500).step_by(10) {
         submit(from..from + 10).await.unwrap();
     }
+
     while served.send(&"x".repeat(10_000)).await.is_ok() {}
     submit(1_500..1_510).await.unwrap();
     served.stop();
@@ -386,7 +411,8 @@ async fn a_small_account_with_jobs_is_not_refused_before_a_large_one(driver: Dri
 async fn workers_finish_the_jobs_of_an_account_that_has_its_disk(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
     let mut jobs = fill_with_jobs(&served, &theirs).await;
-    // The neighbour takes the room that was left for them.
+
+    // The neighbour uses up the space that was left for the jobs.
     while served.send(&"x".repeat(20_000)).await.is_ok() {}
     while jobs > 0 {
         jobs -= work(&served, &theirs, &WorkerReport::Succeed(None))
@@ -399,7 +425,8 @@ async fn workers_finish_the_jobs_of_an_account_that_has_its_disk(driver: Driver)
 async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
     let jobs = fill_with_jobs(&served, &theirs).await;
-    // Something else takes the room that was left for them.
+
+    // Other files use up the space that was left for the jobs.
     served.disk.set_capacity(Some((16 << 20) - jobs as u64 * 2_048));
     let code = "c".repeat(64).parse().unwrap();
     let step = WorkerReport::Fail {
@@ -409,6 +436,7 @@ async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
         detail: None,
         max_attempts: None,
     };
+
     let refused = loop {
         match work(&served, &theirs, &step).await {
             Ok(claimed) => assert!(claimed > 0, "all {jobs} have grown"),
@@ -438,6 +466,7 @@ async fn a_purge_gives_the_room_of_many_small_messages_back(driver: Driver) {
         bytes += served.send(&body).await.map_or(0, |()| body.len());
         assert!(began.elapsed() < PATIENCE, "only {bytes} bytes fit");
     }
+
     served.stop();
 }
 
@@ -445,7 +474,8 @@ async fn state_counts_for_the_account_that_has_it(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
     store(&served, 4 << 20).await;
     let topic = create_topic(&served, &theirs).await;
-    // Each counts as 160 KB of memory.
+
+    // Each subscription counts as 160 KB of memory.
     for name in (0..20).map(|number| format!("filtered{number}")) {
         let filter = Texts::from_iter([("FilterPolicy".into(), "x".repeat(10_000).into())]);
         if let Err(refusal) = served.broker.change_topic(&topic, subscribe(&name, filter)).await {
@@ -458,10 +488,12 @@ async fn state_counts_for_the_account_that_has_it(driver: Driver) {
 
 async fn an_account_that_deletes_what_it_sends_is_refused_before_the_others(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
+
     served.gate.bars_snapshots.store(true, Ordering::Relaxed);
     while served.send(&"x".repeat(20_000)).await.is_ok() {
         assert_eq!(consume(&served, "q", 1).await.len(), 1);
     }
+
     served.broker.enqueue(theirs, vec![entry("small")]).await.unwrap();
     served.gate.bars_snapshots.store(false, Ordering::Relaxed);
     is_served(served).await;

@@ -1,4 +1,5 @@
-//! Requests and replies as bytes: what is written is read back, no bytes do harm, and the bytes stay what they are.
+//! The encoding of forwarded requests and replies: values round-trip, arbitrary bytes are harmless, and the format is
+//! stable.
 
 use std::fs;
 use std::path::Path;
@@ -236,7 +237,7 @@ fn refusal() -> impl Strategy<Value = QueueError> {
     ]
 }
 
-/// Every refusal.
+/// Returns an example of each error.
 fn refusals() -> Vec<QueueError> {
     vec![
         QueueError::NoSuchQueue,
@@ -382,7 +383,8 @@ proptest! {
     #[test]
     fn arbitrary_bytes_decode_to_a_value_or_an_error(kind in 0..24_u8, mut bytes in vec(any::<u8>(), 0..300)) {
         bytes.splice(0..0, [kind, 1]);
-        // What can be read is written back as what it was read as.
+
+        // Any value that decodes must round-trip.
         if let Ok(request) = decode_request(&bytes) {
             prop_assert_eq!(decode_request(&encode_request(&request)), Ok(request));
         }
@@ -412,15 +414,17 @@ fn node_local_requests_and_newer_versions_are_rejected() {
     for request in own {
         assert!(decode_request(&encode_request(&request)).is_err(), "{request:?}");
     }
+
     let mut bytes = encode_request(&Request::Read(ReadRequest::FindQueue { key: key("q") }));
     bytes[1] = 2;
     assert!(decode_request(&bytes).is_err());
+
     let mut bytes = encode_reply(&Reply::Done);
     bytes[1] = 2;
     assert!(decode_reply(&bytes).is_err());
 }
 
-/// Move tasks can only be had from an owner.
+/// Returns a list of move tasks, which only an owner can construct.
 fn tasks() -> Reply {
     let mut node = Node::with(&[create("dead", &[]), create_source("q", "dead")]);
     let source = key("dead");
@@ -453,7 +457,7 @@ pub(crate) fn example_handle() -> Handle {
     }
 }
 
-/// One request of each kind, by its name.
+/// Returns one request of each kind, with the kind's name.
 fn requests() -> Vec<(&'static str, Request)> {
     let q = key("q");
     let handles = vec![example_handle()];
@@ -468,6 +472,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         attempt: Some([3; 16]),
         worker: None,
     };
+
     let waiter = WaiterId(7);
     let named = Receive {
         sent_as: waiter,
@@ -477,6 +482,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         worker: Some(Word::known("worker-7")),
         ..named.clone()
     };
+
     let message = EnqueueEntry {
         message_id: MessageId::from_random([1; 16]),
         content: b"content"[..].into(),
@@ -486,6 +492,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         deduplication: Some(Deduplication::Id("d".into())),
         job: None,
     };
+
     let tags: Vec<(Box<str>, Box<str>)> = vec![("k".into(), "v".into())];
     let attributes = vec![AttributeChange::VisibilityTimeout(30)];
     let task = MessageId::from_random([2; 16]);
@@ -638,7 +645,7 @@ fn requests() -> Vec<(&'static str, Request)> {
     ]
 }
 
-/// One reply of each kind, by its name.
+/// Returns one reply of each kind, with the kind's name.
 fn replies() -> Vec<(&'static str, Reply)> {
     let enqueued = EnqueuedMessage {
         message_id: MessageId::from_random([1; 16]),
@@ -665,12 +672,14 @@ fn replies() -> Vec<(&'static str, Reply)> {
         content: HeldContent::Memory(b"content"[..].into()),
         file: None,
     };
+
     let mut claimed = taken.clone();
     claimed.delivery.claim = Some(Box::new(Claim {
         job: Some(job()),
         lease_until: WallTime::from_millis(9_000),
         rank: 0,
     }));
+
     let answer = JobAnswer {
         job: Some(Box::new(job())),
         refused: Some(EventRefusal::LeaseLost),
@@ -691,6 +700,7 @@ fn replies() -> Vec<(&'static str, Reply)> {
         created: WallTime::from_millis(4),
         modified: WallTime::from_millis(5),
     };
+
     vec![
         ("done", Reply::Done),
         (
@@ -754,10 +764,12 @@ fn replies() -> Vec<(&'static str, Reply)> {
 fn every_kind_keeps_its_bytes() {
     let requests = requests();
     let replies = replies();
+
     let line = |prefix: &str, name: &str, bytes: &[u8]| {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         format!("{prefix} {name} {hex}\n")
     };
+
     let written: String = requests
         .iter()
         .map(|(name, request)| line("request", name, &encode_request(request)))
@@ -768,6 +780,7 @@ fn every_kind_keeps_its_bytes() {
         )
         .collect();
     assert_eq!(written, fixture("forward-1.txt", &written));
+
     for (name, request) in requests {
         assert_eq!(decode_request(&encode_request(&request)), Ok(request), "{name}");
     }
@@ -776,7 +789,7 @@ fn every_kind_keeps_its_bytes() {
     }
 }
 
-/// Reads a stored file. `UPDATE_FIXTURES=1` writes one that is missing.
+/// Reads a fixture. With `UPDATE_FIXTURES=1`, writes a missing fixture first.
 pub(crate) fn fixture(name: &str, written: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures")

@@ -1,6 +1,6 @@
-//! A snapshot, as it was first written, stays readable; the newest is still written so.
+//! Snapshots of every released format stay readable, and the newest format is still written byte for byte.
 //!
-//! With `UPDATE_FIXTURES=1` a fixture that does not exist yet is written; one that exists is never changed.
+//! With `UPDATE_FIXTURES=1`, a missing fixture is written. An existing fixture is never changed.
 
 use std::path::PathBuf;
 
@@ -14,9 +14,9 @@ use crate::requests::{create, delete, send, send_delayed, send_fifo};
 
 const WALL: WallTime = WallTime::from_millis(1_700_000_000_123);
 
-/// The newest snapshot: an owner's of version 2 around a state of version 5.
+/// The newest snapshot format: owner version 2 with state version 5.
 const NEWEST: &str = "snapshot-2-state-5.bin";
-/// Every snapshot that is read. All hold the same state.
+/// All supported snapshot formats. Every fixture holds the same state.
 const ALL: [&str; 2] = ["snapshot-2-state-3.bin", NEWEST];
 
 fn fixture(name: &str) -> PathBuf {
@@ -25,7 +25,7 @@ fn fixture(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Makes a state with a slot of every kind: waiting, in flight, delayed, of a group, free.
+/// Returns a node with a slot of every kind: waiting, in flight, delayed, in a group, and free.
 fn node() -> Node {
     let mut node = Node::with(&[create("q", &[]), create("q.fifo", &[])]);
     node.ask(Request::Internal(Command::AddSealKey { key: [7; 32] }));
@@ -38,7 +38,7 @@ fn node() -> Node {
     node
 }
 
-/// Replays the log of [`node`] into `recovered`. `is_on_disk` selects the entries that lie on the disk.
+/// Replays the log of [`node`] into `recovered`. `is_on_disk` selects the entries that are stored on the disk.
 pub(crate) fn replayed(mut recovered: RecoveredPartition, is_on_disk: fn(u32) -> bool) -> RecoveredPartition {
     for (index, entry) in (1..).zip(node().log()) {
         let place = LogLocation {
@@ -79,6 +79,7 @@ fn the_newest_format_is_still_written_byte_for_byte() {
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, written(&golden_state())).unwrap();
     }
+
     let stored = std::fs::read(path).unwrap();
     assert!(
         stored == written(&golden_state()),
@@ -122,6 +123,7 @@ fn the_state_of_any_version_is_sent_in_the_newest() {
         let stored = std::fs::read(fixture(name)).unwrap();
         let index = ExportIndex::read(&mut &stored[..], &|_| Some(file.clone())).unwrap();
         let export = index.with_state(&mut &stored[..]).unwrap();
+
         let mut expected = [&b"HFOWNER\x02"[..], &WALL.as_millis().to_le_bytes()].concat();
         let state = read(&stored).unwrap().partition.snapshot();
         state.write(&mut expected).unwrap();

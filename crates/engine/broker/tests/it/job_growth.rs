@@ -1,4 +1,5 @@
-//! An account fills its share of memory with tiny jobs, receives them all, and then makes them grow in every way that it can.
+//! An account fills its share of memory with tiny jobs, receives every job, and then grows the jobs in every possible
+//! way.
 
 use admission::Resource;
 use broker::{BrokerError, ReceivedBatch};
@@ -43,9 +44,11 @@ impl FullBroker {
         {
             jobs += 1;
         }
+
         let ReceivedBatch { messages, take } = take(&served, "q", 100_000).await;
         take.into_iter().for_each(broker::Take::delivered);
         assert_eq!(messages.len(), jobs);
+
         let handles: Vec<_> = messages.iter().map(|message| message.delivery.handle).collect();
         Self { served, handles }
     }
@@ -66,7 +69,7 @@ impl FullBroker {
             .await
     }
 
-    /// Says the same of all jobs, and returns the last answer.
+    /// Sends the same report for every job, and returns the last result.
     async fn work_on_all(&self, step: &WorkerReport) -> Result<(), BrokerError> {
         let mut last = Ok(());
         for number in 0..self.handles.len() {
@@ -129,14 +132,17 @@ async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
         WorkerReport::Succeed(Some(result(512))),
     ] {
         let full = FullBroker::new(driver).await;
-        // That uses up what the jobs have reserved for their quarantine.
+
+        // The checkpoints use up the memory that the jobs have reserved for quarantine.
         if matches!(step, WorkerReport::Fail { .. }) {
             assert_eq!(full.work_on_all(&heartbeat(Some(200))).await, Ok(()));
         }
+
         // A success frees its message, so the results of all jobs fit.
         let is_success = matches!(step, WorkerReport::Succeed(_));
         let expected = if is_success { Ok(()) } else { THROTTLED };
         assert_eq!(full.work_on_all(&step).await, expected, "{step:?}");
+
         let created = full
             .served
             .broker
@@ -152,11 +158,13 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
     assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
     assert_eq!(full.change_visibility(0, 60).await, Ok(()));
     assert_eq!(full.work(1, WorkerReport::Snooze { seconds: 60 }).await, Ok(()));
-    // To give a job up and take it back adds to its timeline.
+
+    // Releasing a job and extending its lease again adds events to the job's timeline.
     assert_eq!(full.change_visibility(0, 0).await, Ok(()));
     assert_eq!(full.change_visibility(0, 60).await, THROTTLED);
     assert_eq!(full.work(0, heartbeat(None)).await, THROTTLED);
     assert_eq!(full.tell(0, JobChange::Replay).await, THROTTLED);
+
     let broker = &full.served.broker;
     assert_eq!(
         broker.enqueue(key("q"), vec![job_entry(0)]).await.map(drop),
@@ -169,6 +177,7 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
             .map(drop),
         THROTTLED
     );
+
     assert_eq!(full.tell(1, JobChange::Cancel { is_forced: true }).await, Ok(()));
     for number in 2..full.handles.len() {
         assert_eq!(
@@ -176,6 +185,7 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
             Ok(())
         );
     }
+
     assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
     full.served.stop();
 }
@@ -192,14 +202,17 @@ async fn jobs_that_end_leave_room_for_the_jobs_of_other_accounts(driver: Driver)
         .create_queue(theirs.clone(), Vec::new(), Vec::new())
         .await
         .unwrap();
+
     assert_eq!(
         full.work_on_all(&WorkerReport::Succeed(Some(result(200)))).await,
         THROTTLED
     );
+
     let last = full.handles.len() - 1;
     let code = "c".repeat(64).parse().unwrap();
     assert_eq!(full.tell(last, JobChange::Discard { code }).await, THROTTLED);
     assert_eq!(full.work(last, WorkerReport::Succeed(None)).await, Ok(()));
+
     for number in 0..500 {
         broker
             .enqueue(theirs.clone(), vec![job_entry(number)])

@@ -1,4 +1,4 @@
-//! Outputs on the disk, follow-ups that wake claims, and requests that wait for a job.
+//! Job outputs on the disk, follow-ups that wake claims, and requests that wait for a job.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +77,7 @@ fn state(reply: Option<Reply>) -> State {
     answer.job.unwrap().state
 }
 
-/// Returns a node on which job 0 runs its only attempt, and its lease of 30 seconds.
+/// Returns a node on which job 0 runs its only attempt, and the handle of the 30-second lease.
 fn running() -> (Node, Handle) {
     let mut node = Node::with(&[create("q", &[]), create("next", &[])]);
     let mut entries = vec![job(0)];
@@ -90,7 +90,7 @@ fn running() -> (Node, Handle) {
     (node, handle)
 }
 
-/// Does the same, with a request that waits 100 seconds for the job.
+/// Returns the results of [`running`], and the reply id of a request that waits 100 seconds for the job.
 fn waiting() -> (Node, Handle, u64) {
     let (mut node, handle) = running();
     let reply = node.submit(wait(900, 100));
@@ -108,11 +108,13 @@ fn one_entry_ends_a_job_answers_its_waits_and_hands_out_its_follow_up() {
     };
     let claim = node.submit(Request::Receive(claim));
     node.settle();
+
     node.submit(succeed(followed_by("next", 1, success(0, handle, "[42]"))));
     assert_eq!(node.turn().commands.len(), 2);
     assert_eq!(state(node.take_reply(waits)), State::Succeeded);
     assert_eq!(node.text(claim).as_deref(), Some("work"));
     assert_eq!(state(Some(node.ask(wait(901, 20)))), State::Succeeded);
+
     node.restart();
     let mut contents: Vec<_> = node.contents().into_values().collect();
     contents.sort();
@@ -123,6 +125,7 @@ fn one_entry_ends_a_job_answers_its_waits_and_hands_out_its_follow_up() {
 fn a_repeated_success_writes_no_contents() {
     let (mut node, handle) = running();
     node.ask(succeed(success(0, handle, "[42]")));
+
     let again = node.submit(succeed(followed_by(
         "next",
         1,
@@ -130,6 +133,7 @@ fn a_repeated_success_writes_no_contents() {
     )));
     assert!(node.turn().entry_bytes < 100);
     assert_eq!(state(node.take_reply(again)), State::Succeeded);
+
     let poll = node.poll("next", 0);
     assert!(received(node.take_reply(poll).unwrap()).is_empty());
 }
@@ -151,6 +155,7 @@ fn a_wait_times_out_with_the_current_state_of_the_job() {
     node.settle();
     node.pass_seconds(4);
     assert_eq!(node.take_reply(reply), None);
+
     node.pass_seconds(1);
     assert_eq!(state(node.take_reply(reply)), State::Running);
     assert_eq!((node.entries(), node.owner.parked()), (entries, 0));
@@ -162,8 +167,10 @@ fn a_wait_ends_on_a_cancel_a_purge_and_a_deleted_queue() {
     let id = id(0);
     let step = JobChange::Cancel { is_forced: true };
     let call = Box::new(JobCall { id, step });
+
     node.ask(Request::write(key("q"), |queue| Command::Job { queue, call }));
     assert_eq!(state(node.take_reply(reply)), State::Cancelled);
+
     let delete = Request::write(key("q"), |queue| Command::DeleteQueue { queue });
     for (request, error) in [
         (Request::purge_queue(key("q")), QueueError::NoSuchJob),
@@ -198,6 +205,7 @@ fn a_wait_that_is_cancelled_before_its_turn_is_not_parked() {
 fn successes_waits_and_their_refusals_keep_their_bytes_between_nodes() {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let mut lines = Vec::new();
+
     for request in [
         succeed(followed_by("next", 1, success(0, example_handle(), "[42]"))),
         wait(0, 20),
@@ -206,6 +214,7 @@ fn successes_waits_and_their_refusals_keep_their_bytes_between_nodes() {
         assert_eq!(decode_request(&bytes), Ok(request));
         lines.push(hex(&bytes));
     }
+
     let position = 3;
     let reason = FollowUpError::Conflict;
     let refusal = Reply::Refused(QueueError::FollowUp { position, reason });
@@ -220,7 +229,7 @@ fn successes_waits_and_their_refusals_keep_their_bytes_between_nodes() {
     );
 }
 
-/// Submits a job to a queue that has no other message, and returns its lease.
+/// Submits a job to an empty queue, receives the job, and returns the handle.
 async fn start(served: &TestBroker, number: usize) -> Handle {
     served
         .broker
@@ -241,7 +250,8 @@ fn text(number: usize) -> String {
     format!("<output {number}> {}", "o".repeat(2_000))
 }
 
-/// Lets so many jobs succeed, each in a segment full of messages that go, and waits until outputs were copied out of those.
+/// Completes `count` jobs, each in a segment full of deleted messages, and waits until cleaning has copied outputs
+/// forward.
 async fn scatter_outputs(served: &TestBroker, count: usize) {
     let passing = "p".repeat(8_000);
     for number in 0..count {
@@ -252,6 +262,7 @@ async fn scatter_outputs(served: &TestBroker, count: usize) {
             assert_eq!(consume(served, "q", 10).await, [&*passing]);
         }
     }
+
     until("outputs are copied forward", || {
         served.clock.advance(Duration::from_millis(10));
         served.counts.now().copied_bytes > 0
@@ -261,11 +272,14 @@ async fn scatter_outputs(served: &TestBroker, count: usize) {
 
 async fn outputs_outlive_cleaning_and_restarts(driver: Driver) {
     const JOBS: usize = 40;
+
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     scatter_outputs(&served, JOBS).await;
+
     let cut = served.disk.fork().crash(5);
     let stopped = served.stop().kill();
+
     for disk in [cut, stopped] {
         let served = TestBroker::start(&disk, &settings);
         assert!(served.report.as_ref().unwrap().snapshot.is_some());
@@ -284,6 +298,7 @@ async fn a_full_disk_takes_only_short_outputs(driver: Driver) {
     };
     let served = TestBroker::with_queue(&settings).await;
     let handle = start(&served, 0).await;
+
     served
         .disk
         .set_capacity(Some(served.disk.bytes_used() + (256 << 10)));
@@ -291,16 +306,19 @@ async fn a_full_disk_takes_only_short_outputs(driver: Driver) {
         served.broker.writable() == WriteScope::NoSends
     })
     .await;
+
     let succeed = |output: String| served.broker.succeed_job(key("q"), success(0, handle, &output));
     assert_eq!(succeed(text(0)).await, Err(BrokerError::NoRoom));
     assert_eq!(succeed("1".repeat(1_024)).await.unwrap().refused, None);
     assert_eq!(succeed(text(0)).await.unwrap().refused, None, "it is repeated");
     assert_eq!(output(&served, 0).await, Some("1".repeat(1_024)));
+
     served.stop();
 }
 
 async fn a_repair_drops_a_damaged_output_and_keeps_its_job(driver: Driver) {
     const JOBS: usize = 60;
+
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     for number in 0..JOBS {
@@ -308,6 +326,7 @@ async fn a_repair_drops_a_damaged_output_and_keeps_its_job(driver: Driver) {
         served.broker.succeed_job(key("q"), success).await.unwrap();
     }
     until("a snapshot", || served.counts.now().snapshots > 0).await;
+
     let disk = served.stop().kill();
     let first = text(0);
     for name in disk.names().iter().filter(|name| name.ends_with(".seg")) {
@@ -319,6 +338,7 @@ async fn a_repair_drops_a_damaged_output_and_keeps_its_job(driver: Driver) {
             disk.flip(name, at as u64, 1);
         }
     }
+
     let repaired = repair(
         Arc::new(disk.clone()),
         disk.lock().unwrap(),
@@ -326,18 +346,22 @@ async fn a_repair_drops_a_damaged_output_and_keeps_its_job(driver: Driver) {
     )
     .unwrap();
     assert_eq!(repaired.lost.into_iter().collect::<Vec<_>>(), [(key("q"), 1)]);
+
     let state = inspect(Arc::new(disk.clone()), true).unwrap().state.unwrap();
     assert_eq!((state.contents, state.contradiction), (JOBS as u64 - 1, None));
+
     let served = TestBroker::start(&disk, &settings);
     let job = served.broker.job(key("q"), id(0)).await.unwrap().job.unwrap();
     assert_eq!((job.state, job.extras().output), (State::Succeeded, None));
     assert_eq!(output(&served, 1).await, Some(text(1)));
+
     served.stop();
 }
 
 async fn a_wait_ends_with_its_client_and_with_a_drain(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     start(&served, 0).await;
+
     let wait = || {
         let broker = served.broker.clone();
         tokio::spawn(async move { broker.await_job(key("q"), id(0), Duration::from_secs(600)).await })
@@ -345,10 +369,13 @@ async fn a_wait_ends_with_its_client_and_with_a_drain(driver: Driver) {
     let leaves = wait();
     let stays = wait();
     until("both wait", || served.counts.now().parked == 2).await;
+
     leaves.abort();
     until("one has left", || served.counts.now().parked == 1).await;
+
     served.broker.end_polls().await.unwrap();
     assert_eq!(stays.await.unwrap().unwrap().state, State::Running);
     assert_eq!(wait().await.unwrap().unwrap().state, State::Running);
+
     served.stop();
 }

@@ -1,4 +1,4 @@
-//! Jobs as they travel between nodes.
+//! Jobs in messages between nodes.
 
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ pub(crate) fn job() -> Job {
         digest: [5; 8],
         run_at: None,
     };
+
     let new = NewJob {
         spec,
         source: None,
@@ -48,7 +49,7 @@ pub(crate) fn job() -> Job {
     Job::new(new, 10, now)
 }
 
-/// Whatever workers say of a job, an answer that brings it has the length that was planned.
+/// A response with the largest possible jobs fits `ANSWER_BYTES_MAX`, whatever the workers have reported.
 #[test]
 fn the_longest_job_fits_into_an_answer() {
     let now = Moment {
@@ -60,17 +61,20 @@ fn the_longest_job_fits_into_an_answer() {
     let mut job = job();
     job.spec.id = "i".repeat(128).parse().unwrap();
     job.max_attempts = 1_000;
+
     for _ in 0..100 {
         job.deliver(true, Some(&word), now).unwrap();
         let failure = Failure::new(FailureClass::Transient, word.clone(), &"m".repeat(1_000));
         job.fail(failure, Some(u32::MAX), now).unwrap();
     }
+
     job.deliver(true, Some(&word), now).unwrap();
     job.checkpoint = Some(Checkpoint("c".repeat(1_024).into()));
     job.result = Some(ResultRef {
         key: "k".repeat(512).into(),
         saved: Some(([7; 32], u64::MAX)),
     });
+
     let claim = Claim {
         job: Some(job),
         lease_until: now.wall,
@@ -96,10 +100,12 @@ fn the_longest_job_fits_into_an_answer() {
         content: HeldContent::Memory(vec![0; CONTENT_BYTES_MAX].into()),
         file: None,
     };
+
     let reply = Reply::ReceivedAfter {
         entry: LogIndex(u64::MAX),
         taken: vec![taken; 10],
     };
+
     let bytes = encode_reply(&reply).len();
     assert!(
         bytes <= ANSWER_BYTES_MAX,

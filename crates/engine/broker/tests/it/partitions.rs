@@ -1,5 +1,5 @@
-//! Two partitions in one process: each has its own journal, their accounts share the limits of the process, and an account moves from
-//! one to the other while it is in use.
+//! Two partitions in one process. Each partition has its own journal, all accounts share the limits of the process, and
+//! an account can move between partitions while in use.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,12 +34,12 @@ by_both_drivers! {
 
 const FIRST: PartitionId = PartitionId::FIRST;
 const SECOND: PartitionId = PartitionId(1);
-/// Where the clock of the second partition begins.
+/// Initial reading of the second partition's clock.
 const FOUNDED_AFTER: Duration = Duration::from_secs(1_000_000);
 
-/// The partitions, each with the queue `q` of one account.
+/// Two partitions, each with one account that has the queue `q`.
 struct TwoPartitions {
-    /// Is about the first.
+    /// Handle of the first partition.
     broker: Broker,
     served: [TestBroker; 2],
     queues: [QueueKey; 2],
@@ -51,11 +51,13 @@ impl TwoPartitions {
         let second = first.hold(SECOND, &SimDisk::new(2), settings);
         let broker = first.broker.clone();
         let queues = [key("q"), other_queue()];
+
         found_second(&broker).await;
         for (queue, home) in queues.iter().zip([FIRST, SECOND]) {
             create(&broker, queue).await.unwrap();
             assert_eq!(broker.home(queue.tenant), home);
         }
+
         let served = [first, second];
         Self {
             broker,
@@ -75,7 +77,7 @@ impl TwoPartitions {
         }
     }
 
-    /// Lets the journal of a partition hang with a send.
+    /// Starts a send that blocks in the partition's journal.
     async fn hang(&self, partition: usize, text: &str) -> JoinHandle<Result<(), BrokerError>> {
         let gate = &self.served[partition].gate;
         gate.shut();
@@ -85,7 +87,7 @@ impl TwoPartitions {
         sending
     }
 
-    /// Sends until the account is throttled for its memory, and returns how many messages that took.
+    /// Sends until the account is throttled for memory, and returns the number of accepted messages.
     async fn fill(&self, partition: usize) -> u32 {
         let mut sent = 0;
         loop {
@@ -99,7 +101,7 @@ impl TwoPartitions {
         }
     }
 
-    /// Lets go of the second partition, and holds it again from what a crash would have left of its disk.
+    /// Releases the second partition, and reopens it from its disk as after a crash.
     fn reopen_second(self, settings: &Settings) -> Self {
         let [first, second] = self.served;
         self.broker.release(SECOND);
@@ -126,7 +128,7 @@ async fn create(broker: &Broker, queue: &QueueKey) -> Result<(), BrokerError> {
     broker.create_queue(queue.clone(), Vec::new(), Vec::new()).await
 }
 
-/// Adds the second partition to the table, and makes it ready.
+/// Adds the second partition to the placement table, and marks the partition as ready.
 async fn found_second(broker: &Broker) {
     let known = 1;
     let tags = vec![7];
@@ -134,12 +136,14 @@ async fn found_second(broker: &Broker) {
         .place(PlacementChange::AddPartitions { known, tags })
         .await
         .unwrap();
+
     let id_space = broker.placement().partitions[&SECOND].id_space;
     let clock = Timestamp::ZERO.plus(FOUNDED_AFTER);
     broker
         .host(SECOND, HostChange::Found { id_space, clock })
         .await
         .unwrap();
+
     let partition = SECOND;
     let log = 1;
     broker
@@ -159,7 +163,7 @@ async fn receive(broker: Broker, queue: QueueKey, wait_seconds: u32) -> Result<R
     broker.receive(queue, options).await
 }
 
-/// Receives the messages of a queue, and keeps them.
+/// Receives the messages of a queue, confirms the delivery, and returns the texts.
 async fn texts(broker: &Broker, queue: &QueueKey) -> Result<Vec<String>, BrokerError> {
     Ok(keep(receive(broker.clone(), queue.clone(), 0).await?))
 }
@@ -175,7 +179,7 @@ fn keep(received: ReceivedBatch) -> Vec<String> {
         .collect()
 }
 
-/// A move of the account of [`key`] to the second partition, step by step.
+/// A step-by-step move of the account of [`key`] to the second partition.
 struct Move {
     broker: Broker,
     id: u64,
@@ -222,7 +226,7 @@ impl Move {
         Ok(())
     }
 
-    /// Pauses the account, and has the target adopt it.
+    /// Pauses the account, and has the target adopt the account.
     async fn adopt(&mut self) {
         self.step(FIRST, TransferStep::Freeze).await.unwrap();
         self.copy().await.unwrap();
@@ -260,7 +264,7 @@ impl Move {
     }
 }
 
-/// Repeats a call that a slow move has kept waiting for too long.
+/// Retries a call that timed out during a slow move.
 macro_rules! patiently {
     ($call:expr) => {
         loop {
@@ -272,13 +276,15 @@ macro_rules! patiently {
     };
 }
 
-/// Sends numbers until it is told to end, and deletes what it receives, a few behind. Returns what it has received.
+/// Sends consecutive numbers until `ends` is set, and receives and deletes after every seventh send. Returns the
+/// received texts.
 async fn work(broker: Broker, sent: Arc<AtomicUsize>, ends: Arc<AtomicBool>) -> Vec<String> {
     let mut seen = Vec::new();
     while !ends.load(Ordering::SeqCst) {
         let number = sent.load(Ordering::SeqCst);
         let results = patiently!(broker.enqueue(key("q"), vec![entry(&number.to_string())]));
         assert!(results[0].is_ok());
+
         sent.fetch_add(1, Ordering::SeqCst);
         if number % 7 == 6 {
             let received = patiently!(receive(broker.clone(), key("q"), 0));
@@ -298,17 +304,21 @@ async fn work(broker: Broker, sent: Arc<AtomicUsize>, ends: Arc<AtomicBool>) -> 
 async fn an_account_moves_while_it_is_in_use(driver: Driver) {
     let two = TwoPartitions::start(&Settings::of(driver)).await;
     let broker = &two.broker;
+
     create(broker, &key("idle")).await.unwrap();
     two.send(0, "leased").await.unwrap();
     let leased = receive(broker.clone(), key("q"), 0).await.unwrap();
     let receipt = broker.seal(TenantId::DEV, &leased.messages[0].delivery.handle);
     assert_eq!(keep(leased), ["leased"]);
+
     let polling = broker.clone();
     let poll = tokio::spawn(async move { patiently!(receive(polling.clone(), key("idle"), 20)) });
     until("the poll waits", || two.served[0].counts.now().parked == 1).await;
+
     let sent = Arc::new(AtomicUsize::new(0));
     let ends = Arc::new(AtomicBool::new(false));
     let client = tokio::spawn(work(broker.clone(), sent.clone(), ends.clone()));
+
     let goes_on = || {
         let before = sent.load(Ordering::SeqCst);
         let sent = &sent;
@@ -344,6 +354,7 @@ async fn an_account_moves_while_it_is_in_use(driver: Driver) {
     assert_eq!(broker.delete(key("q"), vec![handle]).await, Ok(vec![Ok(())]));
     assert_eq!(in_flight().await, before - 1);
     assert!(broker.queues().await.unwrap().is_empty());
+
     two.stop();
 }
 
@@ -355,6 +366,7 @@ async fn policies_and_topics_move_with_their_account_and_are_listed_once() {
     let policy = vec![AttributeChange::Policy(Some("{}".into()))];
     broker.set_queue_attributes(key("q"), policy).await.unwrap();
     broker.change_topic(&topic("t"), creation()).await.unwrap();
+
     let listed = || async {
         let queues = (
             broker.queues().await.unwrap(),
@@ -367,7 +379,8 @@ async fn policies_and_topics_move_with_their_account_and_are_listed_once() {
     let mut moving = Move::begin(broker).await;
     moving.adopt().await;
     assert_eq!(listed().await, ([1, 1], [1, 0]));
-    // For as long as it is paused, nothing of it is missing.
+
+    // While the account is paused, lookups fail with `Moving` instead of reporting a missing resource.
     let (found, topics) = tokio::join!(
         broker.find_queue(key("none")),
         broker.current_topics_of(TenantId::DEV)
@@ -376,6 +389,7 @@ async fn policies_and_topics_move_with_their_account_and_are_listed_once() {
         (found, topics.err()),
         (Err(BrokerError::Moving), Some(BrokerError::Moving))
     );
+
     moving.switch().await;
     assert_eq!(listed().await, ([0, 2], [0, 1]));
     moving.finish().await;
@@ -383,6 +397,7 @@ async fn policies_and_topics_move_with_their_account_and_are_listed_once() {
     assert!(broker.topics().get(&topic("t")).is_none());
     assert!(broker.current_topic(&topic("t")).await.is_ok());
     assert_eq!(broker.policy(&key("q")).unwrap().text_bytes(), 2);
+
     let key = key("q");
     let is_paused = true;
     broker
@@ -391,8 +406,10 @@ async fn policies_and_topics_move_with_their_account_and_are_listed_once() {
         .unwrap();
     two.send(0, "held back").await.unwrap();
     assert_eq!(texts(broker, &two.queues[0]).await.unwrap(), [""; 0]);
+
     broker.delete_queue(two.queues[0].clone()).await.unwrap();
     assert!(!broker.has_policies());
+
     two.stop();
 }
 
@@ -408,9 +425,11 @@ async fn staged_and_adopted_contents_survive_cleaning_and_restarts() {
     two.send(0, "early").await.unwrap();
     let mut moving = Move::begin(&two.broker).await;
     moving.copy().await.unwrap();
-    // The staged content is all that stays of its segment.
+
+    // The staged content is the only live data in its segment.
     let target = &two.served[1];
     let filler = "f".repeat(8 << 10);
+
     let cleaned = async {
         while target.counts.now().copied_bytes == 0 {
             two.send(1, &filler).await.unwrap();
@@ -425,8 +444,10 @@ async fn staged_and_adopted_contents_survive_cleaning_and_restarts() {
     moving.adopt().await;
     moving.switch().await;
     moving.finish().await;
+
     let two = two.reopen_second(&settings);
     assert_eq!(texts(&two.broker, &key("q")).await.unwrap(), ["early", "late"]);
+
     two.stop();
 }
 
@@ -438,13 +459,16 @@ async fn a_target_without_memory_refuses_contents_and_the_source_serves_on() {
     })
     .await;
     two.send(0, "stays").await.unwrap();
+
     let moving = Move::begin(&two.broker).await;
     let index = LogIndex(1_000);
     let content = |ordinal| (PayloadId { index, ordinal }, Arc::<[u8]>::from(&b"c"[..]));
     let too_many = TransferStep::Contents((0..1_000).map(content).collect::<Vec<_>>());
     assert_eq!(moving.step(SECOND, too_many).await, Err(BrokerError::NoRoom));
+
     moving.step(SECOND, TransferStep::Drop).await.unwrap();
     assert_eq!(texts(&two.broker, &key("q")).await.unwrap(), ["stays"]);
+
     two.stop();
 }
 
@@ -453,8 +477,10 @@ async fn the_clock_of_a_new_partition_runs_on_from_where_it_was_founded() {
     let two = TwoPartitions::start(&Settings::of(Driver::CommitThread)).await;
     two.send(1, "m").await.unwrap();
     assert_eq!(texts(&two.broker, &two.queues[1]).await.unwrap(), ["m"]);
+
     two.broker.advance_clock(Duration::from_secs(599)).await.unwrap();
     assert_eq!(texts(&two.broker, &two.queues[1]).await.unwrap(), [""; 0]);
+
     two.broker.advance_clock(Duration::from_secs(2)).await.unwrap();
     assert_eq!(texts(&two.broker, &two.queues[1]).await.unwrap(), ["m"]);
     two.stop();
@@ -467,8 +493,10 @@ async fn a_partition_that_is_released_or_cut_off_is_not_held_and_the_rest_goes_o
     let broker = two.broker.clone();
     let theirs = other_queue();
     let not_held = Err(BrokerError::NotHeld(SECOND));
+
     broker.set_cut_off(SECOND, true);
     assert_eq!(broker.require_held(theirs.tenant), not_held);
+
     broker.set_cut_off(SECOND, false);
     let poll = tokio::spawn(receive(broker.clone(), theirs.clone(), 20));
     until("the poll waits", || two.served[1].counts.now().parked == 1).await;
@@ -494,8 +522,10 @@ async fn a_partition_that_is_released_or_cut_off_is_not_held_and_the_rest_goes_o
 
     let two = two.reopen_second(&settings);
     assert_eq!(broker.held(), [FIRST, SECOND]);
+
     two.send(1, "again").await.unwrap();
     assert!(poll_once(&mut Box::pin(broker.ended())).is_pending());
+
     two.stop();
 }
 
@@ -547,6 +577,7 @@ async fn accounts_are_placed_limited_and_deleted_through_an_owner_in_another_pro
         owner: owner.clone(),
         is_available: is_available.clone(),
     }));
+
     found_second(broker).await;
     for tenant in [TenantId::DEV, "000000000003".parse().unwrap()] {
         create(broker, &QueueKey { tenant, ..key("q") }).await.unwrap();
@@ -564,6 +595,7 @@ async fn accounts_are_placed_limited_and_deleted_through_an_owner_in_another_pro
         };
         broker.operate(OperatorChange::SetQuotas { tenant, quotas })
     };
+
     broker
         .operate(OperatorChange::CreateTenant { tenant, name })
         .await
@@ -581,6 +613,7 @@ async fn accounts_are_placed_limited_and_deleted_through_an_owner_in_another_pro
     let creation = Request::create_queue(theirs.clone(), Vec::new(), Vec::new());
     let too_many = Reply::Refused(QueueError::QuotaExceeded(Quota::Queues));
     assert_eq!(ask_there(creation.clone()).await, too_many);
+
     limit(1).await.unwrap();
     assert_eq!(ask_there(creation).await, Reply::Done);
 
@@ -590,6 +623,7 @@ async fn accounts_are_placed_limited_and_deleted_through_an_owner_in_another_pro
     assert_eq!(ask_there(deletion).await, Reply::Done);
     assert_eq!(delete().await, Ok(()));
     assert!(owner.operations().copied_quotas.is_empty());
+
     for served in [here, there, second] {
         served.stop();
     }
@@ -605,6 +639,7 @@ fn requests_between_partitions_round_trip() {
         epoch: 3,
         step: TransferStep::Contents(vec![(PayloadId { index, ordinal }, Arc::from(&b"c"[..]))]),
     };
+
     let commands = [
         Command::Place(Box::new(PlacementChange::Attempt { id: 4 })),
         Command::Host(Box::new(staging)),
@@ -616,9 +651,11 @@ fn requests_between_partitions_round_trip() {
         ReadRequest::Mark { tenant },
     ]
     .map(Request::Read);
+
     for request in writes.into_iter().chain(reads) {
         assert_eq!(decode_request(&encode_request(&request)), Ok(request));
     }
+
     let refusals = [
         QueueError::Elsewhere,
         QueueError::Placement(PlacementError::Stale),
@@ -638,6 +675,7 @@ async fn either_partition_commits_while_the_journal_of_the_other_hangs() {
     for (hanging, working) in [(0, 1), (1, 0)] {
         let two = TwoPartitions::start(&settings).await;
         let held_up = two.hang(hanging, "late").await;
+
         let served = async {
             two.send(working, "early").await?;
             texts(&two.broker, &two.queues[working]).await
@@ -645,17 +683,20 @@ async fn either_partition_commits_while_the_journal_of_the_other_hangs() {
         let served = tokio::time::timeout(PATIENCE, served).await;
         assert_eq!(served.unwrap().unwrap(), ["early"]);
         assert!(!held_up.is_finished());
+
         two.served[hanging].gate.open();
         held_up.await.unwrap().unwrap();
 
-        // The table comes back with the first partition, and each account with its own.
+        // The first partition restores the placement table, and each partition restores its own accounts.
         let queues = two.queues.clone();
         let disks = two.stop();
         let first = TestBroker::start(&disks[0].kill(), &settings);
         let found = first.broker.find_queue(queues[1].clone()).await;
         assert_eq!(found, Err(BrokerError::NotHeld(SECOND)));
+
         let second = first.hold(SECOND, &disks[1].kill(), &settings);
         assert_eq!(texts(&first.broker, &queues[hanging]).await.unwrap(), ["late"]);
+
         first.stop();
         second.stop();
     }
@@ -672,14 +713,17 @@ async fn accounts_of_two_partitions_share_one_contents_pool() {
         ..Settings::of(Driver::CommitThread)
     })
     .await;
+
     let long = "l".repeat(120_000);
     let short = "s".repeat(50_000);
     let held_up = two.hang(0, &long).await;
     assert_eq!(two.send(1, &long).await, Err(BrokerError::Overloaded));
     assert_eq!(two.send(1, &short).await, Ok(()));
+
     two.served[0].gate.open();
     held_up.await.unwrap().unwrap();
     assert_eq!(two.send(1, &long).await, Ok(()));
+
     two.stop();
 }
 
@@ -690,6 +734,7 @@ async fn accounts_of_two_partitions_share_one_memory_limit() {
         ..Settings::of(Driver::CommitThread)
     })
     .await;
+
     // The first account gets half of the memory, and the second half of the rest.
     let first = two.fill(0).await;
     let second = two.fill(1).await;
@@ -697,6 +742,7 @@ async fn accounts_of_two_partitions_share_one_memory_limit() {
 
     two.broker.purge_queue(two.queues[0].clone()).await.unwrap();
     let mut again = second;
+
     // The purged messages are freed in later turns of the first partition.
     let freed = async {
         while again < first {
@@ -706,5 +752,6 @@ async fn accounts_of_two_partitions_share_one_memory_limit() {
     };
     tokio::time::timeout(PATIENCE, freed).await.unwrap();
     assert_eq!(again, first);
+
     two.stop();
 }

@@ -1,4 +1,4 @@
-//! A damaged data directory: it is found to be, what is lost goes, everything else stays.
+//! Repair of a damaged data directory: the damage is detected, lost messages are removed, and all other messages stay.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn text(queue: &str, number: usize) -> String {
     format!("<{queue} {number}> {}", "x".repeat(1_500))
 }
 
-/// A disk with messages of two queues in segments that are kept for them, and the numbers of those segments.
+/// Returns a disk with the messages of two queues, and the numbers of the segments that are kept for those messages.
 async fn stored() -> (SimDisk, Vec<u32>) {
     let served = TestBroker::with_queue(&settings()).await;
     served
@@ -36,6 +36,7 @@ async fn stored() -> (SimDisk, Vec<u32>) {
         .create_queue(key("q.fifo"), Vec::new(), Vec::new())
         .await
         .unwrap();
+
     for number in 0..MESSAGES {
         let standard = entry(&text("q", number));
         let fifo = fifo_entry(&format!("group {}", number % 3), &text("q.fifo", number));
@@ -51,15 +52,17 @@ async fn stored() -> (SimDisk, Vec<u32>) {
             assert!(results.iter().all(Result::is_ok));
         }
     }
+
     until("a snapshot", || served.counts.now().snapshots > 1).await;
     let disk = served.stop().kill();
+
     let (_, journal) = verify(Arc::new(disk.clone()), &mut DiscardingSink).unwrap();
     let kept: Vec<u32> = journal.unwrap().kept().iter().map(|kept| kept.segment).collect();
     assert!(kept.len() > 1, "{kept:?}");
     (disk, kept)
 }
 
-/// Returns the messages whose content lies in a file.
+/// Returns the messages whose content is stored in the file `name`.
 fn texts_in(disk: &SimDisk, name: &str) -> BTreeSet<String> {
     let bytes = disk.content(name);
     let all = ["q", "q.fifo"]
@@ -78,7 +81,7 @@ fn repaired(disk: &SimDisk, folder: &str) -> Result<broker::Repair, JournalError
     repair(Arc::new(disk.clone()), lock, folder)
 }
 
-/// Starts, and takes everything out of a queue.
+/// Receives and deletes every message of a queue, and returns the texts.
 async fn drained(served: &TestBroker, queue: &str) -> Vec<String> {
     let mut texts = Vec::new();
     loop {
@@ -94,6 +97,7 @@ async fn drained(served: &TestBroker, queue: &str) -> Vec<String> {
         if messages.is_empty() {
             return texts;
         }
+
         let handles: Vec<_> = messages.iter().map(|message| message.delivery.handle).collect();
         texts.extend(messages.iter().map(|message| text_of(&message.content)));
         let results = served.broker.delete(key(queue), handles).await.unwrap();
@@ -101,13 +105,14 @@ async fn drained(served: &TestBroker, queue: &str) -> Vec<String> {
     }
 }
 
-/// Checks that everything is there but for what is lost, each group in its order.
+/// Checks that every message except the `lost` messages is served, and that each group is in order.
 async fn check_served(disk: &SimDisk, lost: &BTreeSet<String>) {
     let served = TestBroker::start(disk, &settings());
     for queue in ["q", "q.fifo"] {
         let mut expected: Vec<String> = (0..MESSAGES).map(|number| text(queue, number)).collect();
         expected.retain(|text| !lost.contains(text));
         let mut found = drained(&served, queue).await;
+
         if queue == "q.fifo" {
             let number = |text: &String| -> usize {
                 let word = text.split([' ', '>']).nth(1).unwrap();
@@ -119,6 +124,7 @@ async fn check_served(disk: &SimDisk, lost: &BTreeSet<String>) {
             }
             found.sort_by_key(number);
         }
+
         assert!(
             found == expected,
             "{queue}: {} of {}",
@@ -126,6 +132,7 @@ async fn check_served(disk: &SimDisk, lost: &BTreeSet<String>) {
             expected.len()
         );
     }
+
     assert_eq!(served.counts.now().damaged, 0);
     served.stop();
 }
@@ -134,18 +141,21 @@ async fn check_served(disk: &SimDisk, lost: &BTreeSet<String>) {
 async fn messages_of_a_lost_segment_go_and_all_others_stay() {
     let (disk, kept) = stored().await;
     assert!(inspected(&disk).is_whole());
+
     let name = segment_name(kept[0]);
     let lost = texts_in(&disk, &name);
     assert!(lost.len() > 10, "{}", lost.len());
+
     disk.remove(&name).unwrap();
     disk.sync_dir().unwrap();
     assert!(inspected(&disk).log.is_start_refused);
 
-    // Tried on a copy first: it says the same and changes nothing.
+    // A dry run on an overlay reports the same result and changes nothing.
     let before = disk.counters();
     let overlay = Arc::new(Overlay::new(Arc::new(disk.clone())));
     let tried = repair(overlay.clone(), overlay.lock().unwrap(), FOLDER).unwrap();
     assert_eq!(disk.counters(), before);
+
     let done = repaired(&disk, FOLDER).unwrap();
     assert!(done.is_needed());
     assert_eq!((&tried.lost, &tried.log), (&done.lost, &done.log));
@@ -162,6 +172,7 @@ async fn messages_of_a_lost_segment_go_and_all_others_stay() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_flipped_content_costs_one_message() {
     let (disk, kept) = stored().await;
+
     let name = segment_name(kept[1]);
     let all = texts_in(&disk, &name);
     let lost = all.first().unwrap();
@@ -171,6 +182,7 @@ async fn one_flipped_content_costs_one_message() {
         .position(|window| window == lost.as_bytes());
     disk.flip(&name, at.unwrap() as u64 + 700, 1);
     let damaged = disk.content(&name);
+
     let found = inspected(&disk);
     assert!(!found.is_whole() && !found.log.is_start_refused);
     let state = found.state.unwrap();
@@ -185,7 +197,7 @@ async fn one_flipped_content_costs_one_message() {
     check_served(&disk.kill(), &BTreeSet::from([lost.clone()])).await;
 }
 
-/// What was purged is reclaimed step by step, and until then its content holds on to its segment.
+/// Purged messages are reclaimed incrementally. Until then, their contents keep a segment in use.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn purged_messages_keep_no_damaged_segment() {
     let served = TestBroker::with_queue(&settings()).await;
@@ -194,15 +206,19 @@ async fn purged_messages_keep_no_damaged_segment() {
         let results = served.broker.enqueue(key("q"), entries).await.unwrap();
         assert!(results.iter().all(Result::is_ok));
     }
+
     until("a snapshot", || served.counts.now().snapshots > 1).await;
-    // So many that the purge itself does not reclaim them all. The copy is as if the process were killed.
+
+    // There are too many messages for the purge itself to reclaim. Forking the disk simulates a killed process.
     served.broker.purge_queue(key("q")).await.unwrap();
     let disk = served.disk.fork();
     served.stop();
+
     let (_, journal) = verify(Arc::new(disk.clone()), &mut DiscardingSink).unwrap();
     let kept = journal.unwrap().kept();
     let last = kept.last().unwrap().segment;
     disk.flip(&segment_name(last), 4096 + 88 + 64 + 300, 1);
+
     let done = repaired(&disk, FOLDER).unwrap();
     assert_eq!((done.messages, done.lost.len()), (0, 0));
     assert!(inspected(&disk.kill()).is_whole());
@@ -214,6 +230,7 @@ async fn the_repair_of_a_log_reports_the_operations_lost_after_the_damage() {
     for number in 0..10 {
         served.send(&text("q", number)).await.unwrap();
     }
+
     let deleted = served.broker.clone();
     let options = ReceiveOptions {
         max: 1,
@@ -226,6 +243,7 @@ async fn the_repair_of_a_log_reports_the_operations_lost_after_the_damage() {
     take.into_iter().for_each(broker::Take::delivered);
     let handles = vec![messages[0].delivery.handle];
     deleted.delete(key("q"), handles).await.unwrap();
+
     let disk = served.stop().kill();
     let name = segment_name(1);
     let bytes = disk.content(&name);
@@ -234,6 +252,7 @@ async fn the_repair_of_a_log_reports_the_operations_lost_after_the_damage() {
         .windows(damaged.len())
         .position(|window| window == damaged.as_bytes());
     disk.flip(&name, at.unwrap() as u64, 1);
+
     let done = repaired(&disk, FOLDER).unwrap();
     assert_eq!((done.dropped.sent, done.dropped.deleted), (3, 1));
     assert_eq!(
@@ -251,6 +270,7 @@ async fn a_repair_that_is_interrupted_is_run_again() {
         let name = segment_name(kept[0]);
         let mut lost = texts_in(&whole, &name);
         let damaged = whole.fork();
+
         if is_removed {
             damaged.remove(&name).unwrap();
             damaged.sync_dir().unwrap();
@@ -258,6 +278,7 @@ async fn a_repair_that_is_interrupted_is_run_again() {
             damaged.flip(&name, 4096 + 88 + 64 + 300, 1);
             lost.retain(|text| !texts_in(&damaged, &name).contains(text));
         }
+
         let mut interruptions = 0;
         for halt in 1.. {
             let disk = damaged.fork();
@@ -269,15 +290,18 @@ async fn a_repair_that_is_interrupted_is_run_again() {
                 break;
             }
             interruptions += 1;
+
             let disk = match halt % 3 {
                 0 => disk.kill(),
                 _ => disk.crash(halt),
             };
+
             repaired(&disk, "damaged-again").unwrap();
             let found = inspected(&disk.kill());
             assert!(found.is_whole(), "halted at {halt}: {found:?}");
             let messages = found.state.unwrap().messages;
             assert_eq!(messages, (2 * MESSAGES - lost.len()) as u64, "halted at {halt}");
+
             if halt % 10 == 0 {
                 check_served(&disk.kill(), &lost).await;
             }
@@ -292,6 +316,7 @@ async fn a_cut_log_begins_a_history_wherever_its_repair_is_interrupted() {
     for number in 0..10 {
         served.send(&text("q", number)).await.unwrap();
     }
+
     let damaged = served.stop().kill();
     let name = segment_name(1);
     let lost = text("q", 6);
@@ -301,6 +326,7 @@ async fn a_cut_log_begins_a_history_wherever_its_repair_is_interrupted() {
         .position(|window| window == lost.as_bytes());
     damaged.flip(&name, at.unwrap() as u64, 1);
     announce_loss(&damaged).unwrap();
+
     let mut after_the_cut = 0;
     for at in 1.. {
         let disk = damaged.fork();
@@ -309,6 +335,7 @@ async fn a_cut_log_begins_a_history_wherever_its_repair_is_interrupted() {
             break;
         }
         let disk = disk.kill();
+
         if has_pending_loss(&disk).unwrap() {
             let again = repaired(&disk, "damaged-again").unwrap();
             assert!(
@@ -317,6 +344,7 @@ async fn a_cut_log_begins_a_history_wherever_its_repair_is_interrupted() {
             );
             after_the_cut += u32::from(again.log.damage.is_empty());
         }
+
         let served = TestBroker::start(&disk.kill(), &settings());
         let (_, later) = served.broker.freeze().await.unwrap().histories().unwrap();
         assert!(later.is_some(), "halted at {at}");

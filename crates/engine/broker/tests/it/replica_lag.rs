@@ -1,4 +1,4 @@
-//! Who waits while a replica is far behind, and who does not.
+//! Throttling while a replica lags: which accounts and which background work must wait.
 
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ async fn only_the_account_that_caused_a_replicas_lag_waits() {
         .create_queue(light.clone(), Vec::new(), Vec::new())
         .await
         .unwrap();
+
     let send_light = async || drop(broker.enqueue(light.clone(), vec![entry("light")]).await.unwrap());
     let report = async |exceeds| {
         *served.gate.lag.lock().unwrap() = Some(Lag {
@@ -32,21 +33,24 @@ async fn only_the_account_that_caused_a_replicas_lag_waits() {
             is_copying: false,
         });
         served.clock.advance(Duration::from_millis(200));
-        // The commit thread looks at the lag between these two.
+        // The commit thread checks the lag between these two sends.
         send_light().await;
         send_light().await;
     };
+
     report(Some(10_000)).await;
     broker
         .enqueue(key("q"), vec![entry(&"x".repeat(200_000))])
         .await
         .unwrap();
+
     let mut heavy = std::pin::pin!(broker.enqueue(key("q"), vec![entry("next")]));
     tokio::select! {
         biased;
         _ = &mut heavy => panic!("it has not waited"),
         () = async { send_light().await; send_light().await } => {}
     }
+
     report(None).await;
     tokio::time::timeout(PATIENCE, heavy).await.unwrap().unwrap();
 }
@@ -55,13 +59,14 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
     let ends: [fn(&TestBroker); 3] = [
         |served| *served.gate.lag.lock().unwrap() = None,
         |served| served.clock.advance(Duration::from_secs(600)),
-        // As after one account has filled the storage.
+        // Simulates an account that has filled the storage.
         |served| {
             served
                 .disk
                 .set_capacity(Some(served.disk.bytes_used() + (7 << 19)))
         },
     ];
+
     for end_the_wait in ends {
         let served = TestBroker::with_queue(&Settings {
             reserve_bytes: Some(2 << 20),
@@ -74,6 +79,7 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
             exceeds: None,
             is_copying: true,
         });
+
         for _ in 0..100 {
             served.clock.advance(Duration::from_millis(200));
             served
@@ -84,8 +90,10 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
             served.send(&"x".repeat(10_000)).await.unwrap();
             consume(&served, "q", 1).await;
         }
+
         let counted = served.counts.now();
         assert_eq!((counted.snapshots, counted.copied_bytes), (0, 0));
+
         end_the_wait(&served);
         let mut rounds = 0..;
         while served.counts.now().copied_bytes == 0 {
@@ -94,6 +102,7 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
             served.send("wakes the commit thread").await.unwrap();
             consume(&served, "q", 1).await;
         }
+
         served.stop();
     }
 }
@@ -104,6 +113,7 @@ async fn cleaning_of_full_storage_is_throttled_while_a_replica_copies(driver: Dr
         ..small(driver)
     })
     .await;
+
     create(&served, "stay").await;
     served.disk.set_capacity(Some(120 << 20));
     *served.gate.lag.lock().unwrap() = Some(Lag {
@@ -111,6 +121,7 @@ async fn cleaning_of_full_storage_is_throttled_while_a_replica_copies(driver: Dr
         exceeds: None,
         is_copying: true,
     });
+
     let write_sparse_segments = async || {
         for _ in 0..100 {
             let stays = vec![entry(&"x".repeat(3_000))];
@@ -138,6 +149,7 @@ async fn cleaning_of_full_storage_is_throttled_while_a_replica_copies(driver: Dr
     write_sparse_segments().await;
     until("a snapshot", || served.counts.now().snapshots > 0).await;
     assert_eq!(served.counts.now().copied_bytes, 0, "no time has passed");
+
     served.clock.advance(Duration::from_millis(250));
     write_sparse_segments().await;
     write_until_copied(0).await;

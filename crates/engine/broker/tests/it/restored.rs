@@ -1,4 +1,5 @@
-//! A state that was taken from a running broker becomes a data directory: whole, or none that a server starts on.
+//! Restoring a running broker's state into a data directory. The directory is either complete, or no server starts on
+//! it.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::served::{Driver, Settings, TestBroker};
 
 const MESSAGES: usize = 40;
 
-/// A state without its contents, and these.
+/// A serialized state, and the message contents that the state references.
 struct TakenState {
     index: LogIndex,
     state: Vec<u8>,
@@ -33,20 +34,23 @@ async fn taken(driver: Driver) -> TakenState {
         .create_queue(fifo.clone(), Vec::new(), Vec::new())
         .await
         .unwrap();
+
     for number in 0..MESSAGES / 2 {
         let text = format!("{number} {}", "x".repeat(20_000));
         served.broker.enqueue(key("q"), vec![entry(&text)]).await.unwrap();
         let ordered = fifo_entry("group", &format!("{number}"));
         served.broker.enqueue(fifo.clone(), vec![ordered]).await.unwrap();
     }
+
     let frozen = served.broker.freeze().await.unwrap();
-    // What happens from here on is not in it, and takes nothing away from it.
+    // Later changes are not part of the frozen state, and remove nothing from that state.
     served.broker.delete_queue(key("q")).await.unwrap();
     served
         .broker
         .create_queue(key("later"), Vec::new(), Vec::new())
         .await
         .unwrap();
+
     let mut state = Vec::new();
     frozen.write_state(&mut state).unwrap();
     let contents = frozen.contents().map(|content| {
@@ -58,6 +62,7 @@ async fn taken(driver: Driver) -> TakenState {
         );
         (content.id, bytes)
     });
+
     TakenState {
         index: frozen.index(),
         state,
@@ -79,17 +84,20 @@ fn restore(disk: &SimDisk, taken: &TakenState) -> Result<StateInspection, Journa
 async fn a_restored_directory_has_everything_of_one_moment(driver: Driver) {
     let taken = taken(driver).await;
     let disk = SimDisk::new(2);
+
     let found = restore(&disk, &taken).unwrap();
     assert!(found.is_whole());
     assert_eq!((found.queues, found.messages), (2, MESSAGES as u64));
+
     let found = inspect(Arc::new(disk.crash(3)), true).unwrap();
     assert!(found.is_whole(), "{found:?}");
     assert_eq!(found.state.unwrap().messages, MESSAGES as u64);
 
-    // A log goes on behind it, and outlives a start.
+    // The log continues after the restored state, and survives a restart.
     let served = TestBroker::start(&disk.kill(), &Settings::of(driver));
     let description = served.broker.describe_queue(key("q")).await.unwrap();
     assert_eq!(description.counters.visible, MESSAGES as u64 / 2);
+
     served.broker.enqueue(key("q"), vec![entry("new")]).await.unwrap();
     let disk = served.stop().kill();
     let served = TestBroker::start(&disk, &Settings::of(driver));
@@ -109,6 +117,7 @@ async fn no_server_starts_on_a_part_of_a_backup() {
         let opened = LocalJournal::open(Arc::new(disk), LocalOptions::default(), &mut recovered);
         opened.map(|_| recovered.index)
     };
+
     let mut refused = 0;
     for halt in 1.. {
         let disk = SimDisk::new(halt);
@@ -119,11 +128,13 @@ async fn no_server_starts_on_a_part_of_a_backup() {
         if restore(&disk, &taken).is_ok() {
             break;
         }
+
         let disk = match halt % 3 {
             0 => disk.kill(),
             _ => disk.crash(halt),
         };
         let names = disk.names();
+
         match start(disk) {
             Ok(LogIndex(0)) => {
                 assert!(

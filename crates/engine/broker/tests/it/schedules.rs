@@ -1,4 +1,4 @@
-//! The owner's work for schedules, played by hand with clocks that move when they are told to.
+//! The owner's work for schedules, driven turn by turn with manual clocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(crate) fn definition(rule: Rule, missed: MissedTicks) -> ScheduleDefinition 
         attributes: Vec::new(),
         body: "{}",
     };
+
     let spec = Spec {
         id: "any".parse().unwrap(),
         kind: None,
@@ -48,6 +49,7 @@ pub(crate) fn definition(rule: Rule, missed: MissedTicks) -> ScheduleDefinition 
         via: SubmissionSource::Call,
         extras: Extras::default(),
     };
+
     let entry = EnqueueEntry {
         content: content.encode().into(),
         job: Some(Box::new(job)),
@@ -87,10 +89,10 @@ struct TestOwner {
     owner: Owner<()>,
     log: Vec<Vec<u8>>,
     monotonic: Duration,
-    /// What the wall clock shows at monotonic zero, in seconds.
+    /// Wall-clock time at monotonic zero, in seconds.
     base: i64,
     turn: Turn<()>,
-    /// The ids of the jobs that were proposed and committed, since they were last taken.
+    /// Ids of the jobs that were committed since the last call of `pass`.
     ticks: Vec<String>,
 }
 
@@ -108,12 +110,13 @@ impl TestOwner {
             turn: Turn::default(),
             ticks: Vec::new(),
         };
+
         played.ask(Request::Internal(Command::RaiseLevel { level: LEVEL }));
         played.ask(create("q", &[]));
         played
     }
 
-    /// Makes an owner with the schedule `s`, which ticks each minute.
+    /// Creates an owner with the schedule `s`, which ticks every minute.
     fn minutely(missed: MissedTicks) -> Self {
         let mut played = Self::new();
         played.ask(put("s", definition(Rule::Cron("* * * * *".into()), missed)));
@@ -128,7 +131,7 @@ impl TestOwner {
         }
     }
 
-    /// Makes a batch, and returns its entry.
+    /// Makes a batch, and returns the batch's entry.
     fn propose(&mut self, requests: Vec<Request>) -> Option<Vec<u8>> {
         let inputs = requests.into_iter().map(|request| Input {
             request,
@@ -142,16 +145,18 @@ impl TestOwner {
         is_batch.then_some(entry)
     }
 
-    /// Takes one turn, and returns its commands.
+    /// Runs one turn, and returns the committed commands.
     fn step(&mut self, requests: Vec<Request>) -> Vec<Command> {
         let Some(entry) = self.propose(requests) else {
             return Vec::new();
         };
+
         let commands = Entry::decode(&entry).unwrap().commands;
         self.log.push(entry);
         let index = LogIndex(self.log.len() as u64);
         let now = self.now();
         self.owner.commit(index, None, now, &mut self.turn);
+
         for command in &commands {
             if let Command::Enqueue { queue, entries } = command
                 && let Some(job) = &entries[0].job
@@ -179,7 +184,8 @@ impl TestOwner {
         self.turn.replies.pop().unwrap().1
     }
 
-    /// Lets time pass, with a turn whenever the owner asks for one. Returns the ticks since the last call, without the year and date.
+    /// Advances the time, and runs a turn at each wake-up that the owner requests. Returns the ticks since the last
+    /// call, without the date.
     fn pass(&mut self, seconds: u64) -> Vec<String> {
         let until = self.monotonic + Duration::from_secs(seconds);
         self.settle();
@@ -192,7 +198,7 @@ impl TestOwner {
         self.ticks.drain(..).map(short).collect()
     }
 
-    /// Lets another owner lead on the same log.
+    /// Replaces the owner with a new leader on the same log.
     fn fail_over(&mut self) {
         let now = self.now();
         self.owner = Owner::new(recover(), Limits::RELAXED, now);
@@ -230,7 +236,7 @@ impl TestOwner {
         assert_eq!(self.ask(Request::operate(change)), Reply::Done);
     }
 
-    /// Makes an owner whose quota has rejected the first three ticks of the schedule `s`.
+    /// Creates an owner whose quota has rejected the first three ticks of the schedule `s`.
     fn overdue() -> Self {
         let mut played = Self::minutely(MissedTicks::Latest);
         played.operate(OperatorChange::CreateTenant {
@@ -266,6 +272,7 @@ fn a_tick_comes_on_time_and_a_waiting_receive_takes_it_in_the_same_entry() {
     let mut played = TestOwner::minutely(MissedTicks::Latest);
     assert_eq!(played.owner.next_wake(), Some(Duration::from_secs(60)));
     assert!(played.pass(59).is_empty());
+
     played.step(vec![Request::Receive(receive(1, "q", 20))]);
     played.monotonic += Duration::from_secs(1);
     let commands = played.step(Vec::new());
@@ -281,14 +288,17 @@ fn a_tick_comes_on_time_and_a_waiting_receive_takes_it_in_the_same_entry() {
 fn a_tick_whose_outcome_was_unknown_runs_once_also_after_a_purge() {
     for is_committed in [false, true] {
         let mut played = TestOwner::minutely(MissedTicks::All);
+
         played.monotonic += Duration::from_secs(60);
         let first = played.propose(Vec::new()).unwrap();
         played.owner.abandon(&Reply::Unknown, &mut played.turn);
         played.log.extend(is_committed.then(|| first.clone()));
+
         played.fail_over();
         assert_eq!(played.pass(0).len(), usize::from(!is_committed));
+
         played.ask(Request::purge_queue(key("q")));
-        // The same command once more, and a leader whose clock is behind.
+        // The same command commits again, and the next leader's clock is behind.
         played.log.push(first);
         played.base -= 30;
         played.fail_over();
@@ -319,6 +329,7 @@ fn ticks_that_are_refused_stay_due_and_do_not_spin() {
             ..Quotas::default()
         },
     };
+
     for (refuse, allow) in [
         (suspend(true), suspend(false)),
         (limit(Some(0), None), limit(None, None)),
@@ -329,10 +340,12 @@ fn ticks_that_are_refused_stay_due_and_do_not_spin() {
             tenant,
             name: "dev".into(),
         });
+
         played.operate(refuse);
         assert!(played.pass(200).is_empty());
-        // After 0, 1, 3, 7, 15, 31, 63 and 123 seconds.
+        // The attempts run after 0, 1, 3, 7, 15, 31, 63 and 123 seconds.
         assert_eq!(played.counted("refused"), 8);
+
         played.operate(allow);
         assert_eq!(played.pass(60), ["000100Z", "000200Z", "000300Z", "000400Z"]);
     }
@@ -435,8 +448,10 @@ fn a_tick_is_left_out_while_the_last_job_has_not_ended() {
             ..definition(Rule::Every(60), MissedTicks::All)
         },
     ));
+
     assert_eq!(played.pass(190), ["000100Z"]);
     assert_eq!(played.counted("overlap"), 2);
+
     let call = Box::new(JobCall {
         id: "s-20260101T000100Z".parse().unwrap(),
         step: JobChange::Cancel { is_forced: true },
@@ -465,6 +480,7 @@ fn a_tick_is_skipped_during_a_long_run_even_if_a_later_job_has_ended() {
         queue,
         entries,
     }));
+
     let call = Box::new(JobCall {
         id: "by-hand".parse().unwrap(),
         step: JobChange::Cancel { is_forced: true },
@@ -483,11 +499,14 @@ fn a_pause_is_not_caught_up_and_a_deleted_schedule_wakes_nobody() {
     played.ask(change(key("q"), "s", ScheduleStep::Pause));
     assert_eq!(played.owner.next_wake(), None);
     assert!(played.pass(150).is_empty());
+
     played.ask(change(key("q"), "s", ScheduleStep::Resume));
     assert_eq!(played.pass(60), ["000300Z"]);
+
     played.ask(Request::write(key("q"), |queue| Command::DeleteQueue { queue }));
     played.ask(create("q", &[]));
     assert!(played.pass(600).is_empty());
+
     let key = key("q");
     let name = Word::known("s");
     let missing = Reply::Refused(QueueError::Schedule(ScheduleError::Missing));
@@ -502,8 +521,10 @@ fn a_wall_clock_that_jumps_by_years_and_returns_loses_and_repeats_nothing() {
     for years in [10, -10] {
         let mut played = TestOwner::minutely(MissedTicks::All);
         assert_eq!(played.pass(70), ["000100Z"]);
+
         played.base += years * YEAR;
         assert!((2..=3).contains(&played.pass(120).len()));
+
         played.base = START;
         assert_eq!(played.pass(60), ["000200Z", "000300Z", "000400Z"]);
     }
@@ -512,6 +533,7 @@ fn a_wall_clock_that_jumps_by_years_and_returns_loses_and_repeats_nothing() {
 #[test]
 fn many_schedules_that_are_due_at_once_keep_neither_clients_nor_other_accounts_waiting() {
     const MANY: usize = 2_500;
+
     let mut played = TestOwner::new();
     let minutely = definition(Rule::Every(60), MissedTicks::All);
     played.step(
@@ -519,20 +541,24 @@ fn many_schedules_that_are_due_at_once_keep_neither_clients_nor_other_accounts_w
             .map(|number| put(&format!("s{number}"), minutely.clone()))
             .collect(),
     );
+
     let other = QueueKey {
         tenant: "000000000007".parse().unwrap(),
         ..key("q")
     };
     played.ask(Request::create_queue(other.clone(), Vec::new(), Vec::new()));
     played.ask(change(other, "other", ScheduleStep::Put(Arc::new(minutely))));
+
     played.fail_over();
     assert!(played.pass(59).is_empty());
     assert_eq!(played.step(vec![send("q", &["idle"])]).len(), 1);
+
     played.monotonic += Duration::from_secs(1);
     for _ in 0..3 {
         let commands = played.step(vec![send("q", &["busy"])]);
         assert!(commands.len() <= 300 && commands.iter().any(|command| command.schedule().is_none()));
     }
+
     assert!(played.ticks.iter().any(|id| id.starts_with("other-")));
     assert_eq!(played.pass(0).len(), MANY + 1);
 }
@@ -551,6 +577,7 @@ fn requests_and_replies_about_schedules_keep_their_bytes() {
         Request::Read(ReadRequest::Schedule { key: key("q"), name }),
         change(key("q"), "t", ScheduleStep::Pause),
     ];
+
     let mut played = TestOwner::new();
     let mut written = String::new();
     for request in requests {
@@ -560,6 +587,7 @@ fn requests_and_replies_about_schedules_keep_their_bytes() {
             (decode_request(&both[0]), decode_reply(&both[1])),
             (Ok(request), Ok(reply))
         );
+
         for bytes in both {
             written.extend(
                 bytes

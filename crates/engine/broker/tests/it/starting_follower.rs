@@ -14,7 +14,8 @@ use crate::requests::key;
 use crate::served::until;
 use crate::shared_log::{RunningBroker, SharedLog};
 
-/// Blocks the commit thread right after it has woken a task with the first entries of the log, as a busy machine can.
+/// A waker that blocks the commit thread right after waking a task with the first entries of the log, as a busy machine
+/// can.
 struct StallingWaker {
     task: Waker,
     follower: Broker,
@@ -65,6 +66,7 @@ async fn texts_are_encrypted_while_the_commit_thread_stalls_after_catching_up() 
         }));
         caught_up.as_mut().poll(&mut Context::from_waker(&waker))
     });
+
     let deliver_entries = async {
         until("the follower contacts the leader", || log.forwarded() > forwarded).await;
         // One more commit of the leader, so that the follower has its response by now and waits for the log.
@@ -80,6 +82,7 @@ async fn texts_are_encrypted_while_the_commit_thread_stalls_after_catching_up() 
     stored.unwrap();
     assert!(!log.contains(PAYLOAD), "the text is in the log unencrypted");
     assert_eq!(level, LEVEL);
+
     follower.stop();
     leader.stop();
 }

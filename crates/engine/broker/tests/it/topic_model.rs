@@ -1,6 +1,6 @@
 //! Topics against a model: a topic is a list of queues, and a publish is a send to each.
 //!
-//! A twin gets each command through its stored entry, and is restored from a snapshot now and then.
+//! A twin partition receives each command through the stored entry, and is occasionally restored from a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +35,7 @@ struct Twins {
     twin: RecoveredPartition,
     log: Vec<Vec<u8>>,
     seconds: u64,
-    /// The queues that refuse the next publishes.
+    /// The queues that reject the next publishes.
     denied: DeniedQueues,
 }
 
@@ -50,7 +50,7 @@ impl Twins {
         twins
     }
 
-    /// Makes the topic `t`, whose subscriptions 1 and 2 lead to the queues `a` and `b`.
+    /// Creates the topic `t`, whose subscriptions 1 and 2 deliver to the queues `a` and `b`.
     fn with_topic() -> Self {
         let mut twins = Self::new();
         twins.change("t", creation()).unwrap();
@@ -68,6 +68,7 @@ impl Twins {
         let mut encoder = EntryEncoder::begin(&mut entry, at, wall);
         encoder.push(command);
         encoder.finish();
+
         let segment = self.log.len() as u32 + 1;
         let index = LogIndex(segment.into());
         self.partition.begin_entry(entry_hash(&entry));
@@ -80,10 +81,12 @@ impl Twins {
             },
             command,
         );
+
         self.twin
             .apply(index, &entry, Some(LogLocation { segment, offset: 0 }))
             .unwrap();
         self.log.push(entry);
+
         self.twin.partition.check_invariants();
         assert_eq!(self.partition.state_hash(), self.twin.partition.state_hash());
         applied.outcome
@@ -199,9 +202,9 @@ struct Model {
 
 #[derive(Default)]
 struct ModelTopic {
-    /// Each with its queue and its dead-letter queue.
+    /// The queue and the dead-letter queue of each subscription.
     subscriptions: BTreeMap<u32, [&'static str; 2]>,
-    /// Each with when it came, and its sequence number.
+    /// The arrival time and the sequence number of each deduplication id.
     ids: BTreeMap<[u8; 16], (u64, u64)>,
     last_sequence: u64,
     deleted: u64,
@@ -219,6 +222,7 @@ impl Model {
             self.topics.insert(name, ModelTopic::default());
             return real.change(name, creation()).unwrap();
         };
+
         match (random.below(40), real.partition.queue_id(&key(queue))) {
             (0, _) => {
                 self.topics.remove(name);
@@ -277,7 +281,7 @@ impl Model {
             let content = |parity| SharedContent {
                 bytes: random.below(1 << 40).to_string().as_bytes().into(),
                 size_bytes: SMALL_BYTES + random.below(2) as u32,
-                // Also those that are gone, or of the other topic.
+                // Includes deleted subscriptions, and subscriptions of the other topic.
                 subscriptions: (0..=self.last_subscription)
                     .filter(|number| number % 2 == parity)
                     .collect(),
@@ -289,6 +293,7 @@ impl Model {
                 ..PublishEntry::default()
             }
         });
+
         let has_new_rules = real.partition.level() >= legacy::LEVEL_15;
         let [queues, dead_letter_queues] = [0; 2].map(|_| {
             (0..=self.last_subscription)
@@ -299,22 +304,27 @@ impl Model {
             queues,
             dead_letter_queues,
         };
+
         let revision = real.partition.topic(&topic(name)).unwrap().revision;
         assert_eq!(
             real.publish(name, Some(revision - 1), messages.to_vec()),
             Err(TopicError::Changed.into())
         );
+
         let Ok(Outcome::Published(results)) = real.publish(name, Some(revision), messages.to_vec()) else {
             panic!("refused")
         };
+
         let known = self.topics.get_mut(name).unwrap();
         known.ids.retain(|_, (at, _)| real.seconds < *at + 300);
+
         for (message, result) in messages.iter().zip(results) {
             if let Some((_, first)) = message.deduplication.and_then(|id| known.ids.get(&id)) {
                 assert!(result.is_repeated && result.sequence == *first);
                 continue;
             }
             assert!(!result.is_repeated && result.sequence > known.last_sequence);
+
             known.last_sequence = result.sequence;
             let mut fates = [0; 3];
             for content in &message.contents {
@@ -340,6 +350,7 @@ impl Model {
                     }
                 }
             }
+
             assert_eq!(fates, [result.delivered, result.dead_lettered, result.dropped]);
             if fates[0] + fates[1] > 0 || fates[2] == 0 {
                 known.ids.extend(
@@ -359,6 +370,7 @@ fn a_publish_is_a_send_to_each_queue_and_its_content_counts_once() {
         let mut real = Twins::new();
         let mut model = Model::default();
         let mut random = Random::new(seed);
+
         for step in 0..300 {
             if step == 8 * seed {
                 real.apply(&Command::RaiseLevel {
@@ -373,6 +385,7 @@ fn a_publish_is_a_send_to_each_queue_and_its_content_counts_once() {
                 .for_each(|(queue, texts)| assert_eq!(real.texts(queue), *texts, "{queue}"));
             real.check_live_bytes();
         }
+
         real.seconds += 300;
         real.apply(&Command::Tick).unwrap();
         assert_eq!(real.partition.held_by_all().ids, 0);
@@ -397,6 +410,7 @@ fn a_topic_counts_as_a_queue_and_a_publish_beyond_a_quota_is_refused_whole() {
         quotas,
     })))
     .unwrap();
+
     let too_many = Err(QueueError::QuotaExceeded(Quota::Queues));
     assert_eq!(real.change("u", creation()), too_many);
     assert_eq!(
@@ -410,6 +424,7 @@ fn a_topic_counts_as_a_queue_and_a_publish_beyond_a_quota_is_refused_whole() {
         ),
         too_many
     );
+
     let first = PublishEntry {
         deduplication: Some([1; 16]),
         ..message("first", 2)
@@ -420,6 +435,7 @@ fn a_topic_counts_as_a_queue_and_a_publish_beyond_a_quota_is_refused_whole() {
         messages: vec![first],
         denied: DeniedQueues::default(),
     }));
+
     let mut expected = real.partition.held_by_all();
     expected += real.partition.addition(&command).unwrap().1;
     real.apply(&command).unwrap();
@@ -442,13 +458,16 @@ fn each_queue_gets_a_job_of_its_own_and_a_conflict_refuses_all() {
             ..message("work", queues)
         }]
     };
+
     real.publish("t", None, job(1, 1)).unwrap();
     assert_eq!(real.publish("t", None, job(2, 2)), Err(QueueError::JobConflict));
     assert_eq!(real.texts("b"), []);
+
     real.publish("t", None, job(1, 2)).unwrap();
     assert_eq!([real.texts("a").len(), real.texts("b").len()], [1, 1]);
     assert_eq!(real.partition.open_jobs(TenantId::DEV), 2);
-    // So does one that gets older messages, unless it has that job by then.
+
+    // A backfilled queue also gets its own job, unless the queue already has that job.
     for (number, queue, published_to) in [(3, "c", 2), (4, "d", 4)] {
         real.create_queue(queue);
         real.subscribe("t", subscription(queue), Some("a")).unwrap();
@@ -473,14 +492,17 @@ fn a_backfill_copies_each_older_message_once() {
     let mut real = Twins::with_topic();
     real.publish("t", None, vec![message("one", 2), message("two", 2)])
         .unwrap();
+
     real.create_queue("c");
     real.subscribe("t", subscription("c"), Some("a")).unwrap();
     real.publish("t", None, vec![message("later", 3)]).unwrap();
+
     let all: Vec<_> = real
         .messages("a")
         .iter()
         .map(|message| (message.sequence, message.slot))
         .collect();
+
     for messages in [&all[..1], &all, &all, &[], &all] {
         real.change(
             "t",
@@ -493,6 +515,7 @@ fn a_backfill_copies_each_older_message_once() {
         real.check_live_bytes();
         real.restart();
     }
+
     assert_eq!(
         real.texts("c"),
         ["later", "one", "two"].map(|text| (text.to_owned(), 3))
@@ -511,11 +534,13 @@ fn a_refused_change_leaves_nothing_and_a_webhook_takes_its_queue_along() {
         owns_queue: true,
         ..Subscription::default()
     };
+
     let before = real.partition.held_by_all();
     let huge = hook("x".repeat(limits::TOPIC_TEXT_BYTES_MAX as usize));
     let tags = (0..=limits::TOPIC_TAGS_MAX)
         .map(|tag| (tag.to_string().into(), "".into()))
         .collect();
+
     for (step, error) in [
         (
             TopicStep::Subscribe {
@@ -557,9 +582,11 @@ fn a_refused_change_leaves_nothing_and_a_webhook_takes_its_queue_along() {
         assert_eq!(real.change("t", step), Err(error.into()));
         assert_eq!(real.partition.held_by_all(), before);
     }
+
     (1..=2).for_each(|number| real.subscribe("t", hook(number.to_string()), None).unwrap());
     real.change("t", TopicStep::Unsubscribe { number: 3 }).unwrap();
     assert_eq!(real.partition.queue_count(), 3);
+
     real.change("t", TopicStep::Delete).unwrap();
     assert_eq!(real.partition.queue_count(), 2);
 }
@@ -575,6 +602,7 @@ fn published_content() -> Vec<u8> {
         attributes: Vec::new(),
         body: "body",
     };
+
     let publication = Publication {
         topic_arn: "arn",
         seed: [5; 16],
@@ -584,6 +612,7 @@ fn published_content() -> Vec<u8> {
         signature: &[7],
         certificate: "id",
     };
+
     let bytes = publication.encode(&content);
     assert_eq!(
         (Content::decode(&bytes), Publication::decode(&bytes)),
@@ -604,11 +633,14 @@ fn entries_snapshots_and_replies_about_topics_keep_their_bytes() {
         ..message("body", 2)
     };
     full.contents[0].bytes = published_content().into();
+
     let Ok(Outcome::Published(results)) = real.publish("t", Some(3), vec![full]) else {
         panic!("refused")
     };
+
     real.create_queue("c");
     real.subscribe("t", subscription("c"), Some("a")).unwrap();
+
     let subscription = Subscription {
         revision: 2,
         is_pending: true,
@@ -619,6 +651,7 @@ fn entries_snapshots_and_replies_about_topics_keep_their_bytes() {
         dead_letter_queue: Some(key("d").name),
         ..subscription("a")
     };
+
     for step in [
         TopicStep::SetAttribute {
             name: "a".into(),
@@ -645,10 +678,13 @@ fn entries_snapshots_and_replies_about_topics_keep_their_bytes() {
     ] {
         real.change("t", step).unwrap();
     }
+
     let snapshot = real.snapshot();
     assert!((0..snapshot.len()).all(|cut| recover().snapshot(LogIndex(1), &mut &snapshot[..cut]).is_err()));
+
     real.restart();
     real.change("t", TopicStep::Delete).unwrap();
+
     let replies = [
         Reply::Published(results),
         Reply::Refused(TopicError::TooLarge.into()),
@@ -658,6 +694,7 @@ fn entries_snapshots_and_replies_about_topics_keep_their_bytes() {
         assert_eq!(decode_reply(&encode_reply(&reply)).as_ref(), Ok(&reply));
         encode_reply(&reply)
     });
+
     let written: String = real
         .log
         .iter()
@@ -675,13 +712,16 @@ fn a_publish_that_queues_refuse_and_the_count_of_deleted_subscriptions_keep_thei
         level: legacy::LEVEL_15,
     })
     .unwrap();
+
     real.denied = DeniedQueues {
         queues: [1].into(),
         dead_letter_queues: [1, 2].into(),
     };
+
     let first = real.log.len();
     real.publish("t", None, vec![message("body", 2)]).unwrap();
     assert_eq!([real.texts("a").len(), real.texts("b").len()], [0, 1]);
+
     real.change("t", TopicStep::Unsubscribe { number: 1 }).unwrap();
     let snapshot = real.snapshot();
     let written: String = real.log[first..]
@@ -703,18 +743,21 @@ fn the_totals_of_a_topic_keep_their_bytes_between_nodes() {
         DeliveryResult::Dropped(Obstacle::NeedsEnvelope),
         DeliveryResult::GivenUp { is_dead_letter: true },
     ];
+
     let request = Request::Read(ReadRequest::TopicTotals { key: topic("t") });
     let reply = Reply::TopicTotals(Box::new(TopicTotals {
         since: WallTime::from_millis(1_000),
         published: 28,
         subscriptions: [(3, fates.into_iter().zip(1..).collect::<Vec<_>>())].into(),
     }));
+
     let asked = encode_request(&request);
     let answered = encode_reply(&reply);
     assert_eq!(
         (decode_request(&asked), decode_reply(&answered)),
         (Ok(request), Ok(reply))
     );
+
     let written = hex(&asked) + &hex(&answered);
     assert_eq!(fixture("forward-1-topic-totals.txt", &written), written);
 }
@@ -729,6 +772,7 @@ fn received(real: &mut Twins) -> Reply {
         name: 0,
         worker: None,
     };
+
     let Ok(Outcome::Received(mut deliveries)) = real.apply(&receive) else {
         panic!("refused")
     };

@@ -1,4 +1,5 @@
-//! The parts of jobs on the disk, under quotas and encrypted, and what wakes a parent while no request arrives.
+//! The parts of jobs on the disk, under quotas and with encryption. Also tests the events that wake a parent without a
+//! request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,7 +97,7 @@ fn about(queue: &str, number: usize, step: JobChange) -> Request {
     Request::write(key(queue), |queue| Command::Job { queue, call })
 }
 
-/// Returns a node on which job 0 runs, and its lease.
+/// Returns a node on which job 0 runs, and the handle of the lease.
 fn running() -> (Node, Handle) {
     let mut node = Node::with(&[create("q", &[]), create("next", &[])]);
     let entries = vec![job(0)];
@@ -108,7 +109,7 @@ fn running() -> (Node, Handle) {
     (node, handle)
 }
 
-/// Returns a node on which job 0 waits, with a child in the queue `next`, and a claim that is parked for it.
+/// Returns a node on which job 0 waits with a child in the queue `next`, and the reply id of a parked claim for job 0.
 fn waiting(target: WaitFor, seconds: u32) -> (Node, u64) {
     let (mut node, handle) = running();
     node.ask(request(WorkflowStep::Add(
@@ -116,6 +117,7 @@ fn waiting(target: WaitFor, seconds: u32) -> (Node, u64) {
         vec![step("s", "[42]"), child("next", 1, "part")],
     )));
     node.ask(request(wait(handle, target, seconds)));
+
     let claim = Receive {
         worker: Some(Word::known("worker")),
         ..node.receive("q", 20)
@@ -138,6 +140,7 @@ fn a_date_that_passes_during_an_outage_wakes_a_set_but_no_single_wait() {
             name,
             seconds,
         };
+
         node.ask(request(if is_set {
             let waits = vec![rest];
             let stays = false;
@@ -145,10 +148,12 @@ fn a_date_that_passes_during_an_outage_wakes_a_set_but_no_single_wait() {
         } else {
             WorkflowStep::Wait(handle, rest)
         }));
+
         node.now += std::time::Duration::from_secs(3_595);
         node.restart();
         node.pass_seconds(4);
         assert!(node.take("q").is_none());
+
         node.pass_seconds(2);
         assert_eq!(node.take("q").is_some(), is_set);
     }
@@ -158,6 +163,7 @@ fn a_date_that_passes_during_an_outage_wakes_a_set_but_no_single_wait() {
 fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
     let (mut node, claim) = waiting(WaitFor::Children, 60);
     let handle = node.take("next").unwrap().delivery.handle;
+
     node.ask(about(
         "next",
         1,
@@ -168,6 +174,7 @@ fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
     let (mut node, claim) = waiting(WaitFor::Signal, 60);
     node.ask(request(signal("c", "true")));
     assert_eq!(node.text(claim).as_deref(), Some("work"), "its signal");
+
     node.restart();
     let mut contents: Vec<_> = node.contents().into_values().collect();
     contents.sort();
@@ -176,6 +183,7 @@ fn a_parked_claim_gets_a_parent_whatever_ends_its_wait() {
     let (mut node, claim) = waiting(WaitFor::Time, 5);
     node.pass_seconds(4);
     assert_eq!(node.take_reply(claim), None);
+
     node.pass_seconds(2);
     assert_eq!(node.text(claim).as_deref(), Some("work"), "its time");
 
@@ -203,9 +211,11 @@ fn a_repeated_call_writes_no_contents() {
             vec![step("s", &long), child("next", 1, &long)],
         ))
     };
+
     node.ask(add());
     let again = node.submit(add());
     assert!(node.turn().entry_bytes < 300);
+
     let Some(Reply::Workflow(answer)) = node.take_reply(again) else {
         panic!("it was refused")
     };
@@ -234,6 +244,7 @@ fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
         failed_step: None,
         sequence: None,
     };
+
     let states = [
         PartState::Job(State::Succeeded),
         PartState::Job(State::Quarantined),
@@ -244,6 +255,7 @@ fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
         .into_iter()
         .zip(states)
         .map(|(kind, state)| part(kind, state));
+
     let errors = [
         WorkflowError::LeaseLost,
         WorkflowError::NotAJob,
@@ -258,20 +270,24 @@ fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
         WorkflowError::OtherChild(3),
         WorkflowError::Part(3, FollowUpError::Conflict),
     ];
+
     let line = |name, bytes: &[u8]| {
         format!(
             "{name} {}\n",
             bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
         )
     };
+
     let handle = example_handle();
     let mut written = String::new();
     let add = WorkflowStep::Add(handle, vec![step("s", "[42]"), child("next", 1, "part")]);
+
     for request in [add, wait(handle, WaitFor::Children, 60), signal("go", "true")].map(request) {
         let bytes = encode_request(&request);
         assert_eq!(decode_request(&bytes), Ok(request));
         written += &line("request", &bytes);
     }
+
     for parts in [Ok(parts.collect())].into_iter().chain(errors.map(Err)) {
         let state = State::Running;
         let reply = Reply::Workflow(Box::new(WorkflowAnswer::new(state, parts)));
@@ -279,6 +295,7 @@ fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
         assert_eq!(decode_reply(&bytes), Ok(reply));
         written += &line("reply", &bytes);
     }
+
     assert_eq!(written, fixture("forward-workflows.txt", &written));
 }
 
@@ -297,6 +314,7 @@ fn an_answer_with_sequences_and_ended_waits_keeps_its_bytes_between_nodes() {
         error_code: None,
         failed_step: None,
     };
+
     let reply = Reply::Workflow(Box::new(WorkflowAnswer {
         state: State::Running,
         parts: Ok(vec![failed]),
@@ -306,6 +324,7 @@ fn an_answer_with_sequences_and_ended_waits_keeps_its_bytes_between_nodes() {
     }));
     let bytes = encode_reply(&reply);
     assert_eq!(decode_reply(&bytes), Ok(reply));
+
     let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     let written = format!("reply {digits}\n");
     assert_eq!(written, fixture("forward-workflow-order.txt", &written));
@@ -360,6 +379,7 @@ async fn messages_and_the_texts_of_steps_are_encrypted_and_readable_through_a_fo
             ..StepReport::default()
         })),
     };
+
     let step = JobChange::Work(handle, heartbeat);
     broker
         .update_job(key("q"), JobCall { id: id(0), step })
@@ -402,7 +422,7 @@ async fn messages_and_the_texts_of_steps_are_encrypted_and_readable_through_a_fo
     leader.stop();
 }
 
-/// Submits job 0 to a queue that has no other message, and returns its lease.
+/// Submits job 0 to an empty queue, receives the job, and returns the handle.
 async fn start(broker: &Broker) -> Handle {
     broker.submit_jobs(key("q"), vec![job(0)]).await.unwrap();
     let ReceivedBatch { messages, take } = receive(broker.clone(), 20).await.unwrap();
@@ -410,7 +430,7 @@ async fn start(broker: &Broker) -> Handle {
     messages[0].delivery.handle
 }
 
-/// Returns how many parts a call has added.
+/// Makes a workflow call, and returns the number of parts that the call added.
 async fn tell(broker: &Broker, step: WorkflowStep) -> Result<usize, BrokerError> {
     let parts = broker.update_workflow(key("q"), call(step)).await?.parts.unwrap();
     Ok(parts.iter().filter(|part| part.is_new).count())
@@ -448,13 +468,15 @@ fn text(number: usize) -> String {
 
 async fn values_outlive_cleaning_and_restarts(driver: Driver) {
     const STEPS: usize = 40;
+
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     let handle = start(&served.broker).await;
     let passing = "p".repeat(8_000);
     tell(&served.broker, signal("go", &text(STEPS))).await.unwrap();
+
     for number in 0..STEPS {
-        // The known step in front gives the new one another ordinal than its place among the new.
+        // With a known step first, the new step's ordinal differs from its position among the new parts.
         let parts = [
             step("10", &text(0)),
             step(&format!("{}", 10 + number), &text(number)),
@@ -464,16 +486,19 @@ async fn values_outlive_cleaning_and_restarts(driver: Driver) {
             tell(&served.broker, WorkflowStep::Add(handle, parts)).await,
             Ok(1)
         );
+
         for _ in 0..8 {
             served.send(&passing).await.unwrap();
             assert_eq!(consume(&served, "q", 10).await, [&*passing]);
         }
     }
+
     until("values are copied forward", || {
         served.clock.advance(Duration::from_millis(10));
         served.counts.now().copied_bytes > 0
     })
     .await;
+
     let cut = served.disk.fork().crash(5);
     let stopped = served.stop().kill();
     for disk in [cut, stopped] {
@@ -496,6 +521,7 @@ async fn a_full_disk_takes_only_short_steps_repetitions_and_waits(driver: Driver
     let served = TestBroker::with_queue(&settings).await;
     let broker = &served.broker;
     let handle = start(&served.broker).await;
+
     let add = |part| WorkflowStep::Add(handle, vec![part]);
     let calls = |number| {
         [
@@ -504,9 +530,11 @@ async fn a_full_disk_takes_only_short_steps_repetitions_and_waits(driver: Driver
             signal(&format!("s{number}"), "1"),
         ]
     };
+
     for call in calls(1) {
         assert_eq!(tell(broker, call).await, Ok(1));
     }
+
     served
         .disk
         .set_capacity(Some(served.disk.bytes_used() + (256 << 10)));
@@ -515,11 +543,13 @@ async fn a_full_disk_takes_only_short_steps_repetitions_and_waits(driver: Driver
         assert_eq!(tell(broker, new).await, Err(BrokerError::NoRoom));
         assert_eq!(tell(broker, known).await, Ok(0));
     }
+
     assert_eq!(tell(broker, add(step("short", "2"))).await, Ok(1));
     assert_eq!(tell(broker, wait(handle, WaitFor::Children, 600)).await, Ok(0));
     assert_eq!(consume(&served, "q", 10).await, [text(1)]);
     assert_eq!(consume(&served, "q", 10).await, ["work"]);
     assert_eq!(pages(broker).await, [[&*text(0), "2", "1"]]);
+
     served.stop();
 }
 
@@ -533,6 +563,7 @@ async fn a_quota_refuses_children_and_signals_before_steps(driver: Driver) {
         .operate(OperatorChange::CreateTenant { tenant, name })
         .await
         .unwrap();
+
     let limit = |bytes| {
         let quotas = Quotas {
             bytes_max: Some(bytes),
@@ -540,6 +571,7 @@ async fn a_quota_refuses_children_and_signals_before_steps(driver: Driver) {
         };
         broker.operate(OperatorChange::SetQuotas { tenant, quotas })
     };
+
     let add = |part| WorkflowStep::Add(handle, vec![part]);
     let known = [
         add(step("long", &"1".repeat(16_000))),
@@ -549,12 +581,14 @@ async fn a_quota_refuses_children_and_signals_before_steps(driver: Driver) {
     for call in known.clone() {
         assert_eq!(tell(broker, call).await, Ok(1));
     }
+
     let refused = Err(BrokerError::from(QueueError::QuotaExceeded(Quota::Bytes)));
-    // The account holds more than this, but less than twice as much, which is where results are refused.
+    // The account exceeds this quota, but results are rejected only above twice the quota.
     limit(16_000).await.unwrap();
     assert_eq!(tell(broker, add(child("q", 2, "part"))).await, refused);
     assert_eq!(tell(broker, signal("second", "1")).await, refused);
     assert_eq!(tell(broker, add(step("short", "2"))).await, Ok(1));
+
     limit(5_000).await.unwrap();
     assert_eq!(tell(broker, add(step("shorter", "3"))).await, refused);
     for call in known.into_iter().chain([wait(handle, WaitFor::Children, 600)]) {
@@ -563,6 +597,7 @@ async fn a_quota_refuses_children_and_signals_before_steps(driver: Driver) {
     assert_eq!(consume(&served, "q", 10).await, ["part"]);
     assert_eq!(consume(&served, "q", 10).await, ["work"]);
     assert_eq!(pages(broker).await.concat().len(), 3);
+
     served.stop();
 }
 
@@ -570,6 +605,7 @@ async fn a_page_ends_after_a_mebibyte_of_outputs(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let handle = start(&served.broker).await;
     let values: Vec<_> = (100..170).map(|number| format!("{number:16384}")).collect();
+
     for values in values.chunks(35) {
         let parts = values.iter().map(|value| step(value.trim(), value)).collect();
         assert_eq!(
@@ -577,6 +613,7 @@ async fn a_page_ends_after_a_mebibyte_of_outputs(driver: Driver) {
             Ok(35)
         );
     }
+
     assert!(pages(&served.broker).await == [&values[..64], &values[64..]]);
     served.stop();
 }
@@ -587,14 +624,18 @@ async fn steps_children_and_signals_are_encrypted_in_the_log() {
     let secrets = ["a secret result", "a secret signal", "a secret payload"];
     let handle = start(&front.broker).await;
     let parts = vec![child("q", 1, secrets[2]), step("s", secrets[0])];
+
     assert_eq!(tell(&front.broker, WorkflowStep::Add(handle, parts)).await, Ok(2));
     assert_eq!(tell(&leader.broker, signal("go", secrets[1])).await, Ok(1));
+
     assert_eq!(secrets.map(|secret| log.contains(secret)), [false; 3]);
     for node in [&front, &leader] {
         assert_eq!(pages(&node.broker).await, [&secrets[..2]]);
     }
+
     let received = receive(front.broker.clone(), 20).await.unwrap();
     assert_eq!(text_of(&received.messages[0].content), secrets[2]);
+
     drop(received);
     front.stop();
     leader.stop();
