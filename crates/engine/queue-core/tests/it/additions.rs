@@ -1,4 +1,5 @@
-//! What accounts take of the server: counted right whatever happens, after a snapshot too, and never more than was said before.
+//! Resource usage of accounts: always counted correctly, also after a snapshot, and never above the predicted
+//! addition.
 
 use queue_core::{AttributeChange, Command, Deduplication, EnqueueEntry, LEVEL, QueueError, Quota};
 use types::{MessageId, QueueId};
@@ -32,7 +33,7 @@ fn entries(rng: &mut Rng, is_fifo: bool) -> Vec<EnqueueEntry> {
     (0..10).map(|_| entry()).collect()
 }
 
-/// Makes up what happens next to one of the queues.
+/// Returns a random command for one of the queues.
 fn command(node: &Node, rng: &mut Rng) -> Command {
     let key = key(rng.index(QUEUES));
     let policy = vec![AttributeChange::Policy(Some(text(rng, 8_000)))];
@@ -44,6 +45,7 @@ fn command(node: &Node, rng: &mut Rng) -> Command {
             deleted_name_wait_seconds: 0,
         };
     };
+
     let is_fifo = key.name.is_fifo();
     match rng.below(100) {
         0..45 => Command::Enqueue {
@@ -86,12 +88,14 @@ fn no_command_makes_an_account_grow_beyond_the_predicted_addition() {
         let mut node = Node::new();
         let mut rng = Rng::new(seed);
         node.apply(&Command::RaiseLevel { level: LEVEL });
+
         for _ in 0..400 {
             node.at += rng.below(3_000);
             let command = command(&node, &mut rng);
             let added = node.partition.addition(&command);
             let accounts = [key(0).tenant, key(2).tenant];
             let before = accounts.map(|tenant| node.partition.held(tenant));
+
             let is_done = node.apply(&command).outcome.is_ok();
             for (tenant, before) in accounts.into_iter().zip(before) {
                 let added = added.filter(|(to, _)| is_done && *to == tenant);
@@ -102,6 +106,7 @@ fn no_command_makes_an_account_grow_beyond_the_predicted_addition() {
                     "seed {seed}: {before:?} and {added:?} became {now:?} by {command:?}"
                 );
             }
+
             node.partition.check_invariants();
             if rng.percent(5) {
                 let held = accounts.map(|tenant| node.partition.held(tenant));
@@ -109,10 +114,12 @@ fn no_command_makes_an_account_grow_beyond_the_predicted_addition() {
                 assert_eq!(accounts.map(|tenant| node.partition.held(tenant)), held);
             }
         }
-        // When everything is over and deleted nothing is left.
+
+        // Nothing remains after all timers have expired and all queues are deleted.
         node.at += 400_000;
         node.apply(&Command::Tick);
         assert_eq!(node.partition.held_by_all().ids, 0, "seed {seed}");
+
         let queues: Vec<QueueId> = node.partition.queues().map(queue_core::Queue::id).collect();
         for queue in queues {
             assert!(node.apply(&Command::DeleteQueue { queue }).outcome.is_ok());

@@ -1,4 +1,5 @@
-//! What nodes compare: it is the same for the same entries, and another as soon as one of them comes to something else.
+//! The running hash that nodes compare: equal for the same entries, and different as soon as one outcome
+//! differs.
 
 use queue_core::{Command, Context, Partition, RunningHash, entry_hash};
 use types::{LogIndex, QueueId, Timestamp, WallTime};
@@ -28,7 +29,7 @@ fn receive() -> Command {
     }
 }
 
-/// A queue with two messages; the second is delayed by a second.
+/// Returns a partition with a queue of two messages. The second message is delayed by a second.
 fn partition() -> Partition {
     let mut partition = Partition::default();
     let create = Command::CreateQueue {
@@ -38,6 +39,7 @@ fn partition() -> Partition {
         deleted_name_wait_seconds: 0,
     };
     apply(&mut partition, 1, 1_000, &create);
+
     let message = |delay_seconds| queue_core::EnqueueEntry {
         message_id: types::MessageId::from_random([0; 16]),
         content: [].into(),
@@ -57,6 +59,7 @@ fn partition() -> Partition {
             entries,
         },
     );
+
     partition
 }
 
@@ -79,7 +82,7 @@ fn a_different_entry_or_outcome_changes_the_hash() {
     let mut other = partition();
     other.begin_entry(entry_hash(b"only here"));
     assert_ne!(one.running_hash(), other.running_hash());
-    // The same entry, but for one of them the delay of the second message is over.
+    // Both partitions apply the same entry, but only one has passed the second message's delay.
     let mut late = partition();
     apply(&mut one, 3, 1_500, &receive());
     apply(&mut late, 3, 2_500, &receive());
@@ -93,6 +96,7 @@ fn raising_the_level_restarts_the_hash_and_a_lower_level_changes_nothing() {
         (partition.level(), partition.running_hash().since),
         (0, LogIndex(0))
     );
+
     apply(&mut partition, 7, 3_000, &Command::RaiseLevel { level: 1 });
     let begun = partition.running_hash();
     assert_eq!((partition.level(), begun.since), (1, LogIndex(7)));
@@ -104,6 +108,7 @@ fn raising_the_level_restarts_the_hash_and_a_lower_level_changes_nothing() {
         },
         "its own outcome counts"
     );
+
     for level in [0, 1] {
         apply(&mut partition, 8, 3_000, &Command::RaiseLevel { level });
         assert_eq!(

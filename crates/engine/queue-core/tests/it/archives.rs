@@ -23,7 +23,7 @@ const CONTENT_BYTES: usize = 2_000;
 /// Number of message groups, to which the messages are assigned in turn.
 const GROUPS: u64 = 3;
 
-/// A topic with an archive. Its messages are numbered from 1, like the sequence numbers of the archive.
+/// A topic with an archive. Messages are numbered from 1, like the archive's sequence numbers.
 struct ArchivedTopic {
     host: Host,
     key: TopicKey,
@@ -179,7 +179,7 @@ impl ArchivedTopic {
         self.host.ask(&command).unwrap();
     }
 
-    /// Creates a queue, and subscribes it.
+    /// Creates a queue, and subscribes the queue to the topic.
     fn subscribe(&mut self, queue: &str) {
         self.create_queue(queue);
 
@@ -219,7 +219,7 @@ impl ArchivedTopic {
         }
     }
 
-    /// Receives and deletes all messages of a queue, and returns them in the order of their delivery.
+    /// Receives and deletes all messages of a queue, and returns the messages in delivery order.
     fn consume(&mut self, name: &str) -> Vec<Consumed> {
         let queue = self.queue_id(name);
         let receive = Command::Receive {
@@ -251,7 +251,7 @@ impl ArchivedTopic {
         }
     }
 
-    /// Consumes a queue, and returns the numbers of its messages in the order in which they had entered the queue.
+    /// Consumes a queue, and returns the message numbers in the order of arrival in the queue.
     fn consume_numbers(&mut self, name: &str) -> Vec<u64> {
         let mut consumed = self.consume(name);
         consumed.sort_by_key(|one| one.delivery.handle.sequence);
@@ -274,7 +274,7 @@ impl ArchivedTopic {
         self.host = target;
     }
 
-    /// Restores the account into a new partition, which gives its queues and contents new ids.
+    /// Restores the account into a new partition, which assigns new ids to the queues and contents.
     fn restore_account(&mut self) {
         let mut target = self.next_host();
         let account = self.key.tenant;

@@ -46,6 +46,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         stamp: 77,
         action: Action::Discard,
     };
+
     vec![
         ("operate-bulk-start", start(1)),
         (
@@ -70,6 +71,7 @@ fn exhaust(queue: &mut JobQueue, id: usize, codes: &[&'static str], message: &st
     let mut entry = entry(id, |_| {});
     entry.job.as_mut().unwrap().max_attempts = Some(codes.len() as u16);
     queue.submit(entry);
+
     for code in codes {
         queue.call(id, JobChange::Run).unwrap();
         let claimed = queue.claim(1)[0];
@@ -79,6 +81,7 @@ fn exhaust(queue: &mut JobQueue, id: usize, codes: &[&'static str], message: &st
         }
         queue.work(claimed, step).unwrap();
     }
+
     assert_eq!(queue.job(id).unwrap().state, State::Quarantined);
 }
 
@@ -92,12 +95,14 @@ fn a_replay_selects_by_the_last_error_from_its_level_on() {
         let mut queue = JobQueue::at_level(level, false, true);
         exhaust(&mut queue, 0, &["a", "b"], "");
         exhaust(&mut queue, 1, &["b", "a"], "");
+
         let job = queue.job(0).unwrap();
         assert_eq!(job.error_code(), Some("b"));
         assert_eq!(
             job.extras().earlier_errors.len(),
             usize::from(level == legacy::LEVEL_21)
         );
+
         let filter = Filter {
             code: Some(Word::known(code)),
             ..Filter::default()
@@ -114,6 +119,7 @@ fn a_replay_selects_by_the_last_error_from_its_level_on() {
             })
             .outcome
             .unwrap();
+
         queue.node.tick(10);
         assert_eq!(queue.claim_ids(), expected, "{code} at {level}");
     }
@@ -125,6 +131,7 @@ fn the_newest_earlier_errors_are_kept_until_the_job_ends() {
         let mut queue = JobQueue::new(false, false);
         exhaust(&mut queue, 0, &["a"; 30], &"x".repeat(bytes));
         queue.restart();
+
         let job = queue.job(0).unwrap();
         assert!(
             job.extras()
@@ -133,6 +140,7 @@ fn the_newest_earlier_errors_are_kept_until_the_job_ends() {
                 .map(|error| error.attempt)
                 .eq(30 - kept..30)
         );
+
         queue.call(0, Action::Discard.into()).unwrap();
         assert!(queue.job(0).unwrap().extras().is_empty());
     }
@@ -143,13 +151,16 @@ fn a_bulk_action_skips_a_job_that_was_quarantined_again() {
     let mut queue = JobQueue::new(false, true);
     queue.run(entry(0, |_| {}), permanent("boom"));
     let job = queue.job(0).unwrap();
+
     let step = |action| JobChange::IfUnchanged {
         stamp: job.stamp(),
         action,
     };
     assert_eq!(queue.call(0, step(Action::Replay)), Ok(State::Queued));
+
     let claimed = queue.claim(1)[0];
     queue.work(claimed, permanent("boom")).unwrap();
+
     let call = Box::new(JobCall {
         id: job.spec.id.clone(),
         step: step(Action::Discard),
@@ -174,8 +185,10 @@ fn a_bulk_action_without_reports_is_interrupted_and_frees_its_slot() {
         queue.node.apply(&start(id)).outcome.unwrap();
     }
     queue.restart();
+
     let node = &mut queue.node;
     assert_eq!(node.apply(&start(9)).outcome, Err(QueueError::TaskRunning));
+
     node.wall += BULK_SILENCE_MILLIS + 1;
     assert_eq!(
         node.apply(&report(0, BulkStatus::Completed)).outcome,
@@ -186,11 +199,13 @@ fn a_bulk_action_without_reports_is_interrupted_and_frees_its_slot() {
         BulkStatus::Interrupted
     );
     node.apply(&start(9)).outcome.unwrap();
+
     for id in 10..=u8::MAX {
         node.apply(&start(id)).outcome.unwrap();
         node.apply(&report(id, BulkStatus::Completed)).outcome.unwrap();
     }
     node.apply(&change(9, BulkChange::Cancel)).outcome.unwrap();
+
     let bulks = &node.partition.operations().bulks;
     assert_eq!(bulks.len(), BULKS_MAX);
     assert!(

@@ -1,4 +1,4 @@
-//! Rules that changed with a feature level: entries that were written below it apply as they did.
+//! Rules that changed with a feature level: entries written below that level keep the old behaviour.
 
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{AttributeChange, Command, LEVEL, legacy};
@@ -28,6 +28,7 @@ fn a_dead_letter_queue_that_admits_nobody_gets_nothing() {
             r#"{{"redrivePermission":"byQueue","sourceQueueArns":["arn:aws:sqs:us-east-1:000000000001:{name}"]}}"#
         )
     };
+
     for (is_raised, policy, moves) in [
         (false, DENY, true),
         (true, DENY, false),
@@ -39,9 +40,11 @@ fn a_dead_letter_queue_that_admits_nobody_gets_nothing() {
         if is_raised {
             raise(&mut node);
         }
+
         let source = node.create(0, vec![redrive(1)]);
         let dead = node.create(1, Vec::new());
         set(&mut node, dead, allow(policy));
+
         node.send(source, 1, 0, None);
         assert_eq!(node.take(source, 1, 0).len(), 1);
         assert_eq!(node.take(source, 1, 0).len(), usize::from(!moves), "{policy}");
@@ -58,11 +61,13 @@ fn a_dead_letter_queue_of_the_other_type_gets_messages() {
             node.apply(&Command::RaiseLevel { level });
             let source = node.create(from, vec![redrive(to)]);
             let dead = node.create(to, Vec::new());
+
             if from == 0 {
                 node.send(source, 1, 0, None);
             } else {
                 node.send_as(source, "group", "id");
             }
+
             assert_eq!(node.take(source, 1, 0).len(), 1);
             assert_eq!(node.take(source, 1, 0).len(), usize::from(!moves));
             assert_eq!(node.take(dead, 1, 0).len(), usize::from(moves));
@@ -81,6 +86,7 @@ fn a_changed_deduplication_scope_takes_effect() {
         let queue = node.create(2, Vec::new());
         let scope = AttributeChange::DeduplicationScope(DeduplicationScope::MessageGroup);
         set(&mut node, queue, scope);
+
         for group in ["a", "b"] {
             node.send_as(queue, group, "same");
         }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-/// Returns the bytes of a fixture; writes it if it is missing and that was asked for.
+/// Returns the bytes of a fixture. A missing fixture is written first if `UPDATE_FIXTURES` is set.
 #[expect(
     clippy::disallowed_methods,
     reason = "new fixtures are written on request only"
@@ -23,7 +23,7 @@ pub(crate) fn fixture(name: &str, bytes: &[u8]) -> Vec<u8> {
     digits.chunks(2).map(pair).collect()
 }
 
-/// Returns the bytes as lines of 32, so that a difference shows where it is.
+/// Formats bytes as hexadecimal lines of 32 bytes, so that a diff shows the position of a change.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     let line = |line: &[u8]| {
         line.iter()

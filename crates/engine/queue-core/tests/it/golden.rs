@@ -1,7 +1,7 @@
 //! Stored bytes that every later version must read: one journal entry for each kind of command, and a snapshot.
 //!
-//! A file is never rewritten: a new layout is a new version with a file of its own. `UPDATE_FIXTURES=1` writes those
-//! that are missing.
+//! A file is never rewritten: a new layout is a new version with a separate file. `UPDATE_FIXTURES=1` writes
+//! missing files.
 
 use std::panic::catch_unwind;
 use std::sync::Arc;
@@ -27,8 +27,10 @@ fn every_kind_of_entry_keeps_its_bytes() {
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
         encoder.push(&command);
         encoder.finish();
+
         let stored = fixture(&format!("entry-1-{name}.hex"), &bytes);
         assert_eq!(hex(&bytes), hex(&stored), "{name} is written differently");
+
         let entry = Entry::decode(&stored).unwrap_or_else(|error| panic!("{name} cannot be read: {error}"));
         let at = AT;
         let wall = WALL;
@@ -57,9 +59,11 @@ fn an_unknown_kind_or_version_is_rejected() {
     let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
     encoder.push(&Command::Tick);
     encoder.finish();
+
     let version_of_entry = 0;
     let kind = bytes.len() - 2;
     let version = bytes.len() - 1;
+
     for at in [version_of_entry, kind, version] {
         let mut newer = bytes.clone();
         newer[at] = 0xee;
@@ -68,15 +72,17 @@ fn an_unknown_kind_or_version_is_rejected() {
     }
 }
 
-/// A node of an earlier version must not go on in a cluster that was raised beyond it.
+/// A node must stop if the cluster's feature level is higher than the node supports.
 #[test]
 fn an_unknown_level_is_rejected() {
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
     encoder.push(&Command::RaiseLevel { level: LEVEL + 1 });
     encoder.finish();
+
     let error = Entry::decode(&bytes).expect_err("an entry of a level above");
     assert!(error.to_string().contains("feature level"), "{error}");
+
     let mut partition = small_partition();
     let context = Context {
         at: AT,
@@ -86,6 +92,7 @@ fn an_unknown_level_is_rejected() {
     };
     let raised = partition.apply(context, &Command::RaiseLevel { level: LEVEL + 1 });
     assert_eq!(raised.outcome, Ok(Outcome::Done));
+
     let mut bytes = Vec::new();
     partition.snapshot().write(&mut bytes).unwrap();
     let error = Partition::restore(&mut bytes.as_slice()).expect_err("a state of a level above");
@@ -120,8 +127,10 @@ fn a_snapshot_keeps_its_bytes() {
     ] {
         let mut bytes = Vec::new();
         partition.snapshot().write(&mut bytes).unwrap();
+
         let stored = fixture(name, &bytes);
         assert_eq!(hex(&bytes), hex(&stored), "{name} is written differently");
+
         let restored = Partition::restore(&mut stored.as_slice()).unwrap();
         restored.check_invariants();
         assert_eq!(restored.state_hash(), partition.state_hash());
@@ -183,16 +192,18 @@ fn a_truncated_snapshot_is_rejected() {
     }
 }
 
-/// What a rotten byte makes of stored bytes is refused or is another value, never a panic. The journal's checksums stand
-/// before this; here it is the second line.
+/// Corrupt stored bytes are rejected or decode to another value, but never cause a panic. This is the second
+/// line of defence, after the journal's checksums.
 #[test]
 fn a_flipped_byte_never_panics() {
     let mut entry = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut entry, AT, WALL);
     entries().iter().for_each(|(_, command)| encoder.push(command));
     encoder.finish();
+
     let mut snapshot = Vec::new();
     operated_partition().snapshot().write(&mut snapshot).unwrap();
+
     for mask in [0x01, 0x02, 0x04, 0x08, 0x10, 0x20, 0x40, 0x80, 0xff] {
         for at in 0..entry.len() {
             let mut bytes = entry.clone();
@@ -205,6 +216,7 @@ fn a_flipped_byte_never_panics() {
                 assert_eq!(Entry::decode(&again), Ok(entry), "byte {at} with {mask:#x}");
             }
         }
+
         for (snapshot, version) in [&fixture("snapshot-4.hex", &[]), &snapshot].into_iter().zip(4..) {
             for at in 0..snapshot.len() {
                 let mut bytes = snapshot.clone();
@@ -226,6 +238,7 @@ fn entries() -> Vec<(&'static str, Command)> {
     };
     let tenant = key(0).tenant;
     let operate = |change| Command::Operate(Box::new(change));
+
     vec![
         (
             "create-queue",
@@ -482,7 +495,7 @@ fn note() -> Note {
     }
 }
 
-/// The same with what operators have said.
+/// Returns [`small_partition`] with operator changes applied.
 fn operated_partition() -> Partition {
     let mut partition = small_partition();
     let context = Context {
@@ -491,6 +504,7 @@ fn operated_partition() -> Partition {
         index: LogIndex(500),
         ordinal: 0,
     };
+
     let tenant = key(0).tenant;
     let level = legacy::LEVEL_2;
     let said = [
@@ -513,10 +527,12 @@ fn operated_partition() -> Partition {
     for command in [Command::RaiseLevel { level }].into_iter().chain(said) {
         assert_eq!(partition.apply(context, &command).outcome, Ok(Outcome::Done));
     }
+
     partition
 }
 
-/// The same with a job that runs, one that has ended, and one that was forgotten with its queue.
+/// Returns [`operated_partition`] with a running job, an ended job, and a job that was forgotten when its
+/// queue was purged.
 fn partition_with_jobs() -> Partition {
     let mut partition = operated_partition();
     let jobs = QueueId(1);
@@ -533,6 +549,7 @@ fn partition_with_jobs() -> Partition {
         name: 0,
         worker: None,
     };
+
     let mut apply = |index: u64, command: &Command| {
         let context = Context {
             at: partition.clock(),
@@ -542,6 +559,7 @@ fn partition_with_jobs() -> Partition {
         };
         partition.apply(context, command).outcome.unwrap()
     };
+
     apply(
         0,
         &Command::RaiseLevel {
@@ -550,6 +568,7 @@ fn partition_with_jobs() -> Partition {
     );
     apply(1, &submit(jobs, 1));
     apply(2, &submit(jobs, 2));
+
     let create = Command::CreateQueue {
         key: key(4),
         attributes: Vec::new(),
@@ -565,15 +584,17 @@ fn partition_with_jobs() -> Partition {
         purge_wait_seconds: 0,
     };
     apply(5, &purge);
+
     let Outcome::Received(taken) = apply(6, &receive) else {
         panic!("a receive has messages");
     };
     let handles = taken.last().map(|delivery| delivery.handle).into_iter().collect();
     apply(7, &Command::Delete { queue: jobs, handles });
+
     partition
 }
 
-/// The same with a personal token.
+/// Returns [`operated_partition`] with a personal token.
 fn partition_with_operator() -> Partition {
     let mut partition = operated_partition();
     let context = Context {
@@ -589,7 +610,7 @@ fn partition_with_operator() -> Partition {
     partition
 }
 
-/// Every attribute with a value.
+/// Returns a change that sets each attribute.
 fn attributes() -> Vec<AttributeChange> {
     vec![
         AttributeChange::VisibilityTimeout(31),
@@ -612,7 +633,8 @@ fn attributes() -> Vec<AttributeChange> {
     ]
 }
 
-/// Those that can be removed, and the other value of the rest.
+/// Returns changes that remove each removable attribute, and set the remaining attributes to their other
+/// value.
 fn cleared() -> Vec<AttributeChange> {
     vec![
         AttributeChange::Policy(None),
@@ -654,11 +676,12 @@ fn fifo(n: u8, has_id: bool) -> EnqueueEntry {
     }
 }
 
-/// A partition with something in every part of its state.
+/// Returns a partition with data in every part of the state.
 fn small_partition() -> Partition {
     let mut partition = Partition::default();
     let mut at = 1_000;
     let mut index = 0;
+
     let mut apply = |millis: u64, command: Command| {
         at += millis;
         index += 1;
@@ -670,6 +693,7 @@ fn small_partition() -> Partition {
         };
         partition.apply(context, &command).outcome.unwrap()
     };
+
     let create = |queue: usize, attributes: Vec<AttributeChange>| Command::CreateQueue {
         key: key(queue),
         attributes,
@@ -691,9 +715,11 @@ fn small_partition() -> Partition {
             max_receive_count: 1,
         }))
     };
+
     let plain = QueueId(1);
     let work = QueueId(2);
     let fifo_queue = QueueId(3);
+
     apply(0, create(0, Vec::new()));
     apply(0, create(1, vec![dlq(0)]));
     let mut all = attributes();
@@ -701,6 +727,7 @@ fn small_partition() -> Partition {
     all[1] = AttributeChange::DelaySeconds(0);
     apply(0, create(3, all));
     apply(0, create(4, Vec::new()));
+
     // One message moves to the dead-letter queue, one is in flight, one is delayed, one can be received.
     apply(
         1,
@@ -719,6 +746,7 @@ fn small_partition() -> Partition {
         },
     );
     apply(1, receive(work, 1, 600));
+
     apply(
         1,
         Command::Enqueue {
@@ -736,7 +764,8 @@ fn small_partition() -> Partition {
             },
         );
     }
-    // A receive that can be repeated; a standard queue with groups, of which a task has moved one message.
+
+    // Add a repeatable receive, and a standard queue with groups from which a task has moved one message.
     apply(
         1,
         Command::Receive {
@@ -766,7 +795,8 @@ fn small_partition() -> Partition {
         },
     );
     apply(0, Command::Tick);
-    // A queue that is gone leaves its name; a purge leaves slots that are not reclaimed yet.
+
+    // A deleted queue leaves its name behind, and a purge leaves unreclaimed slots.
     apply(1, Command::DeleteQueue { queue: QueueId(4) });
     apply(1, Command::AddSealKey { key: [0x5e; 32] });
     apply(0, Command::RaiseLevel { level: 1 });
@@ -785,10 +815,12 @@ fn small_partition() -> Partition {
             purge_wait_seconds: 60,
         },
     );
+
     assert!(partition.has_garbage());
     assert_eq!(partition.queue(plain).unwrap().counters().total(), 3);
     assert_eq!(partition.level(), 1);
     let task = partition.move_tasks(plain).next().unwrap();
     assert_eq!((task.status, task.moved), (TaskStatus::Running, 1));
+
     partition
 }

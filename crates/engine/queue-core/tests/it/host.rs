@@ -1,4 +1,5 @@
-//! A partition among others, with its contents as an owner keeps them, and the steps of a move between two of them.
+//! One of several partitions, with the contents that an owner stores, and the steps of a move between two
+//! partitions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub(crate) struct Host {
     pub(crate) contents: BTreeMap<Slot, Arc<[u8]>>,
     /// Milliseconds since the test began.
     pub(crate) now: u64,
-    /// What the state clock showed then.
+    /// Value of the state clock when the test began.
     origin: u64,
     pub(crate) index: u64,
 }
@@ -30,7 +31,7 @@ pub(crate) fn account(number: u64) -> TenantId {
 }
 
 impl Host {
-    /// Returns a partition with this id space; 0 makes it the first.
+    /// Returns a partition with `id_space`. The first partition has id space 0.
     pub(crate) fn new(id_space: u32, origin: u64) -> Self {
         let mut host = Self::of(Partition::default(), origin, 0);
         host.ask(&Command::RaiseLevel {
@@ -44,7 +45,7 @@ impl Host {
         host
     }
 
-    /// Goes on from a state, after an entry.
+    /// Continues from an existing state, after the entry at `index`.
     pub(crate) fn of(partition: Partition, origin: u64, index: u64) -> Self {
         Self {
             twin: restored(&partition),
@@ -56,7 +57,7 @@ impl Host {
         }
     }
 
-    /// Applies a command as an entry of its own.
+    /// Applies a command as a separate entry.
     pub(crate) fn apply(&mut self, command: &Command) -> Applied {
         self.index += 1;
         let context = Context {
@@ -65,9 +66,11 @@ impl Host {
             index: LogIndex(self.index),
             ordinal: 0,
         };
+
         let applied = self.partition.apply(context, command);
         let stored = through_bytes(context, command).unwrap();
         assert_eq!(applied, self.twin.apply(context, &stored), "{command:?}");
+
         let brought = contents_of(command);
         for effect in &applied.effects {
             let (slot, content) = match *effect {
@@ -86,6 +89,7 @@ impl Host {
             };
             assert_eq!(self.contents.insert(slot, content), None, "slot {slot} was taken");
         }
+
         if let Ok(Outcome::Enqueued(results)) = &applied.outcome {
             for (result, content) in results.iter().zip(brought) {
                 if let Some(slot) = result.as_ref().ok().and_then(|added| added.slot) {
@@ -93,6 +97,7 @@ impl Host {
                 }
             }
         }
+
         applied
     }
 
@@ -113,7 +118,7 @@ impl Host {
         self.change(HostChange::Transfer { account, epoch, step })
     }
 
-    /// Returns the steps that stage the contents which an account has here now.
+    /// Returns the steps that stage the account's current contents.
     pub(crate) fn content_steps(&self, account: TenantId) -> Vec<TransferStep> {
         let listed = self.partition.snapshot().account_contents(account);
         let content = |(slot, id, _): &(Slot, PayloadId, u32)| (*id, self.contents[slot].clone());
@@ -123,7 +128,7 @@ impl Host {
             .collect()
     }
 
-    /// Returns the steps that stage the state of an account in three pieces, and then adopt it.
+    /// Returns the steps that stage the account's state in three pieces, and then adopt the account.
     pub(crate) fn state_steps(&self, account: TenantId) -> Vec<TransferStep> {
         let state = self.partition.snapshot().write_account(account);
         let mut steps = Vec::new();
@@ -137,7 +142,7 @@ impl Host {
         steps
     }
 
-    /// Freezes an account here, and has another partition adopt it.
+    /// Freezes an account on this partition, and makes `target` adopt the account.
     pub(crate) fn copy_to(&mut self, target: &mut Self, account: TenantId, epoch: u64) {
         target.step(account, epoch, TransferStep::Begin).unwrap();
         self.step(account, epoch, TransferStep::Freeze).unwrap();
@@ -159,7 +164,8 @@ impl Host {
         self.check();
     }
 
-    /// Checks the state, that the twin has the same, and that exactly the slots in use have a content.
+    /// Checks the invariants, that the twin has the same state, and that exactly the slots in use have a
+    /// content.
     pub(crate) fn check(&self) {
         self.partition.check_invariants();
         assert_eq!(self.partition.state_hash(), self.twin.state_hash());
@@ -176,7 +182,7 @@ impl Host {
     }
 }
 
-/// Returns the contents that a command brings, in the order of their ordinals.
+/// Returns the contents that a command carries, ordered by ordinal.
 fn contents_of(command: &Command) -> Vec<Arc<[u8]>> {
     if let Command::Enqueue { entries, .. } = command {
         entries.iter().map(|entry| entry.content.clone()).collect()

@@ -1,4 +1,4 @@
-//! Labels and last uses of access keys: their rules and their bytes.
+//! Labels and last uses of access keys: rules and stored bytes.
 
 use queue_core::{Command, KeyUse, OperatorChange, QueueError, legacy};
 use types::{TenantId, WallTime};
@@ -40,6 +40,7 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
 
 fn node_with_key(level: u32) -> Node {
     let mut node = Node::new();
+
     for command in [
         Command::RaiseLevel { level },
         operate(OperatorChange::CreateTenant {
@@ -56,6 +57,7 @@ fn node_with_key(level: u32) -> Node {
     ] {
         node.apply(&command).outcome.unwrap();
     }
+
     node
 }
 
@@ -113,6 +115,7 @@ fn details_are_deleted_with_their_key_and_a_late_report_does_not_restore_them() 
         for command in [label(), operate(removal), used_at(7)] {
             node.apply(&command).outcome.unwrap();
         }
+
         assert_eq!(node.apply(&label()).outcome, Err(QueueError::NoSuchKey));
         assert!(node.partition.operations().key_details.is_empty());
     }

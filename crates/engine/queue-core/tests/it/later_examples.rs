@@ -1,4 +1,4 @@
-//! The commands for the golden files that stand beside the tests of their rules.
+//! Golden-file commands that are defined next to the tests of their rules.
 
 use queue_core::Command;
 

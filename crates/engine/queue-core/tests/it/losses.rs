@@ -1,4 +1,5 @@
-//! The record of losses: its day, its limits and its stored forms. The model checks the totals of messages.
+//! The record of losses: the one-day window, the limits and the stored forms. The model checks the totals of
+//! messages.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::schedules::definition;
 
 const HOUR_MILLIS: u64 = 3_600_000;
 
-/// The commands that have golden files.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 2] {
     [
         (
@@ -174,6 +175,7 @@ fn a_full_record_drops_names_but_no_counts_and_has_room_again_after_a_day() {
     for tenant in 0..10 {
         (0..40).for_each(|number| delete_queue_with_a_message(&mut node, account(tenant), number));
     }
+
     let named = |node: &Node, tenant| {
         let losses = node.partition.losses();
         let sites = losses.recent(node.partition.clock()).map(|loss| loss.site);
@@ -181,16 +183,19 @@ fn a_full_record_drops_names_but_no_counts_and_has_room_again_after_a_day() {
             .filter(|site| site.account == Some(account(tenant)) && site.queue.is_some())
             .count()
     };
+
     let rows = recent(&node);
     assert_eq!(
         (rows.len(), rows.iter().map(|(_, count)| count).sum::<u64>()),
         (257, 400)
     );
     assert_eq!([0, 1, 9].map(|tenant| named(&node, tenant)), [32, 32, 0]);
+
     node.apply(&Command::Operate(Box::new(OperatorChange::ForgetLosses(Some(
         account(0),
     )))));
     assert_eq!([0, 1].map(|tenant| named(&node, tenant)), [0, 32]);
+
     node.tick(24 * HOUR_MILLIS);
     delete_queue_with_a_message(&mut node, account(1), 99);
     assert_eq!(named(&node, 1), 1);
@@ -215,12 +220,14 @@ fn a_lost_job_is_counted_once_whatever_the_cause() {
     let mut queue = JobQueue::new(false, true);
     (0..3).for_each(|id| queue.run(entry(id, |_| {}), permanent("bad")));
     assert_eq!(recent(&queue.node), [], "a quarantine loses nothing");
+
     let code = Word::known("purged");
     queue.call(0, JobChange::Discard { code }).unwrap();
     let handle = queue.node.take(queue.dead, 1, 30)[0].handle;
     queue.node.delete(handle).outcome.unwrap();
     queue.purge(queue.dead);
     queue.node.tick(1);
+
     queue.submit(entry(3, |_| {}));
     let running = queue.claim(1)[0];
     queue.call(3, JobChange::Cancel { is_forced: false }).unwrap();
@@ -228,6 +235,7 @@ fn a_lost_job_is_counted_once_whatever_the_cause() {
         recent(&queue.node),
         [(LossCause::Purged, 1), (LossCause::JobDiscarded, 2)]
     );
+
     queue.work(running, permanent("stopped")).unwrap();
     assert_eq!(queue.node.partition.losses().total(LossCause::JobCancelled), 1);
 }
@@ -237,6 +245,7 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
     let states = [false, true].map(|restarts| {
         let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
         purge(&mut queue, 3);
+
         for (name, command) in examples() {
             assert_eq!(
                 queue.node.apply(&command).outcome,
@@ -244,10 +253,12 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
                 "{name}"
             );
         }
+
         if restarts {
             queue.restart();
         }
         assert_eq!(recent(&queue.node).is_empty(), restarts);
+
         let before = queue.node.partition.state_hash();
         queue.node.apply(&Command::RaiseLevel {
             level: legacy::LEVEL_21,
@@ -255,8 +266,10 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
         purge(&mut queue, 1);
         let count = if restarts { 1 } else { 4 };
         assert_eq!(recent(&queue.node), [(LossCause::Purged, count)]);
+
         (before, queue.node.partition.state_hash())
     });
+
     assert_eq!(states[0], states[1]);
 }
 
@@ -277,14 +290,17 @@ fn a_group_stays_blocked_while_its_first_message_is_received_again() {
         let mut views = node.partition.queue_views().into_iter();
         views.find_map(|view| view.blocked_group)
     };
+
     node.send_as(home, "alone", "0");
     node.take(home, 1, 40_000);
     ["1", "2", "3"]
         .into_iter()
         .for_each(|id| node.send_as(home, "g", id));
     assert_eq!(blocked(&mut node), None);
+
     node.tick(HOUR_MILLIS);
     let since = node.partition.clock();
+
     for _ in 0..3 {
         let handle = node.take(home, 1, 30)[0].handle;
         let found = blocked(&mut node).unwrap();
@@ -292,6 +308,7 @@ fn a_group_stays_blocked_while_its_first_message_is_received_again() {
             (&*found.group, found.sequence, found.waiting, found.since),
             ("g", handle.sequence, 2, since)
         );
+
         node.wall += 60_000;
         node.tick(60_000);
     }

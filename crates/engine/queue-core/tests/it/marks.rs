@@ -1,4 +1,5 @@
-//! The steps of a move on one partition: which are taken in which state, what is served meanwhile, and what they leave behind.
+//! The steps of a move on one partition: the steps that each state accepts, the requests served meanwhile,
+//! and the resulting state.
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     };
     let offset = 512;
     let bytes = Arc::from(*b"piece");
+
     let changes = [
         ("host-found", HostChange::Found { id_space: 3, clock }),
         (
@@ -53,8 +55,10 @@ pub(crate) fn partition() -> Partition {
     let (mut source, mut target, client) = pair();
     send(&mut source, &client, 2, true);
     source.move_to(&mut target, client.account, 1);
+
     Client::new(&mut target, account(2), 0);
     target.step(account(2), 3, TransferStep::Drop).unwrap();
+
     let offset = 0;
     let bytes = Arc::from(*b"piece");
     for step in [
@@ -64,6 +68,7 @@ pub(crate) fn partition() -> Partition {
     ] {
         target.step(account(3), 4, step).unwrap();
     }
+
     let account = client.account;
     let quotas = limit(4);
     target.change(HostChange::Quotas { account, quotas }).unwrap();
@@ -83,7 +88,7 @@ fn two_contents() -> TransferStep {
     TransferStep::Contents(vec![content(0, "one"), content((2 << 20) + 1, "another")])
 }
 
-/// Returns the first partition with an account, and an empty one whose clock is behind.
+/// Returns the first partition with an account, and an empty partition whose clock is behind.
 fn pair() -> (Host, Host, Client) {
     let mut source = Host::new(0, 8_000_000);
     let client = Client::new(&mut source, account(1), 0);
@@ -117,6 +122,7 @@ fn receive(host: &mut Host, queue: QueueId) -> Vec<Delivery> {
         name: 0,
         worker: None,
     };
+
     let Ok(Outcome::Received(taken)) = host.ask(&command) else {
         panic!("the receive was refused")
     };
@@ -183,6 +189,7 @@ fn each_transfer_step_is_accepted_only_in_its_states() {
         (TransferStep::Drop, 3, [Err(Stale); 5]),
         (TransferStep::Open, 3, [Err(Stale); 5]),
     ];
+
     for (step, epoch, results) in table {
         for (before, expected) in [Serving, Frozen, Arriving, Adopted, Gone]
             .into_iter()
@@ -195,6 +202,7 @@ fn each_transfer_step_is_accepted_only_in_its_states() {
                 expected.map(drop).map_err(QueueError::from),
                 "{step:?} at {epoch} on {before:?}"
             );
+
             let after = expected.unwrap_or(before);
             assert_eq!(state(&host), Some(after), "{step:?} at {epoch} on {before:?}");
             assert_eq!(host.partition.serves(account(1)), after == Serving);
@@ -239,6 +247,7 @@ fn an_account_that_has_left_never_looks_like_a_missing_queue() {
         client.create("new"),
         client.publish(&source),
     ];
+
     for step in [TransferStep::Freeze, TransferStep::Drop] {
         source.step(client.account, 1, step).unwrap();
         source.restart();
@@ -247,6 +256,7 @@ fn an_account_that_has_left_never_looks_like_a_missing_queue() {
         }
         send(&mut source, &other, 1, false);
     }
+
     assert_eq!(
         source
             .partition
@@ -266,6 +276,7 @@ fn a_damaged_copy_is_rejected_whole_and_can_be_fixed() {
     let account = client.account;
     source.step(account, 1, TransferStep::Freeze).unwrap();
     target.step(account, 1, TransferStep::Begin).unwrap();
+
     let mut pieces = source.state_steps(account);
     let adopt = pieces.pop().unwrap();
     let TransferStep::State { offset, bytes } = &pieces[1] else {
@@ -276,7 +287,8 @@ fn a_damaged_copy_is_rejected_whole_and_can_be_fixed() {
         bytes: bytes.iter().map(|byte| byte ^ 1).collect(),
     };
     let contents = source.content_steps(account).remove(0);
-    // First pieces are missing, then the contents, and then a piece is wrong.
+
+    // The copy first lacks pieces, then lacks the contents, and then has a corrupt piece.
     for steps in [
         vec![pieces[2].clone(), two_contents()],
         pieces.clone(),
@@ -292,8 +304,10 @@ fn a_damaged_copy_is_rejected_whole_and_can_be_fixed() {
         assert_eq!(target.partition.queue_count(), 0);
         target.restart();
     }
+
     assert_eq!(target.partition.staged_account(Slot(0)), Some(account));
     assert!(target.partition.payload(Slot(0)).is_some() && target.partition.held_by_all().memory > 0);
+
     for step in [pieces[1].clone(), adopt, TransferStep::Open] {
         target.step(account, 1, step).unwrap();
     }
@@ -306,15 +320,19 @@ fn deleted_messages_do_not_return_when_an_account_moves_back() {
     let (mut source, mut target, client) = pair();
     let queue = send(&mut source, &client, 6_000, true);
     source.move_to(&mut target, client.account, 1);
+
     for delivery in receive(&mut target, queue) {
         let handles = vec![delivery.handle];
         target.ask(&Command::Delete { queue, handles }).unwrap();
     }
+
     target.move_to(&mut source, client.account, 3);
     assert!(!source.partition.has_garbage() && target.partition.has_garbage());
+
     source.restart();
     assert_eq!(source.partition.usage(client.account).messages, 5_990);
     assert_eq!(receive(&mut source, queue)[0].handle.sequence.0, 11);
+
     while target.partition.has_garbage() {
         target.apply(&Command::Tick);
     }
@@ -342,6 +360,7 @@ fn a_lease_is_paused_while_its_account_moves() {
 fn each_partition_has_its_own_id_space() {
     let mut host = Host::new(3, 0);
     let client = Client::new(&mut host, account(1), 0);
+
     let queue = send(&mut host, &client, 2, false);
     assert_eq!(queue, QueueId((3 << 40) + 2));
     let id = receive(&mut host, queue)[1].payload;
@@ -349,6 +368,7 @@ fn each_partition_has_its_own_id_space() {
         (id.ordinal, id.sequence()),
         ((3 << 20) + 1, (id.index.0 << 20) + 1)
     );
+
     let found = |id_space| HostChange::Found {
         id_space,
         clock: Timestamp::from_millis(9_000),
@@ -356,6 +376,7 @@ fn each_partition_has_its_own_id_space() {
     assert_eq!(host.change(found(3)), Ok(()));
     assert_eq!(host.change(found(4)), Err(PlacementError::Changed.into()));
     assert_eq!(host.partition.clock(), Timestamp::ZERO);
+
     let mut new = Host::new(0, 0);
     new.step(account(1), 1, TransferStep::Drop).unwrap();
     new.change(found(4)).unwrap();
@@ -369,12 +390,15 @@ fn copied_quotas_bind_and_leave_with_their_account() {
     let account = client.account;
     let quotas = limit(1);
     let copy = HostChange::Quotas { account, quotas };
+
     assert_eq!(source.change(copy.clone()), Err(PlacementError::NotReady.into()));
     target.change(copy).unwrap();
+
     source.move_to(&mut target, account, 1);
     target.restart();
     let refused = target.ask(&enqueue(queue, 2, false));
     assert_eq!(refused, Err(QueueError::QuotaExceeded(Quota::Messages)));
+
     target.step(account, 3, TransferStep::Drop).unwrap();
     assert!(target.partition.operations().copied_quotas.is_empty());
 }
@@ -389,6 +413,7 @@ fn the_first_partition_keeps_the_signing_key_of_a_topic_elsewhere() {
         tags,
     })));
     first.move_to(&mut target, client.account, 1);
+
     let step = TopicStep::AddSigningKey {
         known: 0,
         key: Box::new([7_u8; 4]),
@@ -401,6 +426,7 @@ fn the_first_partition_keeps_the_signing_key_of_a_topic_elsewhere() {
         [first.ask(&add), first.ask(&add)],
         [Ok(Outcome::Done), Ok(Outcome::Done)]
     );
+
     first.restart();
     assert_eq!(first.partition.signing_keys().len(), 1);
 }

@@ -1,4 +1,4 @@
-//! Memory follows what a queue holds now, because that is what quotas count.
+//! Memory use follows a queue's current messages, because quotas count only current messages.
 
 use queue_core::{Command, LEVEL, Outcome};
 use types::{QueueId, QueueKey, TenantId};
@@ -17,30 +17,36 @@ fn create(node: &mut Node, name: &str) -> QueueId {
         tags: Vec::new(),
         deleted_name_wait_seconds: 0,
     };
+
     let Ok(Outcome::Queue(queue)) = node.apply(&command).outcome else {
         panic!("{name} was not created")
     };
     queue
 }
 
-/// Passes a backlog through one new queue after another, whose first message stays.
+/// Passes a backlog through a series of new queues, each of which keeps its first message, and checks that
+/// memory barely grows.
 #[track_caller]
 fn leaves_little_behind(suffix: &str, pass: impl Fn(&mut Node, QueueId)) {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel { level: LEVEL });
+
     let bytes = [0, 1, 2, 3, 4].map(|round| {
         let queue = create(&mut node, &format!("q{round}{suffix}"));
         node.send_to(queue, Some("stays"));
         assert_eq!(node.receive(queue, 43_200).len(), 1);
+
         pass(&mut node, queue);
         while let Some(taken) = node.take(queue, 1, 30).first() {
             node.delete(taken.handle);
         }
         (0..3).for_each(|_| drop(node.tick(300_000)));
+
         assert_eq!(node.counters(queue).total(), 1);
         node.partition.check_invariants();
         node.partition.memory_bytes()
     });
+
     assert!(bytes[4] < bytes[2] + 2 * 10_000, "{bytes:?}");
 }
 
@@ -69,6 +75,7 @@ fn a_message_group_frees_the_memory_of_a_backlog() {
 fn a_fifo_queue_frees_the_memory_of_ids_and_attempts() {
     leaves_little_behind(".fifo", |node, queue| {
         node.send(queue, BACKLOG, 0, None);
+
         for attempt in 0..u128::from(BACKLOG) {
             node.apply(&Command::Receive {
                 queue,
@@ -80,6 +87,7 @@ fn a_fifo_queue_frees_the_memory_of_ids_and_attempts() {
                 worker: None,
             });
         }
+
         node.tick(11_000);
     });
 }

@@ -1,5 +1,5 @@
-//! A partition with one bug: a wrapper that changes what goes into a right partition or what comes out of it. The product
-//! has no switch for bugs.
+//! A partition with one planted bug: a wrapper that changes the commands or outcomes of a correct partition.
+//! The product has no switch for bugs.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -23,29 +23,29 @@ use queue_model::steps::{QUEUES, key};
 pub(crate) struct Mutant {
     bug: Bug,
     inner: Partition,
-    /// Counts what the bug could have happened at, for those that happen now and then.
+    /// Number of opportunities so far for a bug that triggers intermittently.
     chances: u64,
     /// The newest token of every message.
     tokens: BTreeMap<(QueueId, Sequence), LeaseToken>,
-    /// The deduplication ids of messages, as they were given.
+    /// The deduplication ids of messages, as sent.
     ids: BTreeMap<(QueueId, Sequence), Deduplication>,
-    /// What is put behind these ids from now on, so that they count as new.
+    /// Suffix appended to each of these ids from now on, so that the id counts as new.
     renamed: BTreeMap<String, u64>,
-    /// Ids of messages that were purged, with what was answered for them.
+    /// Deduplication ids of purged messages, each with the original response.
     purged: Vec<(QueueId, Deduplication, queue_core::EnqueuedMessage)>,
     answered: Vec<(QueueId, Deduplication, queue_core::EnqueuedMessage)>,
     snapshot: Option<Partition>,
     /// Standard queues in which a message had a group.
     fair: BTreeSet<QueueId>,
-    /// What was answered to receives with an attempt id.
+    /// Responses to receives with an attempt id.
     attempts: BTreeMap<(QueueId, [u8; 16]), Applied>,
-    /// How many messages each task had moved.
+    /// Number of messages that each task had moved at the last check.
     moved: BTreeMap<(QueueId, TaskId), u64>,
-    /// Tasks as they were asked for: the bug is in what is done, not in what is shown.
+    /// Tasks as requested. The bug changes a task's behaviour, but not the task's listing.
     asked: Vec<(TaskId, Option<QueueKey>, Option<u32>)>,
     restarts: u8,
     last_sequence: Sequence,
-    /// The contexts of commands that the bug adds.
+    /// Context for the commands that the bug adds.
     now: Option<Context>,
 }
 
@@ -71,13 +71,13 @@ impl Mutant {
         }
     }
 
-    /// Whether it is time again: every `n`th time.
+    /// Returns true on every `n`th call.
     fn every(&mut self, n: u64) -> bool {
         self.chances += 1;
         self.chances.is_multiple_of(n)
     }
 
-    /// Applies a command of the bug's own and returns only what the owner has to do.
+    /// Applies an extra command for the bug, and returns only the effects.
     fn also(&mut self, context: Context, command: &Command) -> Vec<Effect> {
         self.inner.apply(context, command).effects
     }
@@ -95,7 +95,7 @@ impl Mutant {
             .find(|other| *other != id && self.is_fifo(*other) == self.is_fifo(id))
     }
 
-    /// Whether the state goes back to what it was before this command, although it was answered.
+    /// Whether the bug rolls back this command although the command was acknowledged.
     fn undoes(&mut self, command: &Command) -> bool {
         match (self.bug, command) {
             (Bug::LoseAck, Command::Enqueue { .. }) => self.every(9),
@@ -108,7 +108,7 @@ impl Mutant {
         }
     }
 
-    /// Changes what goes in.
+    /// Changes a command or its context before the command is applied.
     fn rewrite(&mut self, context: &mut Context, command: &mut Command) {
         match (self.bug, &mut *command) {
             (Bug::DedupLost | Bug::DedupAfterDelete | Bug::SnapshotForgetsDedup, Command::Enqueue { .. })
@@ -234,6 +234,7 @@ impl Mutant {
         let Command::Enqueue { entries, .. } = command else {
             return;
         };
+
         let bug = self.bug;
         for entry in entries {
             let given = entry.deduplication.as_ref().map(text);
@@ -260,7 +261,7 @@ impl Mutant {
         }
     }
 
-    /// Answers a receive of a known attempt as before, whatever became of its messages.
+    /// Returns the earlier response to a known receive attempt, regardless of later changes to the messages.
     fn answer_again(&self, command: &Command) -> Option<Applied> {
         let Command::Receive {
             queue,
@@ -270,6 +271,7 @@ impl Mutant {
         else {
             return None;
         };
+
         let answers = match self.bug {
             Bug::AttemptOutlivesLeases => self.is_fifo(*queue),
             Bug::AttemptOnStandard => !self.is_fifo(*queue),
@@ -290,6 +292,7 @@ impl Mutant {
         else {
             return;
         };
+
         let known = self.attempts.get(&(*queue, *attempt));
         let known = known.and_then(|applied| applied.outcome.clone().ok());
         let Ok(Outcome::Received(deliveries)) = &mut applied.outcome else {
@@ -298,11 +301,13 @@ impl Mutant {
         if deliveries.is_empty() {
             return;
         }
+
         let is_again = known == Some(Outcome::Received(deliveries.clone()));
         if self.bug == Bug::AttemptCounts && is_again {
             deliveries[0].receive_count += 1;
             return;
         }
+
         let known = Applied {
             outcome: Ok(Outcome::Received(deliveries.clone())),
             effects: Vec::new(),
@@ -310,14 +315,14 @@ impl Mutant {
         self.attempts.insert((*queue, *attempt), known);
     }
 
-    /// Makes an old handle one of the newest receive.
+    /// Turns a stale handle into a handle of the newest receive.
     fn renew(&self, handle: &mut Handle) {
         if let Some(token) = self.tokens.get(&(handle.queue, handle.sequence)) {
             handle.token = *token;
         }
     }
 
-    /// Takes note of what some bugs need to know.
+    /// Records the facts that some bugs need later.
     fn learn(&mut self, command: &Command, applied: &Applied) {
         match (command, &applied.outcome) {
             (Command::Enqueue { queue, entries }, Ok(Outcome::Enqueued(results))) => {
@@ -346,7 +351,7 @@ impl Mutant {
         }
     }
 
-    /// Does more than was asked, or answers something else.
+    /// Applies extra commands, or changes the outcome.
     fn meddle(&mut self, context: Context, command: &Command, applied: &mut Applied) {
         if self.bug == Bug::GiveBackCounts
             && applied.outcome.is_ok()
@@ -354,8 +359,10 @@ impl Mutant {
         {
             applied.outcome = Ok(Outcome::Done);
         }
+
         let bug = self.bug;
         self.meddle_with_tasks(context, command, applied);
+
         match bug {
             Bug::WakeLost if self.every(3) => applied.effects.retain(|effect| !is_wake(effect)),
             Bug::SlotLeaks => applied
@@ -387,6 +394,7 @@ impl Mutant {
             }
             _ => {}
         }
+
         match &mut applied.outcome {
             Ok(Outcome::Received(deliveries)) => {
                 let effects = self.meddle_with_receive(context, deliveries);
@@ -435,7 +443,7 @@ impl Mutant {
         }
     }
 
-    /// Whether a task moved a message since this was last asked.
+    /// Whether a task has moved a message since the last call.
     fn has_moved(&mut self) -> bool {
         let queues = self.inner.queues();
         let tasks = queues.flat_map(|queue| self.inner.move_tasks(queue.id()));
@@ -460,6 +468,7 @@ impl Mutant {
         let Some(first) = deliveries.first().map(|delivery| delivery.handle) else {
             return Vec::new();
         };
+
         let bug = self.bug;
         match bug {
             Bug::LeaseLost if self.every(4) => {
@@ -515,6 +524,7 @@ impl Mutant {
                 .for_each(|delivery| delivery.dead_letter_source = None),
             _ => {}
         }
+
         Vec::new()
     }
 
@@ -526,6 +536,7 @@ impl Mutant {
         let Command::Enqueue { queue, entries } = command else {
             return;
         };
+
         for (entry, result) in entries.iter().zip(results) {
             match (self.bug, &mut *result) {
                 (Bug::SequenceReuse, Ok(enqueued)) if enqueued.slot.is_some() => {
@@ -548,7 +559,7 @@ impl Mutant {
         }
     }
 
-    /// Loses or doubles the message that was moved last.
+    /// Loses or duplicates the message that was moved last.
     fn meddle_with_move(&mut self, context: Context, source: QueueId) -> Vec<Effect> {
         let policy = self
             .inner
@@ -563,7 +574,7 @@ impl Mutant {
         }
     }
 
-    /// Adds a message to the queue, or takes its last away.
+    /// Adds a message to the queue, or deletes the queue's last message.
     fn meddle_with_target(&mut self, context: Context, target: QueueId, adds: bool) -> Vec<Effect> {
         if adds {
             let entry = queue_core::EnqueueEntry {
@@ -585,6 +596,7 @@ impl Mutant {
                 },
             );
         }
+
         let receive = Command::Receive {
             queue: target,
             max: 10_000,
@@ -596,6 +608,7 @@ impl Mutant {
         };
         let received = self.inner.apply(context, &receive);
         let mut effects = received.effects;
+
         if let Ok(Outcome::Received(deliveries)) = received.outcome {
             let mut handles: Vec<Handle> = deliveries.iter().map(|delivery| delivery.handle).collect();
             let lost: Vec<Handle> = handles.pop().into_iter().collect();
@@ -614,6 +627,7 @@ impl Mutant {
                 },
             ));
         }
+
         effects
     }
 }
@@ -623,15 +637,18 @@ impl Subject for Mutant {
         if let Some(known) = self.answer_again(command) {
             return known;
         }
+
         let before = self.undoes(command).then(|| restored(&self.inner));
         let mut rewritten_context = context;
         let mut rewritten = command.clone();
         self.rewrite(&mut rewritten_context, &mut rewritten);
         self.now = Some(rewritten_context);
+
         let mut applied = self.inner.apply(rewritten_context, &rewritten);
         if let Some(before) = before {
             self.inner = before;
         }
+
         if let (Bug::AttemptChangeIgnored, Err(QueueError::AttemptChanged)) = (self.bug, &applied.outcome)
             && let Command::Receive { attempt, .. } = &mut rewritten
         {
@@ -640,6 +657,7 @@ impl Subject for Mutant {
             applied.outcome = again.outcome;
             applied.effects.extend(again.effects);
         }
+
         self.learn(command, &applied);
         self.meddle(rewritten_context, command, &mut applied);
         self.note_attempt(command, &mut applied);
@@ -665,6 +683,7 @@ impl Subject for Mutant {
 
     fn restart(&mut self) {
         self.restarts += 1;
+
         match (self.bug, self.now) {
             (Bug::SnapshotForgetsTasks, Some(context)) => {
                 let ids = (0..QUEUES).filter_map(|queue| self.inner.queue_id(&key(queue)));

@@ -1,5 +1,5 @@
-//! What operators change: accounts and their limits against a naive count of what they use, keys, paused queues, notes; and
-//! that looking at messages changes nothing.
+//! Operator changes: accounts and quotas against a naive count of usage, keys, paused queues and audit notes.
+//! Also checks that browsing messages changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ impl Node {
             .unwrap();
     }
 
-    /// Manages an account that may hold so many bytes.
+    /// Creates a managed account with a quota of `bytes`.
     pub(crate) fn limit_bytes(&mut self, tenant: TenantId, bytes: u64) {
         let quotas = Quotas {
             bytes_max: Some(bytes),
@@ -56,6 +56,7 @@ impl Node {
             deduplication: None,
             job: None,
         };
+
         let entries = (0..count).map(|_| entry.clone()).collect();
         self.apply(&Command::Enqueue { queue, entries })
             .outcome
@@ -63,7 +64,7 @@ impl Node {
     }
 }
 
-/// Messages of a queue: how many wait, and which handles are out.
+/// Messages of a queue: the number waiting, and the handles in flight.
 #[derive(Default)]
 struct HeldMessages {
     waiting: u64,
@@ -75,7 +76,8 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
     for seed in 0..60 {
         let mut rng = Rng::new(seed);
         let mut node = Node::new();
-        // Two accounts with a standard queue each, as the keys of the tests have them.
+
+        // Two accounts, as assigned by the test keys, with one standard queue each.
         let one = tenant(1);
         let two = tenant(2);
         let quotas = Quotas {
@@ -90,10 +92,12 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
             (node.create(0, Vec::new()), (one, HeldMessages::default())),
             (node.create(4, Vec::new()), (two, HeldMessages::default())),
         ]);
+
         for _ in 0..300 {
             let place = rng.index(queues.len());
             let (&queue, (owner, held)) = queues.iter_mut().nth(place).unwrap();
             let limited = *owner == one;
+
             match rng.below(10) {
                 0..5 => {
                     let count = 1 + rng.below(10);
@@ -101,6 +105,7 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
                     let allowed = !limited
                         || (Some(total) <= quotas.messages_max
                             && Some(total * CONTENT_BYTES) <= quotas.bytes_max);
+
                     let sent = node.try_send(queue, count);
                     assert_eq!(sent.is_ok(), allowed, "seed {seed}: {sent:?}");
                     held.waiting += if allowed { count } else { 0 };
@@ -117,6 +122,7 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
                         );
                         continue;
                     }
+
                     let expected = if limited { room.min(10) } else { 10 }.min(held.waiting);
                     let taken = taken.unwrap();
                     assert_eq!(taken.len() as u64, expected, "seed {seed}");
@@ -140,6 +146,7 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
                 }
                 _ => node.partition = restored(&node.partition),
             }
+
             node.partition.check_invariants();
             for (owner, held) in queues.values() {
                 let messages = held.waiting + held.out.len() as u64;
@@ -152,6 +159,7 @@ fn usage_matches_the_queues_of_an_account_and_never_exceeds_its_quotas() {
                 assert_eq!(node.partition.usage(*owner), usage, "seed {seed}");
             }
         }
+
         let refused = node.apply(&Command::CreateQueue {
             key: key(1),
             attributes: Vec::new(),
@@ -173,8 +181,10 @@ fn a_repeated_send_is_answered_though_the_account_is_full() {
         },
     );
     let queue = node.create(2, Vec::new());
+
     node.send_as(queue, "group", "id");
     node.send_as(queue, "group", "id");
+
     assert_eq!(node.counters(queue), counters(1, 0, 0));
     assert_eq!(node.partition.queue_views()[0].totals.deduplicated, 1);
 }
@@ -187,6 +197,7 @@ fn duplicate_accounts_and_keys_are_rejected() {
         tenant,
         name: name.into(),
     };
+
     assert_eq!(
         node.operate(OperatorChange::DeleteTenant { tenant: id }),
         Err(QueueError::NoSuchTenant)
@@ -196,6 +207,7 @@ fn duplicate_accounts_and_keys_are_rejected() {
         assert_eq!(node.operate(create(other, name)), Err(QueueError::TenantExists));
     }
     node.operate(create(tenant(2), "other")).unwrap();
+
     let add = |tenant, number: usize| OperatorChange::AddKey {
         tenant,
         id: format!("key-{number}").into(),
@@ -206,6 +218,7 @@ fn duplicate_accounts_and_keys_are_rejected() {
     (0..KEYS_MAX).for_each(|number| node.operate(add(id, number)).unwrap());
     assert_eq!(node.operate(add(id, KEYS_MAX)), Err(QueueError::TooManyKeys));
     assert_eq!(node.operate(add(tenant(2), 0)), Err(QueueError::KeyExists));
+
     let expires = Some(WallTime::from_millis(5));
     let expire = |name: &str| OperatorChange::ExpireKey {
         tenant: id,
@@ -214,12 +227,14 @@ fn duplicate_accounts_and_keys_are_rejected() {
     };
     node.operate(expire("key-1")).unwrap();
     assert_eq!(node.operate(expire("none")), Err(QueueError::NoSuchKey));
+
     let remove = || OperatorChange::RemoveKey {
         tenant: id,
         id: "key-0".into(),
     };
     node.operate(remove()).unwrap();
     assert_eq!(node.operate(remove()), Err(QueueError::NoSuchKey));
+
     let keys = &node.partition.operations().tenants[&id].keys;
     assert_eq!(keys.len(), KEYS_MAX - 1);
     assert_eq!(keys["key-1"].expires, expires);
@@ -244,13 +259,16 @@ fn a_paused_queue_takes_messages_and_delivers_none() {
         key: key(0),
         is_paused,
     };
+
     node.send(queue, 3, 0, None);
     node.operate(pause(true)).unwrap();
     node.send(queue, 2, 0, None);
     assert!(!node.partition.has_available(queue), "nobody is woken");
     assert_eq!(node.receive(queue, 30).len(), 0);
+
     node.partition = restored(&node.partition);
     assert_eq!(node.receive(queue, 30).len(), 0, "a restart does not resume it");
+
     let resumed = node.apply(&Command::Operate(Box::new(pause(false))));
     assert!(resumed.effects.contains(&Effect::Available(queue)));
     assert_eq!(node.receive(queue, 30).len(), 5);
@@ -259,6 +277,7 @@ fn a_paused_queue_takes_messages_and_delivers_none() {
 #[test]
 fn the_newest_audit_notes_are_kept() {
     let mut node = Node::new();
+
     for number in 0..NOTES_MAX + 5 {
         let note = Note {
             at: WallTime::from_millis(0),
@@ -269,6 +288,7 @@ fn the_newest_audit_notes_are_kept() {
         };
         node.operate(OperatorChange::Note(note)).unwrap();
     }
+
     let notes = &node.partition.operations().notes;
     assert_eq!((notes.len(), &*notes[0].target), (NOTES_MAX, "5"));
     assert!(
@@ -286,6 +306,7 @@ fn browsing_messages_changes_nothing() {
     node.send(queue, 4, 0, Some("a"));
     node.at += 1_000;
     let taken = node.take(queue, 2, 600);
+
     let before = node.partition.state_hash();
     let snapshot = node.partition.snapshot();
     let peek = |queue, state, page, max| {
@@ -294,6 +315,7 @@ fn browsing_messages_changes_nothing() {
         assert_eq!(node.partition.messages(queue, options, 5), Some(scanned.clone()));
         scanned
     };
+
     let all = peek(queue, None, Page::After(Sequence(0)), 100);
     assert_eq!(
         all.iter().map(|message| message.sequence.0).collect::<Vec<_>>(),
@@ -303,6 +325,7 @@ fn browsing_messages_changes_nothing() {
     assert_eq!(all[0].visible_in, Some(std::time::Duration::from_secs(600)));
     assert_eq!((all[0].receive_count, all[2].receive_count), (1, 0));
     assert_eq!(all[3].group.as_deref(), Some("a"));
+
     let visible = peek(queue, Some(MessageState::Visible), Page::After(Sequence(0)), 1);
     assert_eq!(
         visible
@@ -312,10 +335,12 @@ fn browsing_messages_changes_nothing() {
         [3]
     );
     assert_eq!(peek(queue, None, Page::After(Sequence(3)), 10).len(), 1);
+
     let newest = peek(queue, None, Page::Newest, 2);
     assert_eq!(newest, all[all.len() - 2..], "in the order in which they came");
     assert_eq!(peek(queue, None, Page::Newest, 100), all);
     assert_eq!(peek(QueueId(99), None, Page::After(Sequence(0)), 10), []);
+
     let views = node.partition.queue_views();
     assert_eq!(
         views.iter().map(|view| view.id).collect::<Vec<_>>(),
@@ -323,6 +348,7 @@ fn browsing_messages_changes_nothing() {
     );
     assert_eq!(views[1].counters, counters(2, 0, 2));
     assert_eq!(views[1].oldest, Some(std::time::Duration::from_secs(1)));
+
     assert_eq!(node.partition.state_hash(), before);
     assert!(node.delete(taken[0].handle).outcome.is_ok());
 }

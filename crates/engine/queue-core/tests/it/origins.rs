@@ -1,4 +1,4 @@
-//! Who created operators, keys and roles, and when operators expire: the rules and their bytes.
+//! The creators of operators, keys and roles, and the expiry of operators: rules and stored bytes.
 
 use queue_core::{
     AccessKey, Actor, ClaimRule, Command, Credential, Grant, NewCredential, ORIGIN_ACTORS_MAX, Operator,
@@ -119,7 +119,7 @@ fn furnished() -> Node {
     node_after(legacy::LEVEL_23, examples().map(|(_, command)| command))
 }
 
-/// Returns the creator of a credential, and everybody that it is traced to.
+/// Returns the creator of a credential, and all names to which the credential is traced.
 fn trace<'a>(node: &'a Node, credential: &NewCredential) -> (Option<&'a str>, Vec<&'a str>) {
     let origin = &node.partition.operations().origins[&credential.name()];
     let through = origin.through.iter().map(|actor| &*actor.name);
@@ -248,13 +248,16 @@ fn origins_and_expiries_go_with_their_credentials() {
             name: "worker".into(),
         },
     ];
+
     for removals in [one_by_one, vec![OperatorChange::DeleteTenant { tenant: ACCOUNT }]] {
         let mut node = furnished();
         for removal in removals {
             node.apply(&operate(removal)).outcome.unwrap();
         }
+
         let left: Vec<_> = node.partition.operations().origins.keys().collect();
         assert_eq!(left, [&Credential::Operator("sre".into())]);
+
         node.apply(&remove("sre")).outcome.unwrap();
         let operations = node.partition.operations();
         assert!(operations.origins.is_empty() && operations.operator_expiries.is_empty());

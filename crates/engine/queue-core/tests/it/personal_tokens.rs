@@ -1,4 +1,4 @@
-//! Operators with personal tokens: their rules, and their bytes in a snapshot.
+//! Operators with personal tokens: rules and snapshot bytes.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ fn remove(name: &str) -> Command {
     operate(OperatorChange::RemoveOperator { name: name.into() })
 }
 
-/// The commands that have golden files.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 2] {
     [
         ("operate-add-operator", add("ana")),
@@ -43,12 +43,15 @@ fn operators_have_distinct_names_and_a_limit_and_outlast_a_snapshot() {
     for number in 0..OPERATORS_MAX {
         node.apply(&add(&number.to_string())).outcome.unwrap();
     }
+
     let before = node.partition.operations().clone();
     node.partition = restored(&node.partition);
+
     assert_eq!(node.apply(&add("0")).outcome, Err(QueueError::KeyExists));
     assert_eq!(node.apply(&add("ana")).outcome, Err(QueueError::TooManyKeys));
     assert_eq!(node.apply(&remove("ana")).outcome, Err(QueueError::NoSuchKey));
     assert_eq!(*node.partition.operations(), before);
+
     node.apply(&remove("0")).outcome.unwrap();
     node.apply(&add("ana")).outcome.unwrap();
 }
@@ -58,6 +61,7 @@ fn a_deleted_account_is_taken_from_its_operators() {
     let mut node = Node::new();
     let tenant = key(0).tenant;
     let name = "acme".into();
+
     for command in [
         Command::RaiseLevel {
             level: legacy::LEVEL_15,
@@ -68,5 +72,6 @@ fn a_deleted_account_is_taken_from_its_operators() {
     ] {
         node.apply(&command).outcome.unwrap();
     }
+
     assert!(node.partition.operations().operators["ana"].accounts.is_empty());
 }

@@ -18,6 +18,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     let copied_bytes = 100;
     let total_bytes = 1_000;
     let pause_millis = Some(250);
+
     let changes = [
         ("place-add", add(1, vec![3, 300])),
         ("place-ready", ready(2, u128::MAX - 1)),
@@ -103,7 +104,8 @@ fn recover(known: u64, home: u32, epoch: u64) -> PlacementChange {
 }
 
 impl Host {
-    /// Returns the number that a change came to, or 0. A refused one must change nothing.
+    /// Applies a change, and returns the number in the outcome, or 0. A rejected change must leave the state
+    /// unchanged.
     pub(crate) fn place(&mut self, change: PlacementChange) -> Result<u64, PlacementError> {
         let before = self.table().clone();
         match self.ask(&Command::Place(Box::new(change))) {
@@ -128,7 +130,7 @@ impl Host {
     }
 }
 
-/// Returns a first partition that knows two more that are ready, and one that is not.
+/// Returns a first partition whose table lists three more partitions, two of which are ready.
 fn first() -> Host {
     let mut first = Host::new(0, 1_000);
     for change in [add(1, vec![5, 6, 7]), ready(1, 11), ready(2, 22)] {
@@ -163,6 +165,7 @@ fn the_table_needs_its_level_and_the_first_partition() {
 #[test]
 fn partitions_are_added_once_and_under_new_tags() {
     let mut first = first();
+
     for refused in [
         add(1, vec![5, 6, 7]),
         add(4, vec![8, 5]),
@@ -171,12 +174,15 @@ fn partitions_are_added_once_and_under_new_tags() {
     ] {
         assert_eq!(first.place(refused), Err(PlacementError::Changed));
     }
+
     let tags = |count: usize| (100..).take(count).collect();
     let too_many = add(4, tags(PARTITIONS_MAX - 3));
     assert_eq!(first.place(too_many), Err(PlacementError::TooManyPartitions));
     first.place(add(4, tags(PARTITIONS_MAX - 4))).unwrap();
+
     first.place(ready(1, 99)).unwrap();
     assert_eq!(first.place(ready(5_000, 1)), Err(PlacementError::NoSuchPartition));
+
     first.restart();
     let table = first.table();
     let entry = first.table().partitions[&PartitionId(1)];
@@ -216,6 +222,7 @@ fn only_the_last_attempt_switches() {
     let mut first = first();
     let id = first.place(start(1, 1)).unwrap();
     let [old, epoch] = [(); 2].map(|()| first.place(PlacementChange::Attempt { id }).unwrap());
+
     let progress = |epoch| PlacementChange::Progress {
         id,
         epoch,
@@ -230,18 +237,22 @@ fn only_the_last_attempt_switches() {
     ] {
         assert_eq!(first.place(late), Err(PlacementError::Changed));
     }
+
     first.place(progress(epoch)).unwrap();
     let switched = first.place(PlacementChange::Switch { id, epoch }).unwrap();
     assert!(id < old && old < epoch && epoch < switched);
     assert_eq!(first.table().moves[&id].copy_epoch, epoch);
     assert_eq!(first.table().home(account(1)), PartitionId(1));
     assert!(!first.partition.serves(account(1)));
+
     assert_eq!(first.place(cancel(id)), Err(PlacementError::TooLate));
     for late in [PlacementChange::Attempt { id }, finish(id, epoch)] {
         assert_eq!(first.place(late), Err(PlacementError::Changed));
     }
+
     assert_eq!([(); 2].map(|()| first.place(finish(id, switched))), [Ok(0); 2]);
     first.restart();
+
     let done = &first.table().moves[&id];
     assert_eq!(
         (done.phase, done.copied_bytes, done.pause_millis),
@@ -253,6 +264,7 @@ fn only_the_last_attempt_switches() {
 #[test]
 fn a_cancelled_or_reverted_move_leaves_the_account_at_its_source() {
     let mut first = first();
+
     for is_switched in [false, true] {
         let id = first.place(start(1, 1)).unwrap();
         let epoch = if is_switched {
@@ -261,12 +273,14 @@ fn a_cancelled_or_reverted_move_leaves_the_account_at_its_source() {
         } else {
             first.place(cancel(id)).unwrap()
         };
+
         assert_eq!(first.place(cancel(id)), Ok(0));
         assert_eq!(
             first.place(PlacementChange::Switch { id, epoch }),
             Err(PlacementError::Changed)
         );
         first.check();
+
         first.place(finish(id, epoch)).unwrap();
         let ended = &first.table().moves[&id];
         let reason = if is_switched { "lost" } else { "full" };
@@ -299,7 +313,7 @@ fn a_table_that_is_behind_follows_the_marks() {
     first.place(recover(id, 0, 30)).unwrap();
     assert_eq!(running(&mut first), Some((0, 1, MovePhase::Copying, 32)));
 
-    // The move that runs has switched in truth, whatever has become of it in the table.
+    // The running move has really switched, regardless of its phase in the table.
     let cancelled = first.place(cancel(id)).unwrap();
     first.place(recover(cancelled, 1, 5)).unwrap();
     assert_eq!(running(&mut first), Some((0, 1, MovePhase::Switched, 35)));

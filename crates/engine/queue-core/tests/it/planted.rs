@@ -1,6 +1,6 @@
-//! Planted bugs: a partition that breaks one rule on purpose must be told from a right one, or the model is blind there.
+//! Planted bugs: the model must distinguish a partition that breaks one rule from a correct partition.
 //!
-//! What each bug does is in `mutant.rs`.
+//! `mutant.rs` implements the bugs.
 
 use crate::mutant::Mutant;
 use crate::runner::run;
@@ -11,7 +11,7 @@ const SEEDS: u64 = 400;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bug {
-    /// None: the wrapper itself must not be noticed.
+    /// No bug: the wrapper alone must pass.
     None,
     LoseAck,
     Resurrect,
@@ -166,7 +166,8 @@ const ALL: &[Bug] = &[
     Bug::SnapshotForgetsTasks,
 ];
 
-/// So many sequences must show each bug: one lucky find would be gone with the next change of the steps.
+/// Number of sequences that must expose each bug. A single lucky find would vanish with the next change to
+/// the steps.
 const FINDS: usize = 4;
 
 #[test]

@@ -1,4 +1,5 @@
-//! Some queues of a backup come back into an account that is served. `workflows/restores.rs` has the rules for jobs and their parts.
+//! Restores of selected queues from a backup into a live account. `workflows/restores.rs` has the rules for
+//! jobs and their parts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         bytes: 517,
         queues: vec!["orders".parse().unwrap()],
     };
+
     let begin = HostChange::BeginQueueRestore {
         account,
         contents,
@@ -36,6 +38,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         id: 301,
         step,
     };
+
     vec![
         ("host-begin-queue-restore", Command::Host(Box::new(begin))),
         ("host-merge", Command::Host(Box::new(merge))),
@@ -76,6 +79,7 @@ impl Backup {
         let account = keys[0].tenant;
         let after = exported.after;
         let contents = exported.contents.len().try_into().unwrap();
+
         let begin = HostChange::BeginQueueRestore {
             account,
             contents,
@@ -84,6 +88,7 @@ impl Backup {
         let Ok(Outcome::Moved(id)) = host.ask(&Command::Host(Box::new(begin))) else {
             panic!("the restore has not begun");
         };
+
         let places = (0..).map(|place| PayloadId {
             index: LogIndex(place),
             ordinal: 0,
@@ -92,6 +97,7 @@ impl Backup {
         let length = exported.state.len() as u64;
         let bytes = exported.state.into();
         let queues = keys.iter().map(|key| key.name.clone()).collect();
+
         let steps = [
             TransferStep::Contents(places.zip(contents).collect()),
             TransferStep::State { offset: 0, bytes },
@@ -137,6 +143,7 @@ fn lose(host: &mut Host, key: &QueueKey, deletes: bool) {
     let Some(queue) = host.partition.queue_id(key) else {
         return;
     };
+
     let purge = Command::PurgeQueue {
         queue,
         purge_wait_seconds: 0,
@@ -149,17 +156,18 @@ fn lose(host: &mut Host, key: &QueueKey, deletes: bool) {
     .unwrap();
 }
 
-/// Returns all that clients can see of the messages of a queue, in order, but for their sequence numbers.
+/// Returns the client-visible fields of a queue's messages in order, without sequence numbers.
 fn messages(host: &Host, key: &QueueKey) -> Vec<String> {
     let queue = host.partition.queue_id(key).unwrap_or_default();
     let all = host
         .partition
         .snapshot()
         .messages(queue, PeekOptions::after(Sequence(0), 10_000));
+
     all.into_iter()
         .map(|one| {
             let times = (one.state, one.visible_in, one.age, one.receive_count, one.is_job);
-            // In a fair queue, messages without a group share one without a name.
+            // In a fair queue, messages without a group share an unnamed group.
             let group = one.group.as_deref().filter(|name| !name.is_empty());
             let rest = (group, &one.dead_letter_source, &host.contents[&one.slot]);
             format!("{times:?} {rest:?}")
@@ -167,7 +175,7 @@ fn messages(host: &Host, key: &QueueKey) -> Vec<String> {
         .collect()
 }
 
-/// Sends a plain message that its queue has room for, and returns whether it was added.
+/// Sends a plain message that fits the queue, and returns whether the message was added.
 fn send(host: &mut Host, key: &QueueKey) -> bool {
     let mut entry = submission(0, 0);
     entry.job = None;
@@ -203,11 +211,14 @@ fn a_queue_gets_its_messages_back_in_order_whatever_the_account_has_done_since()
         &["work", "dead"],
         &["work.fifo", "dead.fifo"],
     ];
+
     let mut compared = 0;
     let mut rounds = 0;
+
     for seed in seeds(40) {
         let (mut host, mut client) = served(account(1), seed);
         let mut rng = Rng::new(!seed);
+
         for _ in 0..6 {
             work(&mut host, &mut client, &mut rng, 50);
             let keys: Vec<_> = rng.pick(&CHOICES).iter().map(|name| client.key(name)).collect();
@@ -215,10 +226,12 @@ fn a_queue_gets_its_messages_back_in_order_whatever_the_account_has_done_since()
             let calls = rng.pick(&[0, 0, 30]);
             let see = |host: &Host| -> Vec<_> { keys.iter().map(|key| messages(host, key)).collect() };
             let expected = see(&host);
+
             work(&mut host, &mut client, &mut rng, calls);
             keys.iter().for_each(|key| lose(&mut host, key, rng.percent(40)));
+
             let answer = match backup.restore(&mut host, &keys) {
-                // A move task or a bulk replay has filled it again.
+                // A move task or a bulk replay has refilled the queue.
                 Err(QueueError::Placement(PlacementError::QueueNotEmpty)) => {
                     keys.iter()
                         .for_each(|key| drop(host.ask(&client.create(key.name.as_str()))));
@@ -229,15 +242,18 @@ fn a_queue_gets_its_messages_back_in_order_whatever_the_account_has_done_since()
                 }
                 answer => answer.unwrap(),
             };
+
             rounds += 1;
             if calls == 0 && answer.skipped_jobs == 0 {
                 assert_eq!(see(&host), expected, "seed {seed}");
                 compared += answer.messages;
             }
         }
+
         work(&mut host, &mut client, &mut rng, 50);
         host.check();
     }
+
     assert!(
         compared >= 2 * rounds,
         "only {compared} messages in {rounds} restores"
@@ -252,16 +268,20 @@ fn a_restart_between_any_two_steps_leaves_the_account_as_it_was() {
         work(&mut host, &mut client, &mut rng, 30);
         let keys = [client.key("work")];
         send(&mut host, &keys[0]);
+
         let backup = Backup::of(&host);
         let saved = messages(&host, &keys[0]);
+
         lose(&mut host, &keys[0], true);
         host.apply(&Command::Tick);
         let before = client.look(&host);
+
         for step in backup.begin(&mut host, &keys).into_iter().take(taken) {
             host.change(step).unwrap();
         }
         host.restart();
         assert_eq!(client.look(&host), before, "after {taken} steps");
+
         backup.restore(&mut host, &keys).unwrap();
         assert_eq!(messages(&host, &keys[0]), saved, "after {taken} steps");
     }
@@ -274,10 +294,12 @@ fn a_queue_with_a_message_or_an_account_without_room_is_left_as_it_is() {
     let keys = [client.key("spare")];
     send(&mut host, &keys[0]);
     let backup = Backup::of(&host);
+
     assert_eq!(
         backup.restore(&mut host, &keys),
         Err(PlacementError::QueueNotEmpty.into())
     );
+
     lose(&mut host, &keys[0], true);
     let operate = |host: &mut Host, change| host.ask(&Command::Operate(Box::new(change))).unwrap();
     operate(
@@ -287,6 +309,7 @@ fn a_queue_with_a_message_or_an_account_without_room_is_left_as_it_is() {
             name: "shop".into(),
         },
     );
+
     let none = Quotas::default();
     for (quota, quotas) in [
         (
@@ -340,13 +363,16 @@ fn a_shorter_retention_expires_nothing_on_arrival() {
     let keys = [client.key("spare")];
     let queue = client.id(&host, "spare");
     send(&mut host, &keys[0]);
+
     host.now += 600_000;
     host.apply(&Command::Tick);
     let backup = Backup::of(&host);
+
     let attributes = vec![AttributeChange::MessageRetentionPeriod(400)];
     lose(&mut host, &keys[0], false);
     host.ask(&Command::SetQueueAttributes { queue, attributes })
         .unwrap();
+
     backup.restore(&mut host, &keys).unwrap();
     for (seconds, left) in [(299, 1), (2, 0)] {
         host.now += seconds * 1_000;
@@ -361,6 +387,7 @@ fn schedules_come_back_only_if_they_went_with_their_queue() {
         let (mut host, client) = served(account(1), 0);
         let keys = [client.key("spare")];
         let queue = client.id(&host, "spare");
+
         let change = |step| {
             let change = Box::new(ScheduleChange {
                 name: "nightly".parse().unwrap(),
@@ -371,12 +398,14 @@ fn schedules_come_back_only_if_they_went_with_their_queue() {
         host.ask(&change(ScheduleStep::Put(Arc::new(definition(60, "tick")))))
             .unwrap();
         let backup = Backup::of(&host);
+
         host.ask(&change(ScheduleStep::Delete)).unwrap();
         lose(&mut host, &keys[0], case != "purged");
         host.now += 61_000;
         if case == "created again" {
             host.ask(&client.create("spare")).unwrap();
         }
+
         let answer = backup.restore(&mut host, &keys).unwrap();
         let found = host.partition.schedule_page(client.id(&host, "spare"), None, 10);
         assert_eq!(

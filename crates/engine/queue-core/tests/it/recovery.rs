@@ -30,11 +30,13 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         quotas: Quotas::default(),
         keys: BTreeMap::new(),
     });
+
     let place = |change| Command::Place(Box::new(change));
     let host = |change| Command::Host(Box::new(change));
     let contents = 2;
     let after = LogIndex(300);
     let step = TransferStep::Adopt { bytes: 517 };
+
     vec![
         ("place-attach", place(attach(&[(5, Some(2)), (6, None)]))),
         ("place-attached", place(attached(partition, used, &[1, 2], &[2]))),
@@ -94,11 +96,12 @@ pub(crate) fn upgraded(id_space: u32, origin: u64) -> Host {
     host
 }
 
-/// Begins to restore an account as `source` has it. Returns the id of the restore and its steps.
+/// Begins to restore an account from `source`. Returns the id and the steps of the restore.
 pub(crate) fn begin_restore(source: &Host, target: &mut Host, account: TenantId) -> (u64, Vec<TransferStep>) {
     let exported = restored(&source.partition).export_account(account, LogIndex(source.index));
     let contents = exported.contents.len().try_into().unwrap();
     let after = exported.after;
+
     let begin = HostChange::BeginRestore {
         account,
         contents,
@@ -107,6 +110,7 @@ pub(crate) fn begin_restore(source: &Host, target: &mut Host, account: TenantId)
     let Ok(Outcome::Moved(id)) = target.ask(&Command::Host(Box::new(begin))) else {
         panic!("the restore has not begun");
     };
+
     let listed = (0..).zip(source.partition.snapshot().account_contents(account));
     let contents = listed.map(|(place, (slot, mut id, _))| {
         id.index = LogIndex(place);
@@ -114,6 +118,7 @@ pub(crate) fn begin_restore(source: &Host, target: &mut Host, account: TenantId)
     });
     let length = exported.state.len() as u64;
     let bytes = exported.state.into();
+
     (
         id,
         vec![
@@ -148,6 +153,7 @@ fn a_state_in_recovery_keeps_its_bytes() {
     for (_, command) in examples() {
         host.apply(&command);
     }
+
     let account = account(3);
     let contents = 2;
     let after = LogIndex(0);
@@ -157,6 +163,7 @@ fn a_state_in_recovery_keeps_its_bytes() {
         after,
     })
     .unwrap();
+
     host.partition.snapshot().write(&mut bytes).unwrap();
     assert_eq!(bytes, fixture("snapshot-5-recovery.hex", &bytes));
     assert_eq!(
@@ -170,12 +177,15 @@ fn a_log_keeps_its_number_if_that_is_free_and_is_attached_once() {
     let mut first = upgraded(0, 0);
     let logs = attach(&[(9, None), (5, Some(1)), (6, Some(5)), (7, Some(5)), (0, None)]);
     first.place(logs.clone()).unwrap();
+
     let table = first.table().clone();
     let tags = table.partitions.iter().map(|(id, entry)| (id.0, entry.tag));
     assert_eq!(tags.collect::<Vec<_>>(), [(1, 5), (2, 7), (3, 9), (5, 6)]);
     assert!(table.ids().skip(1).all(|id| !table.is_ready(id)));
+
     first.place(logs).unwrap();
     assert_eq!(*first.table(), table);
+
     let account = account(1);
     let to = PartitionId(4);
     assert_eq!(
@@ -195,6 +205,7 @@ fn an_attached_partition_gets_its_accounts_and_no_id_is_given_out_again() {
         busy(host, number);
         host.move_to(&mut intact, account(number), 40);
     }
+
     let mut first = upgraded(0, 0);
     let partition = PartitionId(3);
     let used = intact.partition.snapshot().used_ids();
@@ -203,8 +214,10 @@ fn an_attached_partition_gets_its_accounts_and_no_id_is_given_out_again() {
         used.id_space == 900 && used.epoch == 41 && used.queue.0 >= 4 && used.index.0 > 1 << 40,
         "{used:?}"
     );
+
     let [stays, _] = [2, 3].map(|number| busy(&mut first, number));
     first.place(attach(&[(5, Some(3))])).unwrap();
+
     let change = attached(partition, used, &[1, 2, 3], &[3]);
     first.place(change.clone()).unwrap();
     assert_eq!(first.place(change), Err(PlacementError::Changed));
@@ -219,6 +232,7 @@ fn an_attached_partition_gets_its_accounts_and_no_id_is_given_out_again() {
         .place(PlacementChange::AddPartitions { known, tags })
         .unwrap();
     assert_eq!(first.table().partitions[&PartitionId(4)].id_space, 901);
+
     first.ask(&stays.create("new")).unwrap();
     assert!(stays.id(&first, "new") > used.queue && first.table().epoch > used.epoch);
     assert!(first.partition.snapshot().id_base() >= used.index.0);
@@ -231,6 +245,7 @@ fn an_unfinished_restore_leaves_nothing() {
     let client = busy(&mut source, 1);
     let account = account(1);
     let stale = QueueError::from(PlacementError::Stale);
+
     for case in ["another", "move", "queue", "incomplete"] {
         let mut target = upgraded(2, 0);
         let (id, mut steps) = begin_restore(&source, &mut target, account);
@@ -240,6 +255,7 @@ fn an_unfinished_restore_leaves_nothing() {
             target.change(restore(step)).unwrap();
         }
         target.restart();
+
         let expected = match case {
             "another" => {
                 begin_restore(&source, &mut target, account);
@@ -255,6 +271,7 @@ fn an_unfinished_restore_leaves_nothing() {
             }
             _ => PlacementError::Damaged.into(),
         };
+
         assert_eq!(target.change(restore(adopt)), Err(expected.clone()), "{case}");
         assert_eq!(
             target.change(restore(TransferStep::Drop)).is_ok(),

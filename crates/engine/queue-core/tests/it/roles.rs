@@ -1,4 +1,4 @@
-//! Roles, and operators who sign in with a claim: their rules and their bytes.
+//! Roles, and operators who sign in with a claim: rules and stored bytes.
 
 use queue_core::{
     ClaimRule, Command, Operator, OperatorChange, OperatorRole, QueueError, ROLES_MAX, Role, legacy,
@@ -24,6 +24,7 @@ fn put(name: &str, id: u64, replaces: Option<u64>) -> Command {
         session_seconds_max: 3_600,
         created: WallTime::default(),
     };
+
     operate(OperatorChange::PutRole {
         tenant: ACCOUNT,
         name: name.into(),
@@ -112,6 +113,7 @@ fn a_snapshot_keeps_its_bytes() {
 #[test]
 fn a_role_is_replaced_only_with_its_current_id() {
     let mut node = node_with_account(legacy::LEVEL_21);
+
     for (command, refused, id) in [
         (put("a", 1, Some(1)), Some(QueueError::NoSuchKey), None),
         (put("a", 1, None), None, Some(1)),
@@ -125,6 +127,7 @@ fn a_role_is_replaced_only_with_its_current_id() {
         let stored = node.partition.operations().role(ACCOUNT, "a");
         assert_eq!(stored.map(|role| role.id), id, "{command:?}");
     }
+
     assert!(node.partition.operations().roles.is_empty());
 }
 
@@ -134,11 +137,13 @@ fn an_account_has_a_limited_number_of_roles_which_go_with_it() {
     for id in 0..ROLES_MAX as u64 {
         assert_eq!(refusal(&mut node, &put(&id.to_string(), id, None)), None);
     }
+
     assert_eq!(
         refusal(&mut node, &put("more", 777, None)),
         Some(QueueError::TooManyKeys)
     );
     assert_eq!(refusal(&mut node, &put("0", 0, Some(0))), None);
+
     let delete = operate(OperatorChange::DeleteTenant { tenant: ACCOUNT });
     assert_eq!(refusal(&mut node, &delete), None);
     assert!(node.partition.operations().roles.is_empty());

@@ -1,4 +1,4 @@
-//! Schedules in the state: their rules against a model, their limits, and their stored bytes.
+//! Schedules in the state: rules against a model, limits and stored bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,6 +45,7 @@ pub(crate) fn definition(seconds: u32, body: &str) -> ScheduleDefinition {
         group: Some("g".into()),
         ..submission(0, 0)
     };
+
     ScheduleDefinition {
         timing: Timing {
             rule: Rule::Every(seconds),
@@ -106,16 +107,19 @@ fn a_tick_submits_the_job_under_its_own_id_and_moves_the_schedule_on() {
     for is_fifo in [false, true] {
         let (mut node, home, _) = Node::for_jobs(is_fifo, false);
         let schedule = put(&mut node, home, "s", definition(1, "work")).unwrap();
+
         let to = node.wall + 1_000;
         let id = format!("s-{}", node.wall + 1_000);
         let command = tick(&schedule, to);
         assert_eq!(node.apply(&command).outcome.unwrap().added_one(), Ok(true));
+
         let (job, _) = node.partition.job(home, &id).unwrap();
         assert_eq!(job.extras().schedule, Some(Word::known("s")));
         let now = current(&node, &schedule);
         assert_eq!(now.last, Some((WallTime::from_millis(to), job.spec.id.clone())));
         assert_eq!((now.coverage.current().until.as_millis(), now.skipped), (to, 2));
         assert!(node.partition.has_unfinished_job(&now));
+
         let entry = schedule.submission(&key(1), "s-1".parse().unwrap(), SubmissionSource::Call);
         let content = Content::decode(&entry.content).unwrap();
         assert_eq!(
@@ -200,10 +204,12 @@ fn a_job_that_is_too_long_is_refused_and_its_tick_stays_due() {
         queue: home,
         attributes,
     });
+
     let too_long = QueueError::MessageTooLong { max_bytes: 1_024 };
     let outcome = node.apply(&tick(&schedule, node.wall + 1)).outcome.unwrap();
     assert_eq!(outcome.added_one(), Err(&too_long));
     assert_eq!(current(&node, &schedule), schedule);
+
     assert_eq!(put(&mut node, home, "t", long), Err(too_long));
 }
 
@@ -212,43 +218,48 @@ fn schedules_count_for_their_account_up_to_a_limit_and_go_with_their_queue() {
     let (mut node, home, other) = Node::for_jobs(false, false);
     let held = |node: &Node| node.partition.held(key(1).tenant).memory;
     let before = held(&node);
+
     let small = definition(1, "work");
     let first = change(home, "s0", ScheduleStep::Put(Arc::new(small.clone())));
     let (_, added) = node.partition.addition(&first).unwrap();
+
     for number in 0..SCHEDULES_MAX {
         put(&mut node, home, &format!("s{number}"), small.clone()).unwrap();
     }
     assert_eq!(held(&node), before + added.memory * u64::from(SCHEDULES_MAX));
     assert_eq!(node.partition.addition(&first), None);
+
     assert_eq!(
         put(&mut node, home, "more", small.clone()),
         Err(ScheduleError::TooMany.into())
     );
     put(&mut node, home, "s0", definition(2, "work")).unwrap();
     put(&mut node, other, "more", small).unwrap();
+
     let page = node.partition.schedule_page(home, Some(Word::known("s9997")), 5);
     assert_eq!((page.schedules.len(), page.has_more), (2, false));
     let page = node.partition.schedule_page(home, None, usize::MAX);
     assert!(page.has_more && page.schedules.len() < 1_000);
+
     node.apply(&Command::DeleteQueue { queue: home });
     node.partition.check_invariants();
     assert_eq!(node.partition.schedules_after(None).count(), 1);
     assert!(held(&node) < before);
 }
 
-/// What the model knows of a schedule.
+/// The model's state of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KnownSchedule {
     definition: ScheduleDefinition,
     is_paused: bool,
     until: u64,
     skipped: u64,
-    /// The step of the run at which it last changed.
+    /// The step of the run at which the schedule last changed.
     changed: usize,
 }
 
 impl KnownSchedule {
-    /// Returns the schedule after a change by a user; none if it does not exist then.
+    /// Returns the schedule after a user's change, or `None` if the schedule does not exist afterwards.
     fn after(old: Option<&Self>, step: &ScheduleStep, wall: u64) -> Option<Self> {
         let mut new = match (old, step) {
             (Some(old), _) => old.clone(),
@@ -261,6 +272,7 @@ impl KnownSchedule {
             },
             (None, _) => return None,
         };
+
         let was_paused = new.is_paused;
         match step {
             ScheduleStep::Put(definition) => {
@@ -276,9 +288,11 @@ impl KnownSchedule {
             ScheduleStep::Resume => new.is_paused = false,
             ScheduleStep::Delete | ScheduleStep::Advance(_) => return None,
         }
+
         if was_paused && !new.is_paused {
             new.until = wall;
         }
+
         Some(new)
     }
 }
@@ -295,16 +309,18 @@ fn any_step(rng: &mut Rng) -> ScheduleStep {
     }
 }
 
-/// Plays changes by users among ticks of owners that may have seen an older state.
+/// Interleaves users' changes with ticks from owners that may have seen an older state.
 fn play(seed: u64) {
     let mut rng = Rng::new(seed);
     let (mut node, home, other) = Node::for_jobs(seed % 2 == 1, false);
     let mut model = BTreeMap::<_, KnownSchedule>::new();
     let mut seen = Vec::<(Schedule, usize)>::new();
     let mut ticked = BTreeSet::new();
+
     for number in 1..150 {
         node.wall += 1_000;
         let key = (rng.pick(&[home, other]), Word::known(rng.pick(&["a", "b", "c"])));
+
         match rng.below(20) {
             0 => node.partition = restored(&node.partition),
             1 => drop(node.apply(&Command::PurgeQueue {
@@ -326,6 +342,7 @@ fn play(seed: u64) {
                         ScheduleStep::Advance(advance(old, node.wall)),
                     )
                 };
+
                 assert_eq!(
                     node.apply(&command).outcome.is_ok(),
                     known.is_some(),
@@ -335,6 +352,7 @@ fn play(seed: u64) {
                     .partition
                     .job(old.queue, &format!("{}-{}", old.name, node.wall));
                 assert_eq!(job.is_some(), has_job && known.is_some(), "seed {seed}");
+
                 if let Some(known) = known {
                     assert!(ticked.insert(old.revision), "seed {seed}");
                     known.until = node.wall;
@@ -346,6 +364,7 @@ fn play(seed: u64) {
                 let step = any_step(&mut rng);
                 let old = model.remove(&key);
                 let new = KnownSchedule::after(old.as_ref(), &step, node.wall);
+
                 let outcome = node.apply(&change(key.0, &key.1, step)).outcome;
                 assert_eq!(outcome.is_ok(), old.is_some() || new.is_some(), "seed {seed}");
                 let changed = old
@@ -354,6 +373,7 @@ fn play(seed: u64) {
                 model.extend(new.map(|new| (key.clone(), KnownSchedule { changed, ..new })));
             }
         }
+
         node.partition.check_invariants();
         assert!(
             node.partition
@@ -370,12 +390,14 @@ fn play(seed: u64) {
                 "seed {seed}"
             );
         }
+
         seen.extend(
             node.partition
                 .find_schedule(&key)
                 .map(|real| (real.clone(), model[&key].changed)),
         );
     }
+
     assert_eq!(
         restored(&node.partition).state_hash(),
         node.partition.state_hash()
@@ -394,6 +416,7 @@ fn commands_and_states_with_schedules_keep_their_bytes() {
         level: legacy::LEVEL_15,
     });
     let home = node.create(1, Vec::new());
+
     let full = ScheduleDefinition {
         timing: Timing {
             rule: Rule::Cron("0 6 * * 1-5".into()),
@@ -406,6 +429,7 @@ fn commands_and_states_with_schedules_keep_their_bytes() {
     };
     put(&mut node, home, "z", definition(60, "{}")).unwrap();
     let schedule = put(&mut node, home, "report", full.clone()).unwrap();
+
     let jump = Advance {
         is_jump: true,
         ..advance(&schedule, node.wall + 9_000)
@@ -419,10 +443,12 @@ fn commands_and_states_with_schedules_keep_their_bytes() {
     ];
     let mut commands = Vec::from(steps.map(|step| change(home, "report", step)));
     commands.push(tick(&schedule, node.wall + 1_000));
+
     let mut bytes = Vec::new();
     let mut encoder = EntryEncoder::begin(&mut bytes, Timestamp::from_millis(1), WallTime::from_millis(2));
     commands.iter().for_each(|command| encoder.push(command));
     encoder.finish();
+
     assert_eq!(fixture("schedules-entry.hex", &bytes), bytes);
     assert_eq!(Entry::decode(&bytes).unwrap().commands, commands);
 
@@ -430,9 +456,11 @@ fn commands_and_states_with_schedules_keep_their_bytes() {
     node.apply(&tick(&current(&node, &schedule), node.wall + 10_000))
         .outcome
         .unwrap();
+
     let mut bytes = Vec::new();
     node.partition.snapshot().write(&mut bytes).unwrap();
     let stored = fixture("schedules-state.hex", &bytes);
+
     let read = Partition::restore(&mut stored.as_slice()).unwrap();
     read.check_invariants();
     assert!(

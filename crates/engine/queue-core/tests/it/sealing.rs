@@ -1,4 +1,4 @@
-//! Data keys, secrets that are sealed anew, and reports of backups: their rules and their bytes.
+//! Data keys, resealed secrets and backup reports: rules and stored bytes.
 
 use std::collections::BTreeSet;
 
@@ -58,7 +58,7 @@ fn reseal(old: u8, new: u8) -> Command {
     seal(SealChange::Reseal(resealed.into()))
 }
 
-/// The commands that have golden files.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 7] {
     let operator = OperatorChange::AddOperator {
         name: "nightly".into(),
@@ -68,6 +68,7 @@ pub(crate) fn examples() -> [(&'static str, Command); 7] {
         token_hash: [0xa7; 32],
     };
     let report = OperatorChange::ReportBackup { id: "b1".into() };
+
     [
         (
             "operate-use-seal-key",
@@ -128,6 +129,7 @@ fn an_encrypted_output_keeps_the_length_of_its_text() {
         bytes: 60,
         overhead_bytes: 53,
     });
+
     let mut bytes = Vec::new();
     put_postcard(
         &mut bytes,
@@ -137,6 +139,7 @@ fn an_encrypted_output_keeps_the_length_of_its_text() {
         },
     );
     assert_eq!(bytes, fixture("extras-encrypted-output.hex", &bytes));
+
     let read: Extras = postcard(&mut Decoder::new(&bytes)).unwrap();
     assert_eq!(read.output.map(Output::text_bytes), Some(7));
 }
@@ -153,9 +156,11 @@ fn the_first_key_of_the_latest_generation_encrypts() {
 fn a_data_key_is_replaced_only_by_a_later_sealing_of_itself() {
     let mut node = node_after([1, 3, 2].map(|revision| merge([foreign(9, revision)])));
     assert_eq!(sealing(&node).data_keys[&9], foreign(9, 3));
+
     node.apply(&add(5, 1)).outcome.unwrap();
     let before = sealing(&node).clone();
     let many = (10..).take(DATA_KEYS_MAX - 1).map(|id| foreign(id, 0));
+
     for (command, refusal) in [
         (add(5, 2), QueueError::KeyExists),
         (merge([foreign(4, 0), foreign(5, 8)]), QueueError::KeyExists),
@@ -176,6 +181,7 @@ fn a_secret_that_has_changed_is_not_sealed_anew() {
         };
         Command::Topic(Box::new(TopicChange { key, step }))
     };
+
     let node = node_after([
         operate(OperatorChange::CreateTenant {
             tenant,
@@ -200,6 +206,7 @@ fn a_secret_that_has_changed_is_not_sealed_anew() {
         reseal(1, 2),
         reseal(1, 3),
     ]);
+
     assert_eq!(
         *node.partition.operations().tenants[&tenant].keys["K"].secret,
         [2]

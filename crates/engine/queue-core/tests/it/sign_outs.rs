@@ -1,4 +1,4 @@
-//! Closed console sessions: their rules and their bytes.
+//! Closed console sessions: rules and stored bytes.
 
 use queue_core::{Command, OperatorChange, QueueError, SAFE_DEFAULTS_LEVEL, SIGN_OUTS_MAX, SessionId};
 use types::WallTime;

@@ -1,4 +1,5 @@
-//! The copies in a default queue that nobody reads make way for other data, and no other message ever does.
+//! Copies in an unread default queue are evicted to free space for other data. No other message is ever
+//! evicted.
 
 use std::sync::Arc;
 

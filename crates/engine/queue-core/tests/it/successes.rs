@@ -1,4 +1,4 @@
-//! Successes with outputs and follow-ups: each rule by itself, and seeded runs against a model.
+//! Successes with outputs and follow-ups: a test for each rule, and seeded runs against a model.
 
 mod model;
 
@@ -14,7 +14,7 @@ use crate::job_queue::{JobQueue, entry};
 use crate::node::{Node, counters};
 use queue_model::steps::key;
 
-/// The numbers of the names of a standard [`JobQueue`], and of a FIFO queue of the same account.
+/// Indexes of the queue names of a standard [`JobQueue`], and of a FIFO queue of the same account.
 const OTHER: usize = 0;
 const HOME: usize = 1;
 const FIFO: usize = 5;
@@ -40,7 +40,7 @@ fn succeed((id, handle): (usize, Handle), output: Option<&str>, follow_ups: Vec<
     Command::Succeed { queue, success }
 }
 
-/// Returns a queue in which job 0 runs, and its lease.
+/// Returns a queue in which job 0 is running, and the job's lease.
 fn running() -> (JobQueue, (usize, Handle)) {
     let mut queue = JobQueue::new(false, false);
     queue.submit(job(0));
@@ -48,7 +48,7 @@ fn running() -> (JobQueue, (usize, Handle)) {
     (queue, lease)
 }
 
-/// Returns a queue in which job 0 has succeeded with an output, and the slot of that.
+/// Returns a queue in which job 0 has succeeded with an output, and the output's slot.
 fn with_output(output: &str) -> (JobQueue, Slot) {
     let (mut queue, lease) = running();
     assert_eq!(queue.tell(&succeed(lease, Some(output), Vec::new())), Ok(None));
@@ -61,7 +61,7 @@ fn used_slots(partition: &Partition) -> usize {
 }
 
 impl JobQueue {
-    /// Applies a success, and returns why the job did not take it.
+    /// Applies a success, and returns the reason if the job rejected the success.
     fn tell(&mut self, success: &Command) -> Result<Option<EventRefusal>, QueueError> {
         let outcome = self.node.apply(success).outcome;
         self.node.partition.check_invariants();
@@ -76,7 +76,7 @@ fn refusal_in(outcome: Outcome) -> Option<EventRefusal> {
     answer.refused
 }
 
-/// Returns the commands whose bytes are kept.
+/// Returns the commands that have golden files.
 pub(crate) fn examples() -> [(&'static str, Command); 1] {
     let handle = Handle {
         queue: QueueId(7),
@@ -88,13 +88,16 @@ pub(crate) fn examples() -> [(&'static str, Command); 1] {
         group: Some("g".into()),
         ..job(2)
     };
+
     let follow_ups = vec![follow_up(HOME, job(1)), follow_up(FIFO, grouped)];
     let mut command = succeed((0, handle), Some("[42]"), follow_ups);
+
     if let Command::Succeed { success, .. } = &mut command {
         let key = "reports/42.csv".into();
         let saved = None;
         success.result = Some(ResultRef { key, saved });
     }
+
     [("succeed", command)]
 }
 
@@ -116,16 +119,20 @@ pub(crate) fn partition_with_output() -> Partition {
 fn an_output_counts_for_its_account_and_is_no_message() {
     let (mut plain, lease) = running();
     plain.work(lease, WorkerReport::Succeed(None)).unwrap();
+
     let (mut queue, slot) = with_output(&"1".repeat(5_000));
     queue.restart();
+
     let partition = &queue.node.partition;
     let tenant = key(HOME).tenant;
     assert_eq!(partition.payload(slot).unwrap().content_bytes, 5_000);
+
     let with = partition.held(tenant);
     let without = plain.node.partition.held(tenant);
     let memory = with.memory - without.memory;
     assert!((OUTPUT_SLOT_BYTES..OUTPUT_SLOT_BYTES + 16).contains(&(memory as usize)));
     assert_eq!(with.bytes - without.bytes, memory + 5_000);
+
     assert_eq!(partition.usage(tenant), plain.node.partition.usage(tenant));
     assert_eq!(queue.node.counters(queue.home), counters(0, 0, 0));
     assert_eq!(queue.claim_ids(), [0; 0]);
@@ -134,11 +141,13 @@ fn an_output_counts_for_its_account_and_is_no_message() {
 #[test]
 fn an_output_outlasts_retention_and_goes_with_its_job() {
     let (mut queue, slot) = with_output("[42]");
-    // Reclaiming the messages of another queue passes over it.
+
+    // Reclaiming the messages of another queue skips the output.
     queue.node.send(queue.dead, 3, 0, None);
     queue.purge(queue.dead);
     queue.node.tick(u64::from(REMEMBERED_SECONDS - 1) * 1_000);
     assert!(queue.node.partition.payload(slot).is_some());
+
     let freed = Effect::Freed {
         slot,
         content_bytes: 4,
@@ -152,16 +161,19 @@ fn an_output_outlasts_retention_and_goes_with_its_job() {
 fn an_output_goes_with_a_purge_and_with_its_queue() {
     for is_deleted in [false, true] {
         let (mut queue, slot) = with_output("[42]");
+
         if is_deleted {
             drop(queue.node.apply(&Command::DeleteQueue { queue: queue.home }));
         } else {
             queue.purge(queue.home);
         }
+
         let held = queue.node.partition.held(key(HOME).tenant);
         assert_eq!(
             (queue.node.partition.payload(slot), held.bytes),
             (None, held.memory)
         );
+
         queue.restart();
         queue.node.tick(1);
         assert_eq!(used_slots(&queue.node.partition), 0);
@@ -173,6 +185,7 @@ fn an_output_goes_with_a_purge_and_with_its_queue() {
 fn a_job_whose_output_is_lost_stays_succeeded() {
     let (mut queue, slot) = with_output("[42]");
     let sequence = queue.node.partition.payload(slot).unwrap().sequence;
+
     for (id, slots) in [(queue.dead, 1), (queue.home, 0), (queue.home, 0)] {
         let handles = vec![Handle {
             queue: id,
@@ -184,6 +197,7 @@ fn a_job_whose_output_is_lost_stays_succeeded() {
         assert_eq!(used_slots(&queue.node.partition), slots);
         queue.restart();
     }
+
     let job = queue.job(0).unwrap();
     assert_eq!((job.state, job.extras().output), (State::Succeeded, None));
 }
@@ -195,12 +209,14 @@ fn a_follow_up_that_is_refused_changes_nothing() {
     queue
         .node
         .create(FIFO, vec![AttributeChange::MaximumMessageSize(1_024)]);
+
     let other = |id| entry(id, |spec| spec.digest = [9; 8]);
     let long = EnqueueEntry {
         group: Some("g".into()),
         size_bytes: 1_025,
         ..job(2)
     };
+
     for (bad, reason) in [
         (follow_up(3, job(2)), FollowUpError::NoSuchQueue),
         (follow_up(HOME, other(7)), FollowUpError::Conflict),
@@ -224,6 +240,7 @@ fn a_follow_up_that_is_refused_changes_nothing() {
 fn a_follow_up_keeps_its_delay_and_its_place_in_a_group() {
     let (mut queue, lease) = running();
     let fifo = queue.node.create(FIFO, Vec::new());
+
     let delayed = EnqueueEntry {
         delay_seconds: Some(60),
         ..job(1)
@@ -237,8 +254,10 @@ fn a_follow_up_keeps_its_delay_and_its_place_in_a_group() {
         follow_up(FIFO, grouped(3)),
         follow_up(FIFO, grouped(2)),
     ];
+
     assert_eq!(queue.tell(&succeed(lease, None, follow_ups)), Ok(None));
     assert_eq!(queue.node.counters(queue.home), counters(0, 1, 0));
+
     queue.home = fifo;
     assert_eq!(queue.claim(1)[0].0, 3);
     assert_eq!(queue.claim_ids(), [0; 0]);
@@ -263,6 +282,7 @@ fn the_message_of_a_job_frees_capacity_for_one_follow_up() {
             .outcome
             .unwrap();
     }
+
     let two = succeed(
         lease,
         None,
@@ -270,6 +290,7 @@ fn the_message_of_a_job_frees_capacity_for_one_follow_up() {
     );
     assert!(queue.node.partition.addition(&two).is_some());
     assert_eq!(queue.tell(&two), Err(QueueError::QuotaExceeded(Quota::Messages)));
+
     let one = succeed(lease, Some("[42]"), vec![follow_up(HOME, job(1))]);
     assert_eq!(queue.node.partition.addition(&one), None);
     assert_eq!(queue.tell(&one), Ok(None));
@@ -284,8 +305,10 @@ fn a_follow_up_takes_over_the_unique_key_of_its_parent_and_counts_as_new() {
         entry.content = content.into();
         entry
     };
+
     let mut queue = JobQueue::new(false, false);
     queue.submit(keyed(0, b""));
+
     let success = succeed(
         queue.claim(1)[0],
         None,
@@ -293,6 +316,7 @@ fn a_follow_up_takes_over_the_unique_key_of_its_parent_and_counts_as_new() {
     );
     let (_, added) = queue.node.partition.addition(&success).unwrap();
     assert_eq!(added.bytes, 5_000);
+
     assert_eq!(queue.tell(&success), Ok(None));
     assert_eq!(queue.claim_ids(), [1]);
 }

@@ -1,7 +1,7 @@
-//! Any command that can be decoded is applied without a panic, and means the same on two partitions.
+//! Every decodable command is applied without a panic, and has the same outcome on two partitions.
 //!
-//! No model here: the commands make no sense. What counts is that nothing stops, that the state keeps its invariants
-//! and that a partition read back from its snapshot does not differ from one that never stopped.
+//! The commands are arbitrary, so there is no model. The tests check that nothing panics, that the invariants
+//! hold, and that a partition restored from a snapshot equals a partition that never restarted.
 
 use std::sync::Arc;
 
@@ -66,8 +66,8 @@ fn any_command_is_applied_among_those_of_archives() {
     assert!(replayed > 0, "no message was replayed");
 }
 
-/// Returns how many messages were delivered, how many moved by tasks, how many waits began, and how many messages the
-/// last replays have delivered.
+/// Plays a seed, and returns the numbers of deliveries, messages moved by tasks, started waits, and messages
+/// delivered by the last replays.
 fn sequence(seed: u64, focus: Focus) -> (u64, u64, u64, u64) {
     let mut rng = Rng::new(seed);
     let mut known = Vec::new();
@@ -78,8 +78,10 @@ fn sequence(seed: u64, focus: Focus) -> (u64, u64, u64, u64) {
     let mut at = 0;
     let mut moves = 0;
     let mut moved_before = 0;
+
     // Jobs need a level that all nodes understand.
     let has_jobs = focus != Focus::Queues || seed % 2 == 1;
+
     for index in 0..rng.below(150) {
         at = time(&mut rng, at);
         let context = Context {
@@ -104,15 +106,18 @@ fn sequence(seed: u64, focus: Focus) -> (u64, u64, u64, u64) {
             _ => command(&mut rng, &known),
         };
         let command = through_bytes(context, &command).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+
         let applied = first.apply(context, &command);
         assert_eq!(
             applied,
             second.apply(context, &command),
             "seed {seed}, {command:?}"
         );
+
         let moved = moved_by_tasks(&first);
         moves += moved.saturating_sub(moved_before);
         moved_before = moved;
+
         if let Ok(Outcome::Received(deliveries)) = applied.outcome {
             known.extend(deliveries.iter().map(|delivery| delivery.handle));
             let claimed = deliveries
@@ -122,6 +127,7 @@ fn sequence(seed: u64, focus: Focus) -> (u64, u64, u64, u64) {
         } else if let Ok(Outcome::Workflow(answer)) = applied.outcome {
             waits += u64::from(answer.state == State::Waiting && answer.parts == Ok(Vec::new()));
         }
+
         first.check_invariants();
         if rng.percent(10) {
             first = restored(&first);
@@ -132,6 +138,7 @@ fn sequence(seed: u64, focus: Focus) -> (u64, u64, u64, u64) {
             );
         }
     }
+
     assert_eq!(first.state_hash(), second.state_hash(), "seed {seed}");
     (known.len() as u64, moves, waits, replayed(&first))
 }
@@ -153,7 +160,7 @@ fn moved_by_tasks(partition: &Partition) -> u64 {
 
 fn time(rng: &mut Rng, at: u64) -> u64 {
     match rng.below(1_000) {
-        // Half a billion years: no sum of seconds reaches the end of the clock from there.
+        // Half a billion years: from there, no sum of seconds overflows the clock.
         0 => at.max(rng.next() >> 2),
         1..20 => rng.next() >> 30,
         20..500 => at,
@@ -163,6 +170,7 @@ fn time(rng: &mut Rng, at: u64) -> u64 {
 
 fn command(rng: &mut Rng, known: &[Handle]) -> Command {
     let queue = QueueId(rng.weighted(&[(20, 1), (20, 2), (20, 3), (20, 4), (5, 5), (1, 0), (1, u64::MAX)]));
+
     match rng.below(26) {
         0..3 => Command::CreateQueue {
             key: key(rng.index(QUEUES)),
@@ -268,11 +276,13 @@ fn disposal(rng: &mut Rng) -> Command {
             rate: rng.pick(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
         }
     };
+
     let action = match rng.below(4) {
         0 => DisposalAction::Delete,
         1 => DisposalAction::MoveBack,
         _ => DisposalAction::MoveTo(key(rng.index(QUEUES))),
     };
+
     let disposal = Box::new(Disposal {
         incarnation: queue,
         id: TaskId::from_random(rng.bytes()),
@@ -283,12 +293,13 @@ fn disposal(rng: &mut Rng) -> Command {
 }
 
 fn entry(rng: &mut Rng, queue: QueueId) -> EnqueueEntry {
-    // Mostly what fits one of the two types, so that there are messages at all.
+    // Most entries fit the queue's type, so that some sends succeed.
     let fits_fifo = if rng.percent(90) {
         queue.0 > 2
     } else {
         rng.percent(50)
     };
+
     EnqueueEntry {
         message_id: MessageId::from_random(rng.bytes()),
         content: Arc::from(rng.bytes::<3>()),
@@ -306,6 +317,7 @@ fn entry(rng: &mut Rng, queue: QueueId) -> EnqueueEntry {
 
 fn handles(rng: &mut Rng, known: &[Handle]) -> Vec<Handle> {
     let mut handles = Vec::new();
+
     for _ in 0..rng.below(4) {
         let wild = Handle {
             queue: QueueId(rng.below(6)),
@@ -318,16 +330,19 @@ fn handles(rng: &mut Rng, known: &[Handle]) -> Vec<Handle> {
         } else {
             known[rng.index(known.len())]
         };
+
         handles.push(handle);
         if rng.percent(10) {
             handles.push(handle);
         }
     }
+
     handles
 }
 
 fn attributes(rng: &mut Rng) -> Vec<AttributeChange> {
     let mut attributes = Vec::new();
+
     for _ in 0..rng.below(3) {
         let seconds = rng.pick(&[0, 1, 30, 60, u32::MAX]);
         attributes.push(match rng.below(10) {
@@ -335,7 +350,7 @@ fn attributes(rng: &mut Rng) -> Vec<AttributeChange> {
             1 => AttributeChange::DelaySeconds(seconds),
             2 => AttributeChange::MessageRetentionPeriod(seconds),
             3 => AttributeChange::MaximumMessageSize(rng.pick(&[0, 1_024, u32::MAX])),
-            // Also the queue itself, and counts that the API would refuse.
+            // Includes the queue itself as target, and counts that the API would reject.
             4..7 => AttributeChange::RedrivePolicy(Some(RedrivePolicy {
                 dead_letter_queue: key(rng.index(QUEUES)),
                 max_receive_count: rng.pick(&[0, 1, 1, 2, u32::MAX]),
@@ -348,13 +363,15 @@ fn attributes(rng: &mut Rng) -> Vec<AttributeChange> {
             _ => AttributeChange::DeduplicationScope(DeduplicationScope::MessageGroup),
         });
     }
+
     attributes
 }
 
-/// Makes a command about jobs.
+/// Returns a random command about jobs.
 fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
     let queue = QueueId(1 + rng.below(4));
     let id = rng.below(5).to_le_bytes()[0];
+
     match rng.below(14) {
         12.. => Command::Tick,
         11 => Command::ReplayJobs {
@@ -374,6 +391,7 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
         0..4 => {
             let mut job = submission(id, rng.pick(&[0, 0, 0, 1]));
             job.group = (queue.0 > 2).then(|| "a".into());
+
             let new = job.job.as_mut().expect("it is one");
             new.via = rng.pick(&[
                 SubmissionSource::Message,
@@ -388,6 +406,7 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
             new.extras.unique_key = rng.percent(40).then(|| job_core::UniqueKey("key".into()));
             new.extras.unique_until = rng.pick(&job_core::UniqueUntil::ALL);
             new.max_attempts = rng.pick(&[None, Some(1), Some(2)]);
+
             Command::Enqueue {
                 queue,
                 entries: vec![job],
@@ -416,6 +435,7 @@ fn success(rng: &mut Rng, known: &[Handle]) -> Command {
     let Some(handle) = handles(rng, &known[known.len().saturating_sub(2)..]).pop() else {
         return Command::Tick;
     };
+
     let mut follow_ups = Vec::new();
     for _ in 0..rng.below(3) {
         if let Command::Enqueue { mut entries, .. } = job_command(rng, known) {
@@ -424,6 +444,7 @@ fn success(rng: &mut Rng, known: &[Handle]) -> Command {
             follow_ups.push(queue_core::FollowUp { queue, entry });
         }
     }
+
     let success = Box::new(queue_core::Success {
         id: format!("job-{}", rng.below(5)).parse().expect("a name"),
         handle,
@@ -440,6 +461,7 @@ fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
     let Some(handle) = known.len().checked_sub(1 + rng.index(3)).map(|at| known[at]) else {
         return JobChange::Replay;
     };
+
     let class = rng.pick(&[
         FailureClass::Transient,
         FailureClass::Permanent,
@@ -449,6 +471,7 @@ fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
         key: "r".into(),
         saved: None,
     };
+
     match rng.below(10) {
         0 if rng.percent(50) => JobChange::Run,
         0 if rng.percent(50) => JobChange::ReplayIfWanted { stamp: None },
@@ -485,12 +508,14 @@ fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
     }
 }
 
-/// Makes a call about parts, mostly with the id and lease of a late claim, or a command that leads to one.
+/// Returns a call about parts, usually with the id and lease of a recent claim, or a command that leads to a
+/// claim.
 fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)]) -> Command {
     let claim = claims.iter().nth_back(rng.pick(&[0, 0, 0, 1, 2]));
     let Some((id, own)) = claim.filter(|_| rng.percent(65)).cloned() else {
         return lead_to_claim(rng);
     };
+
     let handle = handles(rng, known)
         .pop()
         .filter(|_| rng.percent(10))
@@ -500,8 +525,10 @@ fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)])
     } else {
         QueueId(rng.below(6))
     };
+
     let name = |rng: &mut Rng| rng.pick(&["a", "a.0", "a.1", "b"]).parse().expect("a name");
     let value = |rng: &mut Rng| PartValue(rng.pick(&["", "1"]).as_bytes().into());
+
     let step = match rng.below(10) {
         0..4 => {
             let count = rng.below(4);
@@ -561,6 +588,7 @@ fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)])
             return Command::Job { queue, call };
         }
     };
+
     let seen = rng.pick(&[0, 0, 1, u32::MAX]);
     let restarts_timeout = rng.percent(20);
     let call = Box::new(WorkflowCall {
@@ -625,6 +653,7 @@ fn any_wait(rng: &mut Rng) -> Wait {
         4 => WaitFor::SignalOf(name(rng)),
         _ => WaitFor::Room(rng.pick(&[0, 100, u32::MAX])),
     };
+
     let name = name(rng);
     let seconds = rng.pick(&[0, 1, 30, u32::MAX]);
     Wait {
@@ -634,9 +663,11 @@ fn any_wait(rng: &mut Rng) -> Wait {
     }
 }
 
-/// Submits a job to a standard queue, replays it, or takes one from there: by a claim, or as a plain SQS client.
+/// Returns a command that submits or replays a job in a standard queue, or takes a job by a claim or a plain
+/// SQS receive.
 fn lead_to_claim(rng: &mut Rng) -> Command {
     let queue = QueueId(1 + rng.below(2));
+
     if rng.percent(35) {
         let mut entry = submission(rng.pick(&[0, 1, 2, 3, 4]), rng.pick(&[0, 0, 1]));
         let new = entry.job.as_mut().expect("it is one");
@@ -650,6 +681,7 @@ fn lead_to_claim(rng: &mut Rng) -> Command {
         let entries = vec![entry];
         return Command::Enqueue { queue, entries };
     }
+
     Command::Receive {
         queue,
         max: rng.pick(&[1, 1, 10]),

@@ -1,7 +1,9 @@
-//! Workflows against a model: seeded calls of workers, senders of signals and operators, with purges, restarts and moves between them.
+//! Workflows against a model: seeded calls of workers, signal senders and operators, interleaved with purges,
+//! restarts and moves.
 //!
-//! `ops.rs` names the operations, `choice.rs` picks them, `world.rs` carries them out, `model.rs` has the rules, `run.rs` compares, and
-//! `mutant.rs` has the bugs that the model must find. The other files test single rules in the same terms.
+//! `ops.rs` defines the operations, `choice.rs` picks operations, `world.rs` executes operations, `model.rs`
+//! has the rules, `run.rs` compares, and `mutant.rs` has the bugs that the model must find. The other files
+//! test single rules with the same operations.
 
 mod bulk_replays;
 mod choice;
@@ -30,7 +32,7 @@ use mutant::Bug;
 use run::Mode;
 
 const SEEDS: u64 = 50;
-/// The cases that the model notes.
+/// Number of rare cases that the model records.
 const CASES: usize = 20;
 
 fn play_all(seeds: impl Iterator<Item = u64>, mode: Mode) -> BTreeSet<&'static str> {
@@ -50,7 +52,7 @@ fn workflows_follow_the_model() {
 
 #[test]
 fn large_families_keep_the_invariants_while_background_work_lags() {
-    // Such a sequence takes as long as some twenty others.
+    // A crowded sequence takes about as long as twenty ordinary sequences.
     let cases = play_all(seeds(SEEDS).step_by(40), Mode::Crowded);
     let is_whole = seeds(SEEDS).count() as u64 >= SEEDS;
     assert!(!cases.is_empty() || !is_whole, "background work never lagged");

@@ -1,4 +1,4 @@
-//! A replay never strands or loses a live message, and nothing but its own steps changes an archive.
+//! A replay never strands or loses a live message, and only archive commands change an archive.
 
 use queue_core::{
     Command, Handle, LossCause, QueueError, Quotas, ReplayRequest, SAFE_DEFAULTS_LEVEL, TopicStep,

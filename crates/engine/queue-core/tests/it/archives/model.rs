@@ -1,7 +1,8 @@
 //! Seeded sequences of publishes and replays, compared with a model that keeps lists of message numbers.
 //!
-//! The model predicts everything except two amounts that depend on footprints: how many messages the byte quota evicts,
-//! and how much of a batch fits into the quotas. It reads these from the partition, and checks their bounds.
+//! The model predicts everything except two amounts that depend on footprints: how many messages the byte
+//! quota evicts, and how much of a batch fits into the quotas. The model reads both amounts from the
+//! partition, and checks their bounds.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -114,7 +115,7 @@ struct Run {
     times: Vec<WallTime>,
     /// Number of messages that have left the archive.
     removed: usize,
-    /// Number of messages that have left the archive before they expired.
+    /// Number of messages that left the archive before expiry.
     evicted: u64,
     met: BTreeSet<&'static str>,
 }
@@ -139,7 +140,7 @@ impl Run {
         }
     }
 
-    /// Plays the sequence, and returns the situations that it has met.
+    /// Plays the sequence, and returns the situations that occurred.
     fn play(mut self) -> BTreeSet<&'static str> {
         self.subscribe();
         for _ in 0..STEPS {
@@ -309,7 +310,7 @@ impl Run {
         self.topic.host.check();
     }
 
-    /// Returns a request whose times are whole seconds, so that they often equal the time of a message.
+    /// Returns a request whose times are whole seconds, and so often equal the time of a message.
     fn any_request(&mut self) -> ReplayRequest {
         let now = self.topic.wall().as_millis();
         let seconds = now.saturating_sub(self.begins(KEPT_MILLIS)) / 1_000;
@@ -378,7 +379,8 @@ impl Run {
         }
 
         let skips_pause = subscriber.is_paused(self.topic.wall()) && request.to.is_some() && !request.pauses;
-        // A cancel erases whether the replay's end has paused the subscription, so the state machine assumes that it has.
+        // A cancel erases whether the replay's end has paused the subscription, so the state machine assumes
+        // a pause.
         let may_have_paused = subscriber.replay.as_ref().is_some_and(|replay| {
             replay.status == TopicReplayStatus::Cancelled
                 && replay.to.is_some_and(|to| to <= self.topic.wall())

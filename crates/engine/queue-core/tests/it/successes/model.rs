@@ -1,5 +1,5 @@
-//! Seeded successes against a model: a follow-up exists exactly if its parent's success counted, and each slot has the content that
-//! an owner would give it by the effects.
+//! Seeded successes against a model: a follow-up exists exactly if the parent's success was accepted, and
+//! each slot has the content that an owner would store according to the effects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use crate::runner::through_bytes;
 use queue_model::rng::Rng;
 
 const IDS: usize = 40;
-/// The number of a name that the account has no queue of.
+/// Index of a queue name that does not exist in the account.
 const MISSING: usize = 3;
 
 struct KnownJob {
     digest: u8,
     has_succeeded: bool,
     output: Option<String>,
-    /// The lease of its last delivery, until that is given up.
+    /// The lease of the job's last delivery, until the lease is released.
     lease: Option<Handle>,
 }
 
@@ -32,15 +32,16 @@ struct Run {
     jobs: BTreeMap<usize, KnownJob>,
     /// Every lease since the last purge.
     leases: Vec<(usize, Handle)>,
-    /// The contents that successes have brought.
+    /// The contents that successes have stored.
     contents: BTreeMap<Slot, Arc<[u8]>>,
-    /// How many successes counted, were refused for a follow-up, and were late or repeated.
+    /// Numbers of successes that were accepted, rejected because of a follow-up, and late or repeated.
     seen: [u64; 3],
 }
 
 #[test]
 fn successes_follow_the_model() {
     let mut seen = [0; 3];
+
     for seed in seeds(60) {
         let mut run = Run {
             rng: Rng::new(seed),
@@ -50,12 +51,14 @@ fn successes_follow_the_model() {
             contents: BTreeMap::new(),
             seen,
         };
+
         for _ in 0..80 {
             run.step();
             run.compare(seed);
         }
         seen = run.seen;
     }
+
     assert!(seen.iter().all(|count| *count > 0), "{seen:?}");
 }
 
@@ -123,6 +126,7 @@ impl Run {
         let (id, handle) = self.pick_lease();
         let rng = &mut self.rng;
         let output = rng.percent(70).then(|| rng.next().to_string());
+
         let mut draw = || {
             (
                 rng.weighted(&[(30, HOME), (1, MISSING)]),
@@ -132,12 +136,14 @@ impl Run {
         };
         let mut asked = vec![draw(), draw(), draw()];
         asked.truncate(self.rng.index(4));
+
         let follow_ups = asked.iter().map(|&(queue, id, digest)| {
             let mut entry = entry(id, |spec| spec.digest = [digest; 8]);
             entry.content = format!("payload of {id}").into_bytes().into();
             follow_up(queue, entry)
         });
         let command = succeed((id, handle), output.as_deref(), follow_ups.collect());
+
         let job = &self.jobs[&id];
         let refusal = self.refusal(&asked).filter(|_| !job.has_succeeded);
         let late = (job.lease != Some(handle)).then_some(EventRefusal::LeaseLost);
@@ -147,14 +153,17 @@ impl Run {
         } else {
             2 - usize::from(refusal.is_some())
         }] += 1;
+
         let known_before: Vec<_> = self.jobs.keys().copied().collect();
         assert_eq!(self.apply(&command), refusal.map_or(Ok(late), Err));
         if !counts {
             return;
         }
+
         let job = self.jobs.get_mut(&id).unwrap();
         job.has_succeeded = true;
         job.output = output;
+
         for (_, id, digest) in asked.into_iter().filter(|(_, id, _)| !known_before.contains(id)) {
             self.add(id, digest);
             let (_, slot) = self
@@ -170,7 +179,7 @@ impl Run {
         }
     }
 
-    /// Returns why these follow-ups cannot be submitted.
+    /// Returns the error with which these follow-ups are rejected, if any.
     fn refusal(&self, asked: &[(usize, usize, u8)]) -> Option<QueueError> {
         let mut digests: BTreeMap<_, _> = self.jobs.iter().map(|(id, job)| (*id, job.digest)).collect();
         (0..).zip(asked).find_map(|(position, &(queue, id, digest))| {
@@ -185,7 +194,7 @@ impl Run {
         })
     }
 
-    /// Applies a success as it is read back from an entry, and keeps its contents.
+    /// Applies a success as decoded from an entry, and stores the success's contents.
     fn apply(&mut self, command: &Command) -> Result<Option<EventRefusal>, QueueError> {
         let context = Context {
             at: Timestamp::ZERO,
@@ -197,6 +206,7 @@ impl Run {
         let Command::Succeed { success, .. } = &stored else {
             panic!("{stored:?}")
         };
+
         let applied = self.queue.node.apply(&stored);
         for effect in applied.effects {
             if let Effect::Stored { slot, ordinal } = effect {
@@ -209,12 +219,14 @@ impl Run {
                 self.contents.insert(slot, content.clone());
             }
         }
+
         applied.outcome.map(refusal_in)
     }
 
     fn compare(&self, seed: u64) {
         let partition = &self.queue.node.partition;
         partition.check_invariants();
+
         for id in 0..IDS {
             let found = self.queue.job(id).map(|job| {
                 let output = job.extras().output.map(|output| &*self.contents[&output.slot]);
@@ -224,6 +236,7 @@ impl Run {
             let expected = expected.map(|job| (job.has_succeeded, job.output.as_deref().map(str::as_bytes)));
             assert_eq!(found, expected, "seed {seed}, job {id}");
         }
+
         let has_slot = |job: &&KnownJob| !job.has_succeeded || job.output.is_some();
         assert_eq!(
             used_slots(partition),

@@ -1,4 +1,4 @@
-//! Bulk replays leave out the children that their parents no longer want.
+//! Bulk replays skip children that the parent no longer needs.
 
 use job_core::{Replay, ReplayPlan, ReplayStatus, State, WaitFor};
 use queue_core::{Command, JobCall, JobChange, TaskId, TaskStatus, legacy};
@@ -9,7 +9,7 @@ use super::world::World;
 
 const CHILD: Name = (OTHER, 1);
 
-/// Returns a world in which [`CHILD`] is quarantined, and a worker has its parent again.
+/// Returns a world in which [`CHILD`] is quarantined, and the parent is running again.
 fn after_a_failure() -> World {
     let mut world = World::gathering(OTHER, 1);
     world.finish_next(OTHER, Work::FailForGood);
@@ -24,7 +24,7 @@ fn latest_replay(world: &World, queue: usize) -> Replay {
     summary.unwrap().replay.unwrap()
 }
 
-/// Runs the queue's own replay, and returns how many jobs it has replayed and skipped.
+/// Runs the queue's bulk replay, and returns the numbers of replayed and skipped jobs.
 fn replay_all(world: &mut World, queue: usize, plan: ReplayPlan) -> (u64, u64) {
     let start = Command::ReplayJobs {
         queue: world.queue(queue).unwrap(),
@@ -78,11 +78,13 @@ fn a_child_is_skipped_once_its_parent_has_ended_or_gone_on_but_can_be_replayed_b
             vec![add(PARENT, [step("refund")]), work(Work::FailForGood)],
         ),
     ];
+
     for (parent, ops) in cases {
         let mut world = after_a_failure();
         for op in &ops {
             world.apply(op);
         }
+
         assert_eq!(
             replay_if_wanted(&mut world, CHILD),
             Answer::Refused,
@@ -90,6 +92,7 @@ fn a_child_is_skipped_once_its_parent_has_ended_or_gone_on_but_can_be_replayed_b
         );
         let counts = replay_all(&mut world, OTHER, ReplayPlan::default());
         assert_eq!(counts, (0, 1), "the parent {parent}");
+
         assert_eq!(
             world.must(&Op::Decide(CHILD, REPLAY)),
             State::Queued,
@@ -141,12 +144,14 @@ fn skipped_children_neither_use_up_the_maximum_nor_make_room_for_later_jobs() {
             world.apply(&Op::Submit((OTHER, id), 0));
             world.finish_next(OTHER, Work::FailForGood);
         }
+
         let plan = ReplayPlan {
             expected,
             max: Some(max),
             ..ReplayPlan::default()
         };
         assert_eq!(replay_all(&mut world, OTHER, plan), (replayed, 1));
+
         for op in [Op::Restart, Op::Move] {
             world.apply(&op);
             assert_eq!(latest_replay(&world, OTHER).skipped, 1, "after {op:?}");
@@ -161,10 +166,12 @@ fn a_redrive_leaves_an_unwanted_child_in_the_dead_letter_queue() {
     let mut world = World::gathering(MAIN, 1);
     assert_eq!(world.finish_next(MAIN, Work::FailForGood), child);
     assert_eq!(world.finish_next(MAIN, Work::Succeed(None)), PARENT);
+
     world.apply(&Op::Submit(other, 0));
     world.finish_next(MAIN, Work::FailForGood);
     let source = world.queue(DEAD).unwrap();
-    // The second task shows that the child still knows where it came from.
+
+    // The second task shows that the child has kept its source queue.
     for (number, moved) in [(1, 1), (2, 0)] {
         let start = Command::StartMoveTask {
             source,
@@ -174,6 +181,7 @@ fn a_redrive_leaves_an_unwanted_child_in_the_dead_letter_queue() {
         };
         assert_eq!(world.ask(&start), Answer::Done);
         world.settle();
+
         let task = world.partition().move_tasks(source).next().unwrap();
         assert_eq!((task.status, task.moved), (TaskStatus::Completed, moved));
         assert_eq!(
@@ -182,6 +190,7 @@ fn a_redrive_leaves_an_unwanted_child_in_the_dead_letter_queue() {
         );
         world.apply(&Op::Restart);
     }
+
     assert_eq!(world.must(&Op::Decide(child, REPLAY)), State::Queued);
 }
 

@@ -1,4 +1,5 @@
-//! Chooses the next operation of a random sequence: mostly one that the state of some job allows, and now and then any.
+//! Chooses the next operation of a random sequence: usually an operation that some job's state allows, and
+//! occasionally an arbitrary one.
 
 use job_core::{PartType, State, WaitFor};
 
@@ -8,7 +9,7 @@ use queue_model::rng::Rng;
 
 const WORKED: [usize; 3] = [MAIN, OTHER, THIRD];
 const MODELLED_TYPES: [PartType; 4] = [PartType::Step, PartType::Child, PartType::Signal, PartType::Timer];
-/// Few names, so that they meet. Some are the beginnings of others, and `-` sorts before `.`.
+/// Few names, so that collisions are common. Some names are prefixes of others, and `-` sorts before `.`.
 const NAMES: [&str; 3] = ["a", "b", "a.0"];
 const CHILDREN: [&str; 7] = ["a.0", "a.1", "a.0.0", "a", "a-b.0", "ab.0", "b.0"];
 
@@ -34,16 +35,19 @@ impl Chooser {
 
     pub(super) fn next(&mut self, world: &World) -> Op {
         self.jobs = world.listed();
+
         if world.partition().has_garbage() && !self.is_crowded && self.rng.percent(60) {
             return self
                 .rng
                 .pick(&[&Op::Pass(0), &Op::Pass(0), &Op::Move, &Op::Restart])
                 .clone();
         }
+
         let missing = WORKED.into_iter().find(|queue| world.queue(*queue).is_none());
         if let Some(queue) = missing.filter(|_| self.rng.percent(30)) {
             return Op::Create(queue);
         }
+
         let is_idle = !self.jobs.iter().any(|(_, state)| state.is_open());
         let has_worker = self.jobs.iter().any(|(_, state)| *state == State::Running);
         match self.rng.below(100) {
@@ -80,15 +84,16 @@ impl Chooser {
         }
     }
 
-    /// Returns a job that is mostly in one of these states.
+    /// Returns a job that is usually in one of `states`.
     fn job(&mut self, states: &[State]) -> Name {
         let is_any = self.rng.percent(8);
-        // Of a crowd, the first jobs are the parents.
+        // In a crowded run, the first jobs are the parents.
         let most = if self.is_crowded && self.rng.percent(70) {
             3
         } else {
             usize::MAX
         };
+
         let fitting = self
             .jobs
             .iter()
@@ -96,6 +101,7 @@ impl Chooser {
         let mut fitting: Vec<_> = fitting.map(|(name, _)| *name).collect();
         fitting.sort_unstable_by_key(|name| name.1);
         fitting.truncate(most);
+
         if fitting.is_empty() {
             (self.rng.pick(&WORKED), self.rng.below_u32(self.last_id + 1))
         } else {
@@ -103,7 +109,7 @@ impl Chooser {
         }
     }
 
-    /// Returns a name that is mostly free.
+    /// Returns a name that is usually unused.
     fn new_name(&mut self) -> Name {
         self.last_id += 1;
         let id = if self.rng.percent(6) {
@@ -128,6 +134,7 @@ impl Chooser {
         } else {
             self.job(&[State::Queued, State::Waiting])
         };
+
         let work = match self.rng.below(100) {
             0..25 if self.is_crowded && self.jobs.len() < 500 => Work::Add(self.crowd()),
             0..20 => Work::Add(self.parts()),
@@ -143,6 +150,7 @@ impl Chooser {
             86..96 => Work::FailForGood,
             _ => Work::GiveBack,
         };
+
         let call = Op::Work(job, usize::from(self.rng.percent(7)), work);
         self.last_call.insert(call).clone()
     }
@@ -163,7 +171,7 @@ impl Chooser {
         )
     }
 
-    /// Half of the sets are the same, so that waits are sent again.
+    /// Returns a set of waits. Half of the sets draw from the same waits, so that waits are repeated.
     fn wait_any(&mut self) -> Work {
         let waits = if self.rng.percent(50) {
             let signal = WaitFor::SignalOf("b".parse().unwrap());
@@ -179,6 +187,7 @@ impl Chooser {
         } else {
             (0..self.rng.below(4)).map(|_| self.wait()).collect()
         };
+
         let stays = self.rng.percent(45);
         let seen = self.rng.below_u32(4);
         Work::WaitAny { waits, stays, seen }
@@ -211,6 +220,7 @@ impl Chooser {
     fn decision(&mut self) -> Op {
         let unfinished = [State::Queued, State::Running, State::Waiting, State::Quarantined];
         let is_fresh = self.rng.percent(25);
+
         let (states, decision): (&[State], _) = match self.rng.below(13) {
             0..2 => (
                 &unfinished,
@@ -235,6 +245,7 @@ impl Chooser {
                 )
             }
         };
+
         Op::Decide(self.job(states), decision)
     }
 }

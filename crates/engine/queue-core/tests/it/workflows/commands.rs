@@ -1,4 +1,4 @@
-//! The commands that stand for operations.
+//! Translation of operations into commands.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::jobs::submission;
 
 /// The length of every output and signal.
 pub(super) const VALUE_BYTES: usize = 50;
-/// How long the code of every step has run.
+/// Duration of every step's code.
 pub(super) const STEP_MILLIS: u32 = 12;
 
 pub(super) fn key(queue: usize) -> QueueKey {
@@ -135,6 +135,7 @@ pub(super) fn work(name: Name, handle: Handle, work: &Work) -> Command {
         max_attempts: None,
     };
     let report = |step| job(queue, name, JobChange::Work(handle, step));
+
     match work {
         Work::Add(parts) => {
             let parts = parts.iter().map(new_part).collect();
@@ -201,10 +202,11 @@ pub(super) fn decide(queue: QueueId, name: Name, decision: Decision) -> Command 
         Decision::Replay { is_fresh: true, .. } => JobChange::ReplayAfresh,
         Decision::Replay { .. } => JobChange::Replay,
     };
+
     job(queue, name, step)
 }
 
-/// Moves the messages of a dead-letter queue back to where they came from.
+/// Returns a command that moves dead letters back to their source queues.
 pub(super) fn redrive(source: QueueId) -> Command {
     Command::StartMoveTask {
         source,

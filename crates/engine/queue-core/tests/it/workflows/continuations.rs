@@ -1,4 +1,5 @@
-//! A job that goes on under another payload: it continues itself, or a replay keeps its steps. And the keys that it has then.
+//! Jobs that run again with another payload, by a continuation or by a replay that keeps the steps, and the
+//! keys of such jobs.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +30,7 @@ pub(super) fn follow_up(name: Name, payload: Value) -> FollowUp {
     FollowUp { queue, entry }
 }
 
-/// Returns the follow-up by which a job continues, after it has read these signals.
+/// Returns the follow-up by which a job continues, after reading the signals in `read`.
 pub(super) fn next_round(name: Name, payload: Value, read: &[&str]) -> FollowUp {
     let read = read.iter().map(|name| name.parse().unwrap()).collect();
     changed(follow_up(name, payload), |job| {
@@ -75,7 +76,7 @@ impl World {
         command
     }
 
-    /// Lets the running [`PARENT`] fail, replays it with a payload, and claims it.
+    /// Fails the running [`PARENT`], and then replays it with `payload` and claims it.
     fn correct(&mut self, payload: Value, keeps_steps: bool) {
         self.work(PARENT, Work::FailForGood);
         assert_eq!(self.ask(&self.correction(payload, keeps_steps)), Answer::Done);
@@ -102,7 +103,9 @@ fn a_job_continues_with_its_new_payload_and_only_its_unread_signals() {
         world.must(&signal(name, value));
     }
     world.must(&wait(WaitFor::Signal, "closed", 0));
+
     world.continue_with(PARENT, next_round(PARENT, 5, &["read", "never-sent"]));
+
     for op in [Op::Restart, Op::Move, Op::Pass(0)] {
         world.apply(&op);
         let seen = world.see(PARENT).unwrap();
@@ -118,9 +121,11 @@ fn a_job_continues_with_its_new_payload_and_only_its_unread_signals() {
         );
     }
     assert_eq!(world.used_slots(), 3, "its message and the two signals");
+
     assert_eq!(world.claimed_payload(MAIN), Some(5));
     assert_eq!(world.add_all(PARENT, [step("charge")].into_iter()), 1);
     world.must(&signal("closed", 1));
+
     leaves_nothing(&mut world);
 }
 
@@ -128,6 +133,7 @@ fn a_job_continues_with_its_new_payload_and_only_its_unread_signals() {
 fn every_round_has_keys_and_attempts_of_its_own_and_the_first_submission_stays_a_repeat() {
     let mut world = World::running();
     let mut digests = BTreeSet::from([world.key_digest()]);
+
     for round in 1..=100 {
         assert_eq!(world.work(PARENT, Work::Retry(0)), State::Waiting);
         world.claim(MAIN);
@@ -135,6 +141,7 @@ fn every_round_has_keys_and_attempts_of_its_own_and_the_first_submission_stays_a
         assert!(digests.insert(world.key_digest()), "round {round}");
         world.claim(MAIN);
     }
+
     let job = world.job(PARENT).unwrap();
     let last = job
         .events
@@ -145,6 +152,7 @@ fn every_round_has_keys_and_attempts_of_its_own_and_the_first_submission_stays_a
         (job.lineage().continuations, last.unwrap().number, job.attempt),
         (100, 100, 1)
     );
+
     for payload in [0, 1] {
         assert_eq!(world.apply(&Op::Submit(PARENT, payload)), Answer::Done);
     }
@@ -153,6 +161,7 @@ fn every_round_has_keys_and_attempts_of_its_own_and_the_first_submission_stays_a
         Answer::Error(QueueError::JobConflict)
     );
     assert_eq!((world.state(PARENT), world.used_slots()), (State::Running, 1));
+
     world.correct(0, false);
     assert!(
         digests.insert(world.key_digest()),
@@ -164,19 +173,23 @@ fn every_round_has_keys_and_attempts_of_its_own_and_the_first_submission_stays_a
 fn a_repeated_or_late_continuation_changes_nothing() {
     let mut world = World::running();
     let stale = world.success(PARENT, [next_round(PARENT, 9, &[])]);
+
     world.apply(&Op::Pass(31));
     world.claim(MAIN);
     assert_eq!(world.ask(&stale), Answer::Refused);
-    // Its lease has lapsed too, but nobody has got the job since.
+
+    // The second lease has lapsed too, but no other worker has claimed the job since.
     world.apply(&Op::Pass(31));
     let success = world.success(PARENT, [follow_up((OTHER, 1), 3), next_round(PARENT, 5, &[])]);
     for _ in 0..2 {
         assert_eq!(world.ask(&success), Answer::State(State::Queued));
     }
+
     assert_eq!(
         [MAIN, OTHER].map(|queue| world.claimed_payload(queue)),
         [Some(5), Some(3)]
     );
+
     world.refuses_command(&success, Answer::State(State::Running));
     world.refuses_command(&stale, Answer::Refused);
     assert_eq!(world.job(PARENT).unwrap().lineage().continuations, 1);
@@ -201,11 +214,14 @@ fn a_cancel_ends_a_job_that_would_continue() {
 fn a_parent_waits_for_the_last_round_of_its_child() {
     let mut world = World::gathering(OTHER, 1);
     let child = world.claim(OTHER).unwrap();
+
     world.continue_with(child, next_round(child, 5, &[]));
     assert_eq!(world.state(PARENT), State::Waiting);
     assert_eq!(world.see(child).unwrap().parent, Some((PARENT, 1)));
+
     world.finish_next(OTHER, Work::Succeed(Some(7)));
     assert_eq!(world.claim(MAIN), Some(PARENT));
+
     assert_eq!(
         world.add_children(PARENT, OTHER, 1..2),
         0,
@@ -296,6 +312,7 @@ fn a_job_continues_at_its_quota_and_at_the_end_of_its_message_group() {
 fn a_bulk_replay_does_not_wait_for_a_job_that_has_continued() {
     let mut world = World::running();
     world.work(PARENT, Work::FailForGood);
+
     let plan = ReplayPlan {
         filter: Default::default(),
         rate: None,
@@ -308,6 +325,7 @@ fn a_bulk_replay_does_not_wait_for_a_job_that_has_continued() {
     world.ask(&Command::ReplayJobs { queue, plan });
     world.apply(&Op::Pass(1));
     assert_eq!(world.claim(MAIN), Some(PARENT));
+
     world.continue_with(PARENT, next_round(PARENT, 0, &[]));
     let summary = world.partition().job_summary(queue, Timestamp::ZERO).unwrap();
     assert_eq!(summary.replay.unwrap().status, ReplayStatus::Completed);
@@ -316,11 +334,13 @@ fn a_bulk_replay_does_not_wait_for_a_job_that_has_continued() {
 #[test]
 fn jobs_that_continue_at_any_moment_keep_the_invariants_and_leave_nothing() {
     let mut rounds = 0;
+
     for seed in seeds(12) {
         let mut world = World::new();
         let mut chooser = Chooser::new(seed, false);
         let mut rng = Rng::new(!seed);
         world.awaits_sweeps = false;
+
         for _ in 0..300 {
             let op = chooser.next(&world);
             if let Op::Work(name, age, _) = op
@@ -338,8 +358,10 @@ fn jobs_that_continue_at_any_moment_keep_the_invariants_and_leave_nothing() {
                 world.apply(&op);
             }
         }
+
         leaves_nothing(&mut world);
     }
+
     assert!(rounds > 0, "no job continued");
 }
 
@@ -351,6 +373,7 @@ fn a_replay_that_keeps_the_steps_keeps_their_keys_until_one_drops_them() {
     world.add_children(PARENT, OTHER, 1..2);
     let parts = world.see(PARENT).unwrap().parts;
     let digest = world.key_digest();
+
     for payload in [1, 2] {
         world.correct(payload, true);
         world.apply(&Op::Restart);
@@ -359,12 +382,14 @@ fn a_replay_that_keeps_the_steps_keeps_their_keys_until_one_drops_them() {
             (&parts, digest)
         );
     }
+
     world.correct(2, false);
     assert_eq!(
         (world.part_states(PARENT).len(), world.key_digest()),
         (3, digest),
         "the same payload"
     );
+
     world.correct(3, false);
     let own = world.job(PARENT).unwrap().spec.digest;
     assert_eq!((world.part_states(PARENT).len(), world.key_digest()), (0, own));
@@ -377,13 +402,16 @@ fn keys_and_continuations_keep_their_bytes() {
             job.extras.lineage = Lineage::from_submission(Some([7; 16]), true)
         })
     };
+
     // The stored snapshot has this level.
     let mut world = World::running_at_level(legacy::LEVEL_23);
     world.must(&signal("unread", 1));
     let success = world.success(PARENT, [keyed(next_round(PARENT, 5, &["read"]))]);
     let with_key = world.success(PARENT, [keyed(follow_up((OTHER, 1), 0))]);
+
     let at = Timestamp::from_millis(1_000);
     let wall = WallTime::from_millis(WALL_MILLIS);
+
     for (name, command) in [
         ("succeed-continue", success.clone()),
         ("succeed-with-key", with_key),
@@ -393,6 +421,7 @@ fn keys_and_continuations_keep_their_bytes() {
         let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
         encoder.push(&command);
         encoder.finish();
+
         let stored = fixture(&format!("entry-1-{name}.hex"), &bytes);
         assert_eq!(hex(&bytes), hex(&stored), "{name}");
         assert_eq!(Entry::decode(&stored).unwrap().commands, [command], "{name}");
@@ -401,10 +430,12 @@ fn keys_and_continuations_keep_their_bytes() {
     world.ask(&success);
     world.claim(MAIN);
     world.correct(6, true);
+
     let mut bytes = Vec::new();
     world.partition().snapshot().write(&mut bytes).unwrap();
     let stored = fixture("snapshot-5-lineage.hex", &bytes);
     assert_eq!(hex(&bytes), hex(&stored));
+
     let before = world.job(PARENT).unwrap().lineage();
     world.host.partition = Partition::restore(&mut stored.as_slice()).unwrap();
     assert_eq!(

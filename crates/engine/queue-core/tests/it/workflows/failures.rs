@@ -1,4 +1,4 @@
-//! What becomes of a workflow when a worker, a child, a queue or the parent itself fails.
+//! Workflows after the failure of a worker, a child, a queue or the parent.
 
 use job_core::limits::{CHORES_MAX, REMEMBERED_SECONDS};
 use job_core::{PartSearch, PartState, PartType, State, WaitFor};
@@ -20,16 +20,20 @@ fn the_next_delivery_adds_the_rest_of_the_children() {
         world.finish_next(OTHER, Work::Succeed(None));
     }
     assert_eq!(world.state(PARENT), State::Running);
+
     world.apply(&Op::Pass(LEASE_SECONDS));
     assert_eq!(world.claim(MAIN), Some(PARENT));
     let stale = Op::Work(PARENT, 1, Work::Add(vec![child((OTHER, 151))]));
     assert_eq!(world.apply(&stale), Answer::Workflow(WorkflowError::LeaseLost));
+
     assert_eq!(world.add_children(PARENT, OTHER, 1..301), 150);
     assert_eq!(world.gather(PARENT), State::Waiting);
+
     for _ in 0..150 {
         assert_eq!(world.claim(MAIN), None);
         world.finish_next(OTHER, Work::Succeed(None));
     }
+
     assert_eq!(world.claim(MAIN), Some(PARENT));
     assert_eq!(world.part_states(PARENT), [SUCCEEDED; 300]);
 }
@@ -57,6 +61,7 @@ fn a_failed_child_wakes_its_parent_and_a_replay_opens_it_again() {
     ] {
         let mut world = World::gathering(OTHER, 1);
         world.claim(OTHER);
+
         world.must(&op);
         assert_eq!(world.part_states(PARENT), [PartState::Job(state)]);
         let error = world
@@ -66,6 +71,7 @@ fn a_failed_child_wakes_its_parent_and_a_replay_opens_it_again() {
             .error;
         assert_eq!(error, world.job(child).unwrap().error);
         assert_eq!(world.claim(MAIN), Some(PARENT));
+
         let payload = Some(9);
         let is_fresh = false;
         assert_eq!(
@@ -78,6 +84,7 @@ fn a_failed_child_wakes_its_parent_and_a_replay_opens_it_again() {
             "it matches its first payload"
         );
         assert_eq!(world.gather(PARENT), State::Waiting);
+
         world.finish_next(OTHER, Work::Succeed(Some(7)));
         assert_eq!(world.see(PARENT).unwrap().parts[0].output, Some(7));
         assert_eq!(world.state(PARENT), State::Queued);
@@ -92,18 +99,21 @@ fn an_unfinished_child_of_a_purged_or_deleted_queue_is_lost_and_not_added_again(
     {
         let mut world = World::gathering(OTHER, 2);
         world.finish_next(OTHER, Work::FailForGood);
+
         world.apply(&op);
         assert_eq!(
             world.part_states(PARENT),
             [PartState::Lost; 2],
             "before the sweep"
         );
+
         world.apply(&next);
         world.settle();
         assert_eq!(world.claim(MAIN), Some(PARENT), "{op:?}, {next:?}");
         assert_eq!(world.add_children(PARENT, OTHER, 1..3), 0);
         assert_eq!(world.part_states(PARENT), [PartState::Lost; 2]);
         assert_eq!((world.listed().len(), world.used_slots()), (1, 1));
+
         leaves_nothing(&mut world);
     }
 }
@@ -115,6 +125,7 @@ fn a_part_whose_output_is_lost_reports_the_loss_and_is_not_recorded_again() {
     world.must(&parts);
     world.must(&signal("s", 1));
     world.finish_next(OTHER, Work::Succeed(Some(7)));
+
     for (kind, name) in [
         (PartType::Step, "s"),
         (PartType::Child, "c.1"),
@@ -122,9 +133,11 @@ fn a_part_whose_output_is_lost_reports_the_loss_and_is_not_recorded_again() {
     ] {
         world.apply(&Op::Lose(PARENT, Some((kind, name.to_owned()))));
     }
+
     world.must(&parts);
     world.must(&signal("s", 1));
     world.apply(&Op::Restart);
+
     assert_eq!(world.part_states(PARENT), [PartState::Lost; 3]);
     let totals = world.see(PARENT).unwrap().totals;
     assert_eq!(
@@ -162,11 +175,13 @@ fn the_open_descendants_of_a_parent_that_is_given_up_are_cancelled() {
         let mut world = World::gathering(OTHER, 4);
         world.finish_next(OTHER, Work::Succeed(None));
         world.finish_next(OTHER, Work::FailForGood);
+
         for (child, grandchildren) in [((OTHER, 3), 5..6), ((OTHER, 4), 6..7)] {
             assert_eq!(world.claim(OTHER), Some(child));
             world.add_children(child, THIRD, grandchildren);
         }
         world.gather((OTHER, 3));
+
         world.apply(&op);
         world.settle();
         let states = [(OTHER, 1), (OTHER, 2), (OTHER, 3), (THIRD, 5)].map(|name| world.state(name));
@@ -180,11 +195,13 @@ fn the_open_descendants_of_a_parent_that_is_given_up_are_cancelled() {
             ],
             "{op:?}"
         );
-        // A running child is asked to stop, and takes its own children with it when it does.
+
+        // A running child is asked to stop. When the child stops, the grandchildren are cancelled too.
         assert!(world.see((OTHER, 4)).unwrap().is_cancel_requested);
         assert_eq!(world.gather((OTHER, 4)), State::Cancelled);
         world.settle();
         assert_eq!(world.state((THIRD, 6)), State::Cancelled);
+
         leaves_nothing(&mut world);
     }
 }
@@ -198,9 +215,11 @@ fn children_go_on_after_success_or_quarantine_until_the_quarantine_is_purged() {
         let mut world = World::running();
         world.add_children(PARENT, OTHER, 1..2);
         world.work(PARENT, work);
+
         world.apply(&Op::Forget(0));
         world.settle();
         assert_eq!(world.part_states(PARENT), [PartState::Job(State::Queued)]);
+
         world.apply(&Op::Purge(DEAD));
         world.settle();
         assert_eq!(world.state((OTHER, 1)), after_purge);
@@ -213,21 +232,25 @@ fn one_command_cancels_or_frees_at_most_256_parts() {
     world.add_all(PARENT, (0..600).map(step));
     world.add_children(PARENT, OTHER, 1..601);
     world.must(&Op::Decide(PARENT, Decision::Discard));
+
     for cancelled in [256, 512, 600] {
         assert!(world.partition().has_garbage());
         world.ask(&Command::Tick);
         assert_eq!(world.count(State::Cancelled), cancelled);
         world.apply(&Op::Restart);
     }
+
     world.apply(&Op::Forget(0));
     let left = |world: &World| world.listed().len() + world.used_slots();
     let mut before = left(&world);
     assert_eq!(before, 600, "the results of the steps");
+
     while world.partition().has_garbage() {
         world.ask(&Command::Tick);
         assert!(before - left(&world) <= CHORES_MAX as usize);
         before = left(&world);
     }
+
     assert!(world.partition().ledger().is_empty());
 }
 
@@ -244,9 +267,11 @@ fn a_replay_keeps_the_parts_unless_it_is_fresh_or_has_another_payload() {
         world.must(&add(PARENT, [step("s"), child((OTHER, 1))]));
         world.must(&signal("s", 1));
         world.work(PARENT, Work::FailForGood);
+
         world.apply(&Op::Decide(PARENT, Decision::Replay { payload, is_fresh }));
         assert_eq!(world.claim(MAIN), Some(PARENT));
         world.settle();
+
         let expected = if keeps {
             (3, State::Queued, 4)
         } else {
@@ -280,8 +305,10 @@ fn a_quota_refuses_new_children_and_signals_but_no_repetition_and_no_waking() {
         &too_many,
         Answer::Error(QueueError::QuotaExceeded(Quota::Messages)),
     );
+
     world.add_children(PARENT, OTHER, 1..3);
     world.must(&signal("first", 1));
+
     world.set_quotas(Quotas {
         bytes_max: Some(1),
         ..Quotas::default()
@@ -289,8 +316,10 @@ fn a_quota_refuses_new_children_and_signals_but_no_repetition_and_no_waking() {
     for op in [add(PARENT, [child((OTHER, 3))]), signal("second", 1)] {
         world.refuses(&op, Answer::Error(QueueError::QuotaExceeded(Quota::Bytes)));
     }
+
     assert_eq!(world.add_children(PARENT, OTHER, 1..3), 0);
     world.must(&signal("first", 1));
+
     world.must(&wait(WaitFor::Time, "rest", 1));
     world.apply(&Op::Pass(1));
     world.claim(MAIN);
@@ -305,13 +334,16 @@ fn parts_stay_for_as_long_as_their_job_is_remembered() {
     world.must(&add(PARENT, [step("s"), child((OTHER, 1))]));
     world.finish_next(OTHER, Work::Succeed(Some(7)));
     world.work(PARENT, Work::FailForGood);
+
     world.apply(&Op::Pass(2 * REMEMBERED_SECONDS));
     world.apply(&Op::Forget(0));
     world.apply(&Op::Move);
+
     world.must(&Op::Decide(PARENT, REPLAY));
     world.finish_next(MAIN, Work::Succeed(None));
     world.apply(&Op::Pass(REMEMBERED_SECONDS - 60));
     assert_eq!(world.part_states(PARENT), [SUCCEEDED; 2]);
+
     world.apply(&Op::Pass(120));
     assert!(world.partition().ledger().is_empty());
     assert_eq!(

@@ -1,4 +1,5 @@
-//! A child that has succeeded keeps its outcome for its parent when its queue goes.
+//! The outcome of a succeeded child stays available to the parent after the child's queue is purged or
+//! deleted.
 
 use job_core::{PartState, State};
 use queue_core::{Command, Partition, WorkflowError, legacy};
@@ -32,7 +33,7 @@ fn gathered() -> World {
     gathered_at(legacy::LEVEL_23)
 }
 
-/// Returns what the parent sees of its first child. An output that it is shown has to be readable.
+/// Returns the parent's view of its first child. Any output in that view must be readable.
 fn outcome(world: &World) -> (PartState, Option<Value>, Option<Name>) {
     let parts = world.parts(PARENT, &Default::default(), 1).unwrap();
     if let Some((slot, _)) = parts[0].output {
@@ -116,6 +117,7 @@ fn a_restored_parent_has_the_outcome_whenever_the_childs_queue_was_deleted() {
     ] {
         let mut world = gathered();
         let mut backup = None;
+
         for step in steps {
             match step {
                 "delete" => drop(world.apply(&Op::Delete(OTHER))),
@@ -123,9 +125,11 @@ fn a_restored_parent_has_the_outcome_whenever_the_childs_queue_was_deleted() {
                 _ => backup = Some(Backup::of(&world.host)),
             }
         }
+
         world.apply(&Op::Purge(MAIN));
         backup.unwrap().restore(&mut world.host, &[key(MAIN)]).unwrap();
         world.host.check();
+
         assert_eq!(outcome(&world), KEPT, "{steps:?}");
     }
 }

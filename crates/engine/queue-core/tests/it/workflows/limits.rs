@@ -1,4 +1,4 @@
-//! Each limit of workflows, at it and one past it, and what parts count as against the limits of their account.
+//! Each workflow limit, tested at the limit and one above, and how parts count against an account's quotas.
 
 use job_core::limits::{CHILDREN_MAX, DEPTH_MAX, OTHER_PARTS_MAX, PARTS_PER_CALL_MAX, SIGNALS_MAX};
 use job_core::{State, UniqueKey, WaitFor};
@@ -32,6 +32,7 @@ fn steps_and_signals_share_a_bound_on_their_bytes() {
     let mut world = World::running();
     let handle = world.leases[&PARENT][0];
     let longest = std::sync::Arc::<[u8]>::from(vec![1; OUTPUT_BYTES_MAX]);
+
     let long_step = |number: u64, bytes: usize| {
         let mut part = commands::new_part(&step(number));
         if let NewPart::Step { value, .. } = &mut part {
@@ -43,6 +44,7 @@ fn steps_and_signals_share_a_bound_on_their_bytes() {
         }
         commands::workflow(handle.queue, PARENT, WorkflowStep::Add(handle, vec![part]))
     };
+
     for number in 1..VALUE_BYTES_MAX / OUTPUT_BYTES_MAX as u64 {
         assert!(matches!(
             world.ask(&long_step(number, OUTPUT_BYTES_MAX)),
@@ -50,15 +52,17 @@ fn steps_and_signals_share_a_bound_on_their_bytes() {
         ));
     }
     world.must(&signal("first", 1));
+
     let too_many = Answer::Workflow(WorkflowError::TooManyBytes);
     let left = OUTPUT_BYTES_MAX - VALUE_BYTES;
     world.refuses_command(&long_step(0, left + 1), too_many.clone());
     assert!(matches!(world.ask(&long_step(0, left)), Answer::Parts(..)));
+
     world.apply(&Op::Restart);
     world.refuses(&add(PARENT, [child((OTHER, 1)), step("more")]), too_many.clone());
     world.refuses(&signal("second", 1), too_many);
 
-    // Repeats, children with their outputs, and waits take nothing of it.
+    // Repeats, children with outputs, and waits do not count towards the limit.
     world.must(&add(PARENT, [step(1), child((OTHER, 1))]));
     world.must(&signal("first", 1));
     world.finish_next(OTHER, Work::Succeed(Some(7)));
@@ -104,11 +108,13 @@ fn a_job_has_at_most_10_000_children() {
 fn a_job_has_at_most_1_000_other_parts() {
     let mut world = World::running();
     world.add_all(PARENT, (1..OTHER_PARTS_MAX).map(step));
+
     let too_many = Answer::Workflow(WorkflowError::TooManyParts);
     world.refuses(
         &add(PARENT, [child((OTHER, 1)), step("last"), step("next")]),
         too_many.clone(),
     );
+
     world.must(&add(PARENT, [step("last")]));
     for op in [
         add(PARENT, [step("next")]),
@@ -118,6 +124,7 @@ fn a_job_has_at_most_1_000_other_parts() {
     ] {
         world.refuses(&op, too_many.clone());
     }
+
     assert_eq!(world.gather(PARENT), State::Running);
     assert_eq!(
         world.add_all(PARENT, [step("last"), child((OTHER, 1))].into_iter()),
@@ -199,6 +206,7 @@ fn a_child_that_cannot_be_submitted_refuses_its_whole_call() {
     let mut world = World::running();
     world.apply(&Op::Submit((OTHER, 1), 0));
     world.apply(&Op::Delete(THIRD));
+
     let twin = NewPartKind::Child("twin".to_owned(), (OTHER, 2), 0);
     for (first, second, reason) in [
         (step("s"), child((OTHER, 1)), FollowUpError::Conflict),
@@ -208,6 +216,7 @@ fn a_child_that_cannot_be_submitted_refuses_its_whole_call() {
     ] {
         world.refuses(&add(PARENT, [first, second]), at(1, reason));
     }
+
     let keyed = |entry: &mut EnqueueEntry| {
         entry.job.as_mut().unwrap().extras.unique_key = Some(UniqueKey("key".into()))
     };
@@ -236,11 +245,13 @@ fn only_the_lease_of_the_job_itself_adds_parts() {
     world.add_children(PARENT, MAIN, 1..2);
     let other = world.claim(MAIN).unwrap();
     let queue = world.queue(MAIN).unwrap();
+
     let with = |handle, name| commands::work(name, handle, &Work::Add(vec![step("s")]));
     world.refuses_command(
         &with(world.leases[&other][0], PARENT),
         Answer::Error(QueueError::ForeignReceipt),
     );
+
     let entries = vec![EnqueueEntry {
         job: None,
         ..commands::message(PARENT, 0)
@@ -249,6 +260,7 @@ fn only_the_lease_of_the_job_itself_adds_parts() {
     let Ok(queue_core::Outcome::Received(plain)) = world.host.ask(&commands::claim(queue)) else {
         panic!("nothing was received")
     };
+
     world.refuses_command(
         &with(plain[0].handle, (MAIN, 99)),
         Answer::Workflow(WorkflowError::NotAJob),
@@ -263,6 +275,7 @@ fn only_the_lease_of_the_job_itself_adds_parts() {
 fn parts_count_against_their_account_and_the_row_of_their_parent_does_not_grow() {
     let mut world = World::running();
     world.must(&add(PARENT, [step("first")]));
+
     let look = |world: &World| {
         let partition = world.partition();
         let queue = world.queue(MAIN).unwrap();
@@ -280,10 +293,12 @@ fn parts_count_against_their_account_and_the_row_of_their_parent_does_not_grow()
             row.unwrap().len(),
         )
     };
+
     let (held, memory, row) = look(&world);
     world.add_all(PARENT, (0..900).map(step));
     let (now_held, now_memory, now_row) = look(&world);
     assert_eq!(now_row, row + 1, "only its last sequence takes another byte");
+
     let counted = now_held.memory - held.memory;
     assert_eq!(
         now_held.bytes - held.bytes - counted,
@@ -295,15 +310,18 @@ fn parts_count_against_their_account_and_the_row_of_their_parent_does_not_grow()
         "{counted} for {}",
         now_memory - memory
     );
+
     world.apply(&Op::Restart);
     world.apply(&Op::Move);
     assert_eq!(look(&world).0.bytes, now_held.bytes);
+
     leaves_nothing(&mut world);
 }
 
 #[test]
 fn a_call_predicts_the_size_of_its_new_parts_only() {
     let mut world = World::running();
+
     for (op, step_bytes, adds) in [
         (add(PARENT, [step("s")]), VALUE_BYTES as u64, false),
         (add(PARENT, [step("s"), child((OTHER, 1))]), 0, true),
@@ -319,7 +337,9 @@ fn a_call_predicts_the_size_of_its_new_parts_only() {
                 world.partition().addition(&command).is_some(),
             )
         };
+
         assert_eq!(announced(&world), (step_bytes, adds), "{op:?}");
+
         world.must(&op);
         assert_eq!(announced(&world), (0, false), "{op:?} again");
     }

@@ -1,6 +1,8 @@
-//! The rules of workflows on plain maps. A job owns its parts, nothing is indexed, and what the server does bit by bit happens at once.
+//! The rules of workflows on plain maps. A job owns its parts, nothing is indexed, and the server's
+//! incremental background work happens at once.
 //!
-//! `calls.rs` has what workers and operators do, and `waits.rs` the waits. The order of a queue is not modelled: a claim may bring any job that is due.
+//! `calls.rs` has the calls of workers and operators, and `waits.rs` has the waits. The order of a queue is
+//! not modelled: a claim may return any due job.
 
 mod calls;
 mod waits;
@@ -12,11 +14,11 @@ use job_core::{PartState, PartTotals, PartType, State};
 use super::ops::{Answer, DEAD, LEASE_SECONDS, MAIN, Name, Op, QUEUES, SeenClaim, SeenJob, SeenPart, Value};
 use waits::ModelWait;
 
-/// Workers in a row that a job may take with it.
+/// Number of consecutive worker crashes after which a job is quarantined.
 const CRASHES_MAX: u32 = 3;
 
 type Key = (PartType, String);
-/// A second, and the number of the operation that set the timer: that orders the timers of one second.
+/// A second, and the number of the operation that set the timer. The number orders timers within a second.
 type Deadline = (u32, u32);
 
 #[derive(Debug, Clone)]
@@ -28,7 +30,7 @@ enum Part {
         has_failed: bool,
     },
     TimedOut,
-    /// A child, with the payload that it was added with.
+    /// A child, with its original payload.
     Child {
         job: Name,
         payload: Value,
@@ -41,11 +43,11 @@ enum Part {
         output: Option<Value>,
         is_lost: bool,
     },
-    /// Any other child of such a queue.
+    /// A child that had not succeeded when its queue was purged or deleted.
     Gone,
 }
 
-/// Why the worker with the last lease of a queued job may still come back.
+/// The reason why the worker with a queued job's last lease may still regain the job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Absence {
     Lapsed,
@@ -61,21 +63,21 @@ struct Job {
     failures: u16,
     crashes: u32,
     is_cancel_requested: bool,
-    /// The lease that may act, counted from 1 for each name.
+    /// The valid lease, counted from 1 for each name.
     lease: Option<usize>,
     absence: Option<Absence>,
     is_confirmed: bool,
-    /// The lease that ended the last attempt itself.
+    /// The lease whose worker ended the last attempt.
     settled_by: Option<usize>,
-    /// When its lease, its wait or the delay of its retry ends.
+    /// End of the job's lease, wait or retry delay.
     deadline: Option<Deadline>,
-    /// The first due first.
+    /// Pending waits, ordered by due date.
     waits: Vec<ModelWait>,
     is_suspended: bool,
-    /// Whether its wait is no wait of a set.
+    /// Whether the job's wait is a single wait rather than part of a set.
     has_single_wait: bool,
     woken_by: Option<String>,
-    /// Whether no worker has said how its last run ended, and the same of the run before.
+    /// Whether the last run ended without a worker's report. `was_cut_off` is the same for the run before.
     is_cut_off: bool,
     was_cut_off: bool,
     sequences: BTreeMap<Key, u32>,
@@ -84,7 +86,7 @@ struct Job {
     parent: Option<(Name, u8)>,
     parts: BTreeMap<Key, Part>,
     ended_second: u32,
-    /// Whether it would be forgotten, were it not for its family.
+    /// Whether the job is due to be forgotten, and is kept only for its parent or children.
     is_overdue: bool,
 }
 
@@ -92,13 +94,13 @@ struct Job {
 pub(super) struct Model {
     queues: BTreeSet<usize>,
     jobs: BTreeMap<Name, Job>,
-    /// How many leases each name has had.
+    /// Number of leases issued for each name.
     leases: BTreeMap<Name, usize>,
-    /// Children whose parent was cancelled, discarded or purged, or has dropped them.
+    /// Children whose parent was cancelled, discarded or purged, or has dropped its parts.
     abandoned: Vec<Name>,
     second: u32,
     operations: u32,
-    /// The rare cases that have come up.
+    /// The rare cases that have occurred.
     pub(super) cases: BTreeSet<&'static str>,
 }
 
@@ -160,13 +162,13 @@ impl Job {
         self.acted_on = self.acted_on.max(seen.min(self.last_sequence));
     }
 
-    /// Its worker has got further.
+    /// Records that the job's worker has made progress.
     fn advance(&mut self) {
         self.reset_counts();
         self.is_confirmed = true;
     }
 
-    /// `max_attempts` holds for each step anew.
+    /// Resets the counters, because `max_attempts` applies to each step separately.
     fn reset_counts(&mut self) {
         self.attempt = u32::from(self.state == State::Running);
         self.failures = 0;
@@ -187,11 +189,12 @@ impl Model {
         }
     }
 
-    /// Returns the answer to an operation. `claimed` is the job that the partition has chosen, if it is a claim.
+    /// Returns the response to an operation. For a claim, `claimed` is the job that the partition chose.
     pub(super) fn apply(&mut self, op: &Op, claimed: Option<Name>) -> Answer {
         if self.is_skipped(op) {
             return Answer::Skipped;
         }
+
         self.operations += 1;
         let answer = match op {
             Op::Submit(name, payload) => self.submit(*name, *payload),
@@ -205,6 +208,7 @@ impl Model {
             }
             Op::Restart | Op::Move => Answer::Done,
         };
+
         self.cancel_abandoned();
         self.wake();
         self.forget_overdue();
@@ -269,10 +273,12 @@ impl Model {
         let Some(name) = chosen.filter(|name| due.contains(name)).or(due.first().copied()) else {
             return Answer::Claimed(None);
         };
+
         *self.leases.entry(name).or_default() += 1;
         let lease = self.leases[&name];
         let deadline = self.after(LEASE_SECONDS);
         let totals = self.totals(name);
+
         let job = self.job(name);
         job.state = State::Running;
         job.lease = Some(lease);
@@ -283,6 +289,7 @@ impl Model {
         job.was_cut_off = job.is_cut_off;
         job.is_cut_off = true;
         job.attempt += 1;
+
         let claim = SeenClaim {
             payload: job.payload,
             attempt: job.attempt,
@@ -291,20 +298,23 @@ impl Model {
         Answer::Claimed(Some((name, claim)))
     }
 
-    /// Puts a job into a state in which no worker has it.
+    /// Moves a job to a state in which no worker holds the job.
     fn leave(&mut self, name: Name, state: State) {
         let second = self.second;
         let job = self.job(name);
+
         job.state = state;
         job.ended_second = second;
         job.is_overdue = false;
         job.lease = None;
         job.absence = None;
         job.deadline = None;
+
         let keeps_waits = !job.has_single_wait && !job.has_ended();
         job.waits.retain(|wait| keeps_waits && !wait.is_for_room());
         job.is_suspended = false;
         job.has_single_wait = false;
+
         if job.has_ended() {
             job.woken_by = None;
         }
@@ -334,11 +344,13 @@ impl Model {
 
     fn pass(&mut self, seconds: u32) {
         self.second += seconds;
+
         let timers = self
             .jobs
             .iter()
             .filter_map(|(name, job)| Some((job.deadline?, *name)));
         let due: BTreeSet<_> = timers.filter(|((second, _), _)| *second <= self.second).collect();
+
         for (_, name) in due {
             let job = self.job(name);
             job.deadline = None;
@@ -361,6 +373,7 @@ impl Model {
     fn purge(&mut self, queue: usize) {
         let succeeded = self.jobs.iter().filter(|(_, job)| job.state == State::Succeeded);
         let outputs: BTreeMap<_, _> = succeeded.map(|(name, job)| (*name, job.output)).collect();
+
         for name in self.jobs.keys().copied().collect::<Vec<_>>() {
             if queue == DEAD && name.0 == MAIN && self.jobs[&name].state == State::Quarantined {
                 self.leave(name, State::Discarded);
@@ -368,6 +381,7 @@ impl Model {
                 self.abandoned.extend(self.jobs.remove(&name).unwrap().children());
             }
         }
+
         for part in self.jobs.values_mut().flat_map(|job| job.parts.values_mut()) {
             if let Part::Child {
                 job,
@@ -393,6 +407,7 @@ impl Model {
         let Some(job) = self.jobs.get_mut(&name) else {
             return;
         };
+
         match key.map(|key| job.parts.get_mut(key)) {
             Some(Some(Part::Value { is_lost, .. })) => *is_lost = true,
             Some(Some(&mut Part::Child { job, .. })) => self.lose(job, None),
@@ -412,7 +427,7 @@ impl Model {
         }
     }
 
-    /// A job is remembered for as long as its parent is, and while it has open children.
+    /// Forgets overdue jobs. A job is kept while its parent is kept, and while the job has open children.
     fn forget_overdue(&mut self) {
         loop {
             let children: BTreeSet<_> = self.jobs.values().flat_map(Job::children).collect();
@@ -420,11 +435,13 @@ impl Model {
             let mut overdue = self.jobs.iter().filter(|(_, job)| job.is_overdue);
             let is_held = overdue.clone().any(|(_, job)| has_open(job));
             let free = overdue.find(|(name, job)| !children.contains(name) && !has_open(job));
+
             let Some(name) = free.map(|(name, _)| *name) else {
                 self.cases
                     .extend(is_held.then_some("open children keep their parent"));
                 return;
             };
+
             self.jobs.remove(&name);
         }
     }
@@ -440,6 +457,7 @@ impl Model {
             .iter()
             .map(|wait| (wait.target.clone(), wait.name.clone()))
             .collect();
+
         SeenJob {
             state: job.state,
             attempt: if job.has_ended() { 0 } else { job.attempt },
@@ -479,6 +497,7 @@ impl Model {
                 Some(job),
             ),
         };
+
         SeenPart {
             kind: key.0,
             name: key.1.clone(),
@@ -491,6 +510,7 @@ impl Model {
 
     fn totals(&self, name: Name) -> PartTotals {
         let mut totals = PartTotals::default();
+
         for ((kind, _), part) in &self.jobs[&name].parts {
             match part {
                 Part::Kept { is_lost: false, .. } => totals.children[State::Succeeded as usize] += 1,
@@ -502,6 +522,7 @@ impl Model {
             }
             totals.signals += u32::from(*kind == PartType::Signal && matches!(part, Part::Value { .. }));
         }
+
         totals
     }
 }

@@ -1,4 +1,5 @@
-//! Deviations that the model must notice. Each changes what the partition is asked, so that it acts as one with that bug would.
+//! Planted bugs that the model must detect. Each bug changes the operations, so that the partition behaves as
+//! if faulty.
 
 use job_core::{State, WaitFor};
 
@@ -38,6 +39,7 @@ impl Bug {
     pub(super) fn apply(self, world: &mut World, op: &Op) -> Answer {
         let mut op = op.clone();
         self.distort(world, &mut op);
+
         if let (Self::SetForgetsItsDates, Op::Work(name, 0, Work::WaitAny { .. })) = (self, &op)
             && world.see(*name).is_some_and(|job| job.state == State::Running)
         {
@@ -46,6 +48,7 @@ impl Bug {
             let seen = 0;
             world.apply(&Op::Work(*name, 0, Work::WaitAny { waits, stays, seen }));
         }
+
         let answer = world.apply(&op);
         for further in self.consequences(world, &op, &answer) {
             world.apply(&further);
@@ -87,6 +90,7 @@ impl Bug {
             let parts = world.see(name).into_iter().flat_map(|job| job.parts);
             parts.filter_map(|part| part.child)
         };
+
         match (self, op, answer) {
             (Self::FirstChildWakesParent, Op::Work(child, ..), Answer::State(State::Succeeded)) => {
                 let parent = world.see(*child).and_then(|child| child.parent);

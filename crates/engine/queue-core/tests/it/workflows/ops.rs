@@ -1,4 +1,4 @@
-//! What the tests of workflows do and see, in terms that the model and the partition share.
+//! The operations and observations of workflow tests, in types that the model and the partition share.
 
 use job_core::{PartState, PartTotals, PartType, State, WaitFor};
 use queue_core::{QueueError, WorkflowError};
@@ -15,11 +15,11 @@ pub(super) const FIFO: usize = 4;
 pub(super) const LEASE_SECONDS: u32 = 30;
 pub(super) const MAX_ATTEMPTS: u16 = 2;
 
-/// A job: the number of its queue, and its id.
+/// A job's queue index and id.
 pub(super) type Name = (usize, u32);
-/// Stands for a payload, an output or the value of a signal.
+/// Placeholder for a payload, an output or the value of a signal.
 pub(super) type Value = u8;
-/// What a wait is for, its name and its seconds.
+/// A wait's target, name and duration in seconds.
 pub(super) type NewWait = (WaitFor, String, u32);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,29 +27,29 @@ pub(super) enum Op {
     Submit(Name, Value),
     /// Claims one job of a queue.
     Claim(usize),
-    /// A worker calls with a lease of a job: 0 is the latest, 1 the one before it.
+    /// A worker's call with one of a job's leases: 0 is the latest lease, and 1 the previous lease.
     Work(Name, usize, Work),
     Signal(Name, String, Value),
     Decide(Name, Decision),
     Purge(usize),
     Delete(usize),
     Create(usize),
-    /// A repair drops the output of a job, or that of its part.
+    /// A repair drops the output of a job or of one of the job's parts.
     Lose(Name, Option<(PartType, String)>),
-    /// Background work ends, so many seconds pass, and background work ends again.
+    /// Background work finishes, this many seconds pass, and background work finishes again.
     Pass(u32),
-    /// Forgets the jobs that ended at least so many seconds ago.
+    /// Forgets the jobs that ended at least this many seconds ago.
     Forget(u32),
     /// The state is written to a snapshot, and read back.
     Restart,
-    /// The account moves to the other partition as it is, with the background work that is left.
+    /// The account moves to the other partition, with any unfinished background work.
     Move,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Work {
     Add(Vec<NewPartKind>),
-    /// Adds parts that the handler began after it had seen this sequence.
+    /// Adds parts that the handler began after seeing this sequence number.
     AddAfter(u32, Vec<NewPartKind>),
     Wait(WaitFor, String, u32),
     WaitAny {
@@ -59,7 +59,7 @@ pub(super) enum Work {
     },
     Heartbeat,
     Succeed(Option<Value>),
-    /// Fails, to be tried again after so many seconds.
+    /// Fails, with a retry after this many seconds.
     Retry(u32),
     FailForGood,
     /// The claim did not reach its worker.
@@ -88,11 +88,11 @@ pub(super) enum Answer {
     Done,
     /// No command was applied: the queue or the lease does not exist.
     Skipped,
-    /// The state or the lease of the job does not allow it.
+    /// The job's state or lease does not allow the operation.
     Refused,
     State(State),
     Claimed(Option<(Name, SeenClaim)>),
-    /// The state of the job, and the parts that the call named, each with whether it is new.
+    /// The state of the job, and the parts that the call named, each with a flag for a new part.
     Parts(State, Vec<(SeenPart, bool)>),
     /// The state of the job, and the positions of the waits of a set that are over.
     Over(State, Vec<u32>),
@@ -110,18 +110,18 @@ pub(super) struct SeenClaim {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SeenJob {
     pub(super) state: State,
-    /// 0 once it has ended.
+    /// The attempt number, or 0 once the job has ended.
     pub(super) attempt: u32,
-    /// False once it has ended.
+    /// Always false once the job has ended.
     pub(super) is_cancel_requested: bool,
     pub(super) payload: Value,
     pub(super) output: Option<Value>,
-    /// The first due of its waits, if it is suspended.
+    /// The earliest due wait, if the job is suspended.
     pub(super) wait: Option<(WaitFor, String)>,
     pub(super) waits: Vec<(WaitFor, String)>,
     pub(super) woken_by: Option<String>,
     pub(super) acted_on: u32,
-    /// The job that added it, and its number of ancestors.
+    /// The parent job, and this job's number of ancestors.
     pub(super) parent: Option<(Name, u8)>,
     pub(super) parts: Vec<SeenPart>,
     pub(super) totals: PartTotals,

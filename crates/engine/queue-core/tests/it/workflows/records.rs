@@ -1,4 +1,4 @@
-//! What a job records besides results: their order, failures, the outcomes of gathers, and what its runs have come to.
+//! A job's records besides results: record order, failures, outcomes of gathers, and outcomes of runs.
 
 use job_core::limits::OTHER_PARTS_MAX;
 use job_core::{Failure, FailureClass, PartSearch, PartState, State, WaitFor, Word};
@@ -45,7 +45,9 @@ fn a_search_finds_the_records_since_a_sequence() {
     world.must(&signal("go", 1));
     world.must(&wait(WaitFor::Time, "rest", 0));
     world.must(&add(PARENT, [step("z"), step("m")]));
+
     assert_eq!(world.order(), ["z", "a", "go", "rest", "m"]);
+
     let search = PartSearch {
         since: Some(2),
         ..PartSearch::default()
@@ -62,34 +64,41 @@ fn every_kind_of_replay_clears_a_failure_and_frees_its_document() {
         payload: Some(0),
         is_fresh: false,
     };
+
     let in_bulk = |world: &mut World| {
         let queue = world.queue(MAIN).unwrap();
         let plan = Some(Box::default());
         world.ask(&Command::ReplayJobs { queue, plan });
     };
+
     let by_redrive = |world: &mut World| {
         let source = world.queue(DEAD).unwrap();
         world.ask(&commands::redrive(source));
     };
+
     let replays: [&dyn Fn(&mut World); 4] = [
         &by_op(Op::Decide(PARENT, REPLAY)),
         &by_op(Op::Decide(PARENT, with_payload)),
         &in_bulk,
         &by_redrive,
     ];
+
     for (number, replay) in replays.into_iter().enumerate() {
         let mut world = World::with_failure();
         assert_eq!(world.part_states(PARENT)[1], PartState::Failed);
         world.work(PARENT, Work::FailForGood);
+
         replay(&mut world);
         world.apply(&Op::Pass(1));
         world.host.check();
+
         assert_eq!(world.claim(MAIN), Some(PARENT), "replay {number}");
         assert_eq!(
             (world.order(), world.used_slots()),
             (vec!["charge".to_owned()], 2),
             "replay {number}"
         );
+
         world.must(&add_after(1, [step("ship")]));
         assert_eq!(world.see(PARENT).unwrap().parts[1].sequence, Some(3));
     }
@@ -98,6 +107,7 @@ fn every_kind_of_replay_clears_a_failure_and_frees_its_document() {
 #[test]
 fn a_replay_keeps_a_failure_that_the_handler_has_acted_on() {
     let waits = vec![sleep("rest", 5)];
+
     for (op, is_kept) in [
         (add_after(2, [step("refund")]), true),
         (add_after(2, [child((OTHER, 1))]), true),
@@ -119,8 +129,10 @@ fn a_replay_keeps_a_failure_that_the_handler_has_acted_on() {
     ] {
         let mut world = World::with_failure();
         world.apply(&op);
+
         world.work(PARENT, Work::FailForGood);
         world.must(&Op::Decide(PARENT, REPLAY));
+
         assert_eq!(
             world.part_states(PARENT).contains(&PartState::Failed),
             is_kept,
@@ -151,18 +163,22 @@ fn a_replay_accepts_a_divergence_until_the_job_gets_further() {
         let run = world.job(PARENT).unwrap().workflow().unwrap().run.clone();
         (run.woken_by.is_some(), run.accepts_divergence)
     };
+
     world.apply(&any(&[sleep("rest", 1)], false));
     world.apply(&Op::Pass(1));
+
     for (code, expected) in [("broken", (true, false)), ("diverged", (false, true))] {
         world.claim(MAIN);
         world.fail_as(code);
         world.must(&Op::Decide(PARENT, REPLAY));
         assert_eq!(run(&world), expected, "{code}");
     }
+
     world.claim(MAIN);
     world.apply(&Op::Pass(LEASE_SECONDS));
     world.claim(MAIN);
     assert_eq!(run(&world), (false, true));
+
     world.must(&add(PARENT, [step("next")]));
     assert_eq!(run(&world), (false, false));
 }
@@ -193,14 +209,17 @@ fn a_record_restarts_the_timeout_and_the_lease_that_it_had_cut_short() {
         world.ask(&Command::Enqueue { queue, entries });
         world.claim(MAIN);
         world.apply(&Op::Pass(2));
+
         let mut command = world.command(&add(PARENT, [step("first")])).unwrap();
         if let Command::Workflow { call, .. } = &mut command {
             call.restarts_timeout = restarts;
         }
         world.ask(&command);
+
         world.apply(&Op::Restart);
         world.apply(&Op::Pass(2));
         assert_eq!(world.state(PARENT), expected);
+
         world.apply(&Op::Pass(1));
         assert_eq!(world.job(PARENT).unwrap().error_code(), Some("timeout"));
     }
@@ -213,11 +232,13 @@ fn the_response_to_a_worker_reports_that_its_job_was_cancelled() {
         world.apply(&Op::Submit(PARENT, 0));
         world.claim(MAIN);
         world.must(&Op::Decide(PARENT, CANCEL));
+
         for op in [add(PARENT, [step("first")]), wait(WaitFor::Time, "rest", 0)] {
             let command = world.command(&op).unwrap();
             let Ok(Outcome::Workflow(answer)) = world.host.ask(&command) else {
                 panic!("{op:?} is refused")
             };
+
             let is_new = level == legacy::LEVEL_23;
             let has_sequence = answer.parts.unwrap()[0].sequence.is_some();
             assert_eq!(
@@ -236,12 +257,14 @@ fn a_run_that_began_below_the_level_goes_on_with_sequences_and_sets() {
     world.claim(MAIN);
     world.must(&add(PARENT, [step("old")]));
     world.must(&wait(WaitFor::Time, "older", 5));
+
     world.ask(&Command::RaiseLevel {
         level: legacy::LEVEL_23,
     });
     world.apply(&Op::Pass(5));
     world.claim(MAIN);
     world.must(&add(PARENT, [failed("ship")]));
+
     assert_eq!(world.order(), ["older", "ship"]);
     assert_eq!(world.see(PARENT).unwrap().parts.len(), 3);
 }

@@ -1,4 +1,4 @@
-//! What becomes of jobs and their parts when their queue is restored from a backup.
+//! Jobs and their parts after a queue is restored from a backup.
 
 use job_core::{PartState, State, WaitFor};
 use queue_core::RestoredQueues;
@@ -19,7 +19,7 @@ impl World {
         backup.restore(&mut self.host, &keys).unwrap()
     }
 
-    /// Purges a queue, and lets the background work end that follows.
+    /// Purges a queue, and finishes the resulting background work.
     pub(super) fn purge(&mut self, queue: usize) {
         self.apply(&Op::Purge(queue));
         self.settle();
@@ -75,16 +75,20 @@ fn children_in_another_queue_return_unless_they_have_finished_since() {
     let mut world = World::gathering(OTHER, 3);
     world.apply(&Op::Submit((OTHER, 9), 0));
     let backup = Backup::of(&world.host);
+
     world.finish_next(OTHER, Work::Succeed(Some(7)));
     world.claim(OTHER);
+
     world.purge(MAIN);
     assert_eq!(world.state((OTHER, 3)), State::Cancelled);
+
     let answer = world.restore(&backup, &[MAIN]);
     assert_eq!(
         (answer.messages, answer.other_messages, answer.skipped_jobs),
         (1, 2, 1)
     );
     assert_eq!(world.see(PARENT).unwrap().parts[0].output, Some(7));
+
     for id in [9, 2, 3] {
         assert_eq!(world.claim(MAIN), None);
         assert_eq!(world.finish_next(OTHER, Work::Succeed(None)), (OTHER, id));
@@ -139,14 +143,17 @@ fn a_quarantined_job_returns_once_whichever_of_its_queues_was_lost() {
         let mut world = World::quarantined();
         let backup = Backup::of(&world.host);
         let before = world.see(PARENT);
+
         lost.iter().for_each(|queue| world.purge(*queue));
         world.restore(&backup, lost);
+
         assert_eq!(world.see(PARENT), before, "{lost:?}");
         assert_eq!(
             [MAIN, DEAD].map(|queue| world.messages_in(queue)),
             [0, 1],
             "{lost:?}"
         );
+
         world.must(&Op::Decide(PARENT, REPLAY));
         assert_eq!(world.claim(MAIN), Some(PARENT));
     }
@@ -173,6 +180,7 @@ fn a_job_that_was_done_since_stays_done_and_one_that_was_discarded_returns() {
         world.apply(&Op::Submit((MAIN, id), 0));
     }
     let backup = Backup::of(&world.host);
+
     world.purge(MAIN);
     for id in [1, 2, 4] {
         world.apply(&Op::Submit((MAIN, id), 0));
@@ -180,6 +188,7 @@ fn a_job_that_was_done_since_stays_done_and_one_that_was_discarded_returns() {
     world.must(&Op::Decide((MAIN, 2), Decision::Discard));
     world.finish_next(MAIN, Work::Succeed(None));
     world.finish_next(MAIN, Work::Succeed(None));
+
     let answer = world.restore(&backup, &[MAIN]);
     assert_eq!((answer.jobs, answer.skipped_jobs), (2, 1));
     let states = [1, 2, 3, 4].map(|id| world.state((MAIN, id)));
@@ -199,27 +208,33 @@ fn any_family_survives_the_loss_and_the_restore_of_any_of_its_queues() {
         &[MAIN, DEAD],
         &[MAIN, OTHER],
     ];
+
     let mut compared = 0;
     let mut rounds = 0;
+
     for seed in seeds(30) {
         let mut world = World::new();
         let mut chooser = Chooser::new(seed, false);
         let mut rng = Rng::new(!seed);
+
         let mut play = |world: &mut World, calls| {
             for _ in 0..calls {
                 let op = chooser.next(world);
                 world.apply(&op);
             }
         };
+
         for _ in 0..6 {
             play(&mut world, 50);
             world.settle();
+
             let backup = Backup::of(&world.host);
             let lost = rng.pick(&CHOICES);
             let calls = rng.pick(&[0, 0, 40]);
             if !lost.iter().all(|queue| backup.has(&key(*queue))) {
                 continue;
             }
+
             let see = |world: &World| -> Vec<_> {
                 let own = world
                     .listed()
@@ -228,6 +243,7 @@ fn any_family_survives_the_loss_and_the_restore_of_any_of_its_queues() {
                 own.map(|(name, _)| (name, world.see(name))).collect()
             };
             let expected = see(&world);
+
             play(&mut world, calls);
             for queue in lost {
                 let deletes = rng.percent(30);
@@ -240,6 +256,7 @@ fn any_family_survives_the_loss_and_the_restore_of_any_of_its_queues() {
             if rng.percent(50) {
                 world.settle();
             }
+
             world.restore(&backup, lost);
             rounds += 1;
             if calls == 0 {
@@ -247,9 +264,11 @@ fn any_family_survives_the_loss_and_the_restore_of_any_of_its_queues() {
                 compared += expected.len();
             }
         }
+
         play(&mut world, 50);
         world.settle();
         world.host.check();
     }
+
     assert!(compared >= rounds, "only {compared} jobs in {rounds} restores");
 }

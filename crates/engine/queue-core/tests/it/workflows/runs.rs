@@ -1,6 +1,6 @@
 //! The calls of feature level 26: retries of steps, the inbox, cleanup after a cancel, and cancelled children.
 //!
-//! This file builds the commands. Each submodule tests one feature, and `seeded.rs` mixes all of them.
+//! This file builds the commands. Each submodule tests one feature, and `seeded.rs` mixes all features.
 
 mod children;
 mod cleanup;
@@ -87,7 +87,7 @@ fn report_command(job: Name, handle: Handle, work: &Work, report: RunReport) -> 
     command
 }
 
-/// Returns a worker's call, after `change` has edited its step.
+/// Returns a worker's call, with `change` applied to the report.
 fn work_command(job: Name, handle: Handle, work: &Work, change: impl FnOnce(&mut WorkerReport)) -> Command {
     let mut command = commands::work(job, handle, work);
     if let Command::Job { call, .. } = &mut command
@@ -173,7 +173,7 @@ impl World {
         (state, over)
     }
 
-    /// Returns the values that a job has received, in the order of their sequence numbers.
+    /// Returns the values that a job has received, ordered by sequence number.
     fn received(&self, job: Name) -> Vec<Value> {
         let mut parts = self.see(job).unwrap().parts;
         parts.retain(|part| part.kind == PartType::Message);

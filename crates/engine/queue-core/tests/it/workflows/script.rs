@@ -1,4 +1,4 @@
-//! Short forms of operations, for tests that name what they do.
+//! Shorthands for the operations that tests of single rules use.
 
 use std::ops::Range;
 
@@ -40,7 +40,7 @@ pub(super) fn signal(name: impl ToString, value: u8) -> Op {
 }
 
 impl World {
-    /// Returns a world in which a worker has [`PARENT`].
+    /// Returns a world in which [`PARENT`] is running.
     pub(super) fn running() -> Self {
         Self::running_at_level(queue_core::LEVEL)
     }
@@ -52,7 +52,7 @@ impl World {
         world
     }
 
-    /// Returns a world in which [`PARENT`] waits for so many children in a queue. Their ids begin at 1.
+    /// Returns a world in which [`PARENT`] waits for `children` children in `queue`. Child ids begin at 1.
     pub(super) fn gathering(queue: usize, children: u32) -> Self {
         let mut world = Self::running();
         world.add_children(PARENT, queue, 1..children + 1);
@@ -67,7 +67,7 @@ impl World {
         claimed.map(|(name, _)| name)
     }
 
-    /// Applies an operation that is not refused, and returns the state of its job.
+    /// Applies an operation that must succeed, and returns the job's state.
     #[track_caller]
     pub(super) fn must(&mut self, op: &Op) -> State {
         let answer = self.apply(op);
@@ -82,7 +82,7 @@ impl World {
         self.must(&Op::Work(name, 0, work))
     }
 
-    /// Claims the next job of a queue, and reports on it.
+    /// Claims the next job of a queue, and reports `work` for that job.
     #[track_caller]
     pub(super) fn finish_next(&mut self, queue: usize, work: Work) -> Name {
         let name = self.claim(queue).unwrap();
@@ -133,7 +133,7 @@ impl World {
         self.partition().slots() - self.partition().free_slots()
     }
 
-    /// Asserts that an operation gets this refusal, and stores nothing.
+    /// Asserts that an operation is rejected with `refusal`, and stores nothing.
     #[track_caller]
     pub(super) fn refuses(&mut self, op: &Op, refusal: Answer) {
         self.refuses_command(&self.command(op).unwrap(), refusal);

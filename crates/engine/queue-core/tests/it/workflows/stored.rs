@@ -35,6 +35,7 @@ fn examples() -> [(&'static str, Command); 5] {
             },
         )
     };
+
     [
         ("workflow-add", commands::work(PARENT, handle, &Work::Add(parts))),
         ("workflow-wait", commands::work(PARENT, handle, &gather)),
@@ -55,6 +56,7 @@ fn newer_examples() -> [(&'static str, Command); 3] {
     if let Command::Workflow { call, .. } = &mut record {
         call.restarts_timeout = true;
     }
+
     let targets = [
         WaitFor::Time,
         WaitFor::Gather,
@@ -67,7 +69,9 @@ fn newer_examples() -> [(&'static str, Command); 3] {
     let waits = waits.collect();
     let stays = true;
     let seen = 0;
+
     let single = Work::Wait(signal_of("approved"), "day-2".to_owned(), 60);
+
     [
         ("workflow-record", record),
         (
@@ -97,23 +101,28 @@ fn world() -> World {
     let mut world = World::at_level(legacy::LEVEL_21);
     world.apply(&Op::Submit(PARENT, 0));
     world.claim(MAIN);
+
     world.must(&add(PARENT, [step("kept"), step("lost"), child((THIRD, 9))]));
     world.add_children(PARENT, OTHER, 1..5);
     world.must(&signal("approved", 1));
     world.must(&wait(WaitFor::Signal, "late", 0));
     world.must(&wait(WaitFor::Time, "rest", 0));
     world.gather(PARENT);
+
     world.finish_next(OTHER, Work::Succeed(Some(7)));
     for target in [WaitFor::Time, WaitFor::Signal] {
         world.finish_next(OTHER, Work::Wait(target, "long".to_owned(), 60));
     }
+
     let last = world.claim(OTHER).unwrap();
     world.add_children(last, MAIN, 5..6);
     world.gather(last);
+
     world.apply(&Op::Purge(THIRD));
     world.apply(&Op::Lose(PARENT, Some((PartType::Step, "lost".to_owned()))));
     world.apply(&Op::Forget(0));
     world.must(&Op::Decide(last, CANCEL));
+
     world
 }
 
@@ -127,19 +136,23 @@ pub(super) fn snapshot(partition: &Partition) -> Vec<u8> {
 fn each_command_keeps_its_bytes() {
     let at = Timestamp::from_millis(1_000);
     let wall = WallTime::from_millis(1_764_000_000_000);
+
     for (name, command) in examples().into_iter().chain(newer_examples()) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
         encoder.push(&command);
         encoder.finish();
+
         let stored = fixture(&format!("entry-1-{name}.hex"), &bytes);
         assert_eq!(hex(&bytes), hex(&stored), "{name} is written differently");
+
         let commands = vec![command];
         assert_eq!(
             Entry::decode(&stored).unwrap(),
             Entry { at, wall, commands },
             "{name}"
         );
+
         for length in 0..stored.len() {
             assert!(
                 Entry::decode(&stored[..length]).is_err(),
@@ -154,9 +167,11 @@ fn a_state_with_workflows_keeps_its_bytes_and_its_background_work() {
     let mut world = world();
     let image = world.partition().snapshot().write_account(account(1));
     assert_eq!(hex(&image), hex(&fixture("account-1-workflows.hex", &image)));
+
     let bytes = snapshot(world.partition());
     let stored = fixture("snapshot-5-workflows.hex", &bytes);
     assert_eq!(hex(&bytes), hex(&stored));
+
     let before = world.see(PARENT);
     world.host.partition = Partition::restore(&mut stored.as_slice()).unwrap();
     world.host.check();
@@ -164,6 +179,7 @@ fn a_state_with_workflows_keeps_its_bytes_and_its_background_work() {
         (world.see(PARENT), world.state((MAIN, 5))),
         (before, State::Queued)
     );
+
     world.settle();
     assert_eq!(world.state((MAIN, 5)), State::Cancelled);
 }

@@ -1,4 +1,4 @@
-//! Sets of waits: their dates, their order among the signals, and what they count against.
+//! Sets of waits: due dates, order relative to signals, and the limits that the waits count against.
 
 use job_core::limits::{OTHER_PARTS_MAX, SIGNALS_MAX};
 use job_core::{PartState, State, WaitFor};
@@ -38,7 +38,7 @@ pub(super) fn any(waits: &[NewWait], stays: bool) -> Op {
 }
 
 impl World {
-    /// Returns the names of the records of [`PARENT`] in the order of their sequences.
+    /// Returns the names of the records of [`PARENT`], ordered by sequence number.
     pub(super) fn order(&self) -> Vec<String> {
         let mut parts = self.see(PARENT).unwrap().parts;
         parts.retain(|part| part.sequence.is_some());
@@ -54,14 +54,17 @@ fn the_first_event_of_a_race_wakes_the_job() {
         for_signal("error", FOREVER),
         sleep("hour", HOUR),
     ];
+
     for (position, event) in (0..).zip([signal("done", 1), signal("error", 1), Op::Pass(HOUR)]) {
         let mut world = World::running();
         assert_eq!(
             world.apply(&any(&race, false)),
             Answer::Over(State::Waiting, vec![])
         );
+
         world.must(&signal("stray", 1));
         assert_eq!(world.claim(MAIN), None);
+
         world.apply(&event);
         assert_eq!(world.claim(MAIN), Some(PARENT));
         let job = world.see(PARENT).unwrap();
@@ -69,10 +72,12 @@ fn the_first_event_of_a_race_wakes_the_job() {
             (job.woken_by.as_ref(), job.waits.len()),
             (Some(&race[position as usize].1), 2)
         );
+
         assert_eq!(
             world.apply(&any(&race, false)),
             Answer::Over(State::Running, vec![position])
         );
+
         world.work(PARENT, Work::Succeed(None));
         assert_eq!(
             (
@@ -93,6 +98,7 @@ fn parallel_sleeps_keep_their_dates_through_runs_crashes_restarts_and_moves() {
         sleep("one", HOUR),
     ];
     world.apply(&any(&sleeps, true));
+
     while let Some((_, first, _)) = sleeps.last().cloned() {
         world.apply(&Op::Pass(LEASE_SECONDS));
         assert_eq!(world.claim(MAIN), Some(PARENT));
@@ -100,14 +106,17 @@ fn parallel_sleeps_keep_their_dates_through_runs_crashes_restarts_and_moves() {
             world.apply(&any(&sleeps, false)),
             Answer::Over(State::Waiting, vec![])
         );
+
         for op in [Op::Restart, Op::Move, Op::Pass(HOUR - LEASE_SECONDS - 1)] {
             world.apply(&op);
         }
         assert_eq!(world.claim(MAIN), None, "{first}");
+
         world.apply(&Op::Pass(1));
         assert_eq!(world.claim(MAIN), Some(PARENT), "{first}");
         sleeps.pop();
     }
+
     assert_eq!(world.order(), ["one", "two", "three"]);
 }
 
@@ -120,6 +129,7 @@ fn a_date_passes_while_the_state_clock_stands_still() {
         let mut world = World::running();
         world.apply(&op);
         world.apply(&Op::Restart);
+
         let context = Context {
             at: world.partition().clock(),
             wall: WallTime::from_millis(WALL_MILLIS + world.host.now).plus_seconds(HOUR),
@@ -128,6 +138,7 @@ fn a_date_passes_while_the_state_clock_stands_still() {
         };
         let is_known = world.partition().ledger().next_start() == Some(context.wall);
         world.host.partition.apply(context, &Command::Tick);
+
         assert_eq!(
             (world.state(PARENT), is_known),
             (expected, expected == State::Queued)
@@ -154,8 +165,10 @@ fn waits_that_came_due_during_a_run_are_recorded_before_a_signal_but_not_before_
         &[for_signal("late", 2), sleep("rest", 1), for_signal("go", HOUR)],
         true,
     ));
+
     world.apply(&Op::Pass(3));
     world.must(&add(PARENT, [step("slow")]));
+
     assert_eq!(
         world.apply(&signal("late", 1)),
         Answer::Workflow(WorkflowError::TooLate)
@@ -170,12 +183,14 @@ fn the_time_out_of_a_wait_with_its_own_name_leaves_the_signal_open() {
     world.must(&wait(signal_of("approved"), "day-1", 5));
     world.apply(&Op::Pass(5));
     assert_eq!(world.claim(MAIN), Some(PARENT));
+
     assert_eq!(
         world.must(&wait(signal_of("approved"), "day-2", 5)),
         State::Waiting
     );
     assert_eq!(world.must(&signal("approved", 7)), State::Queued);
     world.claim(MAIN);
+
     for (name, expected) in [
         ("day-1", PartState::TimedOut),
         ("day-2", PartState::Job(State::Succeeded)),
@@ -185,12 +200,14 @@ fn the_time_out_of_a_wait_with_its_own_name_leaves_the_signal_open() {
         };
         assert_eq!(parts[0].0.state, expected, "{name}");
     }
+
     assert_eq!(world.order(), ["day-1", "approved"]);
 }
 
 #[test]
 fn an_awaited_signal_is_accepted_after_100_others() {
     let too_many = Answer::Workflow(WorkflowError::TooManySignals);
+
     for (level, op) in [
         (legacy::LEVEL_21, wait(WaitFor::Signal, "go", HOUR)),
         (legacy::LEVEL_23, wait(WaitFor::Signal, "go", HOUR)),
@@ -204,8 +221,10 @@ fn an_awaited_signal_is_accepted_after_100_others() {
         world.apply(&Op::Submit(PARENT, 0));
         world.claim(MAIN);
         world.apply(&op);
+
         (0..SIGNALS_MAX).for_each(|number| _ = world.must(&signal(number, 1)));
         world.refuses(&signal("stray", 1), too_many.clone());
+
         assert_eq!(
             world.apply(&signal("go", 1)) == too_many,
             level < legacy::LEVEL_23,
@@ -237,18 +256,22 @@ fn pending_waits_count_against_the_parts_and_all_can_time_out() {
         .map(|number| sleep(&format!("s{number}"), 5))
         .collect();
     world.apply(&any(&sleeps, true));
+
     let too_many = Answer::Workflow(WorkflowError::TooManyParts);
     world.refuses(&add(PARENT, [step("last"), step("next")]), too_many.clone());
     world.must(&add(PARENT, [step("last")]));
     world.refuses(&signal("stray", 1), too_many.clone());
+
     sleeps.push(sleep("next", 5));
     world.refuses(&any(&sleeps, true), too_many);
+
     sleeps.pop();
     sleeps.push((WaitFor::Room(0), "next".to_owned(), FOREVER));
     assert_eq!(
         world.apply(&any(&sleeps, false)),
         Answer::Over(State::Waiting, vec![])
     );
+
     world.apply(&Op::Pass(5));
     let job = world.see(PARENT).unwrap();
     assert_eq!(

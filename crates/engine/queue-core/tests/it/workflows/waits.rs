@@ -1,4 +1,4 @@
-//! When a wait ends, what it costs, and what it makes of the attempts of its job.
+//! The end of a wait, the cost of a wait, and a wait's effect on the job's attempts.
 
 use job_core::{Action, EventKind, PartSearch, PartState, State, WaitFor};
 use queue_core::{Command, Effect, JobCall, JobChange, JobLimits, QueueError, WorkflowError, regroup};
@@ -20,12 +20,14 @@ fn a_signal_and_its_time_out_compete_to_the_millisecond() {
     ] {
         let mut world = World::running();
         world.must(&wait(WaitFor::Signal, "s", 5));
+
         world.host.now += millis - 1;
         let answer = world.apply(&signal("s", 1));
         assert_eq!(
             answer == Answer::Workflow(WorkflowError::TooLate),
             expected == PartState::TimedOut
         );
+
         world.apply(&Op::Pass(10));
         assert_eq!(world.part_states(PARENT), [expected]);
         assert_eq!(world.claim(MAIN), Some(PARENT));
@@ -36,6 +38,7 @@ fn a_signal_and_its_time_out_compete_to_the_millisecond() {
 fn the_longest_wait_outlasts_retention_restarts_and_moves() {
     let mut world = World::running();
     world.must(&wait(WaitFor::Time, "rest", FOREVER));
+
     for op in [
         Op::Pass(FOREVER / 2),
         Op::Restart,
@@ -49,6 +52,7 @@ fn the_longest_wait_outlasts_retention_restarts_and_moves() {
             "{op:?}"
         );
     }
+
     world.apply(&Op::Pass(1));
     assert_eq!(world.claim(MAIN), Some(PARENT));
     assert_eq!(world.must(&wait(WaitFor::Time, "rest", FOREVER)), State::Running);
@@ -58,6 +62,7 @@ fn the_longest_wait_outlasts_retention_restarts_and_moves() {
 fn a_parent_gathers_its_children_after_a_restore_into_other_partitions() {
     let mut world = World::gathering(OTHER, 2);
     world.finish_next(OTHER, Work::Succeed(None));
+
     let host = &world.host;
     let now = world.host.now;
     let backup = [(
@@ -68,6 +73,7 @@ fn a_parent_gathers_its_children_after_a_restore_into_other_partitions() {
     let (last, partitions) = regroup(backup.into(), &[(1, 1)], None, wall).unwrap();
     let home = partitions.into_iter().find(|one| one.queue_count() > 0).unwrap();
     world.host = with_contents(home, last, std::slice::from_ref(host), now);
+
     assert_eq!((world.state(PARENT), world.claim(MAIN)), (State::Waiting, None));
     world.finish_next(OTHER, Work::Succeed(None));
     assert_eq!(world.claim(MAIN), Some(PARENT));
@@ -77,6 +83,7 @@ fn a_parent_gathers_its_children_after_a_restore_into_other_partitions() {
 fn the_timeline_records_why_a_wait_ended() {
     let mut world = World::gathering(OTHER, 1);
     world.finish_next(OTHER, Work::Succeed(None));
+
     for (name, end) in [
         ("first", signal("first", 1)),
         ("second", Op::Decide(PARENT, Decision::Run)),
@@ -85,6 +92,7 @@ fn the_timeline_records_why_a_wait_ended() {
         world.must(&wait(WaitFor::Signal, name, 9));
         assert_eq!(world.must(&end), State::Queued);
     }
+
     let job = world.job(PARENT).unwrap();
     let events = |kind| {
         let events = job.timeline().into_iter().filter(|event| event.kind == kind);
@@ -92,6 +100,7 @@ fn the_timeline_records_why_a_wait_ended() {
             .map(|event| (event.word.unwrap(), event.number))
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         events(EventKind::WaitStarted),
         [("children", FOREVER.into()), ("signal", 9), ("signal", 9)]
@@ -142,10 +151,12 @@ fn a_tree_finishes_on_one_worker_under_a_limit_of_one() {
     let queue = world.queue(MAIN).unwrap();
     world.host.ask(&Command::LimitJobs { queue, limits }).unwrap();
     world.apply(&Op::Submit(PARENT, 0));
+
     let mut deliveries = 0;
     while let Some(job) = world.claim(MAIN) {
         assert_eq!(world.claim(MAIN), None, "the limit holds");
         deliveries += 1;
+
         // The jobs 0 to 12 have three children each.
         let first = 3 * job.1 + 1;
         world.add_children(job, MAIN, first..(first + 3).min(40));
@@ -153,6 +164,7 @@ fn a_tree_finishes_on_one_worker_under_a_limit_of_one() {
             world.work(job, Work::Succeed(Some(1)));
         }
     }
+
     assert_eq!((world.count(State::Succeeded), deliveries), (40, 40 + 13));
 }
 
@@ -166,6 +178,7 @@ fn a_gather_covers_the_children_of_its_name_or_else_all() {
             .zip(names)
             .map(|(id, name)| NewPartKind::Child(name.to_owned(), (OTHER, id), 0)),
     ));
+
     for (name, children) in [("a", 1), ("none", 3)] {
         world.must(&wait(WaitFor::Children, name, FOREVER));
         for _ in 0..children {
@@ -180,12 +193,15 @@ fn a_gather_covers_the_children_of_its_name_or_else_all() {
 fn the_end_of_a_child_touches_no_other_row_until_it_wakes_the_parent() {
     let mut world = World::gathering(OTHER, 50);
     let main = world.queue(MAIN).unwrap();
+
     for left in (0..50).rev() {
         let child = world.claim(OTHER).unwrap();
         let before = world.partition().ledger().tables().rows;
+
         let success = world.command(&Op::Work(child, 0, Work::Succeed(None))).unwrap();
         let effects = world.host.apply(&success).effects;
         let after = world.partition().ledger().tables().rows;
+
         let changed = before
             .iter()
             .zip(after.iter())

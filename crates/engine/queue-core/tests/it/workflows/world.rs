@@ -1,4 +1,5 @@
-//! An account with its queues in one of two partitions: it carries operations out, and says what clients see.
+//! An account whose queues are in one of two partitions. [`World`] executes operations, and reports the
+//! clients' view.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +14,19 @@ use crate::host::{Host, account};
 /// More ticks than any background work of these tests takes.
 const TICKS_MAX: u32 = 200;
 
-/// Each command takes a millisecond, so no two timers of a sequence end at once, and all stay within their second.
+/// The account under test. Each command takes a millisecond, so no two timers of a sequence end at once, and
+/// every timer stays within its second.
 pub(super) struct World {
     pub(super) host: Host,
     /// The partition that does not have the account.
     pub(super) spare: Host,
     epoch: u64,
-    /// Every lease of each job, the latest last.
+    /// Every lease of each job, oldest first.
     pub(super) leases: BTreeMap<Name, Vec<Handle>>,
     /// Whether a queue was purged or deleted since background work last ended.
     has_purged: bool,
-    /// Whether that work ends before the next call. How many commands it takes is not promised, so the model needs this.
+    /// Whether background work finishes before the next call. The model needs this, because the number of
+    /// commands that the work takes is unspecified.
     pub(super) awaits_sweeps: bool,
 }
 
@@ -38,6 +41,7 @@ impl World {
             host.ask(&Command::RaiseLevel { level }).unwrap();
             host
         });
+
         let mut world = Self {
             host,
             spare,
@@ -49,6 +53,7 @@ impl World {
         for queue in (0..QUEUES.len()).rev() {
             world.apply(&Op::Create(queue));
         }
+
         world
     }
 
@@ -74,6 +79,7 @@ impl World {
         if self.has_purged && self.awaits_sweeps && !matches!(op, Op::Move | Op::Restart) {
             self.settle();
         }
+
         match op {
             Op::Pass(seconds) => self.pass(*seconds),
             Op::Restart => self.restart(),
@@ -98,10 +104,11 @@ impl World {
                 return self.ask(&command);
             }
         }
+
         Answer::Done
     }
 
-    /// Returns the command of an operation that is one command, unless its queue or its lease is missing.
+    /// Returns the command for a single-command operation, or `None` if the queue or the lease is missing.
     pub(super) fn command(&self, op: &Op) -> Option<Command> {
         Some(match op {
             Op::Submit(name, payload) => Command::Enqueue {
@@ -137,6 +144,7 @@ impl World {
             Ok(outcome) => outcome,
             Err(error) => return Answer::Error(error),
         };
+
         if let Outcome::Enqueued(results) = outcome {
             match results[0].clone() {
                 Ok(_) => Answer::Done,
@@ -151,6 +159,7 @@ impl World {
             if is_set && answer.parts.is_ok() {
                 return Answer::Over(answer.state, answer.over);
             }
+
             let see = |part: &Part| (self.see_part(part), part.is_new);
             let parts = |parts: Vec<Part>| Answer::Parts(answer.state, parts.iter().map(see).collect());
             answer.parts.clone().map_or_else(Answer::Workflow, parts)
@@ -201,27 +210,35 @@ impl World {
         let source = &mut self.host;
         let target = &mut self.spare;
         let account = account(1);
-        // The freeze comes with background work, so the image is taken before it, as that of a backup is.
+
+        // The freeze also runs background work, so the image is taken before the freeze, like the image of a
+        // backup.
         let steps = [source.content_steps(account), source.state_steps(account)].concat();
         self.epoch += 2;
         target.now = source.now;
-        // Entries that an earlier stay has left in the list of ended jobs would delay the forgetting of those that come.
+
+        // Entries left in the list of ended jobs by an earlier stay would delay the forgetting of the
+        // arriving jobs.
         let before = Timestamp::from_millis(u64::MAX / 2);
         target.ask(&Command::ForgetJobs { before }).unwrap();
+
         target.step(account, self.epoch, TransferStep::Begin).unwrap();
         source.step(account, self.epoch, TransferStep::Freeze).unwrap();
         for step in steps {
             target.step(account, self.epoch, step).unwrap();
         }
         target.check();
+
         target.step(account, self.epoch + 1, TransferStep::Open).unwrap();
         source.step(account, self.epoch + 1, TransferStep::Drop).unwrap();
         source.check();
+
         std::mem::swap(source, target);
     }
 
     fn lose(&mut self, name: Name, part: Option<&(PartType, String)>) {
         self.settle();
+
         let slot = match part {
             None => self.job(name).and_then(|job| Some(job.extras().output?.slot)),
             Some((kind, wanted)) => {
@@ -233,6 +250,7 @@ impl World {
                 part.and_then(|part| Some(part.output?.0))
             }
         };
+
         if let Some(slot) = slot {
             let queue = self.partition().payload(slot).unwrap().queue;
             let handles = vec![Handle {
@@ -245,10 +263,11 @@ impl World {
         }
     }
 
-    /// Returns the jobs in the lists of the queues, after checking that the counts are those of the lists.
+    /// Returns the jobs in the queues' lists, after checking that the counts match the lists.
     pub(super) fn listed(&self) -> Vec<(Name, State)> {
         let snapshot = self.partition().ledger().snapshot();
         let mut all = Vec::new();
+
         for (number, queue) in (0..QUEUES.len()).filter_map(|number| Some((number, self.queue(number)?))) {
             let summary = self.partition().job_summary(queue, Timestamp::ZERO).unwrap();
             let jobs = snapshot.list(summary.home, &Search::default(), 100_000);
@@ -259,9 +278,11 @@ impl World {
                 "the counts of {}",
                 QUEUES[number]
             );
+
             let name = |job: &Job| (number, job.spec.id.parse().unwrap());
             all.extend(jobs.iter().map(|job| (name(job), job.state)));
         }
+
         all.sort_unstable_by_key(|(name, _)| *name);
         all
     }
@@ -271,6 +292,7 @@ impl World {
         let workflow = job.workflow().cloned().unwrap_or_default();
         let parts = self.parts(name, &PartSearch::default(), usize::MAX)?;
         let see_wait = |pending: &PendingWait| (pending.wait.target.clone(), pending.wait.name.to_string());
+
         Some(SeenJob {
             state: job.state,
             attempt: if job.has_ended() { 0 } else { job.attempt },

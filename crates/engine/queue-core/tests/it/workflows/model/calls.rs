@@ -1,4 +1,5 @@
-//! What the calls of workers, senders of signals and operators do in the model. Of the limits, random sequences reach only the depth.
+//! The model's rules for calls of workers, signal senders and operators. Depth is the only limit that random
+//! sequences reach.
 
 use std::collections::BTreeSet;
 
@@ -20,9 +21,11 @@ impl Model {
                 NO_JOB
             };
         };
+
         let has_it = job.lease == Some(lease);
         let has_succeeded = job.state == State::Succeeded;
         let is_repeated = job.settled_by == Some(lease) && has_succeeded == matches!(work, Work::Succeed(_));
+
         match work {
             Work::GiveBack => {
                 if has_it && !job.is_confirmed && job.absence != Some(Absence::GivenBack) {
@@ -67,6 +70,7 @@ impl Model {
             Work::Retry(seconds) => self.fail(name, Some(*seconds)),
             Work::FailForGood => self.fail(name, None),
         }
+
         Answer::State(self.jobs[&name].state)
     }
 
@@ -84,7 +88,7 @@ impl Model {
         }
     }
 
-    /// A worker that is back before another one got its job has it again.
+    /// Returns a job to a worker that came back before another worker claimed the job.
     fn regain(&mut self, name: Name) {
         let job = self.job(name);
         if let Some(absence) = job.absence.take() {
@@ -104,7 +108,8 @@ impl Model {
         job.is_confirmed = true;
     }
 
-    /// Ends an attempt at the word of its worker. A job that was asked to stop is cancelled, unless it has succeeded.
+    /// Ends an attempt on the worker's report. A job that was asked to stop is cancelled, unless the attempt
+    /// succeeded.
     pub(super) fn settle(&mut self, name: Name, state: State) -> State {
         let job = self.job(name);
         job.settled_by = job.lease;
@@ -132,10 +137,12 @@ impl Model {
         if let Some(error) = self.refusal(name, parts, depth) {
             return Answer::Workflow(error);
         }
+
         let mut named = Vec::new();
         for new in parts {
             let is_new = !self.jobs[&name].parts.contains_key(&new.key());
             named.push((new.key(), is_new));
+
             let part = match *new {
                 _ if !is_new => continue,
                 NewPartKind::Step(_, value)
@@ -156,13 +163,14 @@ impl Model {
             };
             self.record(name, new.key(), part);
         }
+
         if named.iter().any(|(_, is_new)| *is_new) {
             self.job(name).act(seen);
         }
         self.answer(name, named)
     }
 
-    /// Gives a running job a part, which shows that it has got further.
+    /// Adds a part to a running job, which counts as progress.
     pub(super) fn record(&mut self, name: Name, key: Key, part: Part) {
         let job = self.job(name);
         job.insert(key, part);
@@ -172,11 +180,13 @@ impl Model {
     fn refusal(&mut self, name: Name, parts: &[NewPartKind], depth: u8) -> Option<WorkflowError> {
         let mut keys = BTreeSet::new();
         let mut children = BTreeSet::new();
+
         for (position, new) in (0..).zip(parts) {
             let refuse = |reason| Some(WorkflowError::Part(position, reason));
             if !keys.insert(new.key()) {
                 return refuse(FollowUpError::Malformed);
             }
+
             let known = &self.jobs[&name].parts;
             if let NewPartKind::Outcome(gather, _) = new
                 && !known.contains_key(&new.key())
@@ -184,6 +194,7 @@ impl Model {
             {
                 return Some(WorkflowError::NoGather(position));
             }
+
             let NewPartKind::Child(_, child, asked) = new else {
                 continue;
             };
@@ -200,6 +211,7 @@ impl Model {
                 None => {}
             }
         }
+
         (!children.is_empty() && depth > DEPTH_MAX).then_some(WorkflowError::TooDeep)
     }
 
@@ -214,9 +226,11 @@ impl Model {
         if !self.jobs.contains_key(&to) {
             return NO_JOB;
         }
+
         self.end_due_waits(to);
         let job = self.jobs.get_mut(&to).unwrap();
         let key = (PartType::Signal, name.to_owned());
+
         let (case, error) = match job.parts.get(&key) {
             Some(Part::Value { value: first, .. }) if *first == value => {
                 return self.answer(to, vec![(key, false)]);
@@ -239,6 +253,7 @@ impl Model {
                 return self.answer(to, vec![(key, true)]);
             }
         };
+
         self.cases.insert(case);
         Answer::Workflow(error)
     }
@@ -247,6 +262,7 @@ impl Model {
         let Some(job) = self.jobs.get(&name) else {
             return NO_JOB;
         };
+
         match decision {
             Decision::Replay { payload, is_fresh } => return self.replay(name, payload, is_fresh),
             _ if job.has_ended() => return Answer::Refused,
@@ -259,10 +275,11 @@ impl Model {
             }
             Decision::Run => {}
         }
+
         Answer::State(self.jobs[&name].state)
     }
 
-    /// Removes the failed steps that the handler has not acted on, unless it may have begun to.
+    /// Removes the failed steps that the handler has not acted on, unless the handler may have begun to act.
     fn clear_failures(&mut self, name: Name) {
         let job = self.job(name);
         let sequences = &job.sequences;
@@ -271,9 +288,11 @@ impl Model {
         let is_kept = |key: &Key, part: &mut Part| {
             !matches!(part, Part::Value { has_failed: true, .. }) || sequences[key] <= acted_on
         };
+
         if !job.is_cut_off {
             job.parts.retain(is_kept);
         }
+
         let has_cleared = job.parts.len() < count;
         self.cases
             .extend(has_cleared.then_some("a replay clears a failure"));
@@ -285,6 +304,7 @@ impl Model {
         if !(job.state == State::Quarantined || (was_given_up && payload.is_some())) {
             return Answer::Refused;
         }
+
         let drops = is_fresh || payload.is_some_and(|new| new != job.payload);
         let has_parts = !job.parts.is_empty();
         self.cases.extend(has_parts.then_some(if drops {
@@ -292,6 +312,7 @@ impl Model {
         } else {
             "a replay keeps parts"
         }));
+
         if drops {
             self.abandoned.extend(job.children());
             let job = self.job(name);
@@ -300,12 +321,14 @@ impl Model {
             job.acted_on = 0;
             job.woken_by = None;
         }
+
         self.clear_failures(name);
         self.leave(name, State::Queued);
         let job = self.job(name);
         job.payload = payload.unwrap_or(job.payload);
         job.is_cancel_requested = false;
         job.reset_counts();
+
         payload.map_or(Answer::State(State::Queued), |_| Answer::Done)
     }
 }

@@ -20,7 +20,7 @@ impl ModelWait {
         matches!(self.target, WaitFor::Room(_))
     }
 
-    /// Returns the part that its time-out records.
+    /// Returns the key of the part that the wait's timeout records.
     fn timeout(&self) -> Key {
         let closes = self.target == WaitFor::Signal;
         let kind = if closes { PartType::Signal } else { PartType::Timer };
@@ -37,7 +37,7 @@ impl Model {
         }
     }
 
-    /// Returns the part that has ended a wait for good.
+    /// Returns the part that has permanently ended a wait.
     fn ending_part(&self, name: Name, wait: &ModelWait) -> Option<Key> {
         let mut keys = vec![wait.timeout()];
         if let WaitFor::SignalOf(signal) = &wait.target {
@@ -47,12 +47,13 @@ impl Model {
         keys.into_iter().find(is_there)
     }
 
-    /// Whether what a wait is for has happened, or it has timed out before.
+    /// Whether the awaited event has happened, or the wait has already timed out.
     fn is_over(&self, name: Name, wait: &ModelWait) -> bool {
         let parts = self.jobs[&name].parts.iter();
         let children: Vec<_> = parts.filter(|((kind, _), _)| *kind == PartType::Child).collect();
         let prefix = format!("{}.", wait.name);
         let has_named = children.iter().any(|((_, name), _)| name.starts_with(&prefix));
+
         let is_covered = |child: &str| match child.strip_prefix(&prefix) {
             rest if wait.target == WaitFor::Gather => rest.is_some_and(|rest| rest.parse::<u32>().is_ok()),
             rest => rest.is_some() || !has_named,
@@ -61,11 +62,12 @@ impl Model {
         let has_open = children
             .iter()
             .any(|((_, name), part)| is_covered(name) && is_open(part));
+
         let is_for_children = matches!(wait.target, WaitFor::Children | WaitFor::Gather);
         self.ending_part(name, wait).is_some() || (is_for_children && !has_open)
     }
 
-    /// Records the time-out of a wait that is not over, and says whether it did.
+    /// Records the timeout of a wait that is not over, and returns whether a timeout was recorded.
     fn time_out(&mut self, name: Name, wait: &ModelWait) -> bool {
         if wait.is_for_room() || self.is_over(name, wait) {
             return false;
@@ -80,7 +82,8 @@ impl Model {
         true
     }
 
-    /// Ends the waits that are over or due, and wakes the job if there was one. `is_forced` makes the first one due.
+    /// Ends the waits that are over or due, and wakes the job if any wait ended. `is_forced` makes the first
+    /// wait due.
     pub(super) fn end_waits(&mut self, name: Name, is_forced: bool) {
         let waits = self.jobs[&name].waits.clone();
         let happened = waits.iter().find(|wait| self.is_over(name, wait));
@@ -88,6 +91,7 @@ impl Model {
             .first()
             .filter(|_| is_forced && happened.is_none())
             .map(|first| first.date);
+
         let second = self.second;
         let has_dates = !self.jobs[&name].has_single_wait;
         let is_due = |wait: &&ModelWait| (has_dates && wait.date.0 <= second) || Some(wait.date) == forced;
@@ -99,15 +103,18 @@ impl Model {
             .collect();
         self.cases
             .extend((timed_out.len() > 1).then_some("several waits time out at once"));
+
         let open = waits
             .iter()
             .filter(|wait| !self.is_over(name, wait))
             .cloned()
             .collect();
         self.job(name).waits = open;
+
         if !self.jobs[&name].is_suspended || (happened.is_none() && due.is_empty()) {
             return;
         }
+
         self.leave(name, State::Queued);
         if let Some(cause) = happened.or(timed_out.first().copied()) {
             let job = self.job(name);
@@ -123,6 +130,7 @@ impl Model {
             if !job.is_suspended {
                 continue;
             }
+
             if job.waits.iter().any(|wait| self.is_over(name, wait)) {
                 let has_lost = job.parts.values().any(|part| matches!(part, Part::Gone));
                 self.cases.insert(if has_lost {
@@ -131,11 +139,12 @@ impl Model {
                     "a child wakes"
                 });
             }
+
             self.end_waits(name, false);
         }
     }
 
-    /// Lets the waits time out whose dates came before a signal.
+    /// Times out the waits that were due before a signal arrived.
     pub(super) fn end_due_waits(&mut self, name: Name) {
         let job = &self.jobs[&name];
         if !job.has_single_wait && job.waits.iter().any(|wait| wait.date.0 <= self.second) {
@@ -173,6 +182,7 @@ impl Model {
 
     pub(super) fn wait(&mut self, name: Name, new: &NewWait) -> Answer {
         let wait = self.pending(new);
+
         if self.is_over(name, &wait) {
             let known = self.ending_part(name, &wait);
             let is_value = |key: &Key| matches!(self.jobs[&name].parts[key], Part::Value { .. });
@@ -180,21 +190,25 @@ impl Model {
             self.cases.extend(is_signal.then_some("a wait finds its signal"));
             return self.answer(name, known.map(|key| (key, false)).into_iter().collect());
         }
+
         if new.2 == 0 {
             self.record(name, wait.timeout(), Part::TimedOut);
             return self.answer(name, vec![(wait.timeout(), false)]);
         }
+
         self.suspend(name, vec![wait], true);
         self.answer(name, Vec::new())
     }
 
     pub(super) fn wait_any(&mut self, name: Name, new: &[NewWait], stays: bool, seen: u32) -> Answer {
         let asked: Vec<_> = new.iter().map(|wait| self.pending(wait)).collect();
+
         let mut keys = BTreeSet::new();
         let is_repeated = |(_, wait): &(u32, &ModelWait)| !wait.is_for_room() && !keys.insert(wait.timeout());
         if let Some((position, _)) = (0..).zip(&asked).find(is_repeated) {
             return Answer::Workflow(WorkflowError::Part(position, FollowUpError::Malformed));
         }
+
         let is_same =
             |one: &ModelWait, other: &ModelWait| (&one.target, &one.name) == (&other.target, &other.name);
         let is_open = |wait: &&ModelWait| !wait.is_for_room() && !self.is_over(name, wait);
@@ -203,6 +217,7 @@ impl Model {
             .filter(|old| asked.iter().any(|wait| is_same(old, wait)))
             .cloned()
             .collect();
+
         let added = asked
             .iter()
             .filter(is_open)
@@ -223,8 +238,10 @@ impl Model {
             self.job(name).advance();
         }
         set.retain(|wait| !self.is_over(name, wait));
+
         let over = (0..).zip(&asked).filter(|(_, wait)| self.is_over(name, wait));
         let over: Vec<u32> = over.map(|(position, _)| position).collect();
+
         let suspends = !stays && over.is_empty() && !asked.is_empty();
         if suspends {
             set.extend(asked.iter().rfind(|wait| wait.is_for_room()).cloned());
@@ -233,6 +250,7 @@ impl Model {
         } else {
             self.job(name).waits = set;
         }
+
         if suspends || has_new {
             self.job(name).act(seen);
         }

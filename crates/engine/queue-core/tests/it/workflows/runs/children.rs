@@ -1,4 +1,5 @@
-//! Children that their parent cancels: by a report, across continuations, and after a restore of their queue.
+//! Children cancelled by the parent: by a report, across continuations, and after a restore of the children's
+//! queue.
 
 use job_core::State;
 

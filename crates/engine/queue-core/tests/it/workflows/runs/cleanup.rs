@@ -13,7 +13,7 @@ use crate::workflows::wait_sets::sleep;
 use crate::workflows::world::World;
 
 impl World {
-    /// Returns a world in which a worker has [`PARENT`], whose handler cleans up.
+    /// Returns a world in which [`PARENT`] is running, with a handler that cleans up.
     pub(super) fn cleaning_up() -> Self {
         let mut world = Self::running();
         world.heartbeat(PARENT, with_cleanup(), None);

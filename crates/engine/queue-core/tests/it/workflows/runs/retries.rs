@@ -1,4 +1,5 @@
-//! The state of unfinished steps: retries, checkpoints, announcements and timeouts. And reports of a changed path.
+//! The state of unfinished steps: retries, checkpoints, announcements and timeouts. Also reports of a changed
+//! path.
 
 use job_core::limits::STEP_CHECKPOINT_BYTES_MAX;
 use job_core::{EventKind, PathChange, State, StepReport, WaitReason};

@@ -25,7 +25,7 @@ const SEEDS: u64 = 40;
 const OPERATIONS: usize = 250;
 const STEPS: [&str; 2] = ["a", "b"];
 
-/// The messages of one job. Each message has a value of its own.
+/// The messages of one job. Each message has a unique value.
 #[derive(Default)]
 struct Expected {
     unread: VecDeque<Value>,
