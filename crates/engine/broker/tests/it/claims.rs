@@ -105,7 +105,7 @@ fn a_rate_wakes_polls_when_it_allows_more_also_after_a_restart() {
 }
 
 #[test]
-fn a_poll_that_leaves_passes_its_turn_at_the_rate_on() {
+fn a_poll_that_times_out_passes_its_rate_limited_turn_to_the_next_poll() {
     let mut node = node();
     node.ask(limit("low", None, Some((1, 5))));
     node.ask(send("low", &["1", "2"]));

@@ -24,9 +24,9 @@ by_both_drivers!(
     garbage_does_not_get_the_second_largest_account_refused,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
-    only_its_own_account_leaves_room_for_a_job,
+    space_reserved_for_jobs_does_not_limit_other_accounts,
     a_small_account_with_jobs_is_not_refused_before_a_large_one,
-    workers_finish_the_jobs_of_an_account_that_has_its_disk,
+    workers_finish_the_jobs_of_an_account_at_its_disk_share,
     jobs_that_outgrow_the_disk_are_not_handed_out,
     a_purge_gives_the_room_of_many_small_messages_back,
     state_counts_for_the_account_that_has_it,
@@ -383,7 +383,7 @@ async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkerReport) -> Res
     Ok(messages.len())
 }
 
-async fn only_its_own_account_leaves_room_for_a_job(driver: Driver) {
+async fn space_reserved_for_jobs_does_not_limit_other_accounts(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
     let jobs = fill_with_jobs(&served, &theirs).await;
     assert!(jobs > 2_000, "refused after {jobs}");
@@ -408,7 +408,7 @@ async fn a_small_account_with_jobs_is_not_refused_before_a_large_one(driver: Dri
     served.stop();
 }
 
-async fn workers_finish_the_jobs_of_an_account_that_has_its_disk(driver: Driver) {
+async fn workers_finish_the_jobs_of_an_account_at_its_disk_share(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
     let mut jobs = fill_with_jobs(&served, &theirs).await;
 

@@ -311,7 +311,7 @@ async fn a_repair_that_is_interrupted_is_run_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_log_begins_a_history_wherever_its_repair_is_interrupted() {
+async fn a_truncated_log_starts_a_new_history_even_if_its_repair_is_interrupted() {
     let served = TestBroker::with_queue(&settings()).await;
     for number in 0..10 {
         served.send(&text("q", number)).await.unwrap();

@@ -15,12 +15,12 @@ use crate::requests::{entry, key};
 use crate::served::{Driver, Settings, TestBroker, poll_once, receive, until};
 
 by_both_drivers!(
-    everything_answered_is_there_after_a_power_cut_and_after_a_clean_stop,
+    acknowledged_writes_survive_a_power_cut_and_a_clean_stop,
     a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone,
     a_take_whose_client_went_during_the_last_commit_is_still_given_back,
 );
 
-async fn everything_answered_is_there_after_a_power_cut_and_after_a_clean_stop(driver: Driver) {
+async fn acknowledged_writes_survive_a_power_cut_and_a_clean_stop(driver: Driver) {
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
     let broker = &served.broker;
     let change = AttributeChange::VisibilityTimeout(77);

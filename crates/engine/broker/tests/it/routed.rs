@@ -274,7 +274,7 @@ async fn send_while_open(broker: Broker) -> (Option<Result<(), BrokerError>>, us
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_lacks_a_change_of_rights_sends_only_what_that_allows() {
+async fn a_lagging_follower_cannot_send_with_a_revoked_permission() {
     for reopens in [false, true] {
         let (log, front, leader) = pair().await;
         front.broker.has_caught_up().await.unwrap();
@@ -562,7 +562,7 @@ async fn answers_that_wait_for_a_link_hold_up_only_their_account_on_that_link() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_lead_answers_nothing_for_others_and_damaged_requests_do_nothing() {
+async fn forwarded_requests_are_rejected_by_a_follower_or_if_damaged_or_not_allowed() {
     let (_log, front, leader) = pair().await;
     let serve = async |node: &RunningBroker, request: &[u8]| {
         let answer = node.broker.serve_forwarded(request, ASKER).await;

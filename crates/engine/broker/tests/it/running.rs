@@ -20,18 +20,18 @@ by_both_drivers!(
     waits_and_leases_end_in_real_time_also_right_after_a_restart,
     a_message_is_sent_received_and_deleted + redis,
     senders_that_come_while_a_sync_runs_share_the_next_one + redis,
-    a_full_inbox_refuses_and_loses_nothing_that_it_took + redis,
-    what_waits_is_bounded_although_batches_are_small + redis,
+    a_full_inbox_rejects_new_requests_and_keeps_accepted_requests + redis,
+    waiting_requests_are_bounded_even_if_batches_are_small + redis,
     a_dropped_receive_is_cancelled_and_nothing_is_taken_for_it + redis,
     a_receive_dropped_after_its_answer_was_sent_is_undone + redis,
     a_take_is_given_back_unless_it_was_delivered + redis,
-    what_a_receive_hides_from_nobody_counts_only_when_its_answer_has_arrived + redis,
+    a_zero_visibility_receive_counts_only_after_its_response_is_delivered + redis,
     a_lease_that_ends_before_its_answer_arrives_does_not_count + redis,
-    a_receive_whose_answer_was_on_its_way_when_the_process_ended_does_not_count,
-    one_that_hid_nothing_does_not_count_either,
+    a_receive_in_flight_at_a_crash_does_not_count,
+    a_zero_visibility_receive_in_flight_at_a_crash_does_not_count,
     polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops + redis,
     a_stop_answers_what_was_accepted_and_refuses_the_rest + redis,
-    senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing + redis,
+    concurrent_clients_that_disconnect_lose_no_message_and_share_no_lease + redis,
 );
 
 async fn a_message_is_sent_received_and_deleted(driver: Driver) {
@@ -113,7 +113,7 @@ async fn senders_that_come_while_a_sync_runs_share_the_next_one(driver: Driver) 
     served.stop();
 }
 
-async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
+async fn a_full_inbox_rejects_new_requests_and_keeps_accepted_requests(driver: Driver) {
     let inbox = InboxLimits {
         requests_max: 8,
         ..InboxLimits::default()
@@ -172,7 +172,7 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
     served.stop();
 }
 
-async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
+async fn waiting_requests_are_bounded_even_if_batches_are_small(driver: Driver) {
     const MOST: usize = 8;
 
     let inbox = InboxLimits {
@@ -421,7 +421,7 @@ async fn commits_on_the_reactor(served: &TestBroker) {
 }
 
 /// Under concurrent load, no message is lost and no two consumers hold the same message at once.
-async fn senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing(driver: Driver) {
+async fn concurrent_clients_that_disconnect_lose_no_message_and_share_no_lease(driver: Driver) {
     const MESSAGES: usize = 4_000;
 
     let served = TestBroker::with_queue(&Settings::of(driver)).await;
@@ -565,7 +565,7 @@ fn peek(served: &TestBroker) -> impl Future<Output = Result<ReceivedBatch, Broke
     async move { broker.receive(key("q"), options).await }
 }
 
-async fn what_a_receive_hides_from_nobody_counts_only_when_its_answer_has_arrived(driver: Driver) {
+async fn a_zero_visibility_receive_counts_only_after_its_response_is_delivered(driver: Driver) {
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
 
@@ -605,7 +605,7 @@ async fn a_lease_that_ends_before_its_answer_arrives_does_not_count(driver: Driv
     served.stop();
 }
 
-async fn a_receive_whose_answer_was_on_its_way_when_the_process_ended_does_not_count(driver: Driver) {
+async fn a_receive_in_flight_at_a_crash_does_not_count(driver: Driver) {
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
     let on_its_way = served.receive(0).await.unwrap();
@@ -626,7 +626,7 @@ async fn a_receive_whose_answer_was_on_its_way_when_the_process_ended_does_not_c
     served.stop();
 }
 
-async fn one_that_hid_nothing_does_not_count_either(driver: Driver) {
+async fn a_zero_visibility_receive_in_flight_at_a_crash_does_not_count(driver: Driver) {
     let served = with_source(driver).await;
     served.send("m").await.unwrap();
     let on_its_way = peek(&served).await.unwrap();

@@ -19,16 +19,16 @@ use crate::served::{Driver, Settings, TestBroker, until};
 
 by_both_drivers!(
     contents_come_back_from_the_disk_as_they_were,
-    a_message_that_stays_pins_nothing,
+    a_long_lived_message_pins_no_segment,
     a_damaged_content_is_left_out_and_not_counted,
-    a_damaged_content_lets_none_of_its_group_pass,
+    a_damaged_content_blocks_the_rest_of_its_group,
     below_the_reserve_only_sends_are_refused,
     queues_with_tags_leave_room_for_the_neighbours,
-    an_account_that_has_its_disk_grows_the_state_in_no_other_way,
+    an_account_at_its_disk_share_cannot_add_queues_or_attempt_ids,
     contents_that_a_snapshot_embeds_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     a_receive_gets_fewer_messages_if_not_all_fit,
-    the_first_answer_of_an_account_leaves_as_much_room_as_it_takes,
+    the_first_response_of_an_account_takes_at_most_half_of_the_budget,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
     no_account_takes_all_the_memory,
     jobs_that_ended_are_forgotten_when_memory_is_short,
@@ -124,7 +124,7 @@ async fn contents_come_back_from_the_disk_as_they_were(driver: Driver) {
     }
 }
 
-async fn a_message_that_stays_pins_nothing(driver: Driver) {
+async fn a_long_lived_message_pins_no_segment(driver: Driver) {
     const BODY_BYTES: usize = 2_000;
     const STAY: usize = 20;
 
@@ -259,7 +259,7 @@ fn grouped(group: &str, body: &str) -> EnqueueEntry {
     }
 }
 
-async fn a_damaged_content_lets_none_of_its_group_pass(driver: Driver) {
+async fn a_damaged_content_blocks_the_rest_of_its_group(driver: Driver) {
     let settings = small(driver);
     let served = TestBroker::with_queue(&settings).await;
     create(&served, "q.fifo").await;
@@ -347,7 +347,7 @@ pub(crate) fn job_entry(number: usize) -> queue_core::EnqueueEntry {
     entry
 }
 
-async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Driver) {
+async fn an_account_at_its_disk_share_cannot_add_queues_or_attempt_ids(driver: Driver) {
     let settings = Settings {
         reserve_bytes: Some(8 << 20),
         has_real_time: true,
@@ -626,7 +626,7 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     served.stop();
 }
 
-async fn the_first_answer_of_an_account_leaves_as_much_room_as_it_takes(driver: Driver) {
+async fn the_first_response_of_an_account_takes_at_most_half_of_the_budget(driver: Driver) {
     let budget = broker::BudgetLimits {
         bytes_max: 30_000,
         tenant_bytes_max: 30_000,

@@ -110,7 +110,7 @@ fn send_many(node: &mut Node, messages: usize) {
 }
 
 #[test]
-fn a_read_of_a_queue_that_goes_meanwhile_is_refused() {
+fn a_read_is_rejected_if_its_queue_is_deleted_meanwhile() {
     let mut node = Node::with(&[create("q", &[])]);
     node.ask(send_delayed("q", "m", 1));
     node.now = lasting(1);

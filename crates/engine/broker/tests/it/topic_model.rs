@@ -527,7 +527,7 @@ fn a_backfill_copies_each_older_message_once() {
 }
 
 #[test]
-fn a_refused_change_leaves_nothing_and_a_webhook_takes_its_queue_along() {
+fn a_rejected_change_has_no_effect_and_deleting_a_webhook_deletes_its_queue() {
     let mut real = Twins::with_topic();
     let hook = |endpoint: String| Subscription {
         endpoint: endpoint.into(),

@@ -110,7 +110,7 @@ fn a_give_back_wakes_a_poll() {
 }
 
 #[test]
-fn a_receive_that_leaves_its_message_visible() {
+fn a_receive_that_leaves_its_message_visible_wakes_the_next_poll() {
     let mut node = Node::with(&[create("q", &[])]);
     let mut fleeting = node.receive("q", LONG);
     fleeting.visibility_timeout_seconds = Some(0);
@@ -150,7 +150,7 @@ fn after_a_restart_a_receive_finds_what_is_available() {
 }
 
 #[test]
-fn a_lease_that_ended_while_the_server_was_down() {
+fn a_message_whose_lease_ended_during_downtime_is_available_at_once() {
     let mut node = Node::with(&[create("q", &[AttributeChange::VisibilityTimeout(30)])]);
     node.ask(send("q", &["m"]));
     node.take("q").unwrap();
