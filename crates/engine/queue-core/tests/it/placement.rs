@@ -206,7 +206,7 @@ fn an_account_goes_to_the_ready_partition_with_the_fewest_and_stays() {
 }
 
 #[test]
-fn a_move_needs_a_ready_target_and_an_account_at_rest() {
+fn a_move_needs_a_ready_target_and_no_running_move() {
     let mut first = first();
     assert_eq!(first.place(start(1, 4)), Err(PlacementError::NoSuchPartition));
     assert_eq!(first.place(start(1, 3)), Err(PlacementError::NotReady));
@@ -218,7 +218,7 @@ fn a_move_needs_a_ready_target_and_an_account_at_rest() {
 }
 
 #[test]
-fn only_the_last_attempt_switches() {
+fn only_the_latest_attempt_of_a_move_can_switch_the_account() {
     let mut first = first();
     let id = first.place(start(1, 1)).unwrap();
     let [old, epoch] = [(); 2].map(|()| first.place(PlacementChange::Attempt { id }).unwrap());

@@ -136,7 +136,7 @@ fn busy(host: &mut Host, number: u64) -> Client {
 }
 
 #[test]
-fn all_of_it_needs_its_level() {
+fn every_command_is_rejected_below_its_feature_level() {
     for (name, command) in examples() {
         assert_eq!(
             Host::new(0, 0).ask(&command),

@@ -99,7 +99,7 @@ fn sealing(node: &Node) -> &DeploymentKeys {
 }
 
 #[test]
-fn all_of_it_needs_its_level() {
+fn every_command_is_rejected_below_its_feature_level() {
     let mut node = Node::new();
     node.apply(&Command::RaiseLevel {
         level: legacy::LEVEL_15,

@@ -291,7 +291,7 @@ fn a_replay_keeps_the_parts_unless_it_is_fresh_or_has_another_payload() {
 }
 
 #[test]
-fn a_quota_refuses_new_children_and_signals_but_no_repetition_and_no_waking() {
+fn a_quota_rejects_new_children_and_signals_but_allows_repeats_and_wake_ups() {
     let mut world = World::running();
     world.set_quotas(Quotas {
         messages_max: Some(3),

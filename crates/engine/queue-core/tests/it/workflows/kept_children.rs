@@ -90,7 +90,7 @@ fn a_kept_output_counts_for_the_parents_queue_and_goes_with_it() {
 }
 
 #[test]
-fn a_child_from_before_the_upgrade_is_kept_unless_the_purge_came_before_it_too() {
+fn a_child_is_kept_only_if_its_queue_is_deleted_after_the_upgrade() {
     let raise = Command::RaiseLevel {
         level: legacy::LEVEL_23,
     };

@@ -133,7 +133,7 @@ fn a_job_has_at_most_1_000_other_parts() {
 }
 
 #[test]
-fn a_wait_keeps_the_last_place_for_its_signal_or_time_out() {
+fn a_wait_reserves_the_last_part_for_its_signal_or_timeout() {
     for end in [signal("s", 1), Op::Pass(5)] {
         let mut world = World::running();
         world.add_all(PARENT, (1..OTHER_PARTS_MAX).map(step));
