@@ -12,7 +12,7 @@ const load = async (file) => (await import(`data:text/javascript;base64,${readFi
 const placeholders = (words) =>
   typeof words === "string"
     ? [...new Set(words.match(/(?<=\{)\w+/g))].sort().join(" ")
-    : Object.fromEntries(Object.entries(words ?? {}).map(([key, value]) => [key, placeholders(value)]));
+    : Object.fromEntries(Object.entries(words).map(([key, value]) => [key, placeholders(value)]));
 
 /** Returns the placeholders of a language, by file and key. */
 async function shapeOf(language) {
@@ -31,8 +31,8 @@ async function shapeOf(language) {
 }
 
 const english = await shapeOf("en");
-const { findingTemplates } = (await shapeOf("es"))["findings.js"];
-const translated = { ...english, "findings.js": { ...english["findings.js"], findingTemplates } };
+const { findingTemplates, linkFaults, lossCauses } = (await shapeOf("es"))["findings.js"];
+const translated = { ...english, "findings.js": { ...english["findings.js"], findingTemplates, linkFaults, lossCauses } };
 for (const language of readdirSync(folder).filter((name) => !name.includes("."))) {
   assert.deepEqual({ [language]: await shapeOf(language) }, { [language]: language == "en" ? english : translated });
 }

@@ -8,24 +8,6 @@ declare global {
   /** The translations. Every language has the same keys as English. */
   type Words = typeof english;
 
-  /** The sentences of findings in a language other than English. */
-  interface FindingTemplates {
-    codes: Values;
-    lossEvents: Values;
-    linkFaults: Values;
-    lossCauses: Values;
-    shortResource: string;
-    badCertificate: string;
-    noIssuerKeys: string;
-    keepsSnoozing: string;
-    pausedByReplay: string;
-    staysBehind: string;
-    weakShard: string;
-    unsupportedWithoutKind: string;
-    blockerFails: string;
-    blockerQuarantined: string;
-  }
-
   /** Any value that lit-html can render. */
   type View = unknown;
   type Query = Record<string, string | number | boolean | null | undefined>;

@@ -18,12 +18,12 @@ macro_rules! collect_codes {
 
 /// Generates [`FindingCode`]. The ranks are the discriminants, so they order the codes and cannot repeat.
 macro_rules! define_codes {
-    ($($(#[$doc:meta])* $variant:ident = $name:literal, $rank:literal;)+) => {
+    ($($variant:ident = $name:literal, $rank:literal;)+) => {
         /// The kind of problem that a finding reports; later versions add codes
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "snake_case")]
         pub enum FindingCode {
-            $($(#[$doc])* $variant = $rank,)+
+            $(#[schemars(description = without_links(FindingCode::$variant.entry().condition))] $variant = $rank,)+
             /// A node of a later version reported a code that this version does not know
             #[serde(other)]
             Unknown = 10_000,
@@ -47,19 +47,31 @@ macro_rules! define_codes {
 collect_codes! { [queues topics jobs server access cluster redis] [] }
 
 impl FindingCode {
-    /// Returns the entry that declares the code, or `None` for an unknown code.
-    pub fn entry(self) -> Option<&'static FindingEntry> {
+    /// Returns the entry that declares the code. The entry of an unknown code has only defaults.
+    pub fn entry(self) -> &'static FindingEntry {
         let mut entries = SUBJECTS.iter().flat_map(|(_, entries)| entries.iter());
-        entries.find(|entry| entry.code == self)
+        let entry = entries.find(|entry| entry.code == self);
+        entry.unwrap_or(&FindingEntry::UNKNOWN)
     }
 
     /// Returns the code's dedicated alert, if any, and the anchor of the code's runbook.
     pub fn alert_and_runbook(self) -> (Option<&'static str>, &'static str) {
-        match self.entry() {
-            Some(entry) => (entry.alert, entry.runbook),
-            None => (None, "incomplete-diagnosis"),
-        }
+        let entry = self.entry();
+        (entry.alert, entry.runbook)
     }
+}
+
+/// Replaces the links of a condition with their labels, because the targets are relative to the reference.
+fn without_links(mut markdown: &str) -> String {
+    let mut text = String::new();
+    while let Some((before, link)) = markdown.split_once('[')
+        && let Some((label, target)) = link.split_once("](")
+        && let Some((_, after)) = target.split_once(')')
+    {
+        text.extend([before, label]);
+        markdown = after;
+    }
+    text + markdown
 }
 
 #[cfg(test)]
@@ -111,6 +123,12 @@ mod tests {
         for code in FindingCode::ALL {
             assert_eq!(serde_json::to_value(code).unwrap(), code.name());
         }
+    }
+
+    #[test]
+    fn the_schema_describes_a_code_by_its_condition_without_links() {
+        let schema = schemars::schema_for!(FindingCode).to_value().to_string();
+        assert!(schema.contains("\"The backlog clearly grows.\""), "{schema}");
     }
 
     #[test]

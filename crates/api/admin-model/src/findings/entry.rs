@@ -3,6 +3,7 @@
 use super::code::FindingCode;
 use super::list::Finding;
 use super::page::ConsolePage;
+use super::phrases::Sentence;
 use crate::english::duration;
 
 /// The declaration of one kind of finding. The rule that detects the problem is in the crate `diagnosis`.
@@ -15,8 +16,10 @@ pub struct FindingEntry {
     pub condition: &'static str,
     /// The dedicated alert in `deploy/prometheus/alerts.yaml`. Two catch-all alerts cover the findings without one.
     pub alert: Option<&'static str>,
+    /// The name under which `doctor` reports the finding. The default is the type of the subject, such as `queues`.
+    pub check: Option<&'static str>,
     /// The English text that follows the name of the subject; `None` if the finding lacks a necessary detail.
-    pub(super) sentence: fn(&Finding) -> Option<String>,
+    pub(super) sentence: fn(&Finding) -> Option<Sentence>,
     /// The command that fixes the problem or shows its cause; `None` if only the runbook helps.
     pub(super) remedy: fn(&Finding) -> Option<String>,
     /// The console page with the details. The default is the page of the finding's subject.
@@ -36,75 +39,93 @@ pub(super) enum Age {
 }
 
 impl FindingEntry {
-    pub(super) const fn new(
-        code: FindingCode,
-        runbook: &'static str,
-        condition: &'static str,
-        sentence: fn(&Finding) -> Option<String>,
-    ) -> Self {
-        Self {
-            code,
-            runbook,
-            condition,
-            alert: None,
-            sentence,
-            remedy: |_| None,
-            page: ConsolePage::from_subject,
-            age: Age::Ongoing,
-        }
-    }
+    /// The entry of an unknown code, which also has the defaults of the optional fields.
+    pub(super) const UNKNOWN: Self = Self {
+        code: FindingCode::Unknown,
+        runbook: "incomplete-diagnosis",
+        condition: "",
+        alert: None,
+        check: None,
+        sentence: |_| None,
+        remedy: |_| None,
+        page: ConsolePage::from_subject,
+        age: Age::Ongoing,
+    };
 }
 
 impl Finding {
-    /// Describes the problem in English. Returns the words of the code if the code is unknown or a detail is missing,
-    /// as can happen with a finding from another version.
-    pub fn build_message(&self) -> String {
-        let sentence = self.known_code().entry().and_then(|entry| (entry.sentence)(self));
-        sentence.unwrap_or_else(|| self.code.replace('_', " "))
+    /// Returns the command that fixes the problem or shows its cause, or `None` if only the runbook helps.
+    pub fn build_remedy(&self) -> Option<String> {
+        (self.known_code().entry().remedy)(self)
     }
 
-    /// Describes the age in English, unless the message already states the age.
-    pub fn build_age_text(&self) -> Option<String> {
+    /// Sets `message`, `variant`, `age_text` and `page`. The page depends on `remedy`, so set that field first.
+    pub fn describe(&mut self) {
+        let entry = self.known_code().entry();
+
+        // A finding from another version can have an unknown code, or lack a detail.
+        let sentence = (entry.sentence)(self).unwrap_or_else(|| self.code.replace('_', " ").into());
+        self.message = Some(sentence.text);
+        self.variant = sentence.variant;
+
         let age = duration(self.age_seconds);
-        match self.known_code().entry().map_or(Age::Ongoing, |entry| entry.age) {
+        self.age_text = match entry.age {
             Age::Ongoing => Some(format!("for {age}")),
             Age::SinceLatest => Some(format!("most recently {age} ago")),
             Age::InSentence => None,
-        }
-    }
+        };
 
-    /// Returns the command that fixes the problem or shows its cause, or `None` if only the runbook helps.
-    pub fn build_remedy(&self) -> Option<String> {
-        (self.known_code().entry()?.remedy)(self)
-    }
-
-    /// Returns the console page with the details. The page depends on `remedy`, so set that field first.
-    pub fn build_page(&self) -> ConsolePage {
-        match self.known_code().entry() {
-            Some(entry) => (entry.page)(self),
-            None => ConsolePage::from_subject(self),
-        }
+        self.page = Some((entry.page)(self));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
-    fn finding(code: &str) -> Finding {
-        Finding {
+    fn described(code: &str, numbers: Value) -> Finding {
+        let mut finding = Finding {
             code: code.to_owned(),
             age_seconds: 200,
+            numbers: serde_json::from_value(numbers).unwrap(),
             ..Finding::default()
-        }
+        };
+        finding.describe();
+        finding
     }
 
     #[test]
-    fn a_finding_without_details_still_has_a_message() {
-        for code in FindingCode::ALL {
-            assert!(!finding(code.name()).build_message().is_empty(), "{code:?}");
+    fn a_finding_that_lacks_a_detail_is_described_by_its_code() {
+        let finding = described("replay_stopped", json!({}));
+        assert_eq!(finding.message.unwrap(), "replay stopped");
+    }
+
+    #[test]
+    fn the_details_select_the_variant() {
+        for (code, numbers, expected) in [
+            ("issuer_failing", json!({ "issuer": "k8s", "count": 2 }), None),
+            (
+                "issuer_failing",
+                json!({ "issuer": "k8s", "count": 0 }),
+                Some("no_keys"),
+            ),
+            ("stalled", json!({ "visible": 1 }), None),
+            ("stalled", json!({ "visible": 1, "count": 1 }), Some("snoozing")),
+            (
+                "stalled",
+                json!({ "visible": 1, "behind_seconds": 1 }),
+                Some("behind"),
+            ),
+            (
+                "writes_lost",
+                json!({ "loss": "log_repaired" }),
+                Some("log_repaired"),
+            ),
+        ] {
+            assert_eq!(described(code, numbers).variant.as_deref(), expected, "{code}");
         }
-        assert_eq!(finding("replay_stopped").build_message(), "replay stopped");
     }
 
     #[test]
@@ -115,7 +136,7 @@ mod tests {
             ("deliveries_dropped", Some("most recently 3 min ago")),
             ("messages_expired", None),
         ] {
-            assert_eq!(finding(code).build_age_text().as_deref(), expected, "{code}");
+            assert_eq!(described(code, json!({})).age_text.as_deref(), expected, "{code}");
         }
     }
 }

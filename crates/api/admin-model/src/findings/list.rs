@@ -60,6 +60,9 @@ pub struct Finding {
     /// The problem in English, worded to follow the name of the subject. Absent in a response from version 0.4.0
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The case that `message` describes, if the code has several. Translations select their wording by this name
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variant: Option<String>,
     /// The age in English, such as "for 3 min"; absent if `message` states the age
     #[serde(skip_serializing_if = "Option::is_none")]
     pub age_text: Option<String>,

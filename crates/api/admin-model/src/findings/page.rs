@@ -104,7 +104,10 @@ mod tests {
             finding[name] = value.clone();
         }
 
-        let page = serde_json::from_value::<Finding>(finding).unwrap().build_page();
+        let mut finding: Finding = serde_json::from_value(finding).unwrap();
+        finding.describe();
+
+        let page = finding.page.unwrap();
         let path: Vec<_> = [page.screen].into_iter().chain(page.names).collect();
         let query: Vec<_> = page
             .query

@@ -1,8 +1,35 @@
-//! Parts of sentences that the findings of several subjects share.
+//! The sentence of a finding, and the parts that the findings of several subjects share.
 
 use super::list::Finding;
 use super::numbers::Numbers;
 use crate::english::{counted, duration, grouped, name_list};
+
+/// The English description of a problem.
+#[derive(Debug)]
+pub(super) struct Sentence {
+    pub(super) text: String,
+    pub(super) variant: Option<String>,
+}
+
+impl From<String> for Sentence {
+    fn from(text: String) -> Self {
+        Self { text, variant: None }
+    }
+}
+
+impl From<&str> for Sentence {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+/// Returns a sentence that has a translation of its own, under the key `CODE.NAME`.
+pub(super) fn variant(name: &str, text: impl Into<String>) -> Sentence {
+    Sentence {
+        text: text.into(),
+        variant: Some(name.to_owned()),
+    }
+}
 
 /// Formats a number with a noun, such as `1,200 messages`, if the number is known.
 pub(super) fn amount(number: Option<u64>, noun: &str) -> Option<String> {
@@ -14,13 +41,17 @@ pub(super) fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
     value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
 }
 
-/// Describes lost messages, jobs, runs or writes by the cause of the loss.
-pub(super) fn loss(finding: &Finding) -> Option<String> {
-    let numbers = &finding.numbers;
-    let age = duration(finding.age_seconds);
+/// Describes lost messages, jobs, runs or writes. Each cause of loss is a variant.
+pub(super) fn loss(finding: &Finding) -> Option<Sentence> {
+    let cause = finding.numbers.loss.as_deref()?;
+    let text = loss_text(cause, &finding.numbers, &duration(finding.age_seconds))?;
+    Some(variant(cause, text))
+}
+
+fn loss_text(cause: &str, numbers: &Numbers, age: &str) -> Option<String> {
     let writes = |event| Some(format!("{event} {age} ago; acknowledged writes may be missing"));
 
-    let (noun, outcome) = match numbers.loss.as_deref()? {
+    let (noun, outcome) = match cause {
         "expired" => ("message", "expired"),
         "content_lost" => ("message", "lost to damaged storage"),
         "purged" => ("message", "purged"),
@@ -32,7 +63,7 @@ pub(super) fn loss(finding: &Finding) -> Option<String> {
         "inbox_unread" => ("message", "left unread by ended jobs"),
         "tick_missed" => ("scheduled run", "missed"),
         "tick_overlap" => ("overlapping run", "skipped"),
-        "schedule_deleted" => return deleted_schedules(numbers, &age),
+        "schedule_deleted" => return deleted_schedules(numbers, age),
         "log_repaired" => return writes("a repair truncated the log"),
         "cluster_recovered" => return writes("the cluster was recovered from one node"),
         "redis_loss_accepted" => return writes("data loss in Redis was accepted"),

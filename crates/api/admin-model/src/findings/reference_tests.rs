@@ -17,17 +17,12 @@ fn runbook_link(anchor: &str) -> String {
     format!("[{title}](../operations/runbooks.md#{anchor})")
 }
 
-/// Formats the table of one subject. Adjacent entries share a row if they have the same condition and runbook.
+/// Formats the table of one subject.
 fn table(title: &str, entries: &[FindingEntry]) -> String {
     let mut table = format!("| {title} | reported when | runbook |\n|---|---|---|\n");
-    for row in entries.chunk_by(|a, b| a.condition == b.condition && a.runbook == b.runbook) {
-        let codes: Vec<_> = row.iter().map(|entry| entry.code.name()).collect();
-        let runbook = runbook_link(row[0].runbook);
-        table += &format!(
-            "| `{}` | {} | {runbook} |\n",
-            codes.join("`, `"),
-            row[0].condition
-        );
+    for entry in entries {
+        let runbook = runbook_link(entry.runbook);
+        table += &format!("| `{}` | {} | {runbook} |\n", entry.code.name(), entry.condition);
     }
     table + "\n"
 }

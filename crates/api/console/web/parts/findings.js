@@ -44,7 +44,7 @@ export function findingsOf({ findings }) {
 /** @type {(finding: Api.Finding) => View} */
 function row(finding) {
   const { level, total, remedy, runbook } = finding;
-  const { problem, age } = translate(finding) ?? inEnglish(finding);
+  const { problem, age } = describe(finding);
   const others = total > 1 ? say(w.andMore, { n: total - 1 }) : "";
 
   return html`<li class="finding"><span role="img" aria-label=${word(w.levels, level)}>${flagged(level, "")}</span>
@@ -57,15 +57,6 @@ function row(finding) {
 /** @type {(subject: Api.FindingSubject) => string} */
 function subjectName({ account, tenant, queue, topic, node, partition, shard }) {
   return topic ?? queue ?? node ?? shard ?? tenant ?? account ?? (partition == null ? w.tabs.server : `${w.partition} ${partition}`);
-}
-
-/**
- * Returns the server's own wording. A node of 0.4.0 sends no message, so its finding is shown by its code.
- * @type {(finding: Api.Finding) => { problem: string, age: string }}
- */
-function inEnglish(finding) {
-  if (!finding.message) return { problem: say(w.bareFinding, finding), age: say(w.since, finding) };
-  return { problem: say("{message}", finding), age: finding.age_text ?? "" };
 }
 
 /** Links to the screen with a finding's details, unless that screen is open. @type {(finding: Api.Finding) => View} */
@@ -83,53 +74,43 @@ function linkLabel(code, { screen, query }) {
   return screen == "queues" && !code.endsWith("dead_letters") ? w.openQueue : w.look;
 }
 
-/** Returns the sentence template for a finding, if there is one. @type {(templates: FindingTemplates, finding: Api.Finding) => string | null} */
-function template(templates, { behind_seconds, code, count, kind, loss, paused_since, resource, seconds_left, subject }) {
-  if (code == "incomplete") return w.checksIncomplete;
-  if (resource) return templates.shortResource;
-  if (paused_since) return templates.pausedByReplay;
-  if (code == "certificate" && !seconds_left) return templates.badCertificate;
-  if (code == "issuer_failing" && !count) return templates.noIssuerKeys;
-  if (code == "unsupported" && !kind) return templates.unsupportedWithoutKind;
-  if (code == "stalled" && behind_seconds != null) return templates.staysBehind;
-  if (code == "stalled" && count) return templates.keepsSnoozing;
-  if (code == "weak_durability" && subject.shard) return templates.weakShard;
-  if (loss && Object.hasOwn(templates.lossEvents, loss)) return word(templates.lossEvents, loss);
-  return Object.hasOwn(templates.codes, code) ? word(templates.codes, code) : null;
-}
-
-/** Returns the sentences that explain what blocks a message group. @type {(templates: FindingTemplates, finding: Api.Finding) => string[]} */
-function causes(templates, { code, failures, job_state }) {
-  if (code != "group_blocked") return [];
-  return job_state == "quarantined" ? [templates.blockerQuarantined] : failures ? [templates.blockerFails] : [];
-}
-
 /**
- * Describes a finding with the templates of the chosen language. Returns null if the language has no template for the finding.
- * @type {(finding: Api.Finding) => { problem: string, age: string } | null}
+ * Describes a finding in the chosen language, or else in the server's English.
+ * @type {(finding: Api.Finding) => { problem: string, age: string }}
  */
-function translate(finding) {
-  const templates = w.findingTemplates;
-  const chosen = templates && template(templates, finding);
-  if (!templates || !chosen) return null;
+function describe(finding) {
+  const { code, variant, message, subject } = finding;
+  // A node of 0.4.0 sends neither a message nor a variant.
+  if (!message) return { problem: say(w.bareFinding, finding), age: say(w.since, finding) };
 
+  const key = variant ? `${code}.${variant}` : code;
+  if (Object.hasOwn(w.findingTemplates, key)) {
+    const template = w.findingTemplates[key];
+    // The sentence for a past event already includes its age.
+    return { problem: translate(template, finding), age: template.includes("{age_seconds}") ? "" : say(w.since, finding) };
+  }
+
+  // The name of a queue or an option keeps its case at the start of a sentence.
+  const startsWithName = !/^[a-z]+[ ,]/.test(message) || message.startsWith(`${subject.queue} `);
+  const capitalized = startsWithName ? message : message[0].toUpperCase() + message.slice(1);
+  return { problem: say("{text}.", { text: capitalized.replace(/\.$/, "") }), age: finding.age_text ?? "" };
+}
+
+/** @type {(template: string, finding: Api.Finding) => string} */
+function translate(template, finding) {
   const { code, limit, subject, credential, count, schedules } = finding;
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  const problem = say([chosen, ...causes(templates, finding)].join(" "), {
+  return say(template, {
     ...finding,
+    ...subject,
     ...credential,
     ...sizes,
-    queue: subject.queue,
-    partition: subject.partition,
     seconds: finding.seconds_left,
     limit: limit && word(w.limits, limit),
-    fault: finding.link_fault && word(templates.linkFaults, finding.link_fault),
+    fault: finding.link_fault && word(w.linkFaults, finding.link_fault),
     held: finding.jobs?.join(", "),
     names: schedules && [...new Set(schedules)].join(", "),
     more: schedules && (Number(count) - schedules.length || null),
-    why: word(templates.lossCauses, finding.loss),
+    why: word(w.lossCauses, finding.loss),
   });
-
-  // The sentence for a past event already includes its age.
-  return { problem, age: chosen.includes("{age_seconds}") ? "" : say(w.since, finding) };
 }

@@ -115,10 +115,7 @@ impl Finding {
             document.remedy = document.build_remedy();
         }
 
-        document.message = Some(document.build_message());
-        document.age_text = document.build_age_text();
-        document.page = Some(document.build_page());
-
+        document.describe();
         document
     }
 }

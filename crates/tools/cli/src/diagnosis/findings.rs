@@ -40,7 +40,15 @@ impl Diagnosis {
             let unreadable = |error: serde_json::Error| {
                 Failure::new(Kind::Failed, "unexpected response", error.to_string(), hint)
             };
-            FindingList::deserialize(&document).map_err(unreadable)
+            let mut list = FindingList::deserialize(&document).map_err(unreadable)?;
+
+            // A server of 0.4.0 sends no messages.
+            for finding in &mut list.findings {
+                if finding.message.is_none() {
+                    finding.describe();
+                }
+            }
+            Ok(list)
         });
 
         Self { document, list }
@@ -164,10 +172,15 @@ mod tests {
             code: "on_fire".to_owned(),
             ..Finding::default()
         };
+        let worded = Finding {
+            message: Some("is on fire".to_owned()),
+            ..later.clone()
+        };
         let failed = |kind| Err(Failure::new(kind, "no", "reason", "hint"));
         for (response, expected) in [
             (with("complete", json!(false)), "may be missing"),
             (with("findings", json!([later])), "warning   server: on fire"),
+            (with("findings", json!([worded])), "server: is on fire"),
             (with("findings", json!([later, later])), "and 1 more"),
             (Ok(Value::Null), "cannot read"),
             (failed(Kind::Unavailable), "cannot read"),

@@ -11,17 +11,13 @@ pub(super) fn sentence(finding: &Finding) -> String {
         0 | 1 => String::new(),
         total => format!(" (and {} more like it)", grouped(total - 1)),
     };
-    // A finding has no message if `doctor` derives it from the metrics, or if a server of 0.4.0 sends it.
-    let message = finding.message.clone().unwrap_or_else(|| finding.build_message());
+    let message = finding.message.as_deref().unwrap_or_default();
     escape(&format!("{}: {message}{others}", subject(&finding.subject))).into_owned()
 }
 
 /// Formats the age of a finding as a suffix. Returns an empty string if the finding's message already states the age.
 pub(super) fn age(finding: &Finding) -> String {
-    let text = match finding.message {
-        Some(_) => finding.age_text.clone(),
-        None => finding.build_age_text(),
-    };
+    let text = finding.age_text.as_ref();
     text.map_or_else(String::new, |text| format!(" ({text})"))
 }
 
@@ -83,17 +79,16 @@ mod tests {
                 json!({ "code": "of_a_later_server", "level": "later", "limit": "later", "later": 1 }),
                 "server: of a later server",
             ),
-            (
-                json!({ "code": "of_a_later_server", "message": "is on fire" }),
-                "server: is on fire",
-            ),
         ] {
             let mut whole = json!(Finding::default());
             whole
                 .as_object_mut()
                 .unwrap()
                 .extend(finding.as_object().unwrap().clone());
-            assert_eq!(sentence(&serde_json::from_value(whole).unwrap()), expected);
+            let mut finding: Finding = serde_json::from_value(whole).unwrap();
+            finding.describe();
+
+            assert_eq!(sentence(&finding), expected);
         }
     }
 }

@@ -206,7 +206,7 @@ visit("a queue with quarantined jobs is not healthy, its finding leads to them a
   }
   await page.open("/");
   await page.rows("Queues").filter({ hasText: "85 quarantined" }).getByRole("link", { name: "letters" }).click();
-  await page.sees("85 jobs in quarantine after ValueError", page.role("region", "Needs attention"));
+  await page.sees("85 jobs in quarantine after ValueError.", page.role("region", "Needs attention"));
   await page.sees("are listed under Delayed");
   assert.doesNotMatch(await page.main.innerText(), /healthy/);
   await assertGoodOnAPhone(page);
@@ -275,7 +275,7 @@ visit("failing and unsupported jobs are findings that lead to them, and a delaye
   assert.doesNotMatch(await page.role("region", "Needs attention").innerText(), /reports/);
   for (const [finding, count, wait] of [
     ["70 jobs are retrying after ConnectionError", 70, /retry in (2 h|1 h \d+ min)/],
-    ["no worker supports send_invoce: 30 jobs waiting", 30, /a worker for send_invoce/],
+    ["No worker supports send_invoce: 30 jobs waiting", 30, /a worker for send_invoce/],
   ]) {
     await page.go("/");
     await page.role("link", "View", page.locator(".finding", { hasText: finding })).click();

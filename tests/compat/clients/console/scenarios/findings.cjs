@@ -5,8 +5,8 @@ const { NARROW, assertAccessible, assertFits } = require("../looks.cjs");
 const { shell } = require("../shell.cjs");
 
 const FINDING = { level: "warning", subject: {}, age_seconds: 180, total: 1, runbook: "any-finding" };
-/** The sentences of these codes depend on the cause. */
-const LOSSES = {
+/** These codes have only variants, one for each cause of loss. */
+const VARIANTS = {
   messages_expired: "expired",
   contents_lost: "content_lost",
   messages_removed: "purged",
@@ -28,7 +28,7 @@ visit("the command of a finding ends it", async (page) => {
   shell("holdfast topic create events; holdfast sub create events analytics --create; holdfast queue delete analytics --yes");
   const attention = page.role("region", "Needs attention");
   await page.open("/");
-  await page.sees(/events\s*cannot deliver to analytics: the queue does not exist/, attention);
+  await page.sees(/events\s*Cannot deliver to analytics: the queue does not exist/, attention);
   const row = attention.locator(".finding", { hasText: "analytics" });
   await row.locator("summary").press("Enter");
   await page.role("button", "Copy Command", row).waitFor();
@@ -55,15 +55,24 @@ visit("only a complete diagnosis reports no issues", async (page) => {
 visit("English shows the server's message and age as text", async (page) => {
   const findings = [{ ...FINDING, code: "group_blocked", message: "group <i>g</i> is {stuck} [here]", age_text: "for ages", total: 4 }];
   const attention = await openWith(page, { findings });
-  await page.sees("group <i>g</i> is {stuck} [here] (and 3 more like it)", attention);
+  await page.sees("Group <i>g</i> is {stuck} [here]. And 3 more like this.", attention);
   await page.sees("for ages", attention);
 });
 
-visit("an issuer that cannot be reached is told apart by whether the node still has its keys", async (page) => {
-  const findings = [{ issuer: "k8s", count: 2 }, { issuer: "corp", count: 0 }].map((fields) => ({ ...FINDING, code: "issuer_failing", ...fields }));
+visit("a name at the start of an English message keeps its case", async (page) => {
+  const messages = ["store.fsync is off", "orders gets no new messages"];
+  const findings = messages.map((message) => ({ ...FINDING, code: "on_fire", subject: { queue: "orders" }, message }));
+  const attention = await openWith(page, { findings });
+  for (const message of messages) assert.ok((await attention.innerText()).includes(`${message}.`), message);
+});
+
+visit("the server's variant selects the translation, and a variant without one is shown in English", async (page) => {
+  const cases = [{ issuer: "k8s" }, { issuer: "corp", variant: "no_keys" }, { variant: "later" }];
+  const findings = cases.map((fields) => ({ ...FINDING, code: "issuer_failing", message: "is on fire", ...fields }));
   const attention = await openWith(page, { findings }, "Requiere atención");
   await page.sees("emisor k8s. Sigue usando las últimas.", attention);
   await page.sees("emisor corp. Rechaza sus tokens.", attention);
+  await page.sees("Is on fire.", attention);
 }, { locale: "es" });
 
 // Every translation has the same keys, so one language stands for all.
@@ -71,12 +80,12 @@ visit("every code has a translation, and a group's name and a key's label stay t
   const { components } = await api.call("GET", "/openapi.json");
   const codes = components.schemas.FindingCode.oneOf.flatMap((one) => one.enum).filter((code) => code != "unknown");
   const details = { message: "untranslated", group: "<i>g</i>", credential: { name: "HFAK", label: "<i>l</i>" } };
-  const findings = codes.map((code) => ({ ...FINDING, code, loss: LOSSES[code], ...details }));
+  const findings = codes.map((code) => ({ ...FINDING, code, variant: VARIANTS[code], ...details }));
   const attention = await openWith(page, { findings }, "Requiere atención");
   await page.sees("Grupo <i>g</i> bloqueado desde hace 3 min", attention);
   await page.sees("La clave de acceso HFAK (<i>l</i>) ha caducado", attention);
   assert.equal(await attention.locator(".finding").count(), codes.length);
-  assert.doesNotMatch(await attention.innerText(), /untranslated/);
+  assert.doesNotMatch(await attention.innerText(), /untranslated/i);
 }, { locale: "es" });
 
 visit("a finding links to the page that the server names, with all its filters", async (page) => {

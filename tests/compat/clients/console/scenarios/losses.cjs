@@ -63,7 +63,7 @@ visit("a blocked group leads to the message that blocks it", async (page) => {
   const { Messages } = await sqs("ReceiveMessage", { QueueUrl: "steps.fifo" });
   await api.advance(60 * MINUTE + 5);
   await openHome(page);
-  await page.sees(/group <b>g<\/b> blocked for 1\sh/);
+  await page.sees(/Group <b>g<\/b> blocked for 1\sh/);
   assert.match(await page.rows("Queues").filter({ hasText: "steps.fifo" }).innerText(), /blocked/);
   await assertAccessible(page);
   await page.role("link", "View message").press("Enter");

@@ -112,7 +112,7 @@ visit("an expired key that still signs requests is a finding, with its command a
   await eventually(() => sdk.listQueues({}).then(() => "accepted", () => "refused"), "refused");
   await page.open("/");
   await page.signIn(api.token);
-  const finding = page.locator(".finding", { hasText: `access key ${key.access_key_id} (uploader) has expired` });
+  const finding = page.locator(".finding", { hasText: `Access key ${key.access_key_id} (uploader) has expired` });
   await finding.locator("summary").click();
   await page.sees(`holdfast key rotate ${key.access_key_id}`, finding);
   await page.role("link", "View", finding).click();

@@ -40,7 +40,7 @@ visit("the home screen puts trouble first, and its filters are in the address", 
   const names = () => page.rows("Queues").locator("td:first-child a").allInnerTexts();
   const attention = page.role("region", "Needs attention");
   await page.open("/");
-  await page.sees(/invoices\s*no consumers, [\d,]+ messages waiting; the first expires in 1 h \d+ min/, attention);
+  await page.sees(/invoices\s*No consumers, [\d,]+ messages waiting; the first expires in 1 h \d+ min/, attention);
   await page.sees(/orders-dlq\s*12 new dead letters/, attention);
   await page.role("status", "live").waitFor();
   const heads = await page.role("table", "Queues").getByRole("columnheader").allInnerTexts();

@@ -2,39 +2,49 @@
 
 use super::entry::FindingEntry;
 
-/// Declares the findings of one subject. The doc comment of an entry describes its code in the OpenAPI document.
+/// Declares the findings of one subject. [`FindingEntry`] describes the fields, which must be in the order below.
 ///
-/// `code` is the name in JSON documents and metrics. `rank` is a unique number that breaks ties between findings of the
-/// same level and age, so give a cause a lower rank than its effects. [`FindingEntry`] describes the other fields, of
-/// which those after `sentence` are optional.
+/// - The doc comment is the condition, which the reference and the OpenAPI document show.
+/// - The string after the name is the code in JSON documents and metrics.
+/// - `rank` is a unique number that breaks ties between findings of the same level and age. Give a cause a lower rank
+///   than its effects.
+/// - `sentence` takes the finding's numbers and, if needed, the finding. It returns a string or a `variant`, and uses `?`
+///   on the details that it needs.
 macro_rules! declare_findings {
     ($(
-        $(#[$doc:meta])*
-        $variant:ident {
-            code: $name:literal,
-            rank: $rank:literal,
-            runbook: $runbook:literal,
-            condition: $condition:expr,
-            sentence: $sentence:expr,
-            $($field:ident: $value:expr,)*
+        $(#[doc = $condition:literal])+
+        $variant:ident: $name:literal, rank $rank:literal, runbook $runbook:literal {
+            sentence: |$numbers:pat_param $(, $finding:pat_param)?| $sentence:expr,
+            $(remedy: $remedy:expr,)?
+            $(page: $page:expr,)?
+            $(age: $age:expr,)?
+            $(alert: $alert:literal,)?
+            $(check: $check:literal,)?
         }
     )+) => {
-        pub(super) const ENTRIES: &[$crate::findings::FindingEntry] = &[$(
-            $crate::findings::FindingEntry {
-                $($field: $value,)*
-                ..$crate::findings::FindingEntry::new(
-                    $crate::findings::FindingCode::$variant,
-                    $runbook,
-                    $condition,
-                    $sentence,
-                )
+        pub(super) const ENTRIES: &[super::FindingEntry] = &[$(
+            super::FindingEntry {
+                code: $crate::findings::FindingCode::$variant,
+                condition: concat!($($condition),+).trim_ascii(),
+                runbook: $runbook,
+                sentence: |finding| {
+                    let $numbers = &finding.numbers;
+                    $(let $finding = finding;)?
+                    Some($crate::findings::phrases::Sentence::from($sentence))
+                },
+                $(remedy: $remedy,)?
+                $(page: $page,)?
+                $(age: $age,)?
+                $(alert: Some($alert),)?
+                $(check: Some($check),)?
+                ..super::FindingEntry::UNKNOWN
             },
         )+];
 
         // An enum cannot be declared in parts, so `collect_codes` in `code.rs` calls this macro of each subject.
         macro_rules! append_codes {
             ($subjects:tt $codes:tt) => {
-                collect_codes! { $subjects $codes $($(#[$doc])* $variant = $name, $rank;)+ }
+                collect_codes! { $subjects $codes $($variant = $name, $rank;)+ }
             };
         }
         pub(in crate::findings) use append_codes;

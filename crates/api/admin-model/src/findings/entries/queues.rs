@@ -5,209 +5,139 @@ use crate::findings::entry::Age;
 use crate::findings::list::Finding;
 use crate::findings::numbers::Numbers;
 use crate::findings::page::ConsolePage;
-use crate::findings::phrases::{amount, clause, loss};
+use crate::findings::phrases::{Sentence, amount, clause, loss, variant};
 use crate::findings::remedy::{command, list_jobs, on_queue, plain};
 
 declare_findings! {
-    /// Messages are waiting, and there are no consumers
-    Unread {
-        code: "unread",
-        rank: 550,
-        runbook: "age-rising",
-        condition: "Messages have been visible for 5 minutes, while none was received or in flight, no \
-            long poll waited, and no limit or FIFO order held them back. With messages in flight, it takes \
-            15 minutes without a receive, a delete or a renewed lease. A [periodic consumer](#progress) \
-            has more time. Critical once the oldest has used half of the retention period.",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!("no consumers, {} waiting{}", amount(numbers.visible, "message")?, expiry(numbers)))
-        },
-        alert: Some("HoldfastAgeRising"),
+    /// Messages have been visible for 5 minutes, while none was received or in flight, no long poll waited,
+    /// and no limit or FIFO order held them back. With messages in flight, it takes 15 minutes without a
+    /// receive, a delete or a renewed lease. A [periodic consumer](#progress) has more time. Critical once
+    /// the oldest has used half of the retention period.
+    Unread: "unread", rank 550, runbook "age-rising" {
+        sentence: |numbers| format!(
+            "no consumers, {} waiting{}",
+            amount(numbers.visible, "message")?,
+            expiry(numbers)
+        ),
         remedy: |finding| on_queue("queue show", finding),
+        alert: "HoldfastAgeRising",
     }
 
-    /// Messages are received, but not deleted
-    Undeleted {
-        code: "undeleted",
-        rank: 560,
-        runbook: "age-rising",
-        condition: "For 5 minutes, no message was deleted and no workflow began to wait. Meanwhile, \
-            deliveries failed or timed out over more than a minute, at least twice as often as there are \
-            messages in flight. Also reported for a poison message: the oldest message is not a job, is 5 \
-            minutes old and has been received 5 times, and messages still come back.",
-        sentence: |_| Some("messages are being received but not deleted".into()),
-        alert: Some("HoldfastAgeRising"),
+    /// For 5 minutes, no message was deleted and no workflow began to wait. Meanwhile, deliveries failed or
+    /// timed out over more than a minute, at least twice as often as there are messages in flight. Also
+    /// reported for a poison message: the oldest message is not a job, is 5 minutes old and has been received
+    /// 5 times, and messages still come back.
+    Undeleted: "undeleted", rank 560, runbook "age-rising" {
+        sentence: |_| "messages are being received but not deleted",
         remedy: |finding| on_queue("peek", finding),
+        alert: "HoldfastAgeRising",
     }
 
-    /// Consumers fall behind
-    Growing {
-        code: "growing",
-        rank: 580,
-        runbook: "age-rising",
-        condition: "The backlog [clearly grows](#progress).",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!(
-                "backlog growing by {}/min, {} waiting",
-                grouped(numbers.per_minute?),
-                amount(numbers.visible, "message")?
-            ))
-        },
-        alert: Some("HoldfastAgeRising"),
+    /// The backlog [clearly grows](#progress).
+    Growing: "growing", rank 580, runbook "age-rising" {
+        sentence: |numbers| format!(
+            "backlog growing by {}/min, {} waiting",
+            grouped(numbers.per_minute?),
+            amount(numbers.visible, "message")?
+        ),
         remedy: |finding| on_queue("queue show", finding),
+        alert: "HoldfastAgeRising",
     }
 
-    /// Work does not get done: nothing finishes, jobs keep snoozing, or consumers stay behind
-    Stalled {
-        code: "stalled",
-        rank: 570,
-        runbook: "work-stalled",
-        condition: "[Work is not getting done](#progress): nothing finishes (`worker`, `jobs`), jobs keep \
-            snoozing (`count`), or consumers stay behind (`behind_seconds`).",
-        sentence: stalled,
-        alert: Some("HoldfastWorkStalled"),
+    /// [Work is not getting done](#progress): nothing finishes (`worker`, `jobs`), jobs keep snoozing
+    /// (`count`), or consumers stay behind (`behind_seconds`).
+    Stalled: "stalled", rank 570, runbook "work-stalled" {
+        sentence: |_, finding| stalled(finding)?,
         remedy: list_jobs_or_show_queue,
+        alert: "HoldfastWorkStalled",
     }
 
-    /// Delivery is paused
-    Paused {
-        code: "paused",
-        rank: 770,
-        runbook: "age-rising",
-        condition: "An operator or a restore has paused the queue (`held`).",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!("paused, {} waiting", amount(numbers.visible, "message")?))
-        },
+    /// An operator or a restore has paused the queue (`held`).
+    Paused: "paused", rank 770, runbook "age-rising" {
+        sentence: |numbers| format!("paused, {} waiting", amount(numbers.visible, "message")?),
         remedy: |finding| on_queue("queue resume", finding),
     }
 
-    /// The oldest message has used three quarters of the retention period
-    Expiring {
-        code: "expiring",
-        rank: 540,
-        runbook: "messages-expiring",
-        condition: "The oldest message has used three quarters of the retention period. Critical.",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!("the oldest message expires in {}", duration(numbers.first_expires_in_seconds?)))
-        },
+    /// The oldest message has used three quarters of the retention period. Critical.
+    Expiring: "expiring", rank 540, runbook "messages-expiring" {
+        sentence: |numbers| format!(
+            "the oldest message expires in {}",
+            duration(numbers.first_expires_in_seconds?)
+        ),
         remedy: |finding| on_queue("queue show", finding),
     }
 
-    /// Messages expired within the last day
-    MessagesExpired {
-        code: "messages_expired",
-        rank: 660,
-        runbook: "messages-expiring",
-        condition: "Messages expired in the last day.",
-        sentence: loss,
-        alert: Some("HoldfastMessagesExpired"),
+    /// Messages expired in the last day.
+    MessagesExpired: "messages_expired", rank 660, runbook "messages-expiring" {
+        sentence: |_, finding| loss(finding)?,
         remedy: |finding| on_queue("queue show", finding),
         age: Age::InSentence,
+        alert: "HoldfastMessagesExpired",
     }
 
-    /// A FIFO message group waits behind a message that keeps failing, or whose consumer is silent
-    GroupBlocked {
-        code: "group_blocked",
-        rank: 530,
-        runbook: "group-blocked",
-        condition: "A FIFO message group has waited 3 minutes behind a message that keeps failing, waits \
-            for a retry or is quarantined, or 15 minutes behind one whose lease is not renewed. Only the \
-            queue's 128 oldest messages are checked.",
-        sentence: |Finding { numbers, age_seconds, .. }| {
-            Some(format!(
-                "group{} blocked for {}, {} waiting{}",
-                clause(" ", numbers.group.as_ref()),
-                duration(*age_seconds),
-                amount(numbers.count, "message")?,
-                blocking_head(numbers)
-            ))
-        },
-        alert: Some("HoldfastGroupBlocked"),
+    /// A FIFO message group has waited 3 minutes behind a message that keeps failing, waits for a retry or is
+    /// quarantined, or 15 minutes behind one whose lease is not renewed. Only the queue's 128 oldest messages
+    /// are checked.
+    GroupBlocked: "group_blocked", rank 530, runbook "group-blocked" {
+        sentence: |_, finding| blocked_group(finding)?,
         remedy: show_head,
         age: Age::InSentence,
+        alert: "HoldfastGroupBlocked",
     }
 
-    /// Dead letters arrived within 10 minutes
-    NewDeadLetters {
-        code: "new_dead_letters",
-        rank: 590,
-        runbook: "dead-letters",
-        condition: "Dead letters arrived in the last 10 minutes, the queue is not empty, and none has used \
-            half of the retention period.",
-        sentence: new_dead_letters,
-        alert: Some("HoldfastDeadLetters"),
+    /// Dead letters arrived in the last 10 minutes, the queue is not empty, and none has used half of the
+    /// retention period.
+    NewDeadLetters: "new_dead_letters", rank 590, runbook "dead-letters" {
+        sentence: |numbers| format!(
+            "{}{} in the last 10 min{}{}",
+            amount(numbers.count, "new dead letter")?,
+            clause(" from ", numbers.source.as_ref()),
+            clause(", ", numbers.visible.map(|all| grouped(all) + " waiting in total")),
+            expiry(numbers)
+        ),
+        remedy: |finding| on_queue("peek", finding),
+        alert: "HoldfastDeadLetters",
+    }
+
+    /// A dead-letter queue holds messages that can expire. Critical once the oldest has used half of the
+    /// retention period.
+    DeadLetters: "dead_letters", rank 600, runbook "dead-letters" {
+        sentence: |numbers| format!("{}{}", amount(numbers.count, "dead letter")?, expiry(numbers)),
         remedy: |finding| on_queue("peek", finding),
     }
 
-    /// A dead-letter queue holds messages, which will expire
-    DeadLetters {
-        code: "dead_letters",
-        rank: 600,
-        runbook: "dead-letters",
-        condition: "A dead-letter queue holds messages that can expire. Critical once the oldest has used \
-            half of the retention period.",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!("{}{}", amount(numbers.count, "dead letter")?, expiry(numbers)))
-        },
-        remedy: |finding| on_queue("peek", finding),
-    }
-
-    /// Unprocessed messages or jobs were removed on request within the last day
-    MessagesRemoved {
-        code: "messages_removed",
-        rank: 790,
-        runbook: "messages-removed",
-        condition: "Unprocessed messages or jobs were removed on request, or jobs ended with unread \
-            messages, in the last day (`held`).",
-        sentence: loss,
+    /// Unprocessed messages or jobs were removed on request, or jobs ended with unread messages, in the last
+    /// day (`held`).
+    MessagesRemoved: "messages_removed", rank 790, runbook "messages-removed" {
+        sentence: |_, finding| loss(finding)?,
         remedy: |_| plain("audit"),
         page: page_of_removal,
         age: Age::InSentence,
     }
 }
 
-fn stalled(finding: &Finding) -> Option<String> {
+fn stalled(finding: &Finding) -> Option<Sentence> {
     let numbers = &finding.numbers;
     let age = duration(finding.age_seconds);
     let waiting = amount(numbers.visible, "message")?;
 
-    if let Some(seconds) = numbers.behind_seconds {
-        return Some(format!(
-            "{} behind, {waiting} waiting; add consumers",
-            duration(seconds)
-        ));
+    if let Some(lag) = numbers.behind_seconds.map(duration) {
+        let text = format!("{lag} behind, {waiting} waiting; add consumers");
+        return Some(variant("behind", text));
     }
-    if let Some(count) = numbers.count {
-        let jobs = if count == 1 { "job keeps" } else { "jobs keep" };
-        return Some(format!(
-            "{} {jobs} snoozing; none has finished for {age}",
-            grouped(count)
-        ));
+    if let Some(jobs) = amount(numbers.count, "job") {
+        let verb = if numbers.count == Some(1) { "keeps" } else { "keep" };
+        let text = format!("{jobs} {verb} snoozing; none has finished for {age}");
+        return Some(variant("snoozing", text));
     }
 
-    let worker = numbers
-        .worker
-        .as_ref()
-        .map_or("a worker".to_owned(), |name| format!("worker {name}"));
-    let holder = match &numbers.jobs[..] {
-        [] => String::new(),
-        jobs => format!("; {worker} holds {}", jobs.join(", ")),
+    let holder = match (&numbers.worker, numbers.jobs.join(", ")) {
+        _ if numbers.jobs.is_empty() => String::new(),
+        (Some(worker), jobs) => format!("; worker {worker} holds {jobs}"),
+        (None, jobs) => format!("; a worker holds {jobs}"),
     };
-    Some(format!(
-        "nothing has finished for {age}, {waiting} waiting{holder}; if handlers hang, give them a timeout"
-    ))
-}
-
-fn new_dead_letters(Finding { numbers, .. }: &Finding) -> Option<String> {
-    let letters = amount(numbers.count, "new dead letter")?;
-    let source = clause(" from ", numbers.source.as_ref());
-    let total = clause(
-        ", ",
-        numbers.visible.map(|all| grouped(all) + " waiting in total"),
-    );
-    Some(format!(
-        "{letters}{source} in the last 10 min{total}{}",
-        expiry(numbers)
-    ))
+    let problem = format!("nothing has finished for {age}, {waiting} waiting{holder}");
+    Some((problem + "; if handlers hang, give them a timeout").into())
 }
 
 fn expiry(numbers: &Numbers) -> String {
@@ -217,15 +147,25 @@ fn expiry(numbers: &Numbers) -> String {
     )
 }
 
-fn blocking_head(numbers: &Numbers) -> String {
+fn blocked_group(finding: &Finding) -> Option<Sentence> {
+    let numbers = &finding.numbers;
     let code = numbers.error_code.as_ref();
-    if numbers.job_state.as_deref() == Some("quarantined") {
-        return format!("; its first job is quarantined{}", clause(" after ", code));
-    }
-    match amount(numbers.failures, "time") {
-        Some(times) => format!("; its first message has failed {times}{}", clause(" with ", code)),
-        None => String::new(),
-    }
+    let problem = format!(
+        "group{} blocked for {}, {} waiting",
+        clause(" ", numbers.group.as_ref()),
+        duration(finding.age_seconds),
+        amount(numbers.count, "message")?
+    );
+
+    Some(if numbers.job_state.as_deref() == Some("quarantined") {
+        let cause = format!("its first job is quarantined{}", clause(" after ", code));
+        variant("quarantined", format!("{problem}; {cause}"))
+    } else if let Some(times) = amount(numbers.failures, "time") {
+        let cause = format!("its first message has failed {times}{}", clause(" with ", code));
+        variant("failing", format!("{problem}; {cause}"))
+    } else {
+        problem.into()
+    })
 }
 
 /// Returns the command that shows the first message of a blocked group.

@@ -5,126 +5,89 @@ use crate::findings::entry::Age;
 use crate::findings::list::Finding;
 use crate::findings::numbers::{Numbers, WebhookCause};
 use crate::findings::page::ConsolePage;
-use crate::findings::phrases::clause;
+use crate::findings::phrases::{Sentence, clause, variant};
 use crate::findings::remedy::{command, on_queue, on_topic, option, plain};
 
 declare_findings! {
-    /// A subscription's queue does not exist
-    MissingQueue {
-        code: "missing_queue",
-        rank: 450,
-        runbook: "deliveries-dropped",
-        condition: "A subscription's queue does not exist.",
-        sentence: blocked_subscription,
+    /// A subscription's queue does not exist.
+    MissingQueue: "missing_queue", rank 450, runbook "deliveries-dropped" {
+        sentence: |_, finding| blocked_subscription(finding)?,
         remedy: |finding| on_queue("queue create", finding).or_else(|| on_topic("sub list", finding)),
+        check: "topics",
     }
 
-    /// A subscription's queue rejects the topic's messages
-    SubscriptionBlocked {
-        code: "subscription_blocked",
-        rank: 460,
-        runbook: "deliveries-dropped",
-        condition: "The policy or type of a subscription's queue rejects the topic.",
-        sentence: blocked_subscription,
+    /// The policy or type of a subscription's queue rejects the topic.
+    SubscriptionBlocked: "subscription_blocked", rank 460, runbook "deliveries-dropped" {
+        sentence: |_, finding| blocked_subscription(finding)?,
         remedy: |finding| on_topic("sub list", finding),
+        check: "topics",
     }
 
-    /// A topic dropped deliveries within the last day
-    DeliveriesDropped {
-        code: "deliveries_dropped",
-        rank: 670,
-        runbook: "deliveries-dropped",
-        condition: "A topic dropped deliveries in the last day.",
-        sentence: dropped_deliveries,
-        alert: Some("HoldfastDeliveriesDropped"),
+    /// A topic dropped deliveries in the last day.
+    DeliveriesDropped: "deliveries_dropped", rank 670, runbook "deliveries-dropped" {
+        sentence: |numbers, finding| format!(
+            "{} {}{} dropped: {}",
+            grouped(numbers.count?),
+            if numbers.count == Some(1) { "delivery" } else { "deliveries" },
+            clause(" to ", finding.subject.queue.as_ref()),
+            obstacle(numbers)?
+        ),
         remedy: |finding| on_topic("sub list", finding),
         age: Age::SinceLatest,
+        alert: "HoldfastDeliveriesDropped",
+        check: "topics",
     }
 
-    /// A restore has paused webhooks or schedules of the account, and nobody has resumed them
-    RestorePaused {
-        code: "restore_paused",
-        rank: 470,
-        runbook: "paused-by-a-restore",
-        condition: "A [restore](restore-rules.md#pauses) has paused webhooks or schedules of an account, \
-            and nobody has resumed them. Critical.",
-        sentence: |Finding { numbers, .. }| {
-            Some(format!(
-                "a restore has paused {} of its webhooks and schedules; resume them unless this is a trial",
-                grouped(numbers.count?)
-            ))
-        },
+    /// A [restore](restore-rules.md#pauses) has paused webhooks or schedules of an account, and nobody has
+    /// resumed them. Critical.
+    RestorePaused: "restore_paused", rank 470, runbook "paused-by-a-restore" {
+        sentence: |numbers| format!(
+            "a restore has paused {} of its webhooks and schedules; resume them unless this is a trial",
+            grouped(numbers.count?)
+        ),
         remedy: |finding| Some(resume_restore(finding)),
     }
 
-    /// A replay of the topic failed within the last day, or has paused its subscription
-    ReplayStopped {
-        code: "replay_stopped",
-        rank: 480,
-        runbook: "replay-stopped",
-        condition: "A [replay](../guides/replay.md) failed in the last day, and no other has replaced it. \
-            Or a replay's `EndingPoint` has paused its subscription (`held` while that replay runs).",
-        sentence: stopped_replay,
-        remedy: show_operation,
+    /// A [replay](../guides/replay.md) failed in the last day, and no other has replaced it. Or a replay's
+    /// `EndingPoint` has paused its subscription (`held` while that replay runs).
+    ReplayStopped: "replay_stopped", rank 480, runbook "replay-stopped" {
+        sentence: |_, finding| stopped_replay(finding)?,
+        remedy: |finding| Some(command("ops show", &[finding.numbers.operation.as_deref()?], None)),
         page: ConsolePage::topic,
     }
 
-    /// The topic's archive is shorter than its retention, because messages were evicted within the last day
-    ArchiveTrimmed {
-        code: "archive_trimmed",
-        rank: 490,
-        runbook: "archive-trimmed",
-        condition: "A topic's archive evicted messages in the last day, and begins later than its \
-            retention asks.",
-        sentence: |finding| trimmed_archive(&finding.numbers),
+    /// A topic's archive evicted messages in the last day, and begins later than its retention asks.
+    ArchiveTrimmed: "archive_trimmed", rank 490, runbook "archive-trimmed" {
+        sentence: |numbers| format!(
+            "the archive reaches back {} instead of {}, for lack of quota, memory or disk space",
+            duration(numbers.archived_seconds?),
+            duration(numbers.retention_seconds?)
+        ),
         remedy: |_| plain("tenant list"),
         page: ConsolePage::topic,
     }
 
-    /// Requests to a webhook of the topic fail
-    WebhookFailing {
-        code: "webhook_failing",
-        rank: 640,
-        runbook: "webhooks-failing",
-        condition: "Three requests in a row to a webhook failed, or one was blocked. The last was within \
-            15 minutes, or messages still wait.",
-        sentence: |finding| failing_webhook(&finding.numbers),
-        alert: Some("HoldfastWebhooksFailing"),
+    /// Three requests in a row to a webhook failed, or one was blocked. The last was within 15 minutes, or
+    /// messages still wait.
+    WebhookFailing: "webhook_failing", rank 640, runbook "webhooks-failing" {
+        sentence: |numbers| failing_webhook(numbers)?,
         remedy: |finding| on_topic("sub list", finding),
+        alert: "HoldfastWebhooksFailing",
+        check: "webhooks",
     }
 
-    /// The URLs in a webhook's envelopes may name a single node, because server.public_url is not set
-    PublicUrlMissing {
-        code: "public_url_missing",
-        rank: 740,
-        runbook: "webhooks-failing",
-        condition: "A cluster or a deployment over Redis has no `server.public_url`, and a topic sends \
-            envelopes to a webhook (`held`).",
-        sentence: |_| {
-            let text = "its envelopes may name a single node; set server.public_url to an address that \
-                outlasts any node";
-            Some(text.into())
-        },
+    /// A cluster or a deployment over Redis has no `server.public_url`, and a topic sends envelopes to a
+    /// webhook (`held`).
+    PublicUrlMissing: "public_url_missing", rank 740, runbook "webhooks-failing" {
+        sentence: |_| "its envelopes may name a single node; set server.public_url to an address that \
+            outlasts any node",
+        check: "webhooks",
     }
 }
 
 fn blocked_subscription(finding: &Finding) -> Option<String> {
     let to = clause(" to ", finding.subject.queue.as_ref());
     Some(format!("cannot deliver{to}: {}", obstacle(&finding.numbers)?))
-}
-
-fn dropped_deliveries(Finding { subject, numbers, .. }: &Finding) -> Option<String> {
-    let to = clause(" to ", subject.queue.as_ref());
-    Some(format!(
-        "{}{to} dropped: {}",
-        deliveries(numbers.count?),
-        obstacle(numbers)?
-    ))
-}
-
-fn deliveries(count: u64) -> String {
-    let noun = if count == 1 { "delivery" } else { "deliveries" };
-    format!("{} {noun}", grouped(count))
 }
 
 fn obstacle(numbers: &Numbers) -> Option<&str> {
@@ -137,25 +100,18 @@ fn obstacle(numbers: &Numbers) -> Option<&str> {
     })
 }
 
-fn stopped_replay(Finding { subject, numbers, .. }: &Finding) -> Option<String> {
+fn stopped_replay(Finding { subject, numbers, .. }: &Finding) -> Option<Sentence> {
     let subscriber = subject.queue.as_deref().unwrap_or("a webhook");
-    Some(match &numbers.paused_since {
-        Some(end) => format!(
-            "{subscriber} gets no new messages after the EndingPoint of its replay; to resume it, replay from {end}"
-        ),
-        None => format!(
-            "the replay to {subscriber} failed: {}",
-            numbers.last_error.as_ref()?
-        ),
-    })
-}
+    if let Some(end) = &numbers.paused_since {
+        let problem = format!("{subscriber} gets no new messages after the EndingPoint of its replay");
+        return Some(variant(
+            "paused",
+            format!("{problem}; to resume it, replay from {end}"),
+        ));
+    }
 
-fn trimmed_archive(numbers: &Numbers) -> Option<String> {
-    Some(format!(
-        "the archive reaches back {} instead of {}, for lack of quota, memory or disk space",
-        duration(numbers.archived_seconds?),
-        duration(numbers.retention_seconds?)
-    ))
+    let reason = numbers.last_error.as_ref()?;
+    Some(format!("the replay to {subscriber} failed: {reason}").into())
 }
 
 fn failing_webhook(numbers: &Numbers) -> Option<String> {
@@ -189,9 +145,4 @@ fn resume_restore(finding: &Finding) -> String {
         Some(_) | None => String::new(),
     };
     command(&format!("restore --resume{only}"), &[], None)
-}
-
-fn show_operation(finding: &Finding) -> Option<String> {
-    let id = finding.numbers.operation.as_deref()?;
-    Some(command("ops show", &[id], None))
 }

@@ -12,10 +12,12 @@ export default {
   whatToDo: "What to do",
   remedyCommand: "Command",
   runbook: "Runbook",
-  andMore: "(and {n} more like it)",
+  andMore: "And {n} more like this.",
   moreNotices: "{n} more {n|notice|notices}",
   checksIncomplete: "Some checks did not complete, so there may be other issues.",
   bareFinding: "The server reports {code}.",
-  // English has no templates, because the server sends each finding's `message`.
-  findingTemplates: /** @type {FindingTemplates | null} */ (null),
+  // These tables are empty in English, because the server sends each finding's `message`. The key of a template is `CODE` or `CODE.VARIANT`.
+  findingTemplates: /** @type {Values} */ ({}),
+  linkFaults: /** @type {Values} */ ({}),
+  lossCauses: /** @type {Values} */ ({}),
 };

@@ -9,51 +9,6 @@ use crate::diagnosis::sentences::sentence;
 use crate::display::output::counted;
 use crate::invocation::failure::Failure;
 
-/// Check names, each with the finding codes that are reported under that name. For any other code, the name comes from
-/// the type of the finding's subject, such as `queues` or `nodes`.
-const NAMES: [(&str, &[Code]); 13] = [
-    (
-        "webhooks",
-        &[Code::WebhookFailing, Code::WebhookLocked, Code::PublicUrlMissing],
-    ),
-    (
-        "jobs",
-        &[
-            Code::Quarantine,
-            Code::JobsForgotten,
-            Code::ScheduleRefused,
-            Code::RunsSkipped,
-        ],
-    ),
-    (
-        "topics",
-        &[
-            Code::MissingQueue,
-            Code::SubscriptionBlocked,
-            Code::DeliveriesDropped,
-        ],
-    ),
-    (
-        "partitions",
-        &[Code::PartitionUnavailable, Code::SecondCopy, Code::OrphanLog],
-    ),
-    (
-        "durability",
-        &[Code::EntriesDropped, Code::WeakDurability, Code::WritesLost],
-    ),
-    ("backups", &[Code::BackupOverdue]),
-    (
-        "keys",
-        &[Code::SealKey, Code::KeysRejected, Code::SessionsRefused],
-    ),
-    ("issuers", &[Code::IssuerMissing, Code::IssuerFailing]),
-    ("secrets", &[Code::KeysUnencrypted]),
-    ("encryption", &[Code::EncryptionLapsed]),
-    ("clock", &[Code::ClockSkew, Code::ExpiredSignatures]),
-    ("certificate", &[Code::Certificate]),
-    ("findings", &[Code::Incomplete]),
-];
-
 /// The result of one check.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Check {
@@ -140,11 +95,8 @@ impl Check {
 
     /// Converts a server finding to a failure if the finding is critical, and otherwise to a warning.
     pub(super) fn from_finding(finding: &Finding) -> Self {
-        let name = match NAMES
-            .iter()
-            .find(|(_, codes)| codes.contains(&finding.known_code()))
-        {
-            Some((name, _)) => *name,
+        let name = match finding.known_code().entry().check {
+            Some(name) => name,
             None if finding.subject.shard.is_some() => "shards",
             None if finding.numbers.resource.is_some() => "resources",
             None if finding.subject.queue.is_some() => "queues",

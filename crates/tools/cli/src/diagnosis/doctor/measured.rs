@@ -69,6 +69,7 @@ fn derived_check(code: Code, numbers: Numbers) -> Check {
         ..Finding::default()
     };
     finding.remedy = finding.build_remedy();
+    finding.describe();
 
     Check::from_finding(&finding).covering(&[code], &Scope::Probed)
 }
