@@ -16,7 +16,7 @@ use serde::{Serialize, Serializer};
 use timetable::tick_of;
 use types::WallTime;
 
-use crate::job_fields::{RESERVED_PREFIX, shown_unique_until};
+use crate::job_fields::RESERVED_PREFIX;
 use crate::part_view::ClaimedStep;
 
 /// A job that is leased to a worker. A plain message has only the required fields and the payload.
@@ -143,10 +143,7 @@ pub(super) fn job_view<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
             .and_then(|name| tick_of(name, &job.spec.id).or(created))
             .map(Time),
         late_calls: job.late_calls,
-        timeout_seconds: extras.timeout_seconds,
-        backoff: extras.backoff.map(Into::into),
-        unique_key: extras.unique_key.as_ref().map(|key| (&*key.0).into()),
-        unique_until: shown_unique_until(extras.unique_until),
+        options: extras.into(),
         blocked_submissions: Some(extras.blocked_submissions).filter(|count| *count > 0),
         progress: extras.progress.clone().map(Into::into),
         output_bytes: extras.output.map(|output| output.text_bytes()),

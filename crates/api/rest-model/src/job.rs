@@ -9,8 +9,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use wire::Text;
 
-use crate::backoff::BackoffJson;
 use crate::lossy_text::LossyText;
+use crate::submission::StoredOptions;
 use crate::summary::SummaryJson;
 use crate::time::Time;
 use crate::workflow::WorkflowJson;
@@ -44,16 +44,8 @@ pub struct JobView<'a> {
     pub repetitions: u32,
     /// Number of calls from workers that no longer held the lease
     pub late_calls: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timeout_seconds: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "crate::known_fields::deserialize")]
-    pub backoff: Option<BackoffJson>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unique_key: Option<Cow<'a, str>>,
-    /// `started` or `failed`; absent for `ended`
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unique_until: Option<Cow<'static, str>>,
+    #[serde(flatten)]
+    pub options: StoredOptions<'a>,
     /// Submissions that ran nothing, because this job holds their unique key in quarantine
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked_submissions: Option<u32>,

@@ -54,7 +54,7 @@ mod tests {
 
         assert_eq!(job.state, "archived");
         assert_eq!(job.workflow().unread, Some(2));
-        assert_eq!(job.backoff.unwrap().first_seconds, Some(3));
+        assert_eq!(job.options.backoff.unwrap().first_seconds, Some(3));
         assert_eq!(job.progress.as_ref().unwrap().text.as_deref(), Some("half"));
     }
 }

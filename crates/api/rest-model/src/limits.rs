@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 /// Limits on what a queue delivers. They hold across all workers and nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct QueueLimits {
+pub struct QueueLimits<Seconds = u32> {
     /// Maximum number of jobs that run at once
     pub concurrency: Option<u32>,
     /// Maximum number of jobs of one group that run at once
     pub concurrency_per_group: Option<u32>,
-    pub rate: Option<RateLimit>,
+    pub rate: Option<RateLimit<Seconds>>,
 }
 
 /// A rate limit: at most `jobs` jobs start in any window of `per_seconds` seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "QueueRate")]
-pub struct RateLimit {
+pub struct RateLimit<Seconds = u32> {
     pub jobs: u32,
-    pub per_seconds: u32,
+    pub per_seconds: Seconds,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

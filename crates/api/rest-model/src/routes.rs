@@ -38,7 +38,7 @@ macro_rules! routes {
 
 routes! {
     // Columns: name, method, path, path parameters, query, body, response.
-    SubmitJob: PUT "/jobs/{queue}/{id}", JobPath, Nothing, Submission<'static> => Job;
+    SubmitJob: PUT "/jobs/{queue}/{id}", JobPath, Nothing, Submission<'static, u64> => Job;
     ShowJob: GET "/jobs/{queue}/{id}", JobPath, JobQuery, Nothing => JobWithTimeline;
     ListJobs: GET "/jobs/{queue}", QueuePath, JobsQuery, Nothing => JobPage<'static>;
     RunJob: POST "/jobs/{queue}/{id}/run", JobPath, Nothing, Nothing => Job;
@@ -52,10 +52,10 @@ routes! {
     StartReplay: POST "/quarantine/{queue}/replay", QueuePath, Nothing, BulkReplayInput => BulkReplay<'static>;
     ShowReplay: GET "/quarantine/{queue}/replay", QueuePath, Nothing, Nothing => BulkReplay<'static>;
     StopReplay: DELETE "/quarantine/{queue}/replay", QueuePath, Nothing, Nothing => BulkReplay<'static>;
-    SetLimits: PUT "/limits/{queue}", QueuePath, Nothing, QueueLimits => LimitsView<'static>;
+    SetLimits: PUT "/limits/{queue}", QueuePath, Nothing, QueueLimits<u64> => LimitsView<'static>;
     ShowLimits: GET "/limits/{queue}", QueuePath, Nothing, Nothing => LimitsView<'static>;
     RemoveLimits: DELETE "/limits/{queue}", QueuePath, Nothing, Nothing => LimitsView<'static>;
-    PutSchedule: PUT "/schedules/{queue}/{name}", SchedulePath, Nothing, ScheduleInput<'static> => Schedule;
+    PutSchedule: PUT "/schedules/{queue}/{name}", SchedulePath, Nothing, ScheduleInput<'static, u64> => Schedule;
     ShowSchedule: GET "/schedules/{queue}/{name}", SchedulePath, ScheduleQuery, Nothing => Schedule;
     ListSchedules: GET "/schedules/{queue}", QueuePath, SchedulesQuery, Nothing => SchedulePage<'static>;
     PauseSchedule: POST "/schedules/{queue}/{name}/pause", SchedulePath, Nothing, Nothing => Schedule;

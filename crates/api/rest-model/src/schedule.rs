@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::backoff::BackoffJson;
 use crate::payload::Payload;
+use crate::submission::StoredOptions;
 use crate::time::Time;
 
 /// The current state of a schedule.
@@ -54,16 +54,8 @@ pub struct Settings<'a> {
     pub max_attempts: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Cow<'a, str>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timeout_seconds: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "crate::known_fields::deserialize")]
-    pub backoff: Option<BackoffJson>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unique_key: Option<Cow<'a, str>>,
-    /// `started` or `failed`; absent for `ended`
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unique_until: Option<Cow<'static, str>>,
+    #[serde(flatten)]
+    pub options: StoredOptions<'a>,
     pub metadata: BTreeMap<Cow<'a, str>, Cow<'a, str>>,
 }
 

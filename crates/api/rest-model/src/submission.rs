@@ -1,49 +1,105 @@
-//! The fields of a job in a request, declared once for a submission and for a schedule.
+//! The fields of a job in a request, declared once for a submission, a schedule, and the responses that show them.
+//!
+//! The server reads `Seconds` as `u32`. The command line sends `u64`, so that the server checks every duration.
 
-use job_core::options::Metadata;
+use std::borrow::Cow;
+
+use job_core::options::{Metadata, Options};
+use job_core::{Extras, UniqueUntil};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use types::WallTime;
 use wire::Text;
 
 use crate::backoff::BackoffJson;
 
-/// Declares [`Submission`] and [`ScheduleInput`], and the conversions between them. `#[serde(flatten)]` cannot share the
-/// fields, because it works neither with `deny_unknown_fields` nor with `RawValue`.
+/// Declares [`Submission`], [`ScheduleInput`] and [`StoredOptions`], and their conversions. `#[serde(flatten)]` cannot
+/// share the fields of a request, because it works neither with `deny_unknown_fields` nor with `RawValue`.
 ///
-/// The error for an unknown field lists the fields in the order of their declaration.
+/// An option that is stored in [`Extras`] continues with two expressions, in which the option's name is a variable:
+///
+/// - `check` converts the field of the request into the field of [`Options`].
+/// - `show` converts the field of [`Extras`] into the field of a response.
+///
+/// Responses, and the error for an unknown field, have the fields in the order of their declaration.
 macro_rules! job_fields {
     (
         schedule { $($timing:tt)* }
         $(
             submission { $($own:tt)* }
-            both { $($(#[$($attribute:tt)*])* pub $name:ident: $type:ty,)* }
+            both {
+                $(
+                    $(#[$($attribute:tt)*])*
+                    pub $name:ident: $type:ty $(=> {
+                        check: $check:expr,
+                        $(#[$($shown_attribute:tt)*])*
+                        show: $shown_type:ty = $show:expr,
+                    })?,
+                )*
+            }
         )+
     ) => {
         /// A job as its sender describes it.
         #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields)]
-        pub struct Submission<'a> {
+        pub struct Submission<'a, Seconds = u32> {
             $($($own)* $($(#[$($attribute)*])* pub $name: $type,)*)+
         }
 
         /// A schedule as its user describes it.
         #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields)]
-        pub struct ScheduleInput<'a> {
+        pub struct ScheduleInput<'a, Seconds = u32> {
             $($timing)*
             $($($(#[$($attribute)*])* pub $name: $type,)*)+
         }
 
-        impl<'a> ScheduleInput<'a> {
+        /// The options that are set for a job, or for the jobs of a schedule.
+        #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+        #[serde(default)]
+        #[schemars(!default)]
+        pub struct StoredOptions<'a> {
+            $($($(
+                $(#[$($shown_attribute)*])*
+                #[serde(skip_serializing_if = "Option::is_none")]
+                pub $name: $shown_type,
+            )?)*)+
+        }
+
+        impl Submission<'_> {
+            /// Returns the unvalidated options. `run_at` is the parsed field of that name.
+            #[inline]
+            pub fn options<'a>(&'a self, id: &'a str, run_at: Option<WallTime>) -> Options<'a> {
+                Options {
+                    id,
+                    run_at,
+                    kind: self.kind.as_deref(),
+                    max_attempts: self.max_attempts,
+                    delay_seconds: self.delay_seconds,
+                    metadata: self.metadata.as_ref(),
+                    group: self.group.as_deref(),
+                    $($($($name: { let $name = &self.$name; $check },)?)*)+
+                }
+            }
+        }
+
+        impl<'a, Seconds: Default> ScheduleInput<'a, Seconds> {
             /// Creates a schedule without times, from the fields of `job` that a schedule can have.
-            pub fn from_job(job: Submission<'a>) -> Self {
+            pub fn from_job(job: Submission<'a, Seconds>) -> Self {
                 Self { $($($name: job.$name,)*)+ ..Self::default() }
             }
 
             /// Moves the fields of the schedule's job into a submission.
-            pub fn take_job(&mut self) -> Submission<'a> {
+            pub fn take_job(&mut self) -> Submission<'a, Seconds> {
                 Submission { $($($name: self.$name.take(),)*)+ ..Submission::default() }
+            }
+        }
+
+        impl<'a> From<&'a Extras> for StoredOptions<'a> {
+            #[inline]
+            fn from(extras: &'a Extras) -> Self {
+                Self { $($($($name: { let $name = &extras.$name; $show },)?)*)+ }
             }
         }
     };
@@ -54,7 +110,7 @@ job_fields! {
         /// Five fields (minute, hour, day, month, weekday), or a name such as `@daily`; instead of `every_seconds`
         pub cron: Option<Box<str>>,
         /// From 1 second to 400 days; it ticks at the multiples of this time since 1970
-        pub every_seconds: Option<u32>,
+        pub every_seconds: Option<Seconds>,
         /// The IANA name of the zone in which `cron` is read; UTC by default
         pub timezone: Option<Box<str>>,
         /// The missed ticks to run: the latest by default, all (up to 1000), or none
@@ -91,7 +147,7 @@ job_fields! {
         #[serde(borrow)]
         pub run_at: Option<Text<'a>>,
         /// Up to 400 days
-        pub delay_seconds: Option<u32>,
+        pub delay_seconds: Option<Seconds>,
     }
     both {
         /// 1 to 128 ASCII letters, digits and punctuation marks
@@ -109,16 +165,31 @@ job_fields! {
     }
     both {
         /// The longest time for one attempt, from 1 second to 30 days
-        pub timeout_seconds: Option<u32>,
-        pub backoff: Option<BackoffJson>,
+        pub timeout_seconds: Option<Seconds> => {
+            check: *timeout_seconds,
+            show: Option<u32> = *timeout_seconds,
+        },
+        pub backoff: Option<BackoffJson> => {
+            check: backoff.map(Into::into),
+            #[serde(deserialize_with = "crate::known_fields::deserialize")]
+            show: Option<BackoffJson> = backoff.map(Into::into),
+        },
         /// Up to 256 bytes. While another job of the queue holds this key, a submission returns that job, and a tick is skipped
         #[serde(borrow)]
-        pub unique_key: Option<Text<'a>>,
+        pub unique_key: Option<Text<'a>> => {
+            check: unique_key.as_deref(),
+            show: Option<Cow<'a, str>> = unique_key.as_ref().map(|key| (&*key.0).into()),
+        },
         /// The moment at which the job frees its `unique_key`: at its end (the default), at its first delivery, or also
         /// when it is quarantined
         #[serde(borrow)]
         #[schemars(extend("enum" = ["ended", "started", "failed", null]))]
-        pub unique_until: Option<Text<'a>>,
+        pub unique_until: Option<Text<'a>> => {
+            check: unique_until.as_deref(),
+            /// `started` or `failed`; absent for `ended`
+            show: Option<Cow<'static, str>> =
+                (*unique_until != UniqueUntil::Ended).then(|| unique_until.name().into()),
+        },
         /// Up to 7 texts for the handler, which are not empty
         pub metadata: Option<Metadata>,
     }

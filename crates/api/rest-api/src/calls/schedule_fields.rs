@@ -7,7 +7,6 @@ use job_core::{MissedTicks, Overlap, Rule, SubmissionSource, Timing, Word};
 use queue_core::{
     JobTemplate, OverdueTick, QueueError, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep,
 };
-use rest_model::backoff::BackoffJson;
 use rest_model::schedule::{CronWarning, LastJob, Overdue, ScheduleView, Settings};
 use rest_model::submission::{ScheduleInput, Submission};
 use serde_json::Value;
@@ -15,10 +14,10 @@ use serde_json::value::RawValue;
 use timetable::{Timetable, TimingError, Warning};
 use types::QueueKey;
 
-use super::submit_job::{check_options, job_entry};
+use super::submit_job::{job_entry, read_options};
 use super::{ApiError, CallParams, Context, Reply, Time, invalid, parse_field, queue};
 use crate::field::{self, bad_field};
-use crate::job_fields::{RESERVED_PREFIX, shown_unique_until};
+use crate::job_fields::RESERVED_PREFIX;
 
 /// Number of upcoming run times shown with a schedule.
 const NEXT_TICKS: usize = 5;
@@ -59,7 +58,7 @@ pub(crate) fn check_input<'a>(
     Timetable::check(&timing).map_err(bad_timing)?;
 
     // The job of a schedule has no `run_at`, so the current time is irrelevant to the check.
-    check_options(&job, key, name, types::WallTime::default())?;
+    read_options(&job, name)?.check(&key.name, types::WallTime::default())?;
 
     let metadata = job
         .metadata
@@ -183,10 +182,7 @@ fn settings(definition: &ScheduleDefinition, paused: bool) -> Settings<'_> {
         payload_version: job.spec.payload_version,
         max_attempts: job.max_attempts,
         group: template.group.as_deref().map(Into::into),
-        timeout_seconds: job.extras.timeout_seconds,
-        backoff: job.extras.backoff.map(BackoffJson::from),
-        unique_key: job.extras.unique_key.as_ref().map(|key| (&*key.0).into()),
-        unique_until: shown_unique_until(job.extras.unique_until),
+        options: (&job.extras).into(),
         metadata: attributes
             .filter(|(name, _)| !name.starts_with(RESERVED_PREFIX))
             .map(|(name, text)| (name.into(), text.into()))

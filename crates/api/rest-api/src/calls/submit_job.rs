@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION, are_allowed};
 use broker::SubmitOutcome;
 use http::StatusCode;
-use job_core::options::{CheckedOptions, Options, RUN_AT};
-use job_core::{Job, NewJob, SubmissionSource, UniqueKey};
+use job_core::options::{Options, RUN_AT};
+use job_core::{Job, NewJob, SubmissionSource};
 use queue_core::{EnqueueEntry, QueueError};
 use rest_model::routes;
 use rest_model::submission::Submission;
@@ -84,13 +84,8 @@ pub(super) fn check_queue(submission: &Submission<'_>, key: &QueueKey) -> Result
     }
 }
 
-/// Validates the job's options. Returns the validated options and the parsed `run_at`.
-pub(super) fn check_options(
-    submission: &Submission<'_>,
-    key: &QueueKey,
-    id: &str,
-    now: WallTime,
-) -> Result<(CheckedOptions, Option<WallTime>), ApiError> {
+/// Returns the job's options, which the caller validates with [`Options::check`].
+pub(super) fn read_options<'a>(submission: &'a Submission<'_>, id: &'a str) -> Result<Options<'a>, ApiError> {
     // Reject `key` and `returns`, which are valid only for follow-up and child jobs. The code for those jobs
     // removes both fields before calling this check.
     if submission.key.is_some() || submission.returns.is_some() {
@@ -101,20 +96,7 @@ pub(super) fn check_options(
 
     let run_at = submission.run_at.as_deref();
     let run_at = run_at.map(|text| time("run_at", text).map_err(|_| RUN_AT.refusal()));
-    let options = Options {
-        id,
-        kind: submission.kind.as_deref(),
-        max_attempts: submission.max_attempts,
-        run_at: run_at.transpose()?,
-        delay_seconds: submission.delay_seconds,
-        timeout_seconds: submission.timeout_seconds,
-        backoff: submission.backoff.map(Into::into),
-        unique_key: submission.unique_key.as_deref(),
-        unique_until: submission.unique_until.as_deref(),
-        metadata: submission.metadata.as_ref(),
-        group: submission.group.as_deref(),
-    };
-    Ok((options.check(&key.name, now)?, options.run_at))
+    Ok(submission.options(id, run_at.transpose()?))
 }
 
 /// Builds the entry for the message that carries the job. The message is the same as if an SQS client had submitted
@@ -133,9 +115,10 @@ pub(super) fn job_entry(
         (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
     };
 
+    let options = read_options(&submission, id)?;
     // Read the clock only if the job has a `run_at`, which most jobs do not.
-    let now = submission.run_at.as_ref().map(|_| context.broker.wall_now());
-    let (checked, run_at) = check_options(&submission, key, id, now.unwrap_or_default())?;
+    let now = options.run_at.map(|_| context.broker.wall_now());
+    let checked = options.check(&key.name, now.unwrap_or_default())?;
 
     let version = submission.payload_version.map(|version| version.to_string());
     let texts = [
@@ -166,25 +149,14 @@ pub(super) fn job_entry(
     let (mut entry, _) = draft.check(&key.name)?.into_entry(context, key);
     entry.delay_seconds = checked.delay_seconds;
     let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
-    job.spec.run_at = run_at;
     job.via = via;
-    describe(&submission, context, checked, job)?;
+    options.store(checked, job);
+    set_origin(&submission, context, job)?;
     Ok(entry)
 }
 
-/// Sets the job fields that are not encoded in the message's attributes.
-fn describe(
-    submission: &Submission<'_>,
-    context: &Context<'_>,
-    checked: CheckedOptions,
-    job: &mut NewJob,
-) -> Result<(), ApiError> {
-    job.max_attempts = submission.max_attempts;
-    job.extras.timeout_seconds = submission.timeout_seconds;
-    job.extras.backoff = checked.backoff;
-    job.extras.unique_key = submission.unique_key.as_deref().map(|key| UniqueKey(key.into()));
-    job.extras.unique_until = checked.unique_until;
-
+/// Sets the sender and the creation time that the job's timeline shows.
+fn set_origin(submission: &Submission<'_>, context: &Context<'_>, job: &mut NewJob) -> Result<(), ApiError> {
     job.source = submission
         .source
         .as_deref()

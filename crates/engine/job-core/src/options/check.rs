@@ -9,7 +9,7 @@ use types::{QueueName, WallTime, message_text};
 use super::table::{
     BACKOFF_MEMBERS, DELAY, MAX_ATTEMPTS, METADATA, RUN_AT, TIMEOUT, UNIQUE_KEY, UNIQUE_UNTIL,
 };
-use crate::{Backoff, JobId, NotAName, UniqueUntil, Word, limits};
+use crate::{Backoff, JobId, NewJob, NotAName, UniqueKey, UniqueUntil, Word, limits};
 
 /// Key-value pairs that the sender passes to the handler, as attributes of the job's message.
 pub type Metadata = BTreeMap<String, String>;
@@ -102,6 +102,17 @@ impl Options<'_> {
             backoff: self.backoff.map(BackoffOptions::check).transpose()?,
             unique_until,
         })
+    }
+
+    /// Sets the options of `job` that its message does not carry. `checked` is the result of [`Options::check`].
+    #[inline]
+    pub fn store(&self, checked: CheckedOptions, job: &mut NewJob) {
+        job.spec.run_at = self.run_at;
+        job.max_attempts = self.max_attempts;
+        job.extras.timeout_seconds = self.timeout_seconds;
+        job.extras.backoff = checked.backoff;
+        job.extras.unique_key = self.unique_key.map(|key| UniqueKey(key.into()));
+        job.extras.unique_until = checked.unique_until;
     }
 
     fn unique_until(&self) -> Result<UniqueUntil, InvalidOption> {

@@ -74,14 +74,14 @@ pub(super) struct Attempts {
 
 impl JobFields {
     /// Returns the job that the options describe.
-    pub(super) fn submission(&self) -> Result<Submission<'static>, Failure> {
+    pub(super) fn submission(&self) -> Result<Submission<'static, u64>, Failure> {
         Ok(Submission {
             kind: self.kind.clone().map(Into::into),
             body: self.content.read()?.map(Into::into),
             group: self.content.group.clone().map(Into::into),
             payload_version: self.payload_version,
             max_attempts: self.max_attempts,
-            timeout_seconds: self.attempts.timeout.map(saturated),
+            timeout_seconds: self.attempts.timeout,
             backoff: self.attempts.requested_backoff(),
             unique_key: self.unique_key.clone().map(Into::into),
             unique_until: self.unique_until.clone().map(Into::into),
@@ -152,7 +152,7 @@ impl Attempts {
     }
 }
 
-/// Converts a number for a request. The server rejects a number that is too large, and states the limit.
+/// Converts a number of seconds, rounding down to the largest `u32`.
 pub(super) fn saturated(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -6,7 +6,7 @@ use rest_model::route::Nothing;
 use rest_model::routes::{QueuePath, RemoveLimits, SetLimits, ShowLimits};
 use serde_json::json;
 
-use super::fields::{merge, saturated};
+use super::fields::merge;
 use super::printed::Output;
 use crate::connection::session::Session;
 use crate::display::time::seconds;
@@ -35,7 +35,7 @@ pub(super) struct Limits {
     concurrency_per_group: Option<Change<u32>>,
     /// Rate limit for starting jobs, such as 100/m or 5/10s.
     #[arg(long, value_name = "N/PERIOD", value_parser = rate)]
-    rate: Option<Change<RateLimit>>,
+    rate: Option<Change<RateLimit<u64>>>,
     /// Removes all limits.
     #[arg(long, conflicts_with_all = ["concurrency", "concurrency_per_group", "rate"])]
     clear: bool,
@@ -54,12 +54,16 @@ impl Limits {
             session.rest_fetch::<RemoveLimits>(&path, &Nothing {})?;
         } else if self.concurrency.is_some() || self.concurrency_per_group.is_some() || self.rate.is_some() {
             let present = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?.limits;
+            let present_rate = present.rate.map(|rate| RateLimit {
+                jobs: rate.jobs,
+                per_seconds: rate.per_seconds.into(),
+            });
             let wanted = QueueLimits {
                 concurrency: self.concurrency.map_or(present.concurrency, |change| change.0),
                 concurrency_per_group: self
                     .concurrency_per_group
                     .map_or(present.concurrency_per_group, |change| change.0),
-                rate: self.rate.map_or(present.rate, |change| change.0),
+                rate: self.rate.map_or(present_rate, |change| change.0),
             };
             session.rest_send::<SetLimits>(&path, &Nothing {}, &wanted)?;
         }
@@ -96,7 +100,7 @@ fn count(text: &str) -> Result<Change<u32>, &'static str> {
     }
 }
 
-fn rate(text: &str) -> Result<Change<RateLimit>, &'static str> {
+fn rate(text: &str) -> Result<Change<RateLimit<u64>>, &'static str> {
     let read = || {
         let (jobs, period) = text.split_once('/')?;
         let one = if period.starts_with(char::is_alphabetic) {
@@ -107,7 +111,7 @@ fn rate(text: &str) -> Result<Change<RateLimit>, &'static str> {
         let per_seconds = seconds(&format!("{one}{period}")).ok()?;
         Some(Change(Some(RateLimit {
             jobs: jobs.parse().ok()?,
-            per_seconds: saturated(per_seconds),
+            per_seconds,
         })))
     };
 

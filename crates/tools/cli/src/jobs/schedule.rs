@@ -16,7 +16,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::all_schedules::{self, next_cell, next_runs, overdue_note, overdue_reason};
-use super::fields::{JobFields, merge, random_id, saturated};
+use super::fields::{JobFields, merge, random_id};
 use super::filter::operator_options;
 use super::name::JobName;
 use super::printed::{Output, backoff, cell, labelled, labelled_once, state, user_json};
@@ -344,10 +344,10 @@ impl Edit {
 
 impl Settings {
     /// Returns the schedule that the options describe.
-    fn input(&self) -> Result<ScheduleInput<'static>, Failure> {
+    fn input(&self) -> Result<ScheduleInput<'static, u64>, Failure> {
         Ok(ScheduleInput {
             cron: self.cron.as_deref().map(Into::into),
-            every_seconds: self.every.map(saturated),
+            every_seconds: self.every,
             timezone: self.timezone.as_deref().map(Into::into),
             missed: self.missed.as_deref().map(Into::into),
             overlap: self.overlap.as_deref().map(Into::into),
@@ -433,6 +433,7 @@ fn table(queue: &str, schedules: &[Answer<Schedule>]) -> String {
 fn details(schedule: &Answer<Schedule>) -> String {
     let last = schedule.last.as_ref();
     let settings = &schedule.settings;
+    let options = &settings.options;
     let metadata = (!settings.metadata.is_empty()).then(|| json!(settings.metadata));
 
     let mut lines = vec![
@@ -444,10 +445,10 @@ fn details(schedule: &Answer<Schedule>) -> String {
         ("kind", or_dash(settings.kind.as_ref())),
         ("max attempts", or_dash(settings.max_attempts)),
         ("group", or_dash(settings.group.as_ref())),
-        ("timeout seconds", or_dash(settings.timeout_seconds)),
-        ("backoff", or_dash(settings.backoff.as_ref().map(backoff))),
-        ("unique key", or_dash(settings.unique_key.as_ref())),
-        ("unique until", or_dash(settings.unique_until.as_ref())),
+        ("timeout seconds", or_dash(options.timeout_seconds)),
+        ("backoff", or_dash(options.backoff.as_ref().map(backoff))),
+        ("unique key", or_dash(options.unique_key.as_ref())),
+        ("unique until", or_dash(options.unique_until.as_ref())),
         ("metadata", or_dash(metadata)),
         ("payload", user_json(&schedule.document, "payload")),
         ("body", user_json(&schedule.document, "body")),

@@ -335,7 +335,7 @@ impl Submit {
     fn perform(&self, session: &mut Session, as_json: bool) -> Result<Output, Failure> {
         let input = Submission {
             run_at: self.run_at.map(|time| time.to_string().into()),
-            delay_seconds: self.delay.map(saturated),
+            delay_seconds: self.delay,
             ..self.fields.submission()?
         };
 
