@@ -1,10 +1,8 @@
 //! Request and response types of the job API, shared by several programs. The API is documented in
 //! `docs/reference/jobs.md`.
 
-use std::fmt;
-
 use http::{Method, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::client::Client;
 use crate::error::CallError;
@@ -13,32 +11,6 @@ use crate::sentence::reason_of;
 
 /// Maximum number of jobs in one batch.
 pub const BATCH_JOBS_MAX: usize = 100;
-
-/// A job to submit.
-#[derive(Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Submission {
-    pub id: String,
-    pub kind: Option<String>,
-    /// The payload, JSON or any other text. The server keeps these exact bytes.
-    pub body: String,
-    pub payload_version: Option<u32>,
-    pub max_attempts: Option<u16>,
-    /// The earliest start, in RFC 3339.
-    pub run_at: Option<String>,
-    pub delay_seconds: Option<u32>,
-    /// The message group, on a FIFO queue.
-    pub group: Option<String>,
-    /// Name of the sender, shown in the job's timeline (event history).
-    pub source: Option<String>,
-    /// Time at which the job was written to the application's outbox table, in RFC 3339.
-    pub created: Option<String>,
-}
-
-impl fmt::Debug for Submission {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Submission({}, {} bytes)", self.id, self.body.len())
-    }
-}
 
 /// The server's error for a rejected call, or for one rejected job of a batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, thiserror::Error)]
@@ -104,20 +76,10 @@ impl AcceptedJob {
     }
 }
 
-/// Submits up to [`BATCH_JOBS_MAX`] jobs and returns one outcome per job, in order.
+/// Submits up to [`BATCH_JOBS_MAX`] jobs, each a JSON object, and returns one outcome per job, in order.
 ///
 /// If the whole call is rejected, the error is [`CallError::Refused`].
 pub async fn submit_batch(
-    client: &mut Client,
-    queue: &str,
-    jobs: &[Submission],
-) -> Result<Vec<SubmitOutcome>, CallError> {
-    let jobs: Vec<_> = jobs.iter().map(|job| serde_json::json!(job)).collect();
-    submit_objects(client, queue, &jobs).await
-}
-
-/// Submits jobs like [`submit_batch`], but takes JSON objects, which can have any field that the server supports.
-pub async fn submit_objects(
     client: &mut Client,
     queue: &str,
     jobs: &[serde_json::Value],

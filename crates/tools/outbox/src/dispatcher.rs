@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::jobs::{AcceptedJob, submit_objects};
+use client::jobs::{AcceptedJob, submit_batch};
 use client::{CallError, Client, role_code};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -328,7 +328,7 @@ impl Dispatcher {
             return;
         };
 
-        let results = match timeout(CALL_LIMIT, submit_objects(&mut self.client, &queue, &jobs)).await {
+        let results = match timeout(CALL_LIMIT, submit_batch(&mut self.client, &queue, &jobs)).await {
             Ok(Ok(results)) => results,
             // STS rejected the role before any row was sent, so this HTTP status says nothing about the rows.
             Ok(Err(error)) if role_code(error.code()).is_some() => {

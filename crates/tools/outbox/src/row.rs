@@ -2,9 +2,9 @@
 
 use std::sync::LazyLock;
 
-use client::jobs::Submission;
 pub(crate) use job_core::options::outbox_row::OPTIONS_BYTES_MAX;
 use job_core::options::outbox_row::{PAYLOAD_BYTES_MAX, option_names};
+use rest_model::submission::Submission;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -94,22 +94,27 @@ impl Row {
         {
             None => return Err(("too_large", "The payload is larger than 1 MiB.")),
             Some("") => return Err(("invalid", "The payload is empty.")),
-            Some(payload) => payload.to_owned(),
+            Some(payload) => payload,
         };
 
         let version = u32::deserialize(&self.payload_version);
         let version = version.map_err(|_| ("invalid", "payload_version must be a positive integer."))?;
-        let mut job = json!(Submission {
-            id: self.job_id.clone(),
-            kind: Some(self.kind.clone()),
-            body,
+        let columns: Submission<'_> = Submission {
+            id: Some(self.job_id.as_str().into()),
+            kind: Some(self.kind.as_str().into()),
+            body: Some(body.into()),
             payload_version: Some(version),
-            run_at: self.run_at.clone(),
-            source: Some(source.to_owned()),
-            created: Some(self.created_at.clone()),
+            run_at: self.run_at.as_deref().map(Into::into),
+            source: Some(source.into()),
+            created: Some(self.created_at.as_str().into()),
             ..Submission::default()
-        });
+        };
 
+        // An older server rejects a field that it does not know, even if the field is null.
+        let mut job = json!(columns);
+        if let Some(fields) = job.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
         for (name, value) in self.options()? {
             job[name] = value;
         }
