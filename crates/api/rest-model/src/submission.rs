@@ -146,7 +146,7 @@ job_fields! {
         /// RFC 3339, up to 400 days ahead; instead of `delay_seconds`
         #[serde(borrow)]
         pub run_at: Option<Text<'a>>,
-        /// Up to 400 days
+        /// From 0 to 400 days
         pub delay_seconds: Option<Seconds>,
     }
     both {
@@ -155,8 +155,10 @@ job_fields! {
         pub group: Option<Text<'a>>,
     }
     submission {
+        /// The sender's name, which the timeline shows
         #[serde(borrow)]
         pub source: Option<Text<'a>>,
+        /// RFC 3339; the start of the timeline, such as the time at which the job was written to an outbox
         #[serde(borrow)]
         pub created: Option<Text<'a>>,
         /// The queue of a follow-up; in other calls it must be the queue in the path
@@ -174,14 +176,15 @@ job_fields! {
             #[serde(deserialize_with = "crate::known_fields::deserialize")]
             show: Option<BackoffJson> = backoff.map(Into::into),
         },
-        /// Up to 256 bytes. While another job of the queue holds this key, a submission returns that job, and a tick is skipped
+        /// 1 to 256 bytes. While another job of the queue holds this key, a submission returns that job, and a tick is
+        /// skipped
         #[serde(borrow)]
         pub unique_key: Option<Text<'a>> => {
             check: unique_key.as_deref(),
             show: Option<Cow<'a, str>> = unique_key.as_ref().map(|key| (&*key.0).into()),
         },
         /// The moment at which the job frees its `unique_key`: at its end (the default), at its first delivery, or also
-        /// when it is quarantined
+        /// when it is quarantined. `started` and `failed` need a `unique_key`
         #[serde(borrow)]
         #[schemars(extend("enum" = ["ended", "started", "failed", null]))]
         pub unique_until: Option<Text<'a>> => {

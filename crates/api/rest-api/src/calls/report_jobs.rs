@@ -42,7 +42,9 @@ pub(crate) struct Body<'a> {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Claim {
+    /// The worker's name
     worker: Option<String>,
+    /// From 1 to 100
     max: Option<u32>,
     lease_seconds: Option<u32>,
 }
