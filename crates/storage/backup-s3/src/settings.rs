@@ -49,15 +49,14 @@ impl Settings {
         let proxy = Proxy::from_environment().map_err(invalid)?;
         let transport = Transport::new(environment.setting("AWS_CA_BUNDLE"), proxy);
         let retry = retries(environment)?;
-        let attempts = u32::try_from(retry.max_retries + 1).unwrap_or(u32::MAX);
 
         let builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
-            .with_retry(retry)
+            .with_retry(retry.clone())
             .with_disable_bulk_delete(true);
         let builder = with_encryption(builder, environment)?;
 
-        let mut chain = Chain::new(environment, &region, &transport, attempts, allows_instance_role);
+        let mut chain = Chain::new(environment, &region, &transport, retry, allows_instance_role);
         let credentials = chain.provider();
         for warning in chain.warnings() {
             host.warn(warning);

@@ -1,17 +1,20 @@
 //! Builds the credential provider for the first [`Source`] that is set.
 
-use std::sync::Arc;
+use std::time::Duration;
 
+use aws_credential_types::Credentials;
 use aws_profile::Profile;
-use object_store::StaticCredentialProvider;
-use object_store::aws::{AwsCredential, AwsCredentialProvider};
+use object_store::RetryConfig;
+use object_store::aws::AwsCredentialProvider;
 
-use super::cache::{Cache, is_header_text};
+use super::cache::Cache;
 use super::connector::Connector;
 use super::error::Rejection;
+use super::issuer::{Issuer, is_header_text};
 use super::process::CredentialProcess;
 use super::source::{
-    KEY_VARIABLES, ProfileSource, ROLE_VARIABLE, Source, TOKEN_FILE_VARIABLE, describe_setting, setting,
+    KEY_VARIABLES, ProfileSource, ROLE_VARIABLE, SESSION_NAME_VARIABLE, Source, TOKEN_FILE_VARIABLE,
+    describe_setting, setting,
 };
 use super::sts::{AssumedRole, Sts, WebIdentityRole};
 use super::{container, instance};
@@ -26,8 +29,6 @@ pub(crate) struct Chain<'a> {
     environment: &'a Environment<'a>,
     region: &'a str,
     connector: Connector,
-    /// Number of attempts for each call of STS.
-    attempts: u32,
     allows_instance_role: bool,
     /// Number of roles that the provider assumes so far.
     roles: usize,
@@ -39,14 +40,13 @@ impl<'a> Chain<'a> {
         environment: &'a Environment<'a>,
         region: &'a str,
         transport: &Transport,
-        attempts: u32,
+        retry: RetryConfig,
         allows_instance_role: bool,
     ) -> Self {
         Self {
             environment,
             region,
-            connector: Connector::new(transport.clone()),
-            attempts,
+            connector: Connector::new(transport.clone(), retry),
             allows_instance_role,
             roles: 0,
             warnings: Vec::new(),
@@ -70,7 +70,7 @@ impl<'a> Chain<'a> {
             ));
         };
 
-        match source {
+        let issuer = match source {
             Source::KeyVariables => self.key_variables(),
             Source::WebIdentityVariables(name) => self.web_identity(
                 profile,
@@ -81,10 +81,11 @@ impl<'a> Chain<'a> {
                      assume a role with other credentials, set role_arn in a profile"
                 ),
             ),
-            Source::Container(name) => container::issuer(environment, &self.connector, name).map(Cache::provider),
-            Source::Instance => instance::issuer(environment, &self.connector).map(Cache::provider),
-            Source::Profile(source) => self.profile_provider(profile, source),
-        }
+            Source::Container(name) => container::issuer(environment, &self.connector, self.region, name),
+            Source::Instance => instance::issuer(environment, &self.connector),
+            Source::Profile(source) => self.profile_issuer(profile, source),
+        }?;
+        Ok(Cache::provider(issuer))
     }
 
     /// Returns the warnings about the profile's files that [`Self::provider`] has collected.
@@ -92,11 +93,7 @@ impl<'a> Chain<'a> {
         &self.warnings
     }
 
-    fn profile_provider(
-        &mut self,
-        profile: &Profile,
-        source: ProfileSource,
-    ) -> Result<AwsCredentialProvider, Rejection> {
+    fn profile_issuer(&mut self, profile: &Profile, source: ProfileSource) -> Result<Issuer, Rejection> {
         let selected_by = source.describe(profile);
 
         match source {
@@ -116,7 +113,7 @@ impl<'a> Chain<'a> {
             ),
             ProfileSource::Process => {
                 let line = setting(profile, "credential_process").unwrap_or_default();
-                Ok(Cache::provider(CredentialProcess::new(line)))
+                Ok(Issuer::Process(CredentialProcess::new(&line).map_err(invalid)?))
             }
             ProfileSource::SignIn(_) => Err(unsupported(&selected_by)),
             ProfileSource::WithoutRole(_) => Err(no_credentials(format!("{selected_by} needs role_arn"))),
@@ -127,34 +124,31 @@ impl<'a> Chain<'a> {
         }
     }
 
-    fn key_variables(&self) -> Result<AwsCredentialProvider, Rejection> {
+    fn key_variables(&self) -> Result<Issuer, Rejection> {
         access_key(
             KEY_VARIABLES.map(|name| self.environment.variable(name)),
             "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
         )
     }
 
-    /// Returns the provider for a web identity, or `advice` if the role or the token file is missing.
+    /// Returns the issuer for a web identity, or `advice` if the role or the token file is missing.
     fn web_identity(
         &self,
         profile: &Profile,
         role_arn: Option<String>,
         token_file: Option<String>,
         advice: &str,
-    ) -> Result<AwsCredentialProvider, Rejection> {
+    ) -> Result<Issuer, Rejection> {
         let (Some(role_arn), Some(token_file)) = (role_arn, token_file) else {
             return Err(no_credentials(advice));
         };
 
-        Ok(Cache::provider(WebIdentityRole {
-            sts: Sts::new(self.environment, &self.connector, self.region, self.attempts)?,
-            token_file: token_file.into(),
-            role_arn,
-            session_name: self.session_name(profile),
-        }))
+        let sts = Sts::new(self.environment, &self.connector, self.region)?;
+        let role = WebIdentityRole::new(sts, role_arn, token_file, self.session_name(profile).as_deref());
+        Ok(Issuer::WebIdentity(Box::new(role)))
     }
 
-    fn assumed_role(&mut self, profile: &Profile) -> Result<AwsCredentialProvider, Rejection> {
+    fn assumed_role(&mut self, profile: &Profile) -> Result<Issuer, Rejection> {
         if setting(profile, "mfa_serial").is_some() {
             return Err(unsupported(&describe_setting(profile, "mfa_serial")));
         }
@@ -181,18 +175,18 @@ impl<'a> Chain<'a> {
             }
         };
 
-        Ok(Cache::provider(AssumedRole {
-            sts: Sts::new(self.environment, &self.connector, self.region, self.attempts)?,
+        Ok(Issuer::Role(Box::new(AssumedRole {
+            sts: Sts::new(self.environment, &self.connector, self.region)?,
             source,
-            role_arn: setting(profile, "role_arn").unwrap_or_default(),
+            arn: setting(profile, "role_arn").unwrap_or_default(),
             session_name: self.session_name(profile),
             external_id: setting(profile, "external_id"),
-            duration_seconds: duration_seconds(profile)?,
-        }))
+            lifetime: session_lifetime(profile)?,
+        })))
     }
 
-    /// Returns the provider for the profile `name`, whose credentials assume the role in `profile`.
-    fn source_profile(&mut self, profile: &Profile, name: &str) -> Result<AwsCredentialProvider, Rejection> {
+    /// Returns the issuer for the profile `name`, whose credentials assume the role in `profile`.
+    fn source_profile(&mut self, profile: &Profile, name: &str) -> Result<Issuer, Rejection> {
         let selected_by = describe_setting(profile, "source_profile");
         let parent = self.environment.other_profile(name)?;
         if !parent.exists() {
@@ -213,11 +207,11 @@ impl<'a> Chain<'a> {
             )));
         };
 
-        self.profile_provider(&parent, source)
+        self.profile_issuer(&parent, source)
     }
 
-    /// Returns the provider that a profile's `credential_source` names.
-    fn credential_source(&self, profile: &Profile, name: &str) -> Result<AwsCredentialProvider, Rejection> {
+    /// Returns the issuer that a profile's `credential_source` names.
+    fn credential_source(&self, profile: &Profile, name: &str) -> Result<Issuer, Rejection> {
         let selected_by = describe_setting(profile, "credential_source");
         let has_key = self.environment.variable(KEY_VARIABLES[0]).is_some();
 
@@ -226,11 +220,9 @@ impl<'a> Chain<'a> {
             "environment" => Err(no_credentials(format!(
                 "{selected_by} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
             ))),
-            "ecscontainer" => {
-                container::issuer(self.environment, &self.connector, &selected_by).map(Cache::provider)
-            }
+            "ecscontainer" => container::issuer(self.environment, &self.connector, self.region, &selected_by),
             "ec2instancemetadata" if self.allows_instance_role => {
-                instance::issuer(self.environment, &self.connector).map(Cache::provider)
+                instance::issuer(self.environment, &self.connector)
             }
             "ec2instancemetadata" => Err(no_credentials(format!("{selected_by} needs --instance-role"))),
             _ => Err(no_credentials(format!(
@@ -241,38 +233,33 @@ impl<'a> Chain<'a> {
 
     fn session_name(&self, profile: &Profile) -> Option<String> {
         self.environment
-            .variable("AWS_ROLE_SESSION_NAME")
+            .variable(SESSION_NAME_VARIABLE)
             .or_else(|| setting(profile, "role_session_name"))
     }
 }
 
-/// Returns the provider for a key id, a secret and an optional session token. `names` describes the first two.
-fn access_key(values: [Option<String>; 3], names: &str) -> Result<AwsCredentialProvider, Rejection> {
+/// Returns the issuer for a key id, a secret and an optional session token. `names` describes the first two.
+fn access_key(values: [Option<String>; 3], names: &str) -> Result<Issuer, Rejection> {
     let is_usable = values.iter().flatten().all(|value| is_header_text(value));
 
     match values {
-        [Some(key_id), Some(secret_key), token] if is_usable => {
-            let credential = AwsCredential {
-                key_id,
-                secret_key,
-                token,
-            };
-            Ok(Arc::new(StaticCredentialProvider::new(credential)))
-        }
+        [Some(key_id), Some(secret_key), token] if is_usable => Ok(Issuer::Key(Credentials::new(
+            key_id, secret_key, token, None, "key",
+        ))),
         _ => Err(invalid(format!("{names} must both be set, to one line of ASCII")).into()),
     }
 }
 
-fn duration_seconds(profile: &Profile) -> Result<Option<i32>, Rejection> {
+fn session_lifetime(profile: &Profile) -> Result<Option<Duration>, Rejection> {
     let Some(text) = setting(profile, "duration_seconds") else {
         return Ok(None);
     };
 
-    let seconds = text.parse::<i32>().map_err(|_| {
+    let seconds = text.parse::<u32>().map_err(|_| {
         let name = describe_setting(profile, "duration_seconds");
         invalid(format!("{name} must be a whole number, got {text:?}"))
     })?;
-    Ok(Some(seconds))
+    Ok(Some(Duration::from_secs(seconds.into())))
 }
 
 fn no_credentials(advice: impl Into<String>) -> Rejection {

@@ -2,13 +2,13 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use aws_config::ecs::EcsCredentialsProvider;
 use backup::Error;
 use url::{Host, Url};
 
 use super::connector::{Connector, parse_url};
 use super::error::Rejection;
-use super::provided::Provided;
+use super::issuer::Issuer;
+use super::loader::Loader;
 use crate::environment::{Environment, invalid};
 
 const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
@@ -25,27 +25,27 @@ const EKS_AGENT_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x2
 pub(super) fn issuer(
     environment: &Environment<'_>,
     connector: &Connector,
+    region: &str,
     selected_by: &str,
-) -> Result<Provided, Rejection> {
-    // The provider reads the variables itself, but only for its first request. A wrong URL is a usage error, which is
-    // reported before any work starts.
-    let (variable, _) = endpoint(environment, selected_by)?;
+) -> Result<Issuer, Rejection> {
+    let mut loader = Loader::new(connector.direct(), region);
+    loader.set(FULL_URI, endpoint(environment, selected_by)?);
 
-    let provider = EcsCredentialsProvider::builder()
-        .configure(&connector.direct_config())
-        .build();
-    Ok(Provided::new(
-        provider,
-        format!("cannot get credentials from {variable}"),
-    ))
+    if let Some(path) = environment.variable(TOKEN_FILE) {
+        loader.set_token_file(TOKEN_FILE, path);
+    } else if let Some(token) = environment.variable(TOKEN) {
+        loader.set(TOKEN, token);
+    }
+
+    Ok(Issuer::Container(Box::new(loader)))
 }
 
-/// Returns the variable that names the endpoint, and the endpoint's validated URL.
-fn endpoint(environment: &Environment<'_>, selected_by: &str) -> Result<(&'static str, Url), Rejection> {
+/// Returns the endpoint's URL. The URL is validated here, so that a usage error is reported before any work starts.
+fn endpoint(environment: &Environment<'_>, selected_by: &str) -> Result<Url, Rejection> {
     if let Some(path) = environment.variable(RELATIVE_URI) {
-        Ok((RELATIVE_URI, relative_url(&path)?))
+        Ok(relative_url(&path)?)
     } else if let Some(text) = environment.variable(FULL_URI) {
-        Ok((FULL_URI, full_url(&text)?))
+        Ok(full_url(&text)?)
     } else {
         Err(Rejection::NoCredentials(format!(
             "{selected_by} needs {FULL_URI} or {RELATIVE_URI}"

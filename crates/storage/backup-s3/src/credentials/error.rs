@@ -3,6 +3,7 @@
 use std::error::Error as StdError;
 use std::{fmt, iter};
 
+use aws_credential_types::provider::error::CredentialsError;
 use backup::{Error, Fault};
 
 /// The reason why the settings yield no credential provider.
@@ -21,7 +22,7 @@ impl From<Error> for Rejection {
 }
 
 /// A failure to fetch credentials. It is passed through `object_store` as the source of an error.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct CredentialError {
     pub(crate) fault: Fault,
     pub(super) cause: String,
@@ -42,19 +43,6 @@ impl CredentialError {
         }
     }
 
-    /// Converts an error of AWS's libraries. The outermost error is left out, because that error only names a category.
-    pub(super) fn from_library(error: &(dyn StdError + 'static)) -> Self {
-        let causes = || iter::successors(Some(error.source().unwrap_or(error)), |cause| (*cause).source());
-
-        match causes().find_map(|cause| cause.downcast_ref::<Self>()) {
-            Some(outage) => Self::unavailable(outage.cause.as_str()),
-            None => {
-                let texts: Vec<String> = causes().map(ToString::to_string).collect();
-                Self::denied(texts.join(": ").trim_end())
-            }
-        }
-    }
-
     /// Puts the failed operation before the cause.
     pub(super) fn with_context(self, context: &str) -> Self {
         Self {
@@ -71,6 +59,22 @@ impl fmt::Display for CredentialError {
 }
 
 impl StdError for CredentialError {}
+
+impl From<CredentialsError> for CredentialError {
+    /// Converts an error of `aws-config`. The outermost error is left out, because that error only names a category.
+    fn from(error: CredentialsError) -> Self {
+        let error: &(dyn StdError + 'static) = &error;
+        let causes = || iter::successors(Some(error.source().unwrap_or(error)), |cause| (*cause).source());
+
+        match causes().find_map(|cause| cause.downcast_ref::<Self>()) {
+            Some(of_connector) => of_connector.clone(),
+            None => {
+                let texts: Vec<String> = causes().map(ToString::to_string).collect();
+                Self::denied(texts.join(": "))
+            }
+        }
+    }
+}
 
 impl From<CredentialError> for object_store::Error {
     fn from(error: CredentialError) -> Self {

@@ -1,25 +1,21 @@
 //! Credentials of an EC2 instance's role, from version 2 of the instance metadata service (IMDSv2).
 
 use aws_config::imds::Client;
-use aws_config::imds::client::ImdsResponseRetryClassifier;
 use aws_config::imds::credentials::ImdsCredentialsProvider;
-use aws_smithy_runtime_api::client::retries::classifiers::SharedRetryClassifier;
+use aws_config::provider_config::ProviderConfig;
 use backup::Error;
 
 use super::connector::{Connector, parse_url};
 use super::error::Rejection;
-use super::provided::Provided;
+use super::issuer::{ISSUE_TIMEOUT, Issuer};
 use crate::environment::{Environment, invalid};
 
 const DISABLED: &str = "AWS_EC2_METADATA_DISABLED";
 const ENDPOINT: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 const ENDPOINT_MODE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE";
 
-/// Number of attempts for each request. With more, the library's overall timeout would hide why the attempts failed.
-const ATTEMPTS: u32 = 2;
-
 /// Returns the issuer of the instance's credentials.
-pub(super) fn issuer(environment: &Environment<'_>, connector: &Connector) -> Result<Provided, Rejection> {
+pub(super) fn issuer(environment: &Environment<'_>, connector: &Connector) -> Result<Issuer, Rejection> {
     if let Some(text) = environment.variable(DISABLED)
         && input::boolean(&text).map_err(|cause| invalid(format!("{DISABLED} {cause}")))?
     {
@@ -35,25 +31,20 @@ pub(super) fn issuer(environment: &Environment<'_>, connector: &Connector) -> Re
     };
     let url = parse_url(ENDPOINT, &url)?;
 
-    let config = connector.direct_config();
-    // The connector reports every outage as a failed connection.
-    let classifier = ImdsResponseRetryClassifier::default().with_retry_connect_timeouts(true);
+    // The library's own timeouts would end the connector's retries early.
+    let config = ProviderConfig::without_region().with_http_client(connector.direct());
     let client = Client::builder()
         .configure(&config)
         .endpoint(url.as_str())
         .map_err(|error| invalid(format!("{ENDPOINT} is invalid: {error}")))?
-        .max_attempts(ATTEMPTS)
-        .retry_classifier(SharedRetryClassifier::new(classifier))
+        .operation_attempt_timeout(2 * ISSUE_TIMEOUT)
+        .operation_timeout(2 * ISSUE_TIMEOUT)
         .build();
 
     let provider = ImdsCredentialsProvider::builder()
         .configure(&config)
-        .imds_client(client)
-        .build();
-    Ok(Provided::new(
-        provider,
-        "cannot get the role of the EC2 instance through IMDSv2",
-    ))
+        .imds_client(client);
+    Ok(Issuer::Instance(Box::new(provider.build())))
 }
 
 fn default_endpoint(mode: Option<&str>) -> Result<&'static str, Error> {

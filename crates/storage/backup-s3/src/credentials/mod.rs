@@ -1,8 +1,8 @@
 //! The credentials for S3, from the settings of AWS's standard credential providers.
 //!
-//! Start reading at `source.rs`, which orders the sources. `chain.rs` builds the provider for the first source.
-//! Only the choice of the source is made here: `aws-config` and `aws-sdk-sts` fetch the credentials. The default chain
-//! of `aws-config` is not used, because that chain skips a missing profile and ends at the instance metadata service.
+//! Start reading at `source.rs`, which orders the sources. `chain.rs` builds the issuer for the first source, and
+//! `issuer.rs` calls the matching provider of `aws-config`. Decision 0019 explains why the library does not choose the
+//! source.
 
 mod cache;
 mod chain;
@@ -10,8 +10,9 @@ mod connector;
 mod container;
 mod error;
 mod instance;
+mod issuer;
+mod loader;
 mod process;
-mod provided;
 mod source;
 mod sts;
 

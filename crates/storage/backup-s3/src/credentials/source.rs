@@ -12,6 +12,7 @@ use crate::environment::{Environment, trimmed};
 pub(super) const KEY_VARIABLES: [&str; 3] =
     ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
 pub(super) const ROLE_VARIABLE: &str = "AWS_ROLE_ARN";
+pub(super) const SESSION_NAME_VARIABLE: &str = "AWS_ROLE_SESSION_NAME";
 pub(super) const TOKEN_FILE_VARIABLE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 
 /// The profile settings of IAM Identity Center and of `aws login`.

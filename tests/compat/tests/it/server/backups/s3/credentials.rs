@@ -225,8 +225,10 @@ fn an_outage_of_the_platform_is_not_reported_as_denied_access() -> Result<()> {
     let failing = Stub::start(|_| Ok(Reply::new(503, "")))?;
     let url = failing.url();
 
-    setup.rejects(&[(FULL_URI, &url)], 7, "503")?;
-    setup.rejects(&[("AWS_EC2_METADATA_SERVICE_ENDPOINT", &url)], 7, "503")
+    for variable in [FULL_URI, "AWS_EC2_METADATA_SERVICE_ENDPOINT"] {
+        setup.rejects(&[(variable, &url), ("AWS_MAX_ATTEMPTS", "1")], 7, "503")?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -303,7 +305,31 @@ fn a_container_needs_no_token_and_prefers_the_token_file() -> Result<()> {
 }
 
 #[test]
-fn files_are_read_as_editors_save_them_or_rejected() -> Result<()> {
+fn an_empty_variable_of_a_container_counts_as_unset() -> Result<()> {
+    let setup = Setup::start()?;
+    let url = setup.container_url();
+    let variables = [
+        ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", ""),
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", ""),
+        (FULL_URI, url.as_str()),
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "fixed"),
+    ];
+
+    setup.runs_as(WITH_INSTANCE_ROLE, &variables[..2], "instance")?;
+    setup.runs_as(WITH_INSTANCE_ROLE, &variables, "container-fixed")
+}
+
+#[test]
+fn a_credential_process_needs_no_shell() -> Result<()> {
+    let setup = Setup::start()?;
+    let config = "[default]\ncredential_process = /bin/cat key.json\n";
+    setup.site.write("config", config)?;
+
+    setup.runs_as(LIST, &[("PATH", "empty")], "process")
+}
+
+#[test]
+fn files_are_read_as_editors_save_them() -> Result<()> {
     let setup = Setup::start()?;
     let url = setup.container_url();
     let container = [
@@ -314,7 +340,7 @@ fn files_are_read_as_editors_save_them_or_rejected() -> Result<()> {
     for token in ["of-the-pod\n", "\u{feff}of-the-pod\r\n"] {
         setup.site.write("token", token)?;
         setup.runs_as(LIST, &WEB_IDENTITY, "pod-by-of-the-pod")?;
-        setup.rejects(&container, 6, "auth token")?;
+        setup.runs_as(LIST, &container, "container-of-the-pod")?;
     }
 
     let config =

@@ -152,14 +152,14 @@ fn a_credential_process_is_run_once_and_only_without_other_credentials() -> Resu
             "echo the vault is sealed >&2; exit 3".to_owned(),
             "the vault is sealed",
         ),
-        (print(2, "2200-01-01T00:00:00Z"), "unknown version number"),
+        (print(2, "2200-01-01T00:00:00Z"), "must print JSON"),
         (print(1, "2020-01-01T00:00:00Z"), "have expired"),
     ] {
         program(&script)?;
         site.check(CREATE, &NO_KEY, 6, text)?;
     }
     for (profile, text) in [
-        ("credential_process = ./missing", "./missing"),
+        ("credential_process = ./missing", "./missing, cannot be started"),
         ("sso_session = corp", "aws configure export-credentials"),
         (
             "sso_start_url = https://sso.example",
