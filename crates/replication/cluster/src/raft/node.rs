@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Config, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use types::LogIndex;
 
 use super::deliveries::Deliveries;
@@ -44,6 +44,9 @@ const NEAR_ENTRIES: u64 = 256;
 /// win the election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 const TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Maximum time that a shutdown waits for queued writes of the log.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Range of the randomized election timeout: the time without contact from a leader after which a node stands for
 /// election.
@@ -487,9 +490,13 @@ impl Node {
         self.store.shared().outgoings().take_damaged()
     }
 
-    /// Shuts Raft down. The log is kept.
+    /// Shuts Raft down, and waits briefly until the log is no longer written. The log is kept.
     pub async fn shutdown(&self) -> Result<(), NodeError> {
-        self.raft.shutdown().await.map_err(raft_error)
+        self.raft.shutdown().await.map_err(raft_error)?;
+
+        // An unfinished write was never acknowledged, so a full or stalled disk need not delay the stop any longer.
+        drop(timeout(CLOSE_TIMEOUT, self.store.close()).await);
+        Ok(())
     }
 }
 

@@ -28,6 +28,8 @@ pub(crate) struct LogStore {
     shared: Arc<SharedLog>,
     writes: UnboundedSender<Write>,
     has_asked: Arc<AtomicBool>,
+    /// Whether Raft has shut down.
+    is_closed: Arc<AtomicBool>,
 }
 
 impl LogStore {
@@ -41,8 +43,10 @@ impl LogStore {
         let shared = Arc::new(SharedLog::new(log, mark, process));
         let (writes, asked) = unbounded_channel();
 
+        let is_closed = Arc::default();
         let writer = Writer {
             shared: Arc::clone(&shared),
+            is_closed: Arc::clone(&is_closed),
             runtime,
         };
         shared.process().spawn("raft-log", Box::pin(writer.run(asked)))?;
@@ -51,6 +55,7 @@ impl LogStore {
             shared,
             writes,
             has_asked: Arc::default(),
+            is_closed,
         })
     }
 
@@ -106,6 +111,12 @@ impl LogStore {
             return Ok(());
         }
         self.ask_and_wait(Write::Barrier).await
+    }
+
+    /// Ends the writes of the committed prefix, for which nobody waits, and then waits for all queued operations.
+    pub(crate) async fn close(&self) -> io::Result<()> {
+        self.is_closed.store(true, Ordering::Release);
+        self.settle().await
     }
 
     /// Writes to the disk and syncs. Returns false if the disk is full.

@@ -4,6 +4,7 @@
 //! operations share one sync, and their completions are reported in the same order.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use journal::{EntryKind, JournalError, LogLocation, NewEntry, ReplicatedLog, SnapshotReceipt};
@@ -31,7 +32,7 @@ pub(crate) enum Write {
     Truncate(LogIndex, oneshot::Sender<()>),
     Purge(LogIndex),
     /// Writes Raft metadata in which only the committed prefix has changed. The write becomes durable with the next
-    /// sync, and is skipped on a full disk.
+    /// sync, and is skipped on a full disk and after Raft has shut down.
     Committed(Mark),
     /// Seals the log (records that all earlier writes are durable) as soon as no other operation is waiting.
     Seal,
@@ -48,6 +49,8 @@ pub(crate) struct Writer {
     pub(crate) shared: Arc<SharedLog>,
     /// The runtime that provides the writer's timers.
     pub(crate) runtime: Handle,
+    /// Whether Raft has shut down.
+    pub(crate) is_closed: Arc<AtomicBool>,
 }
 
 impl Writer {
@@ -134,6 +137,7 @@ impl Writer {
                 Write::Mark(mark, _) => log.set_mark(&mark.encode()),
                 Write::Truncate(index, _) => log.truncate_after(log.last_id().index.min(*index)),
                 Write::Purge(index) => log.purge(*index),
+                Write::Committed(_) if self.is_closed.load(Ordering::Acquire) => Ok(()),
                 Write::Committed(mark) => match log.set_mark(&mark.encode()) {
                     Err(JournalError::Full { .. }) => Ok(()),
                     result => result,
