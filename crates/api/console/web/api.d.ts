@@ -371,6 +371,14 @@ export type Config = {
   weak_secrets?: string[];
 };
 
+/** A page of the console, whose address is /console/SCREEN/NAMES?QUERY */
+export type ConsolePage = {
+  /** The further segments of the path, such as an account and a queue */
+  names: string[];
+  query: { [key: string]: string };
+  screen: string;
+};
+
 export type CopyChoice = {
   /** The partition whose copy is served from now on */
   partition: number;
@@ -661,6 +669,8 @@ export type FindResults = {
 /** Something that needs attention */
 export type Finding = {
   age_seconds: number;
+  /** The age in English, such as "for 3 min"; absent if `message` states the age */
+  age_text?: string | null;
   /** Seconds by which a clock is ahead; negative if the clock is behind */
   ahead_seconds?: number | null;
   /** The code's own Prometheus alert; the catch-all alerts cover the others */
@@ -709,12 +719,16 @@ export type Finding = {
   /** The cause for which messages were or will be lost, as in docs/reference/loss-rules.md */
   loss?: string | null;
   max?: number | null;
+  /** The problem in English, worded to follow the name of the subject. Absent in a response from version 0.4.0 */
+  message?: string | null;
   /** The id of the replay, as in the list of operations */
   operation?: string | null;
   /** Number of operators that use the issuer, and so cannot sign in on the node */
   operators?: number | null;
   /** The option that raises the resource's capacity, or that names the certificate */
   option?: string | null;
+  /** The console page with the details */
+  page?: ConsolePage | null;
   /** The `EndingPoint` since which the subscription receives no new messages */
   paused_since?: string | null;
   /** The address of the other node in a conflict */
@@ -759,6 +773,8 @@ export type Finding = {
   url?: string | null;
   /** Usage of a limit, or bytes of memory */
   used?: number | null;
+  /** The case that `message` describes, if the code has several. Translations select their wording by this name */
+  variant?: string | null;
   visible?: number | null;
   /** Number of messages that wait for the webhook */
   waiting?: number | null;
@@ -767,7 +783,7 @@ export type Finding = {
 };
 
 /** The kind of problem that a finding reports; later versions add codes */
-export type FindingCode = "last_good_copy" | "two_clusters" | "node_is_clone" | "clone_refused" | "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "slow_link" | "memory_low" | "seal_key" | "keys_rejected" | "key_expired" | "token_expired" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "node_removed" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "key_expiring" | "token_expiring" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "crash_loop" | "retrying" | "unsupported" | "group_blocked" | "expiring" | "unread" | "undeleted" | "stalled" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "path_changed" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "encryption_lapsed" | "keys_unencrypted" | "weak_durability" | "public_url_missing" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
+export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_expired" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "deliveries_dropped" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "path_changed" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
 
 /** The severity of a finding. critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
