@@ -19,6 +19,11 @@ use crate::record::ENTRY_BYTES_MAX;
 pub trait Driver {
     /// Opens the journal on the current contents of the storage. The previously opened journal has been dropped.
     fn open(&mut self, replay: &mut dyn Replay) -> Result<Box<dyn Journal>, JournalError>;
+
+    /// Returns the maximum bytes of metadata that the driver writes to its log in the background, after the last entry.
+    fn trailing_bytes_max(&self) -> u64 {
+        0
+    }
 }
 
 /// A record of everything that a journal replayed at startup.
@@ -391,7 +396,8 @@ pub fn a_snapshot_replaces_the_entries_before_it<D: Driver>(driver: &mut D) {
 
         let content = entry(round, round as usize * 99_999);
         snapshot(journal.as_mut(), last, &content);
-        assert_eq!(journal.log_bytes_since_snapshot(), 0);
+        let trailing_bytes = journal.log_bytes_since_snapshot();
+        assert!(trailing_bytes <= driver.trailing_bytes_max(), "{trailing_bytes}");
         assert!(journal.snapshot_bytes() > stored_bytes);
         stored_bytes = journal.snapshot_bytes();
 

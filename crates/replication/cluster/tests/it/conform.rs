@@ -30,6 +30,11 @@ impl RestoreSnapshot for Restore<'_> {
 }
 
 impl Driver for SingleNode {
+    /// Allows two writes of the committed position, which are shorter than one entry of the checks.
+    fn trailing_bytes_max(&self) -> u64 {
+        600
+    }
+
     fn open(&mut self, replay: &mut dyn Replay) -> Result<Box<dyn Journal>, JournalError> {
         if let Some(node) = self.node.take() {
             self.runtime.block_on(node.shutdown()).expect("the node ends");
