@@ -20,7 +20,8 @@ from generated.checks import Trial, first_fault
 from generated.program import DAY, DEPLOY_DAY, Program, message_value, submitted_step
 from generated.reference import LANGUAGES, outcomes
 
-# Time after which a worker with frozen runs is asked to hand over its other jobs.
+# Time without a new step or page after which a worker with frozen runs is asked to hand over its other jobs. A handover of a job that is
+# only slow could lose the failure of its step, which the reference does not allow for.
 HANDOVER_SECONDS = 6
 
 
@@ -118,9 +119,12 @@ class Batch:
 
     def _wait_until_idle(self, worker: Subject) -> list[str]:
         """Waits until only frozen runs are left, and returns their jobs."""
-        deadline = time.monotonic() + HANDOVER_SECONDS
+        deadline, lines = time.monotonic() + HANDOVER_SECONDS, 0
 
         def is_held() -> bool:
+            nonlocal deadline, lines
+            if (written := len(self.deployment.lines("steps")) + len(self.deployment.lines("pages"))) > lines:
+                deadline, lines = time.monotonic() + HANDOVER_SECONDS, written
             return time.monotonic() > deadline and bool(self._frozen(worker))
 
         with suppress(AssertionError):
