@@ -439,8 +439,12 @@ impl Committer {
     /// Returns whether another turn is due immediately, even without new requests.
     pub(super) fn is_due(&self) -> bool {
         let now = self.handle.monotonic();
-        let has_inputs = !self.inputs.is_empty() && self.owner.may_step();
-        has_inputs || self.owner.is_behind() || self.owner.next_wake().is_some_and(|at| at <= now)
+        self.has_ready_requests() || self.owner.next_wake().is_some_and(|at| at <= now)
+    }
+
+    /// Returns whether accepted requests are ready for the next turn.
+    pub(super) fn has_ready_requests(&self) -> bool {
+        (!self.inputs.is_empty() && self.owner.may_step()) || self.owner.is_behind()
     }
 
     /// Takes the duration of the last disk sync, if the last turn committed a batch.

@@ -234,8 +234,8 @@ impl Driver {
         sleep
     }
 
-    /// Runs at least one turn, and up to `turns_max` while more are due. Returns the time to sleep, or `None` after the
-    /// final turns of a shutdown.
+    /// Runs at least one turn, and up to `turns_max` while more are due and the inbox is open. Returns the time to
+    /// sleep, or `None` after the final turns of a shutdown.
     fn take_turns(&self, is_closed: bool, turns_max: usize) -> Option<Duration> {
         let mut guard = self.lock_committer();
         if is_closed && let Some(mut state) = guard.take() {
@@ -249,7 +249,8 @@ impl Driver {
         state.delay_commit(&self.handle);
 
         let mut turns = 0;
-        while turns == 0 || (turns < turns_max && state.committer.is_due()) {
+        while turns == 0 || (turns < turns_max && state.committer.is_due() && !self.handle.inbox.is_closed())
+        {
             state.take_turn(self);
             state.committer.maintain();
             turns += 1;

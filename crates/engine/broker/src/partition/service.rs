@@ -165,7 +165,8 @@ impl Committer {
         self.take_turn();
 
         loop {
-            while self.is_due() {
+            // The owner's own work ends at the timeout, because on a slow disk a schedule can be due after every turn.
+            while self.has_ready_requests() || (self.is_due() && self.handle.monotonic() < until) {
                 self.take_turn();
                 self.maintain();
             }

@@ -7,13 +7,15 @@ use std::time::{Duration, Instant};
 
 use admission::Resource;
 use broker::{BrokerError, InboxLimits, ReceiveOptions, ReceivedBatch, Status};
-use queue_core::{AttributeChange, Counters, QueueError, RedrivePolicy};
+use job_core::{MissedTicks, Rule, Word};
+use queue_core::{AttributeChange, Counters, QueueError, RedrivePolicy, ScheduleStep};
 use simulator::{Random, SimDisk};
 use tokio::time::timeout;
 use types::{QueueKey, TenantId};
 
 use crate::node::text_of;
 use crate::requests::{entry, key};
+use crate::schedules::definition;
 use crate::served::{Driver, Settings, TestBroker, poll_once, receive, send, until};
 
 by_both_drivers!(
@@ -379,6 +381,35 @@ async fn the_reactor_commits_by_itself_only_while_the_disk_is_quick() {
     served.gate.slow_down(Duration::ZERO);
     commits_on_the_reactor(&served).await;
     served.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_ends_although_a_schedule_is_due_after_every_slow_commit() {
+    const SYNC: Duration = Duration::from_secs(2);
+    const COMMITS_MAX: u64 = 20;
+
+    let served = TestBroker::with_queue(&Settings::of(Driver::CommitThread)).await;
+    let every_second = definition(Rule::Every(1), MissedTicks::Latest);
+    let put = ScheduleStep::Put(Arc::new(every_second));
+    let stored = served.broker.change_schedule(key("q"), Word::known("s"), put);
+    stored.await.unwrap();
+
+    served.gate.shut();
+    let before = served.gate.came();
+    served.clock.advance(SYNC);
+    served.broker.stop();
+
+    for passed in before..before + COMMITS_MAX {
+        let has_stopped_or_commits = || served.thread.is_finished() || served.gate.came() > passed;
+        until("the broker stops or commits", has_stopped_or_commits).await;
+        served.clock.advance(SYNC);
+        served.gate.let_one_pass();
+    }
+
+    let commits = served.gate.came() - before;
+    served.gate.open();
+    served.stop();
+    assert!((1..COMMITS_MAX).contains(&commits), "{commits}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
