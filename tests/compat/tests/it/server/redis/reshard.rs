@@ -70,19 +70,31 @@ impl<'a> OpenSlot<'a> {
         }
     }
 
+    /// Runs `redis-cli --cluster fix` as the manual describes.
+    fn fix(&self) -> Result<()> {
+        let mut fix = Command::new(Flavor::Redis.program()?.with_file_name("redis-cli"));
+        fix.args([
+            "--cluster",
+            "fix",
+            &self.source.address().to_string(),
+            "--cluster-yes",
+        ]);
+        let mut output = run_to_end(&mut fix, LIMIT)?;
+
+        // The tool assigns the slot before it moves the keys back, and meanwhile an instance may rewrite a missing key.
+        if String::from_utf8_lossy(&output.stdout).contains("Value check failed") {
+            output = run_to_end(fix.arg("--cluster-replace"), LIMIT)?;
+        }
+
+        ensure!(output.status.success(), "{output:?}");
+        Ok(())
+    }
+
     /// Closes the slot, and checks that one node has the whole log.
     fn end(&self, end: End, fleet: &mut Fleet) -> Result<()> {
         let emptied = match end {
             End::Fixed => {
-                let mut fix = Command::new(Flavor::Redis.program()?.with_file_name("redis-cli"));
-                fix.args([
-                    "--cluster",
-                    "fix",
-                    &self.source.address().to_string(),
-                    "--cluster-yes",
-                ]);
-                let output = run_to_end(&mut fix, LIMIT)?;
-                ensure!(output.status.success(), "{output:?}");
+                self.fix()?;
                 match self.source.run("EXISTS ssq:leader") {
                     Ok(()) => self.target,
                     Err(_) => self.source,
