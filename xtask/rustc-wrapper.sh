@@ -11,6 +11,15 @@ if [[ " $* " == *" --test "* ]]; then
     esac
 fi
 
+# At the level "s", a crate calls the copies of generic functions, even of `Option::map`, that its unoptimized dependencies have
+# compiled. Own copies are much faster, and take no longer to compile once the standard library's checks of unsafe code are off.
+# Assertions and overflow checks stay. The options are unstable, but rust-toolchain.toml pins the version, and the last one keeps
+# unstable features out of the code.
+if [[ " $* " == *" opt-level="[s2]" "* ]]; then
+    export RUSTC_BOOTSTRAP=1
+    set -- "$@" -Z share-generics=no -Z ub-checks=no -Z allow-features=
+fi
+
 # A first build writes no incremental data: that takes time, and CI never uses it. Setting CARGO_INCREMENTAL instead would make cargo
 # rebuild the whole workspace on the second run. One code generation unit is the least work, as for dependencies in Cargo.toml.
 if [[ -n ${HOLDFAST_FIRST_BUILD:-} ]]; then
