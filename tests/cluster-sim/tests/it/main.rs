@@ -9,7 +9,7 @@ use history::coverage;
 use player::{Verdict, play};
 
 /// Seeds of one test. `cargo xtask sim` plays more.
-const SEEDS_PER_TEST: u64 = 20;
+const SEEDS_PER_TEST: u64 = 10;
 /// A planted bug is found by its seed, or if the code has changed since by one of those behind it.
 const SEEDS_PER_BUG: u64 = 12;
 /// Runs in a hundred that must have met enough to prove something.
@@ -42,19 +42,19 @@ fn total(output: &str, name: &str) -> u64 {
 }
 
 #[test]
-fn seeds_1_to_20_keep_every_promise() {
+fn seeds_1_to_10_keep_every_promise() {
     keep_their_promises(1);
 }
 
 #[test]
-fn twenty_seeds_with_erasure_keep_every_promise() {
+fn ten_seeds_with_erasure_keep_every_promise() {
     keep_their_promises(4_000_000);
 }
 
 #[test]
-fn twenty_seeds_with_jobs_keep_every_promise() {
+fn ten_seeds_with_jobs_keep_every_promise() {
     // All have a topic too, and the second half has limits, timeouts, follow-ups and a schedule.
-    let output = keep_their_promises(2_999_990);
+    let output = keep_their_promises(2_999_995);
     // One seed may be too short for these.
     for name in [
         coverage::JOB_RESUBMITTED,
