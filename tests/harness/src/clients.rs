@@ -65,7 +65,6 @@ pub fn check_manifests(deploy: &Path, reference: &Path) -> Result<()> {
         .arg(folder().join("manifests.py"))
         .arg(deploy)
         .arg(reference);
-    command.env("PYTHONDONTWRITEBYTECODE", "1");
 
     let output = run_to_end(&mut command, RUN_LIMIT)?;
     let text = [output.stdout, output.stderr].concat();
@@ -179,9 +178,7 @@ fn without_aws_settings(command: &mut Command) {
     command
         .env("AWS_CONFIG_FILE", &nowhere)
         .env("AWS_SHARED_CREDENTIALS_FILE", &nowhere);
-    command
-        .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("PYTHONDONTWRITEBYTECODE", "1");
+    command.env("AWS_EC2_METADATA_DISABLED", "true");
 }
 
 fn folder() -> PathBuf {

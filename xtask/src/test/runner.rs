@@ -16,7 +16,7 @@ use super::options::Partition;
 use crate::build::{Scope, linting_cargo};
 use crate::clients::Variables;
 use crate::install::{cargo_tool, in_path};
-use crate::tools::{capture, root, run_and_keep, works};
+use crate::tools::{capture, root, run_and_keep, temporary_dir, works};
 
 const PROGRAM: &str = "cargo-nextest";
 const VERSION: &str = "0.9.132";
@@ -114,6 +114,11 @@ impl<'a> Runner<'a> {
             .args(self.scope.arguments())
             .args(wrapper_arguments())
             .envs(variables);
+        // The suites start thousands of Python processes. Each would otherwise compile the library and the test's
+        // modules again, which is a third of its start.
+        command
+            .env("PYTHONPYCACHEPREFIX", temporary_dir()?.join("bytecode"))
+            .env_remove("PYTHONDONTWRITEBYTECODE");
         if let Some(Partition { number, count }) = partition {
             // Partition by hash, so that a test stays in its part when other tests are added.
             command.args(["--partition", &format!("hash:{number}/{count}")]);

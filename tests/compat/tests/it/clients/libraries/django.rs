@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(300);
 
 fn exports(postgres: &Postgres) -> String {
     format!(
-        "export PGHOST='{}' PGUSER=postgres PGDATABASE=postgres PYTHONPATH='{}' PYTHONDONTWRITEBYTECODE=1",
+        "export PGHOST='{}' PGUSER=postgres PGDATABASE=postgres PYTHONPATH='{}'",
         postgres.socket_directory().display(),
         repository().join("clients/python").display(),
     )

@@ -89,7 +89,6 @@ impl Setup<'_> {
             .arg(settings.to_string())
             .current_dir(self.home.path())
             .env("PYTHONPATH", folder)
-            .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("HOLDFAST_ENDPOINT", self.server.sqs_url())
             .env("HOLDFAST_ACCESS_KEY_ID", ACCESS_KEY_ID)
             .env("HOLDFAST_SECRET_ACCESS_KEY", SECRET_ACCESS_KEY);

@@ -5,7 +5,7 @@ use harness::{Postgres, repository, run_script};
 
 fn pytest(files: &str, variables: &[(&str, String)]) -> Result<()> {
     let script = format!(
-        r#"export PYTHONPATH="$PWD" PYTHONDONTWRITEBYTECODE=1
+        r#"export PYTHONPATH="$PWD"
         "${{HOLDFAST_TEST_PYTHON_JOBS:?run cargo xtask test}}" -m pytest -q -p no:cacheprovider --tb=short tests/jobs/{files}"#
     );
     run_script(&repository().join("clients/python"), &script, variables).map(drop)

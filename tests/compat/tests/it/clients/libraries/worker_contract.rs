@@ -6,8 +6,6 @@ use harness::{Scratch, in_parallel, repository, run_script};
 const SUBJECTS: [&str; 6] = ["threads", "asyncio", "processes", "node", "rust", "command"];
 /// No scenario with steps applies to a command, and pytest fails a run without tests.
 const LIBRARIES: [&str; 5] = ["threads", "asyncio", "processes", "node", "rust"];
-/// The scenarios start hundreds of Python processes. Without a cache, each compiles the library again, which is a third of its start.
-const BYTECODE_CACHE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/contract-bytecode");
 
 /// Runs pytest once for each subject. They run side by side, because the scenarios mostly wait.
 fn check(selection: &str) -> Result<()> {
@@ -19,12 +17,10 @@ fn check_subjects(subjects: &[&str], selection: &str) -> Result<()> {
         let home = Scratch::new("contract")?;
         let script = format!(
             r#"export PYTHONPATH="$PWD/../../clients/python"
-            unset PYTHONDONTWRITEBYTECODE
             "$HOLDFAST_TEST_PYTHON_JOBS" -m pytest -q -x --basetemp "$SCRATCH/runs" --subject {subject} {selection}"#
         );
         let variables = [
             ("SCRATCH", home.path().display().to_string()),
-            ("PYTHONPYCACHEPREFIX", BYTECODE_CACHE.to_owned()),
             (
                 "CONTRACT_RUST_WORKER",
                 env!("CARGO_BIN_EXE_contract_worker").to_owned(),
