@@ -1,13 +1,12 @@
 """Application classes in a recorded value: the lookup of a class by its name, and the unset fields of pydantic models."""
 
 import dataclasses
-import sys
 from collections import deque
 from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
-from . import legacy
+from . import lazy_imports, legacy
 from .plain import fields_of, is_model
 
 Path = tuple[Any, ...]
@@ -29,18 +28,22 @@ def is_restorable(cls: type) -> bool:
     return is_model(cls) or dataclasses.is_dataclass(cls) or issubclass(cls, Enum) or is_named_tuple(cls)
 
 
-def loaded_class(name: str) -> type:
-    """Returns the class that `name_of` calls `name`, without importing anything. Raises `LookupError` if the class is not loaded."""
+def imported_class(name: str) -> type | None:
+    """Returns the class that `name_of` calls `name`, if the program has imported its module, eagerly or lazily."""
     module, _, qualname = name.partition(":")
-    found: Any = sys.modules.get(module)
-    for attribute in qualname.split("."):
-        found = getattr(found, "__dict__", {}).get(attribute)
+    found = lazy_imports.lookup(legacy.current_module(module, qualname), qualname) if qualname else None
+    return found if isinstance(found, type) else None
 
-    if not isinstance(found, type):  # The class is generic, or is defined in a function. The latest definition wins.
+
+def loaded_class(name: str) -> type:
+    """Returns the restorable class that `name_of` calls `name`. Raises `LookupError` if the program has not imported the class."""
+    found = imported_class(name)
+    if found is None:  # The class is generic, or is defined in a function. The latest definition wins.
+        qualname = name.partition(":")[2]
         found = {name_of(cls): cls for cls in _all_classes() if cls.__qualname__ == qualname}.get(name)
     if found is None or not is_restorable(found):
         raise LookupError("the class is not loaded (try: import it at the top of the handler's module)")
-    return found  # type: ignore[no-any-return]
+    return found
 
 
 def unset_fields(value: Any) -> list[list[Any]]:

@@ -1,4 +1,4 @@
-"""Records a step's failure, and rebuilds the exception from the record in every run, without importing or unpickling anything."""
+"""Records a step's failure, and rebuilds the exception from the record in every run, without unpickling anything."""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -6,7 +6,7 @@ from types import MemberDescriptorType
 from typing import Any, NamedTuple
 
 from . import legacy
-from .classes import name_of
+from .classes import imported_class, name_of
 from .endings import Cancelled, Permanent, RetryAfter, Snooze, StepFailed, StepInterrupted, Unsupported
 from .output import word
 from .plain import encode
@@ -111,6 +111,9 @@ def rebuild(step: str, document: Any, stop: Callable[[BaseException], None] | No
     if type(kept := stand_ins.pop("args", None)) is tuple:
         arguments = list(kept)
     fields = {**fields, **stand_ins}
+
+    for name in names:
+        imported_class(name)  # Completes a lazy import, without which the class would be missing in a new process.
 
     loaded = _loaded_classes(set(names))
     error = None

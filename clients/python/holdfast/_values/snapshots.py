@@ -5,15 +5,13 @@ down a different branch. Properties are never evaluated, because a property may 
 """
 
 import inspect
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from enum import Enum
 from types import MemberDescriptorType
 from typing import Any, NoReturn
 
-from . import legacy
-from .classes import name_of
+from .classes import imported_class, name_of
 from .endings import Permanent
 from .output import checked_output
 from .plain import encode
@@ -164,9 +162,5 @@ for _operation in _OPERATIONS:
 
 
 def _class_of(node: Snapshot) -> Any:
-    """Returns the class if its module is loaded, or None."""
-    module, _, qualname = node.get("class", "").partition(":")
-    found: Any = sys.modules.get(legacy.current_module(module, qualname))
-    for name in qualname.split("."):
-        found = getattr(found, "__dict__", {}).get(name)
-    return found if isinstance(found, type) else None
+    """Returns the class if the program has imported its module, or None."""
+    return imported_class(node.get("class", ""))

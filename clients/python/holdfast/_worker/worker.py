@@ -18,6 +18,7 @@ from .._client.middleware import as_context_manager
 from .._client.submission import Backoff
 from .._replay.job import Job, is_async
 from .._replay.rules import TASK, WORKFLOW, Rules
+from .._values import lazy_imports
 from .._values.options import Duration, count, normalize, seconds, whole_seconds
 from .._values.output import word
 from .handlers.handler import Handler
@@ -99,6 +100,7 @@ class Worker:
 
         def register(handler: H) -> H:
             _refuse_generator(handler)
+            lazy_imports.register_handler(handler)
             limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
             self._routes.add(Handler(kind, handler, is_async(handler), versions, decode, output, process, **limits))
             return handler
@@ -220,6 +222,7 @@ class Worker:
                  timeout_seconds: Duration | None, backoff: Backoff | None, output: bool, process: bool, version: int = 1) -> Any:
         def register(function: Callable[P, R]) -> Task[P, R]:
             _refuse_generator(function)
+            lazy_imports.register_handler(function)
             task = Task(function, self.client, queue or self._default_queue, kind or function.__name__, self._options["create_queues"])
             if max_attempts is not None:
                 task._options["max_attempts"] = max_attempts

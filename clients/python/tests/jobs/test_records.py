@@ -2,13 +2,17 @@
 
 import asyncio
 import errno
+import importlib
 import io
 import json
 import logging
 import pickle
 import subprocess
+import sys
+import threading
 import traceback
 from collections import OrderedDict, deque
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -26,10 +30,11 @@ import pytest
 import sqlalchemy
 from holdfast import Client, HoldfastError, NewJob, Permanent, StepFailed, WaitTimedOut, Worker, current_job, run_twice
 from holdfast._replay import gather_record
-from holdfast._values import failures, recorded
+from holdfast._values import failures, lazy_imports, recorded
 from holdfast._values.signature import Signature
 from sqlalchemy import orm, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from waiting import LIMIT
 
 BERLIN = ZoneInfo("Europe/Berlin")
 
@@ -403,6 +408,133 @@ def test_a_stand_in_for_an_exception_of_the_library_has_its_class():
     document = failures.describe(ShippingError("post", fee=1, connection=HoldfastError(0, "no_answer", "refused")))
     assert document["snapshots"]["connection"]["class"] == "holdfast.errors:HoldfastError"
     assert isinstance(failures.rebuild("ship", document).connection, HoldfastError)
+
+
+BILLING = """
+from dataclasses import dataclass
+from enum import Enum
+
+class Declined(Exception): pass
+class Reason(Enum): STOLEN = 1
+
+@dataclass
+class Order:
+    id: int
+"""
+
+
+@pytest.fixture
+def load_application(tmp_path, monkeypatch):
+    """Writes modules next to `lz_shop.billing`, and imports `lz_app`. A folder `site-packages` is on the path too."""
+    monkeypatch.setattr(lazy_imports, "_handler_packages", set())
+
+    def load(sources):
+        for name, source in {"lz_shop/__init__": "", "lz_shop/billing": BILLING, **sources}.items():
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / f"{name}.py").write_text(source)
+        monkeypatch.syspath_prepend(tmp_path)
+        monkeypatch.syspath_prepend(tmp_path / "site-packages")
+        return importlib.import_module("lz_app")
+
+    yield load
+
+    for cls in vars(sys.modules.get("lz_shop.billing", object)).values():
+        if isinstance(cls, type) and cls.__module__.startswith("lz_"):
+            cls.__module__ = "unloaded"  # A class stays among the subclasses of its base until it is collected.
+    for name in [name for name in sys.modules if name.startswith("lz_")]:
+        del sys.modules[name]
+    sys.lazy_modules.difference_update([name for name in sys.lazy_modules if name.startswith("lz_")])
+
+
+def class_of_result(name="lz_shop.billing:Order"):
+    document = {"$holdfast": 1, "value": {"id": 7}, "types": [[[], f"class:{name}"]]}
+    return type(recorded.read(document, reading=recorded.Reading(has_classes=True)))
+
+
+def class_of_failure(name="lz_shop.billing:Declined"):
+    return type(failures.rebuild("charge", {"code": "Declined", "message": "no", "classes": [name, "builtins:Exception"]}))
+
+
+def class_of_attribute():
+    snapshots = {"reason": {"class": "lz_shop.billing:Reason", "member": "STOLEN"}}
+    return type(failures.rebuild("charge", {"classes": ["builtins:Exception"], "snapshots": snapshots}).reason)
+
+
+LAZY_IMPORTS = {
+    "module": {"lz_app": "lazy import lz_shop.billing"},
+    "alias": {"lz_app": "lazy import lz_shop.billing as billing"},
+    "names": {"lz_app": "lazy from lz_shop.billing import Declined, Order"},
+    "submodule": {"lz_app": "lazy from lz_shop import billing"},
+    "__lazy_modules__": {"lz_app": "__lazy_modules__ = ['lz_shop.billing']\nimport lz_shop.billing"},
+    "eager export": {"lz_app": "lazy import lz_shop", "lz_shop/__init__": "from .billing import Order"},
+    "lazy export": {"lz_app": "lazy import lz_shop", "lz_shop/__init__": "lazy from .billing import Order"},
+    "sibling": {"lz_app": "lazy import lz_shop.api", "lz_shop/api": "from .billing import Order"},
+    "other package": {"lz_app": "lazy from lz_pay import charge", "lz_pay": "from lz_shop.billing import Order as charge"},
+    "rebound package": {"lz_app": "lazy import lz_pay.api.v1\nlazy import lz_pay.other", "lz_pay/api/v1": "import lz_shop.billing"},
+    "after a broken import": {"lz_app": "lazy import lz_absent\nlazy import lz_pay", "lz_pay": "lazy import lz_shop.billing"},
+}
+
+
+@pytest.mark.parametrize("read_class", [class_of_result, class_of_failure, class_of_attribute])
+@pytest.mark.parametrize("sources", LAZY_IMPORTS.values(), ids=LAZY_IMPORTS)
+def test_a_lazily_imported_class_is_restored_before_its_first_use(load_application, sources, read_class):
+    load_application(sources)
+    assert "lz_shop.billing" not in sys.modules
+    assert read_class().__module__ == "lz_shop.billing"
+
+
+def test_a_class_is_restored_under_the_name_of_the_package_that_exports_it_lazily(load_application):
+    renamed = BILLING + "Declined.__module__ = 'lz_shop'"
+    load_application({"lz_app": "import lz_shop", "lz_shop/__init__": "lazy from .billing import Declined", "lz_shop/billing": renamed})
+    assert class_of_failure("lz_shop:Declined").__name__ == "Declined"
+
+
+def test_restoring_a_class_keeps_an_export_that_has_the_name_of_its_module(load_application):
+    application = load_application({"lz_app": "import lz_shop", "lz_shop/__init__": "lazy from .billing import Order as billing"})
+    assert class_of_result() is application.lz_shop.billing
+
+
+def test_the_lazy_imports_of_an_installed_package_count_once_it_has_a_handler(load_application):
+    source = "lazy import lz_pay\ndef order(): pass"
+    application = load_application({"site-packages/lz_app": source, "lz_pay": "import lz_shop.billing"})
+    assert class_of_failure() is StepFailed
+
+    Worker(Client(), "q").workflow(application.order)
+    assert class_of_failure().__name__ == "Declined"
+
+
+@pytest.mark.parametrize("sources", [
+    {"lz_app": ""},
+    {"lz_app": "lazy import lz_shop"},
+    {"lz_app": "lazy from lz_shop import api", "lz_shop/api": ""},
+    {"lz_app": "import lz_shop", "lz_shop/__init__": "def __getattr__(name): import lz_shop.billing"},
+], ids=lambda sources: sources["lz_app"])
+def test_a_record_imports_no_module_that_the_application_has_not_named(load_application, sources):
+    load_application(sources)
+    assert class_of_failure() is StepFailed
+    assert class_of_failure("lz_shop:billing.Declined") is StepFailed
+    with pytest.raises(recorded.Unfaithful, match="not loaded"):
+        class_of_result()
+    assert "lz_shop.billing" not in sys.modules
+
+
+def test_a_class_that_is_found_leaves_the_other_imports_lazy(load_application):
+    load_application({"lz_app": "lazy import lz_heavy\nlazy import lz_shop.billing", "lz_heavy": ""})
+    assert class_of_failure().__name__ == "Declined"
+    assert "lz_heavy" not in sys.modules
+
+
+def test_a_class_is_restored_while_another_thread_is_importing_its_module(load_application):
+    slow = "import lz_app\nlz_app.began.set()\nlz_app.was_read.wait(0.1)\n" + BILLING
+    application = load_application({"lz_app": "lazy from lz_shop.billing import Declined", "lz_shop/billing": slow})
+    application.began, application.was_read = threading.Event(), threading.Event()
+
+    with ThreadPoolExecutor() as pool:
+        declined = pool.submit(lambda: application.Declined)
+        assert application.began.wait(LIMIT)
+        restored = class_of_failure()
+        application.was_read.set()
+    assert restored is declined.result()
 
 
 class Base(orm.DeclarativeBase):
