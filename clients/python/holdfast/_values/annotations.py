@@ -157,6 +157,8 @@ def _instance(data: Any, cls: Any, arguments: tuple[Any, ...], module: str, path
         members, cls = (restore(item, hints[index], module, f"{path}[{index}]") for index, item in enumerate(data)), _COLLECTIONS[cls]
         return ordered(cls, members) if cls in (set, frozenset) and keeps_order.get() else cls(members)
 
+    if type(data) is frozendict and issubclass(cls, abc.Mapping):  # The record has restored the container, but not the classes in it.
+        return frozendict(_instance(dict(data), cls, arguments, module, path))
     if not isinstance(data, (str, int, float, list, dict)):  # Middleware has already restored the value.
         return data
 
@@ -175,7 +177,7 @@ def _instance(data: Any, cls: Any, arguments: tuple[Any, ...], module: str, path
     if isinstance(data, dict) and issubclass(cls, abc.Mapping):
         keys, items = (*arguments, Any, Any)[:2]
         mapping = {_key(key, keys, module, path): restore(item, items, module, f"{path}.{key}") for key, item in data.items()}
-        return {OrderedDict: OrderedDict, Counter: Counter}.get(cls, dict)(mapping)
+        return cls(mapping) if cls in (OrderedDict, Counter, frozendict) else mapping
     return _scalar(data, cls)
 
 
@@ -186,8 +188,8 @@ def _with_sorted_sets(value: Any) -> Any:
         return ordered(cls, sorted(map(_with_sorted_sets, value), key=repr))
     if cls in (list, tuple):
         return cls(map(_with_sorted_sets, value))
-    if cls is dict:
-        return {key: _with_sorted_sets(item) for key, item in value.items()}
+    if cls in (dict, frozendict):
+        return cls({key: _with_sorted_sets(item) for key, item in value.items()})
     if (is_model(cls) or dataclasses.is_dataclass(cls)) and hasattr(value, "__dict__"):
         vars(value).update(_with_sorted_sets(vars(value)))
     return value

@@ -67,8 +67,8 @@ def _models(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
         members = vars(value).items()
     elif dataclasses.is_dataclass(cls):
         members = fields_of(value).items()
-    elif isinstance(value, (dict, list, tuple, deque)):
-        members = enumerate(value.values() if isinstance(value, dict) else value)
+    elif isinstance(value, (dict, frozendict, list, tuple, deque)):
+        members = enumerate(value.values() if isinstance(value, (dict, frozendict)) else value)
 
     for step, member in members:
         yield from _models(member, (*path, step))

@@ -198,6 +198,8 @@ class _Writer:
             return {key: self.write(item, [*path, key]) for key, item in value.items()}
         if cls is dict:
             return self._named(self.write([list(pair) for pair in value.items()], path), path, "map")
+        if cls is frozendict:
+            return self._named(self.write(dict(value), path), path, "frozendict")
         if cls is datetime:
             zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
             return self._named(value.isoformat() + (f"[{zone}]" if zone else ""), path, "datetime")
@@ -283,6 +285,7 @@ _READERS: dict[str, Callable[[Any], Any]] = {
     "path": Path,
     "datetime": _datetime,
     "map": dict,
+    "frozendict": frozendict,
     "bigint": int,
     "float": float,
     "undefined": lambda _: None,

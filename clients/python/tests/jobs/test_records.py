@@ -12,6 +12,7 @@ import sys
 import threading
 import traceback
 from collections import OrderedDict, deque
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
@@ -72,6 +73,7 @@ STANDARD_VALUES = [
     bytearray(b"a"), date(2030, 5, 17), time(12, 30), timedelta(days=2, microseconds=1), datetime(2030, 5, 17, 12), Path("/a/b"),
     datetime(2030, 5, 17, tzinfo=UTC), datetime(2030, 10, 27, 2, 30, tzinfo=BERLIN, fold=1), (1, (2, [3])), {1}, deque([()]),
     frozenset({(Decimal(1),)}), {1: "a", "1": "b", (2,): {UUID(int=1): b""}}, {"$holdfast": 1, "value": 2, "types": []},
+    frozendict(a=Decimal(1), b=frozendict()), {frozendict({1: (2,)}): 3},
 ]
 
 
@@ -86,6 +88,9 @@ def test_a_result_of_a_standard_type_needs_no_annotation(value):
     ([Point(1, Decimal(2))], list[Point]),
     (Invoice(total=Decimal("1.10")), Invoice),
     (Booking(datetime(2030, 5, 17, tzinfo=BERLIN), (Size.LARGE,), {1: Decimal(2)}), Booking),
+    (frozendict(a=Size.LARGE), frozendict[str, Size]),
+    (frozendict(a=(Size.LARGE, Decimal(1))), Mapping[str, tuple[Size, object]]),
+    ({"a": 1}, frozendict[str, int]),
     (str(UUID(int=5)), UUID),
     (20, Decimal),
 ], ids=repr)
@@ -97,6 +102,7 @@ def test_an_annotation_restores_a_class_and_changes_nothing_else(value, annotati
     [Size.LARGE],
     Point(1, Decimal(2)),
     {"invoice": Invoice(total=Decimal("1.10"))},
+    frozendict(invoice=Invoice(total=Decimal("1.10"))),
     Booking(datetime(2030, 5, 17, tzinfo=BERLIN), (Size.LARGE,), {1: Decimal(2)}),
 ], ids=repr)
 def test_a_loaded_class_is_restored_without_an_annotation(value):
@@ -124,6 +130,10 @@ class Patch(pydantic.BaseModel):
 def test_a_model_keeps_which_of_its_fields_were_set(annotation):
     patches = through_a_step([Patch(name="Ada"), Patch(email=None)], annotation)
     assert [patch.model_dump(exclude_unset=True) for patch in patches] == [{"name": "Ada"}, {"email": None}]
+
+
+def test_a_model_in_a_frozendict_keeps_which_of_its_fields_were_set():
+    assert through_a_step(frozendict(ada=Patch(name="Ada")))["ada"].model_fields_set == {"name"}
 
 
 @pytest.mark.parametrize("is_annotated", [False, True])
@@ -205,6 +215,18 @@ def test_a_recorded_set_keeps_its_order_as_it_changes_and_in_a_model():
     users -= {"ada"}
     assert (users.pop(), list(users), len(users)) == ("flo", [*USERS[2:], "al"], 7)
     assert list(through_a_step(through_a_step(Team(users=USERS), Team), Team).users) == sorted(USERS)
+
+
+def test_a_set_in_the_frozendict_of_a_model_is_sorted():
+    class Club(pydantic.BaseModel):
+        teams: frozendict[str, set[str]]
+
+    assert list(through_a_step(Club(teams=frozendict(red=set(USERS))), Club).teams["red"]) == sorted(USERS)
+
+
+def test_a_frozendict_is_recorded_as_an_object_or_as_a_map():
+    assert recorded.record(frozendict(a=1), recorded.unchanged) == {"$holdfast": 1, "value": {"a": 1}, "types": [[[], "frozendict"]]}
+    assert recorded.record(frozendict({1: 2}), recorded.unchanged)["types"] == [[[], "map"], [[], "frozendict"]]
 
 
 def test_records_have_the_form_that_other_libraries_read():

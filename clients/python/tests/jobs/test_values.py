@@ -44,6 +44,7 @@ def arrived(hint, value):
     (Path, Path("a/b")), (Row, {"id": ID}), (set[UUID], {ID}), (frozenset[int], frozenset({1})), (deque[date], deque([DAY])),
     (tuple[UUID, date], (ID, DAY)), (tuple[UUID, ...], (ID, ID)), (Sequence["UUID"], [ID]), (Counter[int], Counter([1])),
     (dict[int, list[Order]], {1: [ORDER]}), (dict[UUID, str], {ID: "a"}), (dict[Level, int], {Level.HIGH: 1}),
+    (frozendict, frozendict(a=1)), (frozendict[int, UUID] | None, frozendict({1: ID})), (set[frozendict], {frozendict(a=1)}),
     (UUID | None, None), (UUID, None), (list[UUID] | None, [ID]), (UUID | str, "text"), (UUID | Literal["all"], "all"),
     (datetime | date, DAY), (date | datetime, NOON), (Order | RushOrder, RushOrder(orderId=ID, total=Decimal(1))),
     (Annotated[UUID, "note"], ID), (NewType("UserId", UUID), ID), (Literal[Color.RED], Color.RED), (int, "not validated"),
