@@ -519,6 +519,8 @@ export interface Job<Payload = unknown> {
   readonly maxAttempts: number | null;
   /** The time of the tick, for a job of a schedule. */
   readonly scheduledAt: Date | null;
+  /** The job whose `steps.gather` added this job as a child. */
+  readonly parent: { readonly queue: string; readonly id: string } | null;
   readonly payload: Payload;
   readonly payloadVersion: number;
   readonly group: string | null;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { describe, test } from "node:test";
-import { Client, Permanent, Unsupported, Worker } from "holdfast-queue";
+import { Client, Permanent, Unsupported, Worker, runTwice, testJob } from "holdfast-queue";
 import { startServer } from "holdfast-queue/testing";
 import { LIMIT, client, inState, newQueue, setUp } from "./harness.mjs";
 
@@ -31,6 +31,30 @@ describe("declarations", { concurrency: true }, () => {
     start();
     assert.equal(await (await task.submit(null, { maxAttempts: undefined, delaySeconds: undefined })).result(LIMIT), 2);
     assert.throws(() => worker.on("other", () => {}, { maxAttempts: 0 }), /maxAttempts/);
+  });
+
+  for (const where of ["in a worker", "in runTwice"]) {
+    test(`a job shows its parent and its options ${where}`, async (t) => {
+      const { queue, worker } = await setUp(t);
+      const seen = {};
+      const note = ({ id, parent, group, metadata, maxAttempts, timeoutSeconds }) => void (seen[id] = { parent, group, metadata, maxAttempts, timeoutSeconds });
+      const ofChild = { group: "small", metadata: { size: "s" }, maxAttempts: 2, timeoutSeconds: 70 };
+      const ofParent = { group: "large", metadata: { size: "l" }, maxAttempts: 3, timeoutSeconds: 80 };
+      const child = worker.task("child", (_, job) => note(job));
+      const parent = worker.workflow("parent", (_, job) => (note(job), job.steps.gather("all", [child.newJob(null, { id: "c", ...ofChild })])), ofParent);
+
+      if (where === "in runTwice") await runTwice(parent, null, { id: "p" });
+      else await parent.submit(null, { id: "p" }).then(() => worker.drain());
+
+      assert.deepEqual(seen.p, { parent: null, ...ofParent });
+      assert.deepEqual(seen.c, { parent: { queue: where === "in runTwice" ? "test" : queue, id: "p" }, ...ofChild });
+    });
+  }
+
+  test("a test's job has no parent unless it is given one", () => {
+    const parent = { queue: "q", id: "p" };
+    assert.equal(testJob(null).parent, null);
+    assert.deepEqual(testJob(null, { parent }).parent, parent);
   });
 
   test("a task brings its queue and creates it", async (t) => {

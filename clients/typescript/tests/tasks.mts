@@ -102,6 +102,8 @@ unlessStopping(testJob(null, { stopping: true }), async () => doubled(testJob(2,
 // @ts-expect-error: the payload must fit the handler.
 doubled(testJob("2"));
 
+export const parentId: string | undefined = testJob(null, { parent: { queue: "q", id: "p" } }).parent?.id;
+
 const dated = worker.task("dated", async () => new Date());
 const order = worker.workflow("order", async ({ id }: { id: number }, job) => {
   const { steps } = job;

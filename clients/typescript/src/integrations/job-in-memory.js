@@ -56,9 +56,9 @@ export class JobInMemory {
    * @param {Record<string, any>} job The job's fields, as in the HTTP API.
    * @param {StandIns} standIns
    */
-  constructor({ id, queue, kind, payload, payload_version = 1, group, metadata, max_attempts, backoff, key, returns }, standIns) {
+  constructor({ id, queue, kind, payload, payload_version = 1, group, metadata, max_attempts, timeout_seconds, backoff, key, parent, returns }, standIns) {
     const digest = createHash("sha256").update(inspect([kind, payload_version, payload], WHOLE)).digest("hex").slice(0, 16);
-    const fields = { id, queue, kind, payload, payload_version, group, metadata, backoff, digest, key, returns };
+    const fields = { id, queue, kind, payload, payload_version, group, metadata, timeout_seconds, backoff, digest, key, parent, returns };
     this.#claim = { ...fields, attempt: 0, failures: 0, lease: "", row: 0, max_attempts: max_attempts ?? ATTEMPTS_MAX };
     this.#standIns = standIns;
     this.#inbox = new Map(Object.entries(standIns.messages ?? {}).map(([channel, values]) => [channel, [...values]]));
@@ -235,7 +235,8 @@ export class JobInMemory {
     if (!handler) throw new TypeError(`the child ${name} comes from no task (try: give runTwice a handler, as in { children: { ${job.kind}: (job) => 42 } })`);
 
     const place = { queue: job.queue ?? this.#claim.queue, id: job.id };
-    const inMemory = new JobInMemory({ ...job, ...place }, { ...this.#standIns, cancelAt: undefined });
+    const parent = { queue: this.#claim.queue, id: this.#claim.id };
+    const inMemory = new JobInMemory({ ...job, ...place, parent }, { ...this.#standIns, cancelAt: undefined });
 
     try {
       const ended = await inMemory.run(handler, { rules: TASK_RULES, output: true });

@@ -1,7 +1,7 @@
 // For tests: runs a handler through the crashes that it must survive, with a job that is kept in memory.
 
 import { Client } from "../client/client.js";
-import { taskOf } from "../client/fields.js";
+import { taskOf, toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
 import { JobInMemory } from "./job-in-memory.js";
@@ -22,7 +22,8 @@ export async function runTwice(subject, payload, { id = "test-1", payloadVersion
   const handler = described ? taskOf(described)?.rehearse : subject;
   if (typeof handler !== "function") throw new TypeError("runTwice needs a handler, or what worker.task or worker.workflow returns");
 
-  const job = { id, queue: "test", kind: described?.kind ?? "test", payload, payload_version: payloadVersion ?? described?.payloadVersion, max_attempts: described?.maxAttempts };
+  const defaults = toFields({ maxAttempts: described?.maxAttempts, group: described?.group, metadata: described?.metadata });
+  const job = { ...defaults, id, queue: "test", kind: described?.kind ?? "test", payload, payload_version: payloadVersion ?? described?.payloadVersion };
   const handling = workflow ? { rules: WORKFLOW_RULES, strict, cleanup, toHandle } : { rules: TASK_RULES };
   await new JobInMemory(job, standIns).run(handler, handling);
 }

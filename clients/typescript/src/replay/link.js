@@ -25,6 +25,7 @@
  * @property {string} [digest]
  * @property {number} [parts]
  * @property {Record<string, number>} [children]
+ * @property {{ queue: string, id: string }} [parent]
  * @property {string} [key] The base of the job's idempotency keys, if not its queue and id.
  * @property {boolean} [returns] Whether the job's parent needs its output.
  * @property {number} [failures] The number of failed attempts since the job last made progress.

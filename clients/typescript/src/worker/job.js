@@ -282,6 +282,7 @@ export class Attempt {
       attempt: claim.attempt,
       maxAttempts: this.maxAttempts,
       scheduledAt: claim.scheduled_at ? new Date(claim.scheduled_at) : null,
+      parent: claim.parent ? { ...claim.parent } : null,
       payload: claim.body ?? payload,
       payloadVersion: claim.payload_version ?? 1,
       group: claim.group ?? null,

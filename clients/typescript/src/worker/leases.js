@@ -30,7 +30,7 @@ const PARTS_CALLS = {
 /** Optional fields of a claim that the main thread reads. They are copied only if set, because each field slows down a message between threads. */
 const OPTIONAL_FIELDS = /** @type {const} */ ([
   "checkpoint", "result", "crashes", "cancel", "group", "timeout_seconds", "own_max_attempts", "scheduled_at",
-  "parts", "children", "key", "returns", "failures", "woken_by", "accepts_divergence", "backoff", "steps", "wait_names", "cleanup", "cancelling",
+  "parts", "children", "parent", "key", "returns", "failures", "woken_by", "accepts_divergence", "backoff", "steps", "wait_names", "cleanup", "cancelling",
 ]);
 
 export class Leases {

@@ -149,7 +149,10 @@ export class Worker {
     this.#taskQueues.add(queue);
 
     /** @type {import("../index.js").Handler<any>} */
-    const rehearse = async (job) => handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
+    const rehearse = async (job) => {
+      Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? timeoutSeconds ?? null });
+      return handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
+    };
     const handling = { rules, output, ...ofWorkflow, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
     return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse: Object.assign(rehearse, { handling }) });
   }
