@@ -32,6 +32,19 @@ describe("a built worker", { concurrency: true }, () => {
     });
   }
 
+  test("the permission model's warning names the flag that lets the thread start", async () => {
+    const program = `import { Client, Worker } from "holdfast-queue";
+      await new Worker(new Client(), "restricted", { createQueues: true }).drain();`;
+    writeFileSync(join(cwd, "restricted.mjs"), program);
+    const restricted = "--permission --allow-net --allow-fs-read=*";
+
+    const denied = await run(process.execPath, `${restricted} restricted.mjs`);
+    assert.match(denied.stderr, /thread cannot start .*\(try: start node with --allow-worker\)/);
+
+    const allowed = await run(process.execPath, `${restricted} --allow-worker restricted.mjs`);
+    assert.doesNotMatch(allowed.stderr, /thread cannot start/);
+  });
+
   test("a CommonJS project compiles and runs", async () => {
     await run(tool("tsc"), "--ignoreConfig --strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
     assert.equal((await run(process.execPath, "out/app.js")).stdout, "5\n");

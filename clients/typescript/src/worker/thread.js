@@ -79,12 +79,15 @@ export class LeaseThread {
   }
 
   /**
-   * Keeps the leases on the main thread if the lease thread cannot start, as in a bundle that lacks the thread's file.
+   * Keeps the leases on the main thread if the lease thread cannot start, as in a bundle that lacks the thread's file, or under
+   * `node --permission`.
    * @param {NodeJS.ErrnoException} error
    */
   #startWithoutThread(error) {
-    const remedy = "mark the package as external in your bundler, as with esbuild --external:holdfast-queue";
+    const isForbidden = process.permission?.has("worker") === false;
+    const remedy = isForbidden ? "start node with --allow-worker" : "mark the package as external in your bundler, as with esbuild --external:holdfast-queue";
     this.#listener.log(`the heartbeat thread cannot start (${error.code ?? error}), so a handler that blocks the event loop can lose its lease (try: ${remedy})`);
+
     const { port1, port2 } = new MessageChannel();
     const leases = new Leases(port2, this.#setup);
     [this.#port, this.#end] = [port1, () => leases.close()];
