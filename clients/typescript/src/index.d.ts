@@ -1,3 +1,14 @@
+/** A `Temporal.Duration`. Temporal's types are matched by their tags, so that this file also compiles with a `lib` that lacks them. */
+export interface TemporalDuration {
+  readonly [Symbol.toStringTag]: "Temporal.Duration";
+}
+
+/** A length of time: a number of seconds, or a `Temporal.Duration` without months or years. A day has 24 hours. */
+export type Seconds = number | TemporalDuration;
+
+/** A point in time: a `Date`, a text in RFC 3339, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. */
+export type PointInTime = Date | string | { readonly [Symbol.toStringTag]: "Temporal.Instant" | "Temporal.ZonedDateTime" };
+
 /** Settings that are left out come from the environment. Without `endpoint`, a client follows the fixture of a running test. */
 export interface ClientOptions {
   endpoint?: string;
@@ -15,7 +26,7 @@ export interface ClientOptions {
   /** Sends the key as Basic credentials instead of signing. Only use this over TLS. Calls with a role session are always signed. */
   basic?: boolean;
   /** Maximum time for which a call is retried while the server is unavailable. Default: 30. */
-  retrySeconds?: number;
+  retrySeconds?: Seconds;
   /** Whether this client and its workers use `@opentelemetry/api` if it is installed. Default: true. */
   tracing?: boolean;
   middleware?: SubmitMiddleware[];
@@ -26,11 +37,11 @@ export interface ClientOptions {
 /** The delays between attempts: `firstSeconds`, multiplied by `factor` after each failure, up to `maxSeconds`. */
 export interface Backoff {
   /** Default: 5. */
-  firstSeconds?: number;
+  firstSeconds?: Seconds;
   /** From 1 to 100. Default: 2. */
   factor?: number;
   /** Up to 7 days. Default: 900. */
-  maxSeconds?: number;
+  maxSeconds?: Seconds;
   /** The largest fraction by which a delay is randomly shortened, from 0 to 1. Default: 0.5. */
   jitter?: number;
 }
@@ -38,12 +49,12 @@ export interface Backoff {
 export interface SubmitOptions {
   payloadVersion?: number;
   maxAttempts?: number;
-  runAt?: Date | string;
-  delaySeconds?: number;
+  runAt?: PointInTime;
+  delaySeconds?: Seconds;
   /** The message group; required on FIFO queues. */
   group?: string;
   /** The time limit of one attempt, counted from its delivery. Overrides the handler's timeout. */
-  timeoutSeconds?: number;
+  timeoutSeconds?: Seconds;
   /** The delays between attempts. Overrides the handler's backoff. */
   backoff?: Backoff;
   /** A deduplication key. While an unfinished job of the queue has this key, a submission returns that job, with its id. */
@@ -192,9 +203,9 @@ export class JobHandle<Output = unknown> {
    * Waits for the job to end, and returns its output. Rejects with `JobFailed` if the job is quarantined, cancelled or discarded. Rejects
    * with an error named `TimeoutError` if the timeout expires; the job itself continues.
    */
-  result(timeoutSeconds?: number): Promise<Output>;
+  result(timeoutSeconds?: Seconds): Promise<Output>;
   /** Waits until the job has ended or is quarantined. Unlike `result`, it works with a key that may only send. */
-  wait(timeoutSeconds?: number): Promise<this>;
+  wait(timeoutSeconds?: Seconds): Promise<this>;
   refresh(): Promise<this>;
   cancel(options?: { force?: boolean }): Promise<this>;
   /** Sends a signal, as `client.signal` does. It leaves the handle's fields as they are. */
@@ -214,7 +225,7 @@ export interface GetOptions {
   /** Returns a workflow's output as plain JSON, without the list of its types. */
   plain?: boolean;
   /** Maximum number of seconds to wait for the job to end, up to 20. */
-  wait?: number;
+  wait?: Seconds;
 }
 
 /** A job that is being submitted. Middleware may change the submission before calling `next`. */
@@ -240,7 +251,7 @@ export interface ScheduleOptions extends Omit<NewJob, "id" | "runAt" | "delaySec
   paused?: boolean;
 }
 
-export type NewSchedule = ScheduleOptions & ({ cron: string; everySeconds?: never } | { everySeconds: number; cron?: never });
+export type NewSchedule = ScheduleOptions & ({ cron: string; everySeconds?: never } | { everySeconds: Seconds; cron?: never });
 
 /** A schedule as the server describes it. */
 export interface ScheduleRecord {
@@ -264,7 +275,7 @@ export interface ScheduleRecord {
 export interface NewLimits {
   concurrency?: number;
   concurrencyPerGroup?: number;
-  rate?: { jobs: number; perSeconds: number };
+  rate?: { jobs: number; perSeconds: Seconds };
 }
 
 /** Limits as the server describes them. */
@@ -399,7 +410,7 @@ export interface Effect {
 
 export interface WaitOptions {
   /** The time-out, counted from the start of the wait. Default and limit: 400 days. */
-  seconds?: number;
+  seconds?: Seconds;
 }
 
 export interface GatherOptions extends WaitOptions {
@@ -427,7 +438,7 @@ export interface StepOptions {
   /** Default: the job's. */
   backoff?: Backoff;
   /** The time limit of one attempt of the step, which then aborts the step's `job.signal`. Default: the job's timeout applies. */
-  timeoutSeconds?: number;
+  timeoutSeconds?: Seconds;
   /** Lets the step begin and retry although the job is cancelling, as a refund should. Default: false. */
   shield?: boolean;
   /** Aborting the signal rejects the call with the signal's reason, and aborts the step's `job.signal`. No further attempt begins. */
@@ -460,7 +471,7 @@ export interface Steps {
   gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options?: GatherOptions & { allowFailures?: false }): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> }>;
   gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options: GatherOptions): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> | ChildError }>;
   /** Waits for up to 400 days. */
-  sleep(name: string, seconds: number): Promise<void>;
+  sleep(name: string, seconds: Seconds): Promise<void>;
   /**
    * Returns the value of a signal, without checking its type. After the timeout, returns `default`, or rejects with `Permanent`:
    * `wait_timed_out`. With `of`, the call waits for the signal of that name, and a timeout leaves the signal open for another wait.
@@ -555,7 +566,7 @@ export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
 
 export interface HandlerOptions {
   /** The time limit of one attempt, unless the job has its own. Default: none. */
-  timeoutSeconds?: number;
+  timeoutSeconds?: Seconds;
   /** The delays between attempts, unless the job has its own backoff. */
   backoff?: Backoff;
   /** The maximum number of attempts, unless the job has its own limit. */
@@ -622,9 +633,9 @@ export interface WorkerOptions {
   /** Default: 1. */
   concurrency?: number;
   /** Default: 30. */
-  leaseSeconds?: number;
+  leaseSeconds?: Seconds;
   /** Default: 25. */
-  stopSeconds?: number;
+  stopSeconds?: Seconds;
   /** Shown in timelines. Default: host name and process id. */
   name?: string;
   /** Default: `console.warn`. */
@@ -682,13 +693,13 @@ export class Permanent extends Error {
 
 /** Fails this attempt and sets the delay before the next attempt, up to 7 days. */
 export class RetryAfter extends Error {
-  constructor(seconds: number, message?: string);
+  constructor(seconds: Seconds, message?: string);
   seconds: number;
 }
 
 /** Postpones the job for up to 7 days, without using up an attempt. */
 export class Snooze extends Error {
-  constructor(seconds: number);
+  constructor(seconds: Seconds);
   seconds: number;
 }
 

@@ -45,8 +45,8 @@ describe("a built worker", { concurrency: true }, () => {
     assert.doesNotMatch(allowed.stderr, /thread cannot start/);
   });
 
-  test("a CommonJS project compiles and runs", async () => {
-    await run(tool("tsc"), "--ignoreConfig --strict --skipDefaultLibCheck --module node16 --declaration --outDir out app.ts");
+  test("a CommonJS project whose lib has no Temporal compiles and runs", async () => {
+    await run(tool("tsc"), "--ignoreConfig --strict --skipDefaultLibCheck --module node16 --lib es2022,dom --declaration --outDir out app.ts");
     assert.equal((await run(process.execPath, "out/app.js")).stdout, "5\n");
     await assert.rejects(run(process.execPath, "--no-experimental-require-module out/app.js"), /try: await import/);
   });

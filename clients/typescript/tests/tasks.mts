@@ -1,5 +1,7 @@
 // Must pass `tsc --strict`.
 
+/// <reference lib="esnext.temporal" />
+
 import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice, testJob } from "holdfast-queue";
 
 const client = new Client().use((submission, next) => {
@@ -135,3 +137,14 @@ await (await review.submit({ round: 1 })).send("review", true, { id: "first" });
 await runTwice(review, { round: 1 }, { messages: { review: [true] }, cancelAt: "sums" });
 // @ts-expect-error: a task has no cleanup.
 worker.task("plain", () => {}, { cleanup: true });
+
+const hour = Temporal.Duration.from({ hours: 1 });
+const timed = worker.workflow("timed", async (_: void, { steps }) => {
+  await steps.sleep("rest", hour);
+  typed(await steps.run("now", () => Temporal.Now.instant(), { timeoutSeconds: hour })).is<Temporal.Instant>(true);
+  // @ts-expect-error: a sleep takes a length of time.
+  await steps.sleep("until", Temporal.Now.instant());
+}, { backoff: { firstSeconds: hour } });
+await (await timed.submit(undefined, { runAt: Temporal.Now.zonedDateTimeISO() })).result(hour);
+// @ts-expect-error: a time without a zone is not a point in time.
+await timed.submit(undefined, { runAt: Temporal.Now.plainDateTimeISO() });

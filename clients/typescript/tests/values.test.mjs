@@ -3,7 +3,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { enqueue } from "holdfast-queue";
+import { Client, RetryAfter, Snooze, Worker, enqueue, runTwice } from "holdfast-queue";
+import { startServer } from "holdfast-queue/testing";
+import { settingsOf } from "../src/client/client.js";
 import { LIMIT, client, newQueue, setUp } from "./harness.mjs";
 
 const unused = { query: () => assert.fail("nothing may be inserted") };
@@ -125,5 +127,89 @@ describe("values", { concurrency: true }, () => {
       }
     }
     await assert.rejects(enqueue(unused, "a queue", { kind: "k" }), /queue must be/);
+  });
+});
+
+describe("Temporal", { concurrency: true }, () => {
+  const duration = (text) => Temporal.Duration.from(text);
+  const HOUR = duration("PT1H");
+
+  test("a Duration is a length of time in the options of jobs, schedules, limits and clients", async () => {
+    const queue = await newQueue();
+    const backoff = { firstSeconds: duration("PT0.5S"), maxSeconds: duration("P1D") };
+
+    const job = await client.submit(queue, { kind: "k", delaySeconds: HOUR, timeoutSeconds: duration("P1W1DT1S"), backoff });
+    const { wait, created } = await client.job(queue, job.id);
+    assert.equal(Date.parse(wait.until) - Date.parse(created), 3_600_000);
+    assert.equal(job.timeout_seconds, 8 * 86_400 + 1);
+    assert.deepEqual([job.backoff.first_seconds, job.backoff.max_seconds], [1, 86_400]);
+
+    assert.equal((await client.setSchedule(queue, "s", { kind: "k", everySeconds: HOUR })).every_seconds, 3600);
+    assert.equal((await client.setLimits(queue, { rate: { jobs: 1, perSeconds: HOUR } })).rate.per_seconds, 3600);
+    assert.equal(settingsOf(new Client({ retrySeconds: HOUR })).retrySeconds, 3600);
+    assert.equal(new RetryAfter(HOUR).seconds, 3600);
+    assert.equal(new Snooze(runInNewContext("Temporal.Duration.from('PT1H')")).seconds, 3600);
+  });
+
+  test("a Duration is a length of time for a worker, a handler and a handle", async (t) => {
+    const { queue, worker, start } = await setUp(t, { leaseSeconds: duration("PT30S"), stopSeconds: duration("PT0S") });
+    const job = await worker.task("k", (_, job) => job.timeoutSeconds, { timeoutSeconds: HOUR, output: true }).submit();
+    await assert.rejects(job.wait(duration("PT0.01S")), { name: "TimeoutError" });
+
+    start();
+    assert.equal(await job.result(duration("PT1M")), 3600);
+    assert.equal((await client.job(queue, job.id, { wait: duration("PT0.5S") })).state, "succeeded");
+  });
+
+  test("a Duration is a length of time for steps and waits", async () => {
+    const winners = new Set();
+    const child = new Worker(client, "q").task("child", () => {});
+
+    await runTwice(async ({ steps }) => {
+      await steps.run("timed", () => {}, { timeoutSeconds: HOUR, backoff: { firstSeconds: HOUR } });
+      await steps.gather("children", [child.newJob(null, { timeoutSeconds: HOUR })], { seconds: HOUR });
+      await steps.receive("message", { seconds: HOUR, default: null });
+      winners.add(await Promise.race([steps.sleep("longer", 3601), steps.sleep("hour", HOUR).then(() => "sleep")]));
+      winners.add(await Promise.race([steps.signal("go", { seconds: HOUR, default: null }), steps.sleep("shorter", 3599).then(() => "sleep")]));
+    }, null, { workflow: true });
+
+    assert.deepEqual([...winners], ["sleep"]);
+  });
+
+  test("a Duration advances a test's clock", async (t) => {
+    const server = await startServer();
+    t.after(() => server.stop());
+    const { endpoint, config } = server.account();
+    const own = new Client({ endpoint, ...config.credentials });
+    await own.createQueue("q");
+    const job = await own.submit("q", { kind: "k", delaySeconds: 3000 });
+
+    await server.advance(HOUR);
+
+    assert.deepEqual((await own.call("POST", "/claims/q", { wait_seconds: 20 })).jobs.map(({ id }) => id), [job.id]);
+  });
+
+  test("an Instant or a ZonedDateTime is a point in time", async () => {
+    const queue = await newQueue();
+    const instant = Temporal.Now.instant().add(HOUR).round("second");
+
+    for (const runAt of [instant, instant.toZonedDateTimeISO("Asia/Tokyo")]) {
+      assert.equal(Date.parse((await client.submit(queue, { kind: "k", runAt })).run_at), instant.epochMilliseconds);
+
+      const inserted = [];
+      await enqueue({ query: async (_, values) => (inserted.push(...values), { rows: [{}] }) }, queue, { kind: "k", runAt });
+      assert.ok(inserted.includes(new Date(instant.epochMilliseconds).toISOString()));
+    }
+  });
+
+  test("a value without a fixed length or an exact time is rejected by name", async () => {
+    const submit = (options) => client.submit("q", { kind: "k", ...options });
+    const sleep = (length) => runTwice(({ steps }) => steps.sleep("rest", length), null, { workflow: true });
+
+    await assert.rejects(submit({ delaySeconds: duration("P1M") }), { name: "TypeError", message: /^delaySeconds must have a fixed length.* got P1M \(try: days/ });
+    await assert.rejects(sleep(duration("P1Y")), { code: "invalid", message: /^the wait rest must have a fixed length.* got P1Y/ });
+    await assert.rejects(sleep(Temporal.Now.instant()), { code: "invalid", message: /Temporal\.Duration, got a Temporal\.Instant/ });
+    await assert.rejects(submit({ backoff: HOUR }), { name: "TypeError", message: /^backoff must be an object, such as/ });
+    await assert.rejects(submit({ runAt: Temporal.Now.plainDateTimeISO() }), { name: "TypeError", message: /^runAt .* got a Temporal\.PlainDateTime/ });
   });
 });

@@ -2,6 +2,7 @@
 
 import { checkPayload } from "../values/json.js";
 import { checkName } from "../values/rules.js";
+import { toSeconds } from "../values/time.cjs";
 import { PAGE_PARTS_MAX, newId, toFields, toText } from "./fields.js";
 import { JobHandle, handleOf } from "./handle.js";
 import { HoldfastError, logRenewals, pathOf, queryOf, retry, send } from "./http.js";
@@ -79,7 +80,8 @@ export class Client {
    * @param {string} id
    * @param {import("../index.js").GetOptions} options
    */
-  job(queue, id, { payload, output, plain, wait = 0 } = {}) {
+  job(queue, id, { payload, output, plain, wait: length = 0 } = {}) {
+    const wait = Math.ceil(toSeconds("wait", length));
     return this.call("GET", pathOf("jobs", queue, id) + queryOf({ payload, output, plain, wait }), undefined, { timeoutMillis: (wait + 10) * 1000 });
   }
 

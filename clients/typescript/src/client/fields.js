@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { checkPayload } from "../values/json.js";
+import { temporalTypeOf, toDate, toSeconds } from "../values/time.cjs";
 import { withTrace } from "./tracing.js";
 
 export const PAGE_PARTS_MAX = 1000;
@@ -59,11 +60,14 @@ function toValue(name, value) {
   if (name === "payload") return checkPayload(value);
   if (name === "metadata") return toMetadata(value);
   if (TEXT_OPTIONS.includes(name)) return toText(name, value);
+
+  if (name.endsWith("Seconds")) value = toSeconds(name, value);
+  if (name === "runAt") value = toDate(name, value);
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`${name} must be a finite number, not ${value}`);
   if (value instanceof Date && Number.isNaN(value.getTime())) throw new TypeError(`${name} is an invalid date (try: new Date("2027-12-31T09:00:00Z"))`);
   if (typeof value === "number" && name.endsWith("Seconds")) return Math.ceil(value);
   if (!Object.hasOwn(NESTED_EXAMPLES, name)) return value;
-  if (typeof value !== "object") throw new TypeError(`${name} must be an object, such as ${NESTED_EXAMPLES[name]}`);
+  if (typeof value !== "object" || value === null || temporalTypeOf(value)) throw new TypeError(`${name} must be an object, such as ${NESTED_EXAMPLES[name]}`);
   return toFields(value);
 }
 

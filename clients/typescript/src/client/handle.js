@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { HANDLE, decode } from "../values/recorded.js";
+import { toSeconds } from "../values/time.cjs";
 import { pathOf } from "./http.js";
 
 /** @typedef {import("../index.js").JobRecord} JobRecord */
@@ -47,16 +48,16 @@ export class JobHandle {
     this.#show(record);
   }
 
-  /** @param {number} [timeoutSeconds] */
+  /** @param {import("../index.js").Seconds} [timeoutSeconds] */
   async result(timeoutSeconds) {
-    const job = await this.#wait(timeoutSeconds, "output=true&");
+    const job = await this.#wait(toSeconds("the timeout", timeoutSeconds), "output=true&");
     if (job.state !== "succeeded") throw new JobFailed(job);
     return decode(job.output, "output", (other) => handleOf(this.#client, other));
   }
 
-  /** @param {number} [timeoutSeconds] */
+  /** @param {import("../index.js").Seconds} [timeoutSeconds] */
   async wait(timeoutSeconds) {
-    await this.#wait(timeoutSeconds, "");
+    await this.#wait(toSeconds("the timeout", timeoutSeconds), "");
     return this;
   }
 

@@ -1,5 +1,6 @@
 // Resolves a client's endpoint and credentials: from its options, else from the environment, else from the defaults.
 
+import { toSeconds } from "../values/time.cjs";
 import { credentialsFrom } from "./credentials.js";
 
 /** @typedef {import("./http.js").Settings} Settings */
@@ -52,5 +53,5 @@ function resolve(options, variables) {
   } = options;
 
   if (!/^https?:\/\/[^@]+$/.test(endpoint)) throw new TypeError("the endpoint must be a URL without credentials, such as http://127.0.0.1:4100");
-  return { endpoint: endpoint.replace(/\/+$/, ""), ...credentialsFrom(options, env, endpoint), region, basic, retrySeconds, tracing };
+  return { endpoint: endpoint.replace(/\/+$/, ""), ...credentialsFrom(options, env, endpoint), region, basic, retrySeconds: toSeconds("retrySeconds", retrySeconds), tracing };
 }

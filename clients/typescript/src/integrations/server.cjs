@@ -10,6 +10,7 @@ const { join, resolve } = require("node:path");
 const { text } = require("node:stream/consumers");
 // Not the global timers, which a suite may have faked.
 const { setTimeout: sleep } = require("node:timers/promises");
+const { temporalTypeOf, toSeconds } = require("../values/time.cjs");
 const { MISSING, ownProgram, programOnPath } = require("./program.cjs");
 const { isolate, variables } = require("./isolation.cjs");
 
@@ -116,9 +117,10 @@ class Server {
     };
   }
 
-  /** @param {string} by */
+  /** @param {string | import("../index.js").TemporalDuration} by */
   async advance(by) {
-    if (typeof by !== "string") throw new TypeError('the duration must be a string with a unit, such as "31s"');
+    if (temporalTypeOf(by)) by = `${Number(toSeconds("the duration", by)).toFixed(3)}s`;
+    if (typeof by !== "string") throw new TypeError('the duration must be a Temporal.Duration or a string with a unit, such as "31s"');
     if (!this.#stop) throw new Error("other test files share this server's clock (try: pass { clock: true } to useHoldfast)");
     await this.#post(`clock/advance?by=${encodeURIComponent(by)}`);
   }

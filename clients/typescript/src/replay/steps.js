@@ -6,6 +6,7 @@ import { Permanent } from "../values/errors.js";
 import { findBigint, withBigints } from "../values/json.js";
 import { checkFields, checkName } from "../values/rules.js";
 import { currentScope, outsideScope } from "../values/scope.js";
+import { toSeconds } from "../values/time.cjs";
 import { readRecord } from "./gather-record.js";
 import { Gather } from "./gather.js";
 import { wasPassedUnrecorded } from "./legacy.js";
@@ -51,10 +52,11 @@ function checkOptions(call, options, known) {
 /**
  * @param {string} name
  * @param {Wait["for"]} what
- * @param {number} seconds
+ * @param {import("../index.js").Seconds} length
  * @returns {Wait}
  */
-function newWait(name, what, seconds) {
+function newWait(name, what, length) {
+  const seconds = toSeconds(`the wait ${name}`, length, (message) => new Permanent("invalid", message));
   if (typeof seconds !== "number" || !(seconds <= WAIT_SECONDS_MAX)) {
     throw new Permanent("invalid", `the wait ${name} needs a number of seconds up to 400 days (${WAIT_SECONDS_MAX}), not ${String(seconds)}`);
   }
@@ -165,7 +167,8 @@ export class Steps {
     this.#applyOptions("step", call, options);
     if (!options) return this.#stepOutcome(call, code, {});
 
-    const { maxAttempts, backoff, timeoutSeconds, shield, signal } = options;
+    const { maxAttempts, backoff, shield, signal } = options;
+    const timeoutSeconds = toSeconds("timeoutSeconds", options.timeoutSeconds);
     const fields = toFields({ maxAttempts, backoff, timeoutSeconds });
     checkFields(fields, "", "a step");
 
@@ -207,7 +210,7 @@ export class Steps {
 
   /**
    * @param {Call} call
-   * @param {number} seconds
+   * @param {import("../index.js").Seconds} seconds
    */
   async #sleep(call, seconds) {
     this.#admit(call.name);
@@ -219,7 +222,7 @@ export class Steps {
 
   /**
    * @param {Call} call
-   * @param {{ seconds?: number, default?: unknown, of?: string }} options
+   * @param {{ seconds?: import("../index.js").Seconds, default?: unknown, of?: string }} options
    */
   async #signal(call, options) {
     const { name } = call;
@@ -245,7 +248,7 @@ export class Steps {
 
   /**
    * @param {Call} call
-   * @param {{ seconds?: number, default?: unknown, of?: string }} options
+   * @param {{ seconds?: import("../index.js").Seconds, default?: unknown, of?: string }} options
    */
   async #receive(call, options) {
     const { name } = call;

@@ -7,6 +7,9 @@ export function useHoldfast(hooks: Hooks, options?: FixtureOptions): Fixture;
 /** Starts a development server on free ports. The server reads no configuration file or variables, and ends with this process. */
 export function startServer(options?: ServerOptions): Promise<Server>;
 
+/** A text with a unit, or a `Temporal.Duration` without months or years. */
+type Duration = string | { readonly [Symbol.toStringTag]: "Temporal.Duration" };
+
 type Hook = (callback: () => void | Promise<void>) => unknown;
 
 /** The hooks of the test runner. In node:test, `afterAll` is called `after`. */
@@ -37,7 +40,7 @@ export interface Fixture {
   /** The account's settings as options for an AWS SDK client. */
   readonly config: { endpoint: string; region: string; credentials: { accessKeyId: string; secretAccessKey: string } };
   /** Moves the server's clock forward, by a duration such as "31s". */
-  advance(by: string): Promise<void>;
+  advance(by: Duration): Promise<void>;
   /** Deletes the queues, topics and messages of this account. */
   reset(): Promise<void>;
 }
@@ -53,7 +56,7 @@ export interface Server {
   /** Returns a new, empty account. */
   account(): Account;
   /** Moves the clock of all accounts forward, by a duration such as "31s". */
-  advance(by: string): Promise<void>;
+  advance(by: Duration): Promise<void>;
   /** Deletes the queues, topics and messages of all accounts. */
   reset(): Promise<void>;
   /** Ends the server and removes its data. */

@@ -1,5 +1,7 @@
 // The errors that end an attempt.
 
+import { toSeconds } from "./time.cjs";
+
 export class Permanent extends Error {
   /**
    * @param {string} code
@@ -13,20 +15,20 @@ export class Permanent extends Error {
 
 export class RetryAfter extends Error {
   /**
-   * @param {number} seconds
+   * @param {import("../index.js").Seconds} seconds
    * @param {string} [message]
    */
   constructor(seconds, message) {
     super(message);
-    this.seconds = seconds;
+    this.seconds = toSeconds("the delay of RetryAfter", seconds);
   }
 }
 
 export class Snooze extends Error {
-  /** @param {number} seconds */
+  /** @param {import("../index.js").Seconds} seconds */
   constructor(seconds) {
     super();
-    this.seconds = seconds;
+    this.seconds = toSeconds("the delay of Snooze", seconds);
   }
 }
 

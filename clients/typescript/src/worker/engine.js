@@ -16,8 +16,8 @@ import { LeaseThread } from "./thread.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
 /**
- * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health">>
- *   & { health?: import("./health.js").Address, routes: import("./execution.js").Route[] }} Options
+ * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health" | "leaseSeconds" | "stopSeconds">>
+ *   & { leaseSeconds: number, stopSeconds: number, health?: import("./health.js").Address, routes: import("./execution.js").Route[] }} Options
  */
 
 /** The oldest server that the worker supports. */

@@ -9,6 +9,7 @@ import { Kept } from "../replay/kept.js";
 import { TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
 import { checkFields } from "../values/rules.js";
 import { word } from "../values/text.js";
+import { toSeconds } from "../values/time.cjs";
 import { TIMEOUT_SECONDS_MAX } from "../values/timeout.js";
 import { Engine } from "./engine.js";
 import { parseAddress } from "./health.js";
@@ -53,8 +54,8 @@ export class Worker {
     this.#queues = parseQueues(queue);
     this.#options = {
       concurrency: Number(concurrency),
-      leaseSeconds: Math.ceil(leaseSeconds),
-      stopSeconds,
+      leaseSeconds: Math.ceil(toSeconds("leaseSeconds", leaseSeconds)),
+      stopSeconds: toSeconds("stopSeconds", stopSeconds),
       name: word(name ?? `${hostname().slice(0, 50)}-${process.pid}`),
       log,
       maxAbandoned: maxAbandoned ?? Math.max(100, 10 * concurrency),
@@ -117,10 +118,12 @@ export class Worker {
    * @param {import("../replay/rules.js").Rules} rules
    * @param {{ strict?: boolean, cleanup?: boolean }} [ofWorkflow]
    */
-  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds, maxAttempts, backoff, bigints, output = false, ...unknown }, rules, ofWorkflow) {
+  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds: timeout, maxAttempts, backoff, bigints, output = false, ...unknown }, rules, ofWorkflow) {
     const { routes, log } = this.#options;
     warnOfUnknown(unknown, log);
     checkHandler(handler);
+
+    const timeoutSeconds = toSeconds("timeoutSeconds", timeout);
     if (timeoutSeconds !== undefined && !(timeoutSeconds > 0 && timeoutSeconds <= TIMEOUT_SECONDS_MAX)) {
       throw new RangeError("timeoutSeconds must be above 0 and at most 30 days, such as 60");
     }
@@ -150,7 +153,7 @@ export class Worker {
 
     /** @type {import("../index.js").Handler<any>} */
     const rehearse = async (job) => {
-      Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? timeoutSeconds ?? null });
+      Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? toSeconds("timeoutSeconds", timeoutSeconds) ?? null });
       return handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
     };
     const handling = { rules, output, ...ofWorkflow, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
