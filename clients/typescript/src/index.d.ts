@@ -496,8 +496,9 @@ type ReturnedBy<Child> = "~types" extends keyof Child ? (Child extends { "~types
 export interface WorkflowSteps extends Pick<Steps, "sleep" | "signal"> {
   /**
    * Runs `code` unless its outcome is recorded. The result may hold JSON, `undefined`, bigints, `Date`, `Map`, `Set`, `URL`, `Uint8Array`,
-   * `Buffer` and `JobHandle`; anything else is an `invalid_output`. A failed step is retried while other branches go on. Only a permanent
-   * error, or the error of the last attempt, is thrown. Inside `code`, the job's `attempt`, `signal` and checkpoint are the step's own.
+   * `Buffer`, Temporal values and `JobHandle`; anything else is an `invalid_output`. A failed step is retried while other branches go on.
+   * Only a permanent error, or the error of the last attempt, is thrown. Inside `code`, the job's `attempt`, `signal` and checkpoint are
+   * the step's own.
    */
   run<Result>(name: string, code: (key: string) => Result, options?: StepOptions): Promise<Awaited<Result>>;
   /** Takes the next message of a channel. A receive that has lost a race still takes one, unless its `signal` is aborted. */

@@ -304,6 +304,30 @@ describe("a recorded value", { concurrency: true }, () => {
     for (const [value, what] of refused) assert.throws(() => encode({ a: [value] }), { message: new RegExp(`^result\\.a\\[0\\](\\.self)? is ${what}`) });
   });
 
+  test("of Temporal keeps its type and all its fields", async () => {
+    const zoned = Temporal.ZonedDateTime.from("2030-10-27T02:30:00.123456789+01:00[Europe/Berlin]");
+    const date = zoned.toPlainDate();
+    const durations = [{ months: 1, milliseconds: 1500 }, { hours: -36 }, { seconds: 0 }].map((fields) => Temporal.Duration.from(fields));
+    const plain = [zoned.toPlainDateTime(), date, date.withCalendar("hebrew"), zoned.toPlainTime(), date.toPlainYearMonth(), date.toPlainMonthDay()];
+    const values = [zoned, zoned.toInstant(), ...plain, ...durations];
+    // `deepEqual` does not see the contents of Temporal values.
+    const contents = (value) => [value.constructor, String(value), value.milliseconds];
+
+    await runTwice(async ({ steps }) => {
+      const restored = await steps.run("times", () => values);
+      assert.deepEqual(restored.map(contents), values.map(contents));
+    }, null, { workflow: true });
+
+    assert.throws(() => encode(new (class Duration {})()), /result is an instance of Duration/);
+  });
+
+  test("of Python's date or time is read as Temporal, unless that would drop a zone", () => {
+    const read = (value, name) => decode({ $holdfast: 1, value, types: [[[], name]] });
+    assert.ok(read("2030-05-17", "date").equals(new Temporal.PlainDate(2030, 5, 17)));
+    assert.ok(read("14:00:00", "time").equals(new Temporal.PlainTime(14)));
+    assert.throws(() => read("14:00:00+02:00", "time"), /with a zone/);
+  });
+
   test("of another language is read if JavaScript has its type", () => {
     const wrapped = (value, name) => ({ $holdfast: 1, value: [value], types: [[[0], name], [[], "tuple"]] });
     assert.deepEqual(decode(wrapped("2030-05-17T14:00:00+02:00[Europe/Berlin]", "datetime")), [new Date("2030-05-17T12:00:00Z")]);

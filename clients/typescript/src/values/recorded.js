@@ -1,7 +1,10 @@
 // The format in which a workflow records values: plain JSON if that is lossless, otherwise JSON with a list of the
 // types that would be lost.
 
+/// <reference lib="esnext.temporal" />
+
 import { types } from "node:util";
+import { temporalTypeOf } from "./time.cjs";
 
 /** @typedef {(string | number)[]} Path */
 /** @typedef {(job: { queue: string, id: string }) => unknown} ToHandle */
@@ -12,6 +15,7 @@ export const HANDLE = Symbol.for("holdfast.handle");
 const MARK = "$holdfast";
 /** Maximum nesting depth. The server parses 127 levels, and the wrapper uses some of them. */
 const DEPTH_MAX = 120;
+const DURATION_UNITS = /** @type {const} */ (["years", "months", "weeks", "days", "hours", "minutes", "seconds", "milliseconds", "microseconds", "nanoseconds"]);
 
 /** @type {Record<string, (json: any, toHandle?: ToHandle) => unknown>} Decoders by type name. Tuples and UUIDs from other languages stay plain JSON. */
 const READERS = {
@@ -19,6 +23,15 @@ const READERS = {
   float: Number,
   bigint: (text) => BigInt(text),
   datetime: readDate,
+  instant: (text) => Temporal.Instant.from(text),
+  // Keep the instant, instead of failing, if the zone's rules have changed since the value was recorded.
+  zoned_datetime: (text) => Temporal.ZonedDateTime.from(text, { offset: "use" }),
+  plain_datetime: (text) => Temporal.PlainDateTime.from(text),
+  date: (text) => Temporal.PlainDate.from(text),
+  time: readTime,
+  year_month: (text) => Temporal.PlainYearMonth.from(text),
+  month_day: (text) => Temporal.PlainMonthDay.from(text),
+  duration_fields: (fields) => new Temporal.Duration(...DURATION_UNITS.map((unit) => Number(fields[unit] ?? 0))),
   bytes: (base64) => new Uint8Array(Buffer.from(base64, "base64")),
   buffer: (base64) => Buffer.from(base64, "base64"),
   url: (text) => new URL(text),
@@ -33,12 +46,23 @@ const READERS = {
 /** @type {(bytes: Uint8Array) => string} */
 const base64 = (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
 
+/** @type {(className: string) => (value: unknown) => boolean} */
+const isTemporal = (className) => (value) => temporalTypeOf(value) === `Temporal.${className}`;
+
 /**
  * Encoders by constructor name, because each VM context, such as a Jest test, has its own classes.
  * @type {Record<string, [name: string, is: (value: any) => boolean, toJson: (value: any) => unknown]>}
  */
 const WRITERS = {
   Date: ["datetime", (date) => types.isDate(date) && !Number.isNaN(date.getTime()), (date) => date.toISOString()],
+  Instant: ["instant", isTemporal("Instant"), String],
+  ZonedDateTime: ["zoned_datetime", isTemporal("ZonedDateTime"), String],
+  PlainDateTime: ["plain_datetime", isTemporal("PlainDateTime"), String],
+  PlainDate: ["date", isTemporal("PlainDate"), String],
+  PlainTime: ["time", isTemporal("PlainTime"), String],
+  PlainYearMonth: ["year_month", isTemporal("PlainYearMonth"), String],
+  PlainMonthDay: ["month_day", isTemporal("PlainMonthDay"), String],
+  Duration: ["duration_fields", isTemporal("Duration"), durationFields],
   Uint8Array: ["bytes", types.isUint8Array, base64],
   Buffer: ["buffer", Buffer.isBuffer, base64],
   URL: ["url", (url) => url instanceof URL, String],
@@ -89,6 +113,20 @@ function readDate(text) {
   const instant = text.replace(/\[.*\]$/, "");
   if (!/(Z|[+-]\d\d:\d\d)$/.test(instant)) throw new TypeError("a time without a zone cannot be a Date");
   return new Date(instant);
+}
+
+/** @param {string} text Has an offset if Python recorded a time with a zone. `PlainTime` would silently drop the offset. */
+function readTime(text) {
+  if (/[Z+-]/.test(text)) throw new TypeError("a time of day with a zone cannot be a Temporal.PlainTime");
+  return Temporal.PlainTime.from(text);
+}
+
+/**
+ * Returns the fields of a duration that are not zero. Its ISO 8601 text would turn 1,500 milliseconds into 1 second and 500 milliseconds.
+ * @param {Temporal.Duration} duration
+ */
+function durationFields(duration) {
+  return Object.fromEntries(DURATION_UNITS.filter((unit) => duration[unit] !== 0).map((unit) => [unit, duration[unit]]));
 }
 
 /** @type {(label: string, path: Path) => string} */
