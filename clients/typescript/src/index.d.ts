@@ -312,12 +312,12 @@ export class Client {
   /**
    * Sends up to 1 MiB of JSON (default: null) to the job's `steps.signal` of this name. The signal may arrive before the job waits, and may
    * be sent again. Rejects with the code `job_conflict` if the value differs from an earlier one, `too_late` after the wait's timeout, or
-   * `job_ended`.
+   * `job_ended`. A value that would arrive as another type, such as a `Date` or any other instance of a class, is a `TypeError`.
    */
   signal(queue: string, id: string, name: string, value?: unknown): Promise<PartRecord>;
   /**
    * Adds up to 1 MiB of JSON (default: null) to the job's inbox. `steps.receive` takes the messages of a channel once each, in order. Rejects
-   * with the code `inbox_full`, `job_ended`, or `job_conflict` if the message's id is known with another value.
+   * with the code `inbox_full`, `job_ended`, or `job_conflict` if the message's id is known with another value. Checks the value as `signal` does.
    */
   send(queue: string, id: string, channel: string, value?: unknown, options?: SendOptions): Promise<void>;
   /** Returns all parts of a job, ordered by type and then by name as text. */

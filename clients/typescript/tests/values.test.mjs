@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { Client, RetryAfter, Snooze, Worker, enqueue, runTwice } from "holdfast-queue";
+import { Client, RetryAfter, Snooze, Worker, enqueue, enqueueMessage, enqueueSignal, runTwice } from "holdfast-queue";
 import { startServer } from "holdfast-queue/testing";
 import { settingsOf } from "../src/client/client.js";
 import { LIMIT, client, newQueue, setUp } from "./harness.mjs";
@@ -127,6 +127,74 @@ describe("values", { concurrency: true }, () => {
       }
     }
     await assert.rejects(enqueue(unused, "a queue", { kind: "k" }), /queue must be/);
+  });
+});
+
+describe("a signal or a message", { concurrency: true }, () => {
+  const inWorkflow = (handler, standIns) => runTwice(handler, null, { workflow: true, ...standIns });
+
+  test("is rejected by place and type if it would arrive as another type", async () => {
+    const job = await client.submit(await newQueue(), { kind: "k" });
+    const converted = [
+      [new Date(0), "an instance of Date"],
+      [Temporal.Now.instant(), "an instance of Temporal.Instant"],
+      [Buffer.from("a"), "an instance of Buffer"],
+      [new URL("http://localhost"), "an instance of URL"],
+      [new Cart(), "an instance of Cart"],
+      [new (class Rows extends Array {})(), "an instance of Rows"],
+      [Object("text"), "an instance of String"],
+      [{ toJSON: () => 1 }, "an object with a toJSON method"],
+      [job, "an instance of JobHandle"],
+      [new Map(), "an instance of Map"],
+      [1n, "a bigint"],
+    ];
+
+    for (const [part, type] of converted) {
+      const value = { at: [part] };
+      const error = { name: "TypeError", message: new RegExp(`^value\\.at\\[0\\] is ${type}, .*\\(try: `) };
+      await assert.rejects(job.send("c", value), error);
+      await assert.rejects(job.signal("s", value), error);
+      await assert.rejects(enqueueMessage(unused, job.queue, job.id, "c", value), error);
+      await assert.rejects(enqueueSignal(unused, job.queue, job.id, "s", value), error);
+      await assert.rejects(inWorkflow(() => job.send("c", value)), error);
+      await assert.rejects(inWorkflow(() => job.signal("s", value)), error);
+      await assert.rejects(inWorkflow(({ steps }) => steps.signal("s"), { signals: { s: value } }), error);
+    }
+  });
+
+  test("may hold plain data of any context, and undefined members", async () => {
+    const job = await client.submit(await newQueue(), { kind: "k" });
+
+    await job.signal("s", [Object.create(null), runInNewContext("({ a: [1] })"), { a: undefined }]);
+
+    assert.deepEqual((await client.parts(job.queue, job.id, { output: true }))[0].output, [{}, { a: [1] }, {}]);
+  });
+
+  test("that a workflow has already sent is not rejected in a later run", async () => {
+    const job = await client.submit(await newQueue(), { kind: "k" });
+    let value = new Date(0).toJSON();
+
+    await inWorkflow(async () => {
+      await job.send("c", value);
+      value = new Date(0);
+    });
+
+    assert.equal((await job.refresh()).unread, 1);
+  });
+
+  test("that was rejected in a workflow is sent by a replay with corrected code", async (t) => {
+    const { queue, worker } = await setUp(t);
+    const receiver = await client.submit(await newQueue(), { kind: "k" });
+    let value = new Date(0);
+    const job = await worker.workflow("sender", () => receiver.send("c", value)).submit();
+    await worker.drain();
+    assert.equal((await job.refresh()).state, "quarantined");
+
+    value = value.toISOString();
+    await client.replay(queue, job.id);
+    await worker.drain();
+
+    assert.equal((await receiver.refresh()).unread, 1);
   });
 });
 

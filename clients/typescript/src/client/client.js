@@ -1,12 +1,12 @@
 // The calls of the job API. The public API is documented in index.d.ts.
 
-import { checkPayload } from "../values/json.js";
+import { checkSentValue } from "../values/json.js";
 import { checkName } from "../values/rules.js";
 import { toSeconds } from "../values/time.cjs";
 import { PAGE_PARTS_MAX, newId, toFields, toText } from "./fields.js";
 import { JobHandle, handleOf } from "./handle.js";
 import { HoldfastError, logRenewals, pathOf, queryOf, retry, send } from "./http.js";
-import { copyOf, currentRecorder, recordBatch, recordSubmission } from "./recording.js";
+import { currentRecorder, holdSentValue, recordBatch, recordSubmission } from "./recording.js";
 import { settingsFrom } from "./settings.js";
 import { BatchError, Submitter } from "./submitter.js";
 
@@ -128,9 +128,9 @@ export class Client {
   async signal(queue, id, name, value = null) {
     checkName(name);
     const record = currentRecorder();
-    const body = { output: checkPayload(record ? copyOf(value) : value, "value") };
+    const checked = record ? holdSentValue(value) : () => checkSentValue(value);
 
-    const signal = () => this.call("PUT", pathOf("jobs", queue, id, "signals", name), body, { expect: "state" });
+    const signal = () => this.call("PUT", pathOf("jobs", queue, id, "signals", name), { output: checked() }, { expect: "state" });
     return record ? record({ verb: "signal", subject: name }, signal) : signal();
   }
 
@@ -144,10 +144,10 @@ export class Client {
   async send(queue, id, channel, value = null, { id: given } = {}) {
     checkName(channel);
     const record = currentRecorder();
-    const output = checkPayload(record ? copyOf(value) : value, "value");
+    const checked = record ? holdSentValue(value) : () => checkSentValue(value);
 
     const send = async (key = newId()) => {
-      await this.call("POST", pathOf("jobs", queue, id, "inbox", channel), { output, id: toText("id", given) ?? key }, { expect: "channel" });
+      await this.call("POST", pathOf("jobs", queue, id, "inbox", channel), { output: checked(), id: toText("id", given) ?? key }, { expect: "channel" });
       return null;
     };
     await (record ? record({ verb: "send", subject: channel }, send) : send());

@@ -1,7 +1,7 @@
 // Writes a signal, an inbox message or a cancel into the outbox table. The dispatcher publishes each after its job's row.
 
 import { inspect } from "node:util";
-import { checkPayload } from "../values/json.js";
+import { checkSentValue } from "../values/json.js";
 import { checkFields } from "../values/rules.js";
 import { queryOn } from "./drivers.js";
 import { newId, toText } from "./fields.js";
@@ -76,7 +76,7 @@ async function insertCall(connection, { queue, id, path, value, table = "holdfas
   const jobId = toText("id", id) ?? "";
   checkFields({ queue: queue ?? "", id: jobId });
 
-  const payload = JSON.stringify(checkPayload(value, "value"));
+  const payload = JSON.stringify(checkSentValue(value));
   if (Buffer.byteLength(payload) > VALUE_BYTES_MAX) throw new TypeError("value must be at most 1 MiB of JSON");
 
   await insertRow(query, quoteTable(table), { queue, job_id: `${jobId}/${path}`, kind: KIND, payload });

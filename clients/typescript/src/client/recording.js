@@ -1,5 +1,6 @@
 // Makes the submissions of a workflow's handler through its recorder, so that a later run does not repeat them.
 
+import { checkPayload, checkSentValue } from "../values/json.js";
 import { decode, encode } from "../values/recorded.js";
 import { currentScope } from "../values/scope.js";
 import { toText } from "./fields.js";
@@ -18,11 +19,30 @@ export const currentRecorder = () => currentScope()?.record;
  * @param {T} value
  * @returns {T}
  */
-export function copyOf(value) {
+function copyOf(value) {
   try {
     return decode(encode(value));
   } catch {
     return value;
+  }
+}
+
+/**
+ * Copies the value of a recorded signal or message, and returns a function for the call's step, which returns the copy. If the value would
+ * arrive as another type, that function throws, so that a run can still pass a call that an older library has made and recorded.
+ * @param {unknown} value
+ * @returns {() => unknown}
+ */
+export function holdSentValue(value) {
+  const copy = checkPayload(copyOf(value), "value");
+
+  try {
+    checkSentValue(value);
+    return () => copy;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
   }
 }
 

@@ -7,7 +7,7 @@ import { HoldfastError } from "../client/http.js";
 import { OTHER_PARTS_MAX } from "../replay/parts.js";
 import { TASK_RULES } from "../replay/rules.js";
 import { Cancelled, Permanent, Snooze, Unsupported } from "../values/errors.js";
-import { checkPayload } from "../values/json.js";
+import { checkSentValue } from "../values/json.js";
 import { Attempt } from "../worker/job.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
@@ -24,7 +24,7 @@ const RUNS_MAX = (ATTEMPTS_MAX + 2) * OTHER_PARTS_MAX + 2;
 const WHOLE = { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true };
 
 /** @type {(value: unknown) => unknown} */
-const toJson = (value) => JSON.parse(JSON.stringify(checkPayload(value ?? null, "value")));
+const toJson = (value) => JSON.parse(JSON.stringify(checkSentValue(value ?? null)));
 
 /** @implements {Link} */
 export class JobInMemory {

@@ -2,6 +2,7 @@
 // are parsed exactly.
 
 import { types } from "node:util";
+import { temporalTypeOf } from "./time.cjs";
 
 const LONG_INTEGER = /[:,[]\s*-?\d{16}/;
 /** JavaScript prints numbers from this size on with an exponent. */
@@ -21,14 +22,31 @@ export function checkPayload(payload, label = "payload") {
 }
 
 /**
+ * Throws a TypeError that names the first part of a signal's or a message's value that would not arrive as it is. Unlike a payload, such
+ * a value has no `decode` that could restore its type.
+ * @template T
+ * @param {T} value
+ */
+export function checkSentValue(value) {
+  const loss = findLoss(value, { rejectsConversions: true });
+  if (!loss) return value;
+  throw new TypeError(`value${loss}, which JSON cannot hold (try: send it as a string, a finite number, an array or a plain object, and convert it back in the receiver)`);
+}
+
+/**
  * Describes the first part that JSON would drop or empty, as a fragment of an error message, such as `.tags[0] is NaN`.
  * @param {any} value
+ * @param {{ rejectsConversions?: boolean }} options Whether a part that JSON turns into another type, such as a `Date`, is a loss too.
  * @param {object[]} parents
  * @param {string | number} name The value's key or index in its parent.
  * @returns {string | undefined}
  */
-export function findLoss(value, parents = [], name = "") {
+export function findLoss(value, options = {}, parents = [], name = "") {
   if (typeof value === "string") return undefined;
+
+  const conversion = options.rejectsConversions && describeConversion(value);
+  if (conversion) return conversion;
+
   if (typeof value?.toJSON === "function") {
     if (types.isDate(value) && Number.isNaN(value.getTime())) return " is an invalid Date";
     value = value.toJSON(String(name));
@@ -48,11 +66,26 @@ export function findLoss(value, parents = [], name = "") {
 
   parents.push(value);
   for (const key of isArray ? value.keys() : Object.keys(value)) {
-    const loss = findLoss(value[key], parents, key);
+    const loss = findLoss(value[key], options, parents, key);
     if (loss) return (isArray ? `[${key}]` : `.${key}`) + loss;
   }
   parents.pop();
   return undefined;
+}
+
+/**
+ * Describes a value that JSON would turn into another type, as a fragment of an error message. Does not inspect the value's members.
+ * @param {any} value
+ */
+function describeConversion(value) {
+  // A program may have given bigints a `toJSON`.
+  if (typeof value === "bigint" || typeof value === "function") return ` is a ${typeof value}`;
+  if (typeof value !== "object" || value === null) return undefined;
+
+  const className = Object.getPrototypeOf(value)?.constructor?.name;
+  const isInstance = Array.isArray(value) ? className !== "Array" : !isPlain(value);
+  if (isInstance) return ` is an instance of ${temporalTypeOf(value) ?? (className || "a class")}`;
+  return typeof value.toJSON === "function" ? " is an object with a toJSON method" : undefined;
 }
 
 /**
