@@ -14,7 +14,7 @@ from typing import Any, TypeVar, Unpack
 from urllib.parse import quote, urlencode
 
 from .._values.options import Duration, Name, normalize, seconds, text, whole_seconds
-from .._values.plain import encode, plain
+from .._values.plain import deferred_exact_json, encode
 from . import middleware as _middleware
 from . import recording
 from . import tracing as _tracing
@@ -115,7 +115,11 @@ class AsyncClient:
         Each name accepts only one value, but the same value may be sent again.
         """
         path = path_of("jobs", queue, text(id, "id"), "signals", text(name, "name"))
-        put = partial(self._ask, "PUT", path, {"output": plain(value, "value")}, "name")
+        checked_value = deferred_exact_json(value, "value")
+
+        def put() -> Awaitable[dict[str, Any]]:
+            return self._ask("PUT", path, {"output": checked_value()}, "name")
+
         if recorder := recording.current():
             return dict(await recorder.call(recorder.next_name("signal", text(name, "name")), self._is_async, put))
         return await put()
@@ -128,11 +132,11 @@ class AsyncClient:
         channel = text(channel, "channel")
         path = path_of("jobs", queue, text(id, "id"), "inbox", channel)
         given = None if message_id is None else text(message_id, "message_id")
-        output = plain(value, "value")
+        checked_value = deferred_exact_json(value, "value")
 
         # Every message gets an id, so that a retried request adds nothing.
         def post(default_id: str) -> Awaitable[dict[str, Any]]:
-            return self._ask("POST", path, {"output": output, "id": default_id if given is None else given}, "channel")
+            return self._ask("POST", path, {"output": checked_value(), "id": default_id if given is None else given}, "channel")
 
         if recorder := recording.current():
             name = recorder.next_name("send", channel)

@@ -5,7 +5,7 @@ import secrets
 from typing import Any
 
 from .._values.options import Name, text
-from .._values.plain import encode, plain
+from .._values.plain import encode, exact_json
 from . import job_rules
 from .outbox import TABLE, insert_row, insert_row_async
 
@@ -78,7 +78,7 @@ def _row(queue: str, id: Name, path: str, value: Any) -> dict[str, Any]:
     job_id = text(id, "id")
     job_rules.check(queue, job_id, {"kind": "call", "payload": None})
 
-    payload = encode(plain(value, "value"))
+    payload = encode(exact_json(value, "value"))
     if len(payload) > _VALUE_BYTES_MAX:
         raise ValueError("value must be at most 1 MiB of JSON (try: pass the key of the data instead)")
     return {"queue": queue, "job_id": f"{job_id}/{path}", "kind": _KIND, "payload": payload.decode()}

@@ -21,7 +21,7 @@ from .._replay.runs import deliver, output_of
 from .._values.endings import Permanent, Snooze, Unsupported
 from .._values.failures import blame_of
 from .._values.output import word
-from .._values.plain import plain
+from .._values.plain import exact_json
 from .._worker.task import Task
 
 # A part takes up to two deliveries, and a gather takes up to three.
@@ -42,12 +42,13 @@ def run_twice(handler: Callable[..., Any], payload: Any = None, *, id: str = "te
     rules of a workflow: a failed step is retried until its last attempt. Other errors propagate to the test.
     """
     claim = {"id": id, "queue": "test", "kind": "test", "payload": payload, "payload_version": payload_version}
-    inbox = {channel: list(values) for channel, values in (messages or {}).items()}
+    signals = {name: exact_json(value, f"the signal {name}") for name, value in (signals or {}).items()}
+    inbox = {channel: exact_json(list(values), f"the channel {channel}") for channel, values in (messages or {}).items()}
     if isinstance(handler, Task) and handler._handler.rules.records_failures:
         claim.update(kind=handler.kind, queue=handler.queue, payload=handler.new_job(**payload or {})._encoded().payload)
         claim.update(payload_version=handler._options.get("payload_version") or payload_version)
-        return Rehearsal(claim, signals or {}, children or {}, inbox).run_task(handler)
-    return Rehearsal(claim, signals or {}, children or {}, inbox).run(handler, is_async(handler), WORKFLOW if workflow else TASK)
+        return Rehearsal(claim, signals, children or {}, inbox).run_task(handler)
+    return Rehearsal(claim, signals, children or {}, inbox).run(handler, is_async(handler), WORKFLOW if workflow else TASK)
 
 
 class Rehearsal:
@@ -209,10 +210,10 @@ class Rehearsal:
         elif signalled:
             first = signalled[0]
             name = signalled[0].get("of", signalled[0]["name"])
-            self._keep("signal", name, "succeeded", output=plain(self._signals[name], f"the signal {name}"))
+            self._keep("signal", name, "succeeded", output=copy.deepcopy(self._signals[name]))
         elif receivers := [wait for wait in waits if wait["for"] == "message" and self._unread.get(wait["of"])]:
             first = receivers[0]
-            self._keep("message", first["name"], "succeeded", output=plain(self._unread[first["of"]].popleft(), "a message"))
+            self._keep("message", first["name"], "succeeded", output=copy.deepcopy(self._unread[first["of"]].popleft()))
         else:
             first = min(waits, key=lambda wait: self._dates[wait["name"]])
             self._now = self._dates[first["name"]]

@@ -7,7 +7,7 @@ import json
 import math
 import sys
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -34,6 +34,30 @@ def plain(value: object, name: str) -> Any:
         return _plain(value, name)
     except RecursionError:
         raise ValueError(f"{name} contains itself, or is nested too deeply") from None
+
+
+def exact_json(value: object, name: str) -> Any:
+    """Returns a copy of a signal's or a message's value, which has no annotation to restore it.
+
+    Like `plain`, but also raises `TypeError` for a part that is not equal to its JSON. Only a container may change its type.
+    """
+    return deferred_exact_json(value, name)()
+
+
+def deferred_exact_json(value: object, name: str) -> Callable[[], Any]:
+    """Copies `value` now, and returns a function that returns the copy or raises the `TypeError` that `exact_json` adds.
+
+    A workflow calls the function inside the call's step, so that a call that an older library has recorded is not rejected.
+    """
+    data = plain(value, name)
+    change = next(_changes(value, data, name), None)
+
+    def checked() -> Any:
+        if change:
+            raise TypeError(f"{change} (try: convert it to a str, int, float, list or dict before you send it, and back in the receiver)")
+        return data
+
+    return checked
 
 
 def encode(value: object) -> bytes:
@@ -81,7 +105,7 @@ def _plain(value: Any, path: str) -> Any:
         return _plain(_dump(value, path), path)
     if dataclasses.is_dataclass(type(value)):
         return _object(fields_of(value), path)
-    raise TypeError(f"{path} has the type {type(value).__name__}, which has no JSON form (try: pass an id, a dict or a dataclass)")
+    raise TypeError(f"{path} has the type {type(value).__name__}, which has no JSON form (try: pass its id, or a dict of its data)")
 
 
 def _object(mapping: Mapping[Any, Any], path: str) -> dict[str, Any]:
@@ -99,6 +123,19 @@ def _key(key: object, path: str) -> str:
     if isinstance(data, (list, dict)):
         raise TypeError(f"a key of {path} has the type {type(key).__name__}, and JSON's keys are text (try: a list of pairs)")
     return data if isinstance(data, str) else json.dumps(data)
+
+
+def _changes(value: object, data: Any, path: str) -> Iterator[str]:
+    """Describes each key and member of `value` that is not equal to its counterpart in the JSON `data`."""
+    if isinstance(value, Mapping) and isinstance(data, dict):
+        for (key, item), name in zip(value.items(), data, strict=True):
+            yield from _changes(key, name, f"a key of {path}")
+            yield from _changes(item, data[name], f"{path}.{name}")
+    elif isinstance(value, (list, tuple, deque)) and isinstance(data, list):
+        for index, item in enumerate(value):
+            yield from _changes(item, data[index], f"{path}[{index}]")
+    elif value != data:
+        yield f"{path} has the type {type(value).__name__}, but would be read as {type(data).__name__}"
 
 
 def _dump(model: Any, path: str) -> Any:

@@ -1,21 +1,25 @@
 """What is submitted arrives as it was meant, or is refused with its name."""
 
 import json
+import sqlite3
 import subprocess
 import sys
-from collections import Counter, deque
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Sequence
+from contextlib import closing
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from enum import StrEnum
 from ipaddress import IPv4Address
 from pathlib import Path
+from types import MappingProxyType
 from typing import Annotated, Any, Literal, NewType
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
 import shapes
-from holdfast import Client, NewJob, RetryAfter, Snooze, Worker
+from holdfast import AsyncClient, Client, NewJob, RetryAfter, Snooze, Worker, current_job, outbox, run_twice
 from holdfast._values.signature import Signature
 from shapes import Color, Draft, Level, Login, Order, Part, Renamed, Row, RushOrder, Stay
 from waiting import LIMIT, until_state
@@ -99,6 +103,110 @@ def test_submit_middleware_may_convert_what_a_task_would_refuse(client):
     assert client.job("q", task.submit(1j).id, payload=True)["payload"] == {"thing": "1j"}
     with pytest.raises(TypeError, match="the argument thing"):
         task.submit(ID)
+
+
+def through_the_outbox(call, value):
+    with closing(sqlite3.connect(":memory:")) as connection:
+        call(connection, "q", "a", "paid", value)
+
+
+@pytest.mark.parametrize("send", [
+    lambda client, value: client.signal("q", "a", "paid", value),
+    lambda client, value: client.send("q", "a", "paid", value),
+    lambda _, value: through_the_outbox(outbox.signal, value),
+    lambda _, value: through_the_outbox(outbox.send, value),
+    lambda _, value: run_twice(lambda job: None, signals={"paid": value}),
+    lambda _, value: run_twice(lambda job: None, messages={"paid": [value]}),
+], ids=["signal", "send", "outbox.signal", "outbox.send", "rehearsed signal", "rehearsed message"])
+def test_each_sender_rejects_a_value_that_would_arrive_as_a_different_one(client, send):
+    with pytest.raises(TypeError, match=r"\.prices\[0\] has the type Decimal, but would be read as str \(try: convert it"):
+        send(client, {"prices": [Decimal("9.90")]})
+
+
+@pytest.mark.parametrize(("value", "name"), [
+    (DAY, "date"), (NOON, "datetime"), (time(12), "time"), (timedelta(1), "timedelta"), (ID, "UUID"), (b"a", "bytes"), ({1}, "set"),
+    (Color.RED, "Color"), (ORDER, "Order"), (Part(Decimal(1)), "Part"), ({1: "a"}, "int"), ({Level.HIGH: "a"}, "Level"),
+    (object(), "object"),
+])
+def test_a_signal_that_differs_from_its_json_is_rejected(value, name):
+    with pytest.raises(TypeError, match=f"the signal paid has the type {name}, ") as rejected:
+        run_twice(lambda job: None, signals={"paid": value})
+    assert "dataclass" not in str(rejected.value)
+
+
+def test_a_signal_of_json_arrives_unchanged():
+    value = {"a": [None, True, 1, 1.0, -0.0, 2**70, "é", {}]}
+    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value})) == repr(value)
+
+
+def test_a_value_is_rejected_inside_a_container_that_is_accepted():
+    with pytest.raises(TypeError, match=r"paid\.days\[0\] has the type date, "):
+        run_twice(lambda job: None, signals={"paid": frozendict(days=(DAY,))})
+
+
+class Status(StrEnum):
+    PAID = "paid"
+
+
+class Markup(str):
+    pass
+
+
+@pytest.mark.parametrize(("value", "expected"), [
+    ((1, (2,)), [1, [2]]), (deque([1]), [1]), (frozendict(a=(1,)), {"a": [1]}), (OrderedDict(a=1), {"a": 1}),
+    (defaultdict(int, a=1), {"a": 1}), (MappingProxyType({"a": 1}), {"a": 1}), (Level.HIGH, 2), (Markup("<b>"), "<b>"),
+    ({Status.PAID: Status.PAID}, {"paid": "paid"}),
+], ids=repr)
+def test_a_signal_that_equals_its_json_or_only_changes_its_container_arrives(value, expected):
+    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value})) == repr(expected)
+
+
+@pytest.fixture(params=[False, True], ids=["blocking", "async"])
+def sender(request, client, verb):
+    """A worker, its job and a list of prices. The job sends the last price to another job, and then waits for the signal `go`."""
+    client.create_queue("idle")
+    receiver = client.submit("idle", kind="receiver")
+    worker = Worker(client, "q")
+    prices = []
+
+    def blocking():
+        getattr(receiver, verb)("paid", prices[-1])
+        current_job().steps.signal("go")
+
+    async def awaiting():
+        async with AsyncClient() as other:
+            await getattr(other, verb)("idle", receiver.id, "paid", prices[-1])
+        await current_job().steps.signal_async("go")
+
+    job = worker.workflow(max_attempts=1)(awaiting if request.param else blocking).submit()
+    return worker, job, prices
+
+
+@pytest.mark.parametrize("verb", ["signal", "send"])
+def test_a_workflow_finishes_if_it_has_already_sent_a_value_that_is_now_rejected(sender):
+    worker, job, prices = sender
+    prices.append("9.90")  # The request and the record are the same as those of 0.4.0 for the Decimal.
+    worker.drain()
+    assert job.refresh()["state"] == "waiting"
+
+    prices.append(Decimal("9.90"))
+    job.signal("go")
+    worker.drain()
+    assert job.refresh()["state"] == "succeeded"
+
+
+@pytest.mark.parametrize("verb", ["signal", "send"])
+def test_a_workflow_whose_new_call_was_rejected_continues_in_a_replay_with_corrected_code(client, sender):
+    worker, job, prices = sender
+    prices.append(Decimal("9.90"))
+    worker.drain()
+    assert job.refresh()["state"] == "quarantined"
+    assert "value has the type Decimal" in job["error"]["message"]
+
+    prices.append("9.90")
+    client.replay("q", job.id)
+    worker.drain()
+    assert job.refresh()["state"] == "waiting"
 
 
 def test_the_library_does_not_import_pydantic():
