@@ -15,6 +15,8 @@ usage: cargo xtask COMMAND
   test --suite sim|server|clients|packages | --rest | --all
                   one of the other suites, all four, or everything; each installs its tools below target/.
                   A missing tool skips its tests, and with --strict fails the run
+  test --rest --short
+                  the suites without their long runs, as in .ci/run; also with --suite or --all
   test --changed [COMMIT]
                   the same checks, but only the tests that your changes since COMMIT or the upstream branch can reach
   test --only FILTER

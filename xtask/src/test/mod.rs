@@ -5,6 +5,7 @@ mod changed;
 mod first;
 mod links;
 mod linters;
+mod long;
 mod notes;
 mod options;
 mod run;

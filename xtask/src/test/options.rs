@@ -7,7 +7,7 @@ use super::tier::Tier;
 use crate::build::Scope;
 
 const USAGE: &str = "usage: cargo xtask test [--suite NAME... | --rest | --all | --changed [COMMIT] | [--test NAME] [--only FILTER]] \
-                     [--partition K/N] [--strict] [--install-system]";
+                     [--short] [--partition K/N] [--strict] [--install-system]";
 
 /// The tests selected on the command line.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,6 +39,8 @@ impl Partition {
 pub(super) struct Options<'a> {
     pub(super) selection: Selection<'a>,
     pub(super) partition: Option<Partition>,
+    /// Whether the suites leave out their long runs.
+    pub(super) is_short: bool,
     pub(super) is_strict: bool,
     pub(super) may_change_system: bool,
 }
@@ -47,6 +49,7 @@ impl<'a> Options<'a> {
     pub(super) fn parse(words: &[&'a str]) -> Result<Self> {
         let mut tiers = Vec::new();
         let mut selections = Vec::new();
+        let mut is_short = false;
         let mut is_strict = false;
         let mut may_change_system = false;
         let mut target = None;
@@ -64,6 +67,7 @@ impl<'a> Options<'a> {
                 "--test" if target.is_none() => target = Some(value().context(USAGE)?),
                 "--only" if filter.is_none() => filter = Some(value().context(USAGE)?),
                 "--partition" => partition = Some(value().and_then(Partition::parse).context(USAGE)?),
+                "--short" => is_short = true,
                 "--strict" => is_strict = true,
                 "--install-system" => may_change_system = true,
                 _ => bail!(USAGE),
@@ -87,9 +91,15 @@ impl<'a> Options<'a> {
             "the first tier runs in one piece; use --partition with --rest or --suite"
         );
 
+        ensure!(
+            !is_short || matches!(selection, Selection::Tiers(_)),
+            "--short shortens whole suites; use it with --rest, --suite or --all"
+        );
+
         Ok(Self {
             selection,
             partition,
+            is_short,
             is_strict,
             may_change_system,
         })
@@ -155,6 +165,7 @@ mod tests {
             "--only",
             "--rest --only x",
             "--rest --test x",
+            "--short --only x",
             "sim",
         ] {
             assert!(parse(line).is_err(), "{line}");

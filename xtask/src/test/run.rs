@@ -15,7 +15,7 @@ use super::runner::Runner;
 use super::steps::Steps;
 use super::tier::Tier;
 use super::toolset::Toolset;
-use super::{changed, first, timings};
+use super::{changed, first, long, timings};
 use crate::build::Scope;
 use crate::clients::Variables;
 use crate::install::allow_system_changes;
@@ -41,6 +41,7 @@ pub(crate) fn run_with(options: &[&str], variables: Variables) -> Result<()> {
         partition: options.partition,
         assignment: Assignment::new(),
         steps: Steps {
+            is_short: options.is_short,
             is_strict: options.is_strict,
             ..Steps::default()
         },
@@ -67,7 +68,7 @@ pub(crate) fn run_with(options: &[&str], variables: Variables) -> Result<()> {
 
 /// Installs the tools of the suite `packages`, and returns their variables.
 pub(crate) fn packaging_tools() -> Result<Variables> {
-    Ok(Toolset::install(&[Tier::Packages])?.variables())
+    Ok(Toolset::install(&[Tier::Packages], false)?.variables())
 }
 
 /// The state of one test run. A method returns `None` if a step failed that later steps depend on.
@@ -100,7 +101,7 @@ impl Run {
 
         let suites = tiers.iter().filter(|tier| **tier != Tier::First);
         // One run for all suites: the simulations compute while the tests of real processes wait.
-        let filter = suites.map(|suite| suite.filter()).collect::<Vec<_>>().join(" | ");
+        let mut filter = suites.map(|suite| suite.filter()).collect::<Vec<_>>().join(" | ");
         if filter.is_empty() {
             return Some(());
         }
@@ -124,6 +125,14 @@ impl Run {
         }
 
         self.assignment = self.steps.step("tiers", || assignment::read(&runner))?;
+        let long_runs = self.steps.step("long runs", || long::count(&self.assignment))?;
+        if self.steps.is_short {
+            filter = format!("({filter}) - ({})", long::filter());
+            self.variables.push((long::SHORT_VARIABLE, "1".into()));
+            let notice = format!("--short leaves out the {long_runs} long runs of all suites");
+            self.steps.summary.push(notice);
+        }
+
         self.test_with_tools(&runner, &filter, &toolset);
         Some(())
     }

@@ -42,6 +42,11 @@ impl Test {
         Self(package.to_owned(), name.to_owned())
     }
 
+    /// Returns whether the test is in `package`, and its name begins with `prefix`.
+    pub(super) fn starts_with(&self, package: &str, prefix: &str) -> bool {
+        self.0 == package && self.1.starts_with(prefix)
+    }
+
     /// Returns the package and the module. For a test outside any module, the test's name replaces the module.
     pub(super) fn module(&self) -> String {
         let module = self

@@ -20,6 +20,7 @@ const SLOWEST: usize = 8;
 /// The outcomes of the steps so far. A method returns `None` if its step failed.
 #[derive(Debug, Default)]
 pub(super) struct Steps {
+    pub(super) is_short: bool,
     pub(super) is_strict: bool,
     pub(super) failed: Vec<&'static str>,
     pub(super) summary: Vec<String>,
@@ -62,9 +63,10 @@ impl Steps {
             return Some(Toolset::default());
         }
 
+        let is_short = self.is_short;
         let is_strict = self.is_strict;
         let toolset = self.step("install", || {
-            let toolset = Toolset::install(tiers)?;
+            let toolset = Toolset::install(tiers, is_short)?;
             if !toolset.missing.is_empty() {
                 ensure!(!is_strict, "--strict needs every tool");
                 eprintln!("    tests that need these will be skipped");

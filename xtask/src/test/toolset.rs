@@ -8,6 +8,7 @@ use std::thread;
 use anyhow::{Result, ensure};
 
 use super::linters;
+use super::long::LONG_RUN_TOOLS;
 use super::tier::Tier::{self, Clients, Packages, Server, Sim};
 use crate::browser;
 use crate::clients::{self, Variables, debian_program, proxy, python};
@@ -74,9 +75,12 @@ pub(super) struct Toolset {
 }
 
 impl Toolset {
-    /// Installs the tools of these tiers, and no others.
-    pub(super) fn install(tiers: &[Tier]) -> Result<Self> {
-        let is_needed = |(_, suites, _): &&Tool| suites.iter().any(|suite| tiers.contains(suite));
+    /// Installs the tools of these tiers, and no others. A short run does not get the tools of the long runs.
+    pub(super) fn install(tiers: &[Tier], is_short: bool) -> Result<Self> {
+        let is_needed = |(name, suites, _): &&Tool| {
+            let is_left_out = is_short && LONG_RUN_TOOLS.contains(name);
+            !is_left_out && suites.iter().any(|suite| tiers.contains(suite))
+        };
         let pending = Mutex::new(TOOLS.iter().filter(is_needed));
         let next = || pending.lock().ok()?.next();
 

@@ -1,5 +1,7 @@
 //! Runs the scenarios in `tests/contract` against every worker. The README there describes them.
 
+use std::env;
+
 use anyhow::Result;
 use harness::{Scratch, in_parallel, repository, run_script};
 
@@ -7,13 +9,26 @@ const SUBJECTS: [&str; 6] = ["threads", "asyncio", "processes", "node", "rust", 
 /// No scenario with steps applies to a command, and pytest fails a run without tests.
 const LIBRARIES: [&str; 5] = ["threads", "asyncio", "processes", "node", "rust"];
 
+/// The subject that a short run leaves out. It is the slowest, and runs the code of `threads` in child processes, which
+/// the library's own tests start too.
+const LONG_SUBJECT: &str = "processes";
+
+fn is_short_run() -> bool {
+    env::var_os("HOLDFAST_TEST_SHORT").is_some()
+}
+
 /// Runs pytest once for each subject. They run side by side, because the scenarios mostly wait.
 fn check(selection: &str) -> Result<()> {
     check_subjects(&SUBJECTS, selection)
 }
 
 fn check_subjects(subjects: &[&str], selection: &str) -> Result<()> {
-    in_parallel(subjects, |subject| {
+    let mut subjects = subjects.to_vec();
+    if is_short_run() {
+        subjects.retain(|subject| *subject != LONG_SUBJECT);
+    }
+
+    in_parallel(&subjects, |subject| {
         let home = Scratch::new("contract")?;
         let script = format!(
             r#"export PYTHONPATH="$PWD/../../clients/python"
@@ -75,7 +90,9 @@ fn workflows_survive_a_deploy_or_report_it() -> Result<()> {
 
 #[test]
 fn generated_workflows_agree_with_the_reference() -> Result<()> {
-    check_subjects(&["threads", "asyncio", "node", "rust"], "generated")
+    let programs = if is_short_run() { 40 } else { 100 };
+    let selection = format!("generated --programs={programs}");
+    check_subjects(&["threads", "asyncio", "node", "rust"], &selection)
 }
 
 /// Selects by exclusion, so that a new file of scenarios runs without being named here.
