@@ -12,9 +12,9 @@ if [[ " $* " == *" --test "* ]]; then
 fi
 
 # At the level "s", a crate calls the copies of generic functions, even of `Option::map`, that its unoptimized dependencies have
-# compiled. Own copies are much faster, and take no longer to compile once the standard library's checks of unsafe code are off.
-# Assertions and overflow checks stay. The options are unstable, but rust-toolchain.toml pins the version, and the last one keeps
-# unstable features out of the code.
+# compiled. Its own copies take longer to compile, but halve the time of the simulations. The standard library's checks of unsafe
+# code are off too. Assertions and overflow checks stay. The options are unstable, but
+# rust-toolchain.toml pins the version, and the last one keeps unstable features out of the code.
 if [[ " $* " == *" opt-level="[s2]" "* ]]; then
     export RUSTC_BOOTSTRAP=1
     set -- "$@" -Z share-generics=no -Z ub-checks=no -Z allow-features=
