@@ -218,7 +218,7 @@ metrics! {
         "Calls that were rejected because the worker had lost its lease.";
     job_parts: Counters(&["step", "child", "signal", "message"]) as Counter, "holdfast_job_parts_total", "parts", ["type"],
         "Steps that workflows recorded, children that they added, and signals and messages that they were sent.";
-    job_waits: Counters(&["time", "signal", "children", "room", "retry", "message"]) as Counter,
+    job_waits: Counters(&["time", "signal", "children", "room", "retry", "message", "select"]) as Counter,
         "holdfast_job_waits_total", "waits", ["for"],
         "Waits for which a job gave up its worker.";
     job_path_changes: Counter as Counter, "holdfast_job_path_changes_total", "changes", [],

@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use types::{FreeText, Slot, Timestamp, WallTime};
 
-use crate::workflow::{CancelledGroup, Cleanup, Inbox};
+use crate::workflow::{Arrival, CancelledGroup, Cleanup, EventSource, Inbox, Undos};
 use crate::{
     Backoff, Carryover, EarlierError, ErrorDetail, ForgetPhase, KeptChild, Lineage, Order, PartName,
     PathChange, RunState, Seniority, StepState, Word, Workflow,
@@ -166,10 +166,13 @@ enum ExtraField {
     Inbox(Box<Inbox>),
     PathChanges(Vec<PathChange>),
     CancelledGroups(Vec<CancelledGroup>),
+    Undos(Box<Undos>),
+    Arrival(Arrival),
+    Selected(EventSource),
 }
 
-/// Returns the stored form of the workflow fields that require feature level 26.
-fn workflows_3_fields(workflow: &Workflow) -> [Option<ExtraField>; 6] {
+/// Returns the stored form of the workflow fields that require feature level 26 or later.
+fn newer_workflow_fields(workflow: &Workflow) -> [Option<ExtraField>; 9] {
     let Workflow {
         steps,
         path_changes,
@@ -183,6 +186,9 @@ fn workflows_3_fields(workflow: &Workflow) -> [Option<ExtraField>; 6] {
         workflow.inbox.clone().map(ExtraField::Inbox),
         (!path_changes.is_empty()).then(|| ExtraField::PathChanges(path_changes.clone())),
         (!cancelled_groups.is_empty()).then(|| ExtraField::CancelledGroups(cancelled_groups.clone())),
+        workflow.undos.clone().map(ExtraField::Undos),
+        workflow.arrival.map(ExtraField::Arrival),
+        workflow.selected.clone().map(ExtraField::Selected),
     ]
 }
 
@@ -281,7 +287,7 @@ impl Serialize for Extras {
             self.delayed_until.map(ExtraField::DelayedUntil),
         ];
 
-        let newer = workflow.map(workflows_3_fields);
+        let newer = workflow.map(newer_workflow_fields);
         let fields = fields.iter().chain(newer.iter().flatten());
         fields.flatten().collect::<Vec<_>>().serialize(serializer)
     }
@@ -323,6 +329,9 @@ impl<'de> Deserialize<'de> for Extras {
                 ExtraField::StepDeadline(at) => extras.workflow_mut().step_deadline = Some(at),
                 ExtraField::Cleanup(cleanup) => extras.workflow_mut().cleanup = Some(cleanup),
                 ExtraField::Inbox(inbox) => extras.workflow_mut().inbox = Some(inbox),
+                ExtraField::Undos(undos) => extras.workflow_mut().undos = Some(undos),
+                ExtraField::Arrival(arrival) => extras.workflow_mut().arrival = Some(arrival),
+                ExtraField::Selected(source) => extras.workflow_mut().selected = Some(source),
                 ExtraField::PathChanges(changes) => extras.workflow_mut().path_changes = changes,
                 ExtraField::CancelledGroups(groups) => extras.workflow_mut().cancelled_groups = groups,
                 ExtraField::OutputOverhead(overhead_bytes) => {

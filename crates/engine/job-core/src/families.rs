@@ -8,7 +8,7 @@ use types::WallTime;
 
 use crate::row::Mark;
 use crate::workflow::{Family, PartKey, PartTotals, PartType, Wait, WaitFor};
-use crate::{PartState, Row, RowId, State};
+use crate::{PartState, Row, RowId, SAFE_DEFAULTS_LEVEL, State};
 
 /// Bytes that a workflow part takes in the index, in addition to two copies of the part's name.
 const PART_BYTES: usize = 224;
@@ -29,6 +29,10 @@ pub(crate) struct Families {
     open: BTreeSet<(Family, Box<str>)>,
     /// Open (queued, running or waiting) children whose cancellation has not been requested.
     cancellable: BTreeSet<(Family, RowId)>,
+    /// Quarantined children that have not been cancelled.
+    quarantined: BTreeSet<(Family, RowId)>,
+    /// Pairs of a family and the family of a cancelled child whose own children are still winding down.
+    winding_down: BTreeSet<(Family, Family)>,
     /// Families with pending background work (a [`Chore`]).
     with_chores: BTreeSet<Family>,
     /// Families whose wait for children may have ended since the last check. Empty between commands.
@@ -51,6 +55,10 @@ struct Entry {
     unread_bytes: u64,
     /// Number of children from before a continuation, all of which are open.
     earlier_children: u32,
+    /// Number of cancelled children that are quarantined with their undos unfinished.
+    stuck_children: u32,
+    /// The family with which this family is paired in [`Families::winding_down`].
+    winds_down_in: Option<Family>,
 }
 
 impl Entry {
@@ -68,6 +76,9 @@ impl Entry {
 struct Head {
     row: RowId,
     is_cancelling: bool,
+    is_discarded: bool,
+    /// The family in which the parent is itself a child, if the parent has ended as cancelled.
+    cancelled_in: Option<Family>,
     /// Whether the parent is due for eviction, and is kept only because some children are still queued, running or
     /// waiting.
     is_held: bool,
@@ -78,7 +89,7 @@ struct Head {
 /// The next background cleanup step for a family (a parent job with its workflow parts).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Chore {
-    /// Cancel this child, which is still queued, running or waiting.
+    /// Cancel this child, which has not ended.
     Cancel(RowId),
     /// Finish the cancellation of this parent, which has no open child left to cancel.
     EndCancelling(RowId),
@@ -128,6 +139,12 @@ impl Families {
             self.entries.entry(family).or_default().parent = is_there.then(|| Head {
                 row: id,
                 is_cancelling: workflow.is_cancelling,
+                is_discarded: row.job.state == State::Discarded,
+                cancelled_in: workflow
+                    .part
+                    .as_ref()
+                    .filter(|(_, key)| key.kind == PartType::Child && row.job.state == State::Cancelled)
+                    .map(|(above, _)| *above),
                 is_held: row.mark == Mark::Held && workflow.part.is_none(),
                 awaited: waits.filter(|wait| wait.is_for_children()).cloned().collect(),
             });
@@ -164,6 +181,11 @@ impl Families {
         if order.is_some_and(|order| order.is_gather) {
             count(&mut entry.gathers);
         }
+        if state == State::Quarantined && row.job.is_cancelling() {
+            count(&mut entry.stuck_children);
+        } else if state == State::Quarantined {
+            set(&mut self.quarantined, (family, id), is_there);
+        }
 
         if let Some(output) = row.job.extras().output.filter(|_| key.kind != PartType::Child) {
             let total = if key.kind == PartType::Unread {
@@ -194,6 +216,8 @@ impl Families {
 
     /// Updates a family's pending work after a change, and removes the family once it has neither a parent nor parts.
     fn review(&mut self, family: Family) {
+        self.review_winding_down(family);
+
         let entry = &self.entries[&family];
         let parent = &entry.parent;
         let has_chore = match parent {
@@ -210,6 +234,38 @@ impl Families {
             self.entries.remove(&family);
         }
         set(&mut self.with_chores, family, has_chore);
+    }
+
+    /// Updates whether a cancelled child's family holds back the wait of the family above for its cancelled children.
+    fn review_winding_down(&mut self, family: Family) {
+        let entry = &self.entries[&family];
+        let before = entry.winds_down_in;
+        let after = entry.parent.as_ref().and_then(|parent| {
+            let above = parent.cancelled_in?;
+            (parent.is_cancelling || self.is_winding_down(family)).then_some(above)
+        });
+        if before == after {
+            return;
+        }
+
+        self.entries.entry(family).or_default().winds_down_in = after;
+        for (above, is_in) in [(before, false), (after, true)] {
+            let Some(above) = above else { continue };
+            set(&mut self.winding_down, (above, family), is_in);
+            if self.entries.contains_key(&above) {
+                self.review(above);
+            }
+        }
+    }
+
+    /// Returns whether a child of the family, or a cancelled job below one, is open or has unfinished undos.
+    fn is_winding_down(&self, family: Family) -> bool {
+        let entry = self.entries.get(&family);
+        let mut below = self
+            .winding_down
+            .range((family, Family(0))..=(family, Family(u64::MAX)));
+        entry.is_some_and(|entry| has_open(&entry.totals) || entry.stuck_children > 0)
+            || below.next().is_some()
     }
 
     pub(crate) fn parent(&self, family: Family) -> Option<RowId> {
@@ -238,10 +294,12 @@ impl Families {
 
     /// Returns the open children whose cancellation has not been requested.
     pub(crate) fn cancellable(&self, family: Family) -> impl Iterator<Item = RowId> {
-        let children = self
-            .cancellable
-            .range((family, RowId(0))..=(family, RowId(u32::MAX)));
-        children.map(|(_, row)| *row)
+        rows_of(&self.cancellable, family)
+    }
+
+    /// Returns the quarantined children that have not been cancelled.
+    pub(crate) fn quarantined(&self, family: Family) -> impl Iterator<Item = RowId> {
+        rows_of(&self.quarantined, family)
     }
 
     pub(crate) fn part(&self, family: Family, key: &PartKey) -> Option<RowId> {
@@ -305,12 +363,14 @@ impl Families {
         match wait.target {
             WaitFor::Children => !self.has_open_of(family, &wait.name),
             WaitFor::Gather => !self.has_open_numbered(family, &wait.name),
+            WaitFor::CancelledChildren => !self.is_winding_down(family),
             WaitFor::Time
             | WaitFor::Signal
             | WaitFor::SignalOf(_)
             | WaitFor::Room(_)
             | WaitFor::Retry
-            | WaitFor::Message(_) => false,
+            | WaitFor::Message(_)
+            | WaitFor::Select(_) => false,
         }
     }
 
@@ -372,11 +432,17 @@ impl Families {
         !self.with_chores.is_empty()
     }
 
-    pub(crate) fn next_chore(&self) -> Option<Chore> {
+    pub(crate) fn next_chore(&self, level: u32) -> Option<Chore> {
         let family = *self.with_chores.first()?;
-        let child = self.cancellable(family).next();
+        let parent = &self.entries[&family].parent;
 
-        match (&self.entries[&family].parent, child) {
+        // Below level 27, the cancel of a parent leaves its quarantined children.
+        let is_cancel =
+            level >= SAFE_DEFAULTS_LEVEL && parent.as_ref().is_some_and(|parent| !parent.is_discarded);
+        let quarantined = || self.quarantined(family).next().filter(|_| is_cancel);
+        let child = self.cancellable(family).next().or_else(quarantined);
+
+        match (parent, child) {
             (Some(parent), _) if !parent.is_cancelling => Some(Chore::Forget(parent.row)),
             (_, Some(child)) => Some(Chore::Cancel(child)),
             (Some(parent), None) => Some(Chore::EndCancelling(parent.row)),
@@ -428,6 +494,11 @@ impl Families {
 
 fn index_key(family: Family, key: &PartKey) -> PartIndexKey {
     (family, key.kind, Box::from(&*key.name))
+}
+
+fn rows_of(children: &BTreeSet<(Family, RowId)>, family: Family) -> impl Iterator<Item = RowId> {
+    let children = children.range((family, RowId(0))..=(family, RowId(u32::MAX)));
+    children.map(|(_, row)| *row)
 }
 
 fn has_open(totals: &PartTotals) -> bool {

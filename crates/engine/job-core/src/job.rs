@@ -10,6 +10,7 @@ mod inbox;
 mod parts;
 mod setback;
 mod steps;
+mod undos;
 mod wait_reason;
 mod waits;
 
@@ -26,9 +27,10 @@ use crate::limits::{
 };
 use crate::tail::Tail;
 use crate::timeline::{Event, EventKind, Timeline};
+use crate::workflow::CancelPhase;
 use crate::{
-    Backoff, CANCELLED, Checkpoint, ErrorDetail, Extras, Failure, FailureClass, NewJob, Spec, UniqueKey,
-    UniqueUntil, Word, legacy,
+    Backoff, CANCELLED, Checkpoint, ErrorDetail, Extras, Failure, FailureClass, NewJob, SAFE_DEFAULTS_LEVEL,
+    Spec, UniqueKey, UniqueUntil, Word, legacy,
 };
 pub use parts::{PartState, Record};
 pub use setback::LEASE_EXPIRED;
@@ -154,6 +156,13 @@ pub enum EventRefusal {
     /// The job's unfinished steps have no capacity for another checkpoint.
     #[error("the unfinished steps have too many checkpoints")]
     StepsFull,
+    /// A replay would drop the job's parts while undos are due. This variant and the next are returned since feature
+    /// level 27.
+    #[error("undos are due")]
+    UndosDue,
+    /// A replay would keep the parts of a job that has ended after an undo.
+    #[error("the steps were undone")]
+    Undone,
 }
 
 /// A background job. Listings decode only the first four fields, see [`JobsSnapshot`](crate::JobsSnapshot).
@@ -520,18 +529,21 @@ impl Job {
         Ok(())
     }
 
-    /// Ends the job successfully, even if its cancellation was requested. A job that has cleaned up after a cancel ends
-    /// as cancelled.
+    /// Ends the job successfully, even if its cancellation was requested. A job that has begun to undo its steps, or
+    /// has cleaned up after a cancel, ends as cancelled.
     pub fn succeed(&mut self, result: Option<ResultRef>, now: Moment) -> Result<Verdict, EventRefusal> {
         self.regain(now)?;
         self.result = result.or(self.result.take());
         self.error = None;
         self.checkpoint = None;
 
-        if self.is_cancelling() {
-            return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
-        }
-        Ok(self.end(State::Succeeded, EventKind::Succeeded, now))
+        Ok(match self.cancel_phase() {
+            Some(CancelPhase::Undoing) => self.finish_cancel(now),
+            None if self.is_cancelling() => self.finish_cancel(now),
+            Some(CancelPhase::Requested | CancelPhase::Delivered) | None => {
+                self.end(State::Succeeded, EventKind::Succeeded, now)
+            }
+        })
     }
 
     /// Records a failed attempt. `retry_after_seconds`, if set, overrides the backoff.
@@ -555,9 +567,9 @@ impl Job {
         self.require_running()?;
 
         let class = failure.class;
-        if class == FailureClass::Permanent && &*failure.code == CANCELLED && self.is_cancelling() {
-            self.error = None;
-            return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
+        let is_cancelled = self.is_cancelling() || self.rejects_new_work(now.level);
+        if class == FailureClass::Permanent && &*failure.code == CANCELLED && is_cancelled {
+            return Ok(self.finish_cancel(now));
         }
 
         let is_timeout = class == FailureClass::Transient && &*failure.code == TIMEOUT;
@@ -712,8 +724,8 @@ impl Job {
         Ok(Verdict::Show)
     }
 
-    /// Cancels the job. Unless `is_forced` is set, a running job is only requested to stop, and a job whose handler
-    /// cleans up stays open until the cleanup has ended.
+    /// Cancels the job. Unless `is_forced` is set, a running job is only requested to stop, and a job with marks
+    /// or a cleanup stays open until its handler has compensated.
     pub fn cancel(&mut self, is_forced: bool, now: Moment) -> Result<Verdict, EventRefusal> {
         if self.has_ended() {
             return Err(EventRefusal::Ended);
@@ -723,6 +735,8 @@ impl Job {
             self.abort_cleanup();
         } else if self.is_cancelling() {
             return Ok(Verdict::Keep);
+        } else if self.needs_worker_to_cancel() && self.undos().is_some() {
+            return Ok(self.request_undos(now));
         } else if self.has_cleanup() {
             return Ok(self.request_cleanup(now));
         } else if self.state == State::Running {
@@ -760,23 +774,32 @@ impl Job {
         if self.has_ended() {
             self.abort_cleanup();
         }
-        self.reset_steps();
+        // Below level 27, every replay of a job that has diverged accepts the changed path.
+        if now.level < SAFE_DEFAULTS_LEVEL && self.state == State::Quarantined && self.has_diverged() {
+            self.accept_path();
+        }
 
         self.tail.extras.progress = None;
         self.epoch += 1;
+        self.tail.extras.blocked_submissions = 0;
+        self.is_cancel_requested = false;
+        self.events
+            .push(EventKind::Replayed, now.wall, u64::from(self.epoch), None);
+        Ok(self.requeue())
+    }
+
+    /// Queues the job with all its attempts, and those of its steps.
+    fn requeue(&mut self) -> Verdict {
+        self.reset_steps();
         self.attempt = 0;
         self.deliveries = 0;
         self.failures = 0;
         self.crashes = 0;
-        self.tail.extras.blocked_submissions = 0;
         self.forget_unsupported();
-        self.is_cancel_requested = false;
-        self.lost = LeaseLoss::No;
 
+        self.lost = LeaseLoss::No;
         self.state = State::Queued;
-        self.events
-            .push(EventKind::Replayed, now.wall, u64::from(self.epoch), None);
-        Ok(Verdict::Show)
+        Verdict::Show
     }
 
     /// Quarantines a job that has been in its queue for longer than the retention period.
@@ -906,12 +929,19 @@ impl Job {
     }
 
     fn wait(&mut self, seconds: u32, event: EventKind, now: Moment) -> Verdict {
+        // A cancel wakes a waiting job, and so it does if it arrives just before the wait.
+        let seconds = if self.has_undelivered_cancel() { 0 } else { seconds };
         self.state = State::Waiting;
         self.events.push(event, now.wall, u64::from(seconds), None);
         Verdict::Delay(seconds)
     }
 
     fn quarantine(&mut self, code: Option<&'static str>, now: Moment) -> Verdict {
+        // A cancel takes a job with marks out of quarantine, and so it does if it arrives during the last attempt.
+        if self.state == State::Running && self.has_undelivered_cancel() {
+            return self.requeue();
+        }
+
         if let Some(code) = code {
             self.error = Some(Failure {
                 class: FailureClass::Permanent,

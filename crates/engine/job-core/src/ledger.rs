@@ -10,6 +10,7 @@
 
 mod account_capacity;
 mod adoption;
+mod cancels;
 mod causes;
 mod continuation;
 mod inbox;
@@ -17,6 +18,7 @@ mod merging;
 mod parts;
 mod purged;
 mod schedule_jobs;
+mod select;
 mod setbacks;
 mod wait_list;
 mod wanted;
@@ -39,10 +41,12 @@ use crate::{
 };
 pub use account_capacity::{Leaders, Precedence};
 pub use adoption::{FamilyRenumbering, JobCounters};
+pub use cancels::OldestCancel;
 pub use causes::{AttemptEnd, Causes, ErrorCode, FailingKind, UnsupportedKind};
 pub use parts::FamilyWork;
 pub use purged::PurgedQueue;
 use schedule_jobs::ScheduleJobs;
+pub use select::NextEvent;
 use setbacks::Setbacks;
 pub use setbacks::WaitCounts;
 use wait_list::WaitList;
@@ -144,6 +148,7 @@ pub struct Ledger {
     freed_outputs: Vec<Slot>,
     families: Families,
     wait_list: WaitList,
+    cancels: cancels::Cancels,
     setbacks: Setbacks,
     schedule_jobs: ScheduleJobs,
     /// Queues whose rows changed as a side effect of workflow operations, since the last call of `take_changed_queues`.
@@ -324,9 +329,6 @@ impl Ledger {
             row.job.follow_state();
             if is_replayed {
                 self.release_replayed(&mut row.job);
-            }
-            if is_replayed && before == State::Quarantined {
-                row.job.accept_divergence();
             }
             row.mark = self.next_mark(id, &row, at);
         }
@@ -707,6 +709,7 @@ impl Ledger {
         if row.job.workflow().is_some() {
             self.families.note(id, row, true);
             self.wait_list.note(id, row, true);
+            self.cancels.note(id, row, true);
         }
     }
 
@@ -746,6 +749,7 @@ impl Ledger {
         if row.job.workflow().is_some() {
             self.families.note(id, &row, false);
             self.wait_list.note(id, &row, false);
+            self.cancels.note(id, &row, false);
         }
 
         self.repacker.freed(bytes.len(), &mut self.tables.rows);
@@ -794,6 +798,7 @@ impl Ledger {
         assert_eq!(self.due, rebuilt.due, "bulk replays");
         assert_eq!(self.families, rebuilt.families, "families");
         assert_eq!(self.wait_list, rebuilt.wait_list, "the wait list");
+        assert_eq!(self.cancels, rebuilt.cancels, "the cancelling jobs");
         assert_eq!(self.schedule_jobs, rebuilt.schedule_jobs, "jobs of schedules");
 
         let mut uncounted = self.setbacks.clone();

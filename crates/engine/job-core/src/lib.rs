@@ -25,6 +25,7 @@ mod jobs_snapshot;
 mod lease;
 mod ledger;
 pub mod legacy;
+mod level;
 pub mod limits;
 mod lineage;
 mod name;
@@ -55,8 +56,10 @@ pub use jobs_snapshot::{Counts, Group, JobsSnapshot, Quarantine, Search, contain
 pub use lease::Lease;
 pub use ledger::{
     AttemptEnd, Causes, DamagedLedger, EndedJob, ErrorCode, FailingKind, FamilyRenumbering, FamilyWork,
-    JobCounters, Leaders, Ledger, Precedence, PurgedQueue, Tables, UnsupportedKind, WaitCounts,
+    JobCounters, Leaders, Ledger, NextEvent, OldestCancel, Precedence, PurgedQueue, Tables, UnsupportedKind,
+    WaitCounts,
 };
+pub use level::SAFE_DEFAULTS_LEVEL;
 pub use lineage::{Carryover, KeptChild, Lineage};
 pub use name::{JobId, Name, NotAName, PartName, Word};
 pub use outline::{BusyWorker, Outline, Position, Selection};
@@ -69,6 +72,7 @@ pub use submission::{
 pub use timeline::{Event, EventKind, Timeline};
 pub use timing::{MissedTicks, Overlap, Rule, Timing};
 pub use workflow::{
-    CANCELLED, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType, PathChange, PendingWait,
-    RunState, SendId, Seniority, StepReport, StepRetry, StepState, Wait, WaitFor, Workflow,
+    CANCELLED, EventSource, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType, PathChange,
+    PendingWait, ROLLBACK_PREFIX, RunState, SendId, Seniority, StepReport, StepRetry, StepState, UNDO_PREFIX,
+    UndoReport, Wait, WaitFor, Workflow,
 };

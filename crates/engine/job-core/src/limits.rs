@@ -133,6 +133,8 @@ pub const SHARED_CLAIM_STEP_BYTES_MAX: usize = 4 << 10;
 pub const CLAIMED_WAITS_MAX: usize = 16;
 /// Maximum number of running steps that one heartbeat announces. Further steps are ignored.
 pub const RUNNING_STEPS_MAX: usize = 100;
+/// Maximum number of channels and signals that one select names.
+pub const SELECTED_SOURCES_MAX: usize = 100;
 /// Maximum number of unread messages in a job's inbox.
 pub const UNREAD_MESSAGES_MAX: u32 = 1_000;
 /// Number of message ids that a job's inbox remembers. The newest are kept.

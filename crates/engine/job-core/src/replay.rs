@@ -49,6 +49,10 @@ pub struct ReplayPlan {
     /// Number of jobs that matched when the replay was requested, used to show progress. If `max` is set and jobs were
     /// skipped, the replay also ends once replayed plus skipped jobs reach this number.
     pub expected: u64,
+    /// Whether the replayed workflows may depart from their recorded paths. Stored in a variant of the enclosing value,
+    /// from feature level 27 on.
+    #[serde(skip)]
+    pub accepts_path: bool,
 }
 
 /// The status of a bulk replay.
@@ -210,11 +214,13 @@ enum StoredStatus {
     Cancelled,
     Stopped,
     WithSkipped(ReplayStatus, u64),
+    AcceptingPath(ReplayStatus, u64),
 }
 
 impl From<Replay> for StoredReplay {
     fn from(replay: Replay) -> Self {
         let status = match (replay.status, replay.skipped) {
+            (status, skipped) if replay.plan.accepts_path => StoredStatus::AcceptingPath(status, skipped),
             (ReplayStatus::Running, 0) => StoredStatus::Running,
             (ReplayStatus::Completed, 0) => StoredStatus::Completed,
             (ReplayStatus::Cancelled, 0) => StoredStatus::Cancelled,
@@ -236,13 +242,16 @@ impl From<Replay> for StoredReplay {
 }
 
 impl From<StoredReplay> for Replay {
-    fn from(StoredReplay(plan, started, status, numbers): StoredReplay) -> Self {
+    fn from(StoredReplay(mut plan, started, status, numbers): StoredReplay) -> Self {
+        plan.accepts_path = matches!(status, StoredStatus::AcceptingPath(..));
         let (status, skipped) = match status {
             StoredStatus::Running => (ReplayStatus::Running, 0),
             StoredStatus::Completed => (ReplayStatus::Completed, 0),
             StoredStatus::Cancelled => (ReplayStatus::Cancelled, 0),
             StoredStatus::Stopped => (ReplayStatus::Stopped, 0),
-            StoredStatus::WithSkipped(status, skipped) => (status, skipped),
+            StoredStatus::WithSkipped(status, skipped) | StoredStatus::AcceptingPath(status, skipped) => {
+                (status, skipped)
+            }
         };
 
         let [

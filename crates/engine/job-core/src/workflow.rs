@@ -4,7 +4,9 @@
 mod account_capacity;
 mod cleanup;
 mod inbox;
+mod select;
 mod steps;
+mod undos;
 mod waits;
 
 use serde::{Deserialize, Serialize};
@@ -16,8 +18,12 @@ pub use cleanup::CANCELLED;
 pub(crate) use cleanup::{CancelledGroup, Cleanup};
 pub(crate) use inbox::Inbox;
 pub use inbox::SendId;
+pub(crate) use select::Arrival;
+pub use select::EventSource;
 pub(crate) use steps::RetryDate;
 pub use steps::{PathChange, StepReport, StepRetry, StepState};
+pub(crate) use undos::{CancelPhase, ROLLBACK_OF_CANCEL, Undos};
+pub use undos::{ROLLBACK_PREFIX, UNDO_PREFIX, UndoReport};
 pub(crate) use waits::WaitSet;
 pub use waits::{PendingWait, Wait, WaitFor};
 
@@ -36,7 +42,7 @@ pub enum PartType {
     Signal,
     /// The end of a sleep, or the timeout of any wait except `WaitFor::Signal`, whose timeout is stored as the signal.
     Timer,
-    /// A message of the inbox, under the name of the wait that received the message.
+    /// A message of the inbox, under the name of the wait that received the message, or the outcome of a select.
     Message,
     /// A message of the inbox that no wait has received yet. Clients never see this type.
     Unread,
@@ -155,6 +161,15 @@ pub struct Workflow {
     /// The groups of children that the job has cancelled, oldest first.
     #[serde(skip)]
     pub(crate) cancelled_groups: Vec<CancelledGroup>,
+    /// The undos of the job's steps, once a step was marked. This field and the fields below require feature level 27.
+    #[serde(skip)]
+    pub(crate) undos: Option<Box<Undos>>,
+    /// The signal's position among the messages of its job. Set only in the record of a signal.
+    #[serde(skip)]
+    pub(crate) arrival: Option<Arrival>,
+    /// The source of the event that has ended a select. Set only in the select's record.
+    #[serde(skip)]
+    pub selected: Option<EventSource>,
 }
 
 /// The state that a job keeps from one run of its handler to the next.
@@ -171,8 +186,8 @@ pub struct RunState {
     pub(crate) is_suspended: bool,
     /// Name of the wait that ended the last suspension.
     pub woken_by: Option<PartName>,
-    /// Whether the next run may depart from the recorded steps. Set by a replay after a `diverged` error, and cleared
-    /// when the job records a part or waits.
+    /// Whether the next run may depart from the recorded steps. Set by a replay that accepts a changed path, and
+    /// cleared when the job records a part or waits.
     pub accepts_divergence: bool,
 }
 
@@ -200,6 +215,15 @@ impl Workflow {
     /// Returns the key that identifies this part within its parent.
     pub fn key(&self) -> Option<&PartKey> {
         self.part.as_ref().map(|(_, key)| key)
+    }
+
+    /// Returns whether any field requires feature level 27.
+    pub fn needs_safe_defaults(&self) -> bool {
+        let mut waits = self.run.set.iter().flat_map(|set| &set.waits);
+        self.undos.is_some()
+            || self.arrival.is_some()
+            || self.selected.is_some()
+            || waits.any(|pending| pending.wait.needs_safe_defaults())
     }
 
     /// Returns whether any field requires feature level 26.

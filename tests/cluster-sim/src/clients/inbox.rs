@@ -1,5 +1,6 @@
 //! A client that is both sender and worker of one job at a time: it sends numbered messages, receives them, retries a
-//! step, and finally cancels the job, which cleans up.
+//! step, and finally cancels the job. Every other job marks the step, selects its messages, and undoes the step. The
+//! others clean up, as under a 0.4.0 library.
 //!
 //! Any call may be lost or have an unknown outcome, so the client repeats calls, and checks the job at each delivery.
 
@@ -8,8 +9,8 @@ use std::time::Duration;
 use broker::{Broker, BrokerError, PartQuery};
 use history::jobs::LEASE_SECONDS;
 use job_core::{
-    CANCELLED, Failure, FailureClass, Job, PartName, PartSearch, PartType, SendId, StepReport, StepRetry,
-    Wait, WaitFor, Word,
+    CANCELLED, EventKind, EventSource, Failure, FailureClass, Job, PartName, PartSearch, PartType, SendId,
+    StepReport, StepRetry, Wait, WaitFor, Word,
 };
 use queue_core::{
     AttributeChange, Handle, JobCall, JobChange, NewPart, PartValue, WorkerReport, WorkflowCall, WorkflowStep,
@@ -34,6 +35,8 @@ struct Conversation {
     is_submitted: bool,
     /// Number of messages whose send was acknowledged.
     sent: u8,
+    /// Whether a delivery has shown the mark of the job's step.
+    has_marked: bool,
 }
 
 impl Client {
@@ -68,11 +71,7 @@ impl Client {
         } else if conversation.sent == MESSAGES {
             let job = answer(self.ask(node, |broker| cancel(broker, id.clone())).await)?;
             if let Some(job) = job.filter(|job| !job.state.is_open()) {
-                self.trace.count(if job.has_cleaned_up() {
-                    "inbox cleanups"
-                } else {
-                    "plain cancels"
-                });
+                self.check_cancel(&job, conversation.has_marked);
                 *conversation = Conversation {
                     number: conversation.number + 1,
                     ..Conversation::default()
@@ -89,6 +88,7 @@ impl Client {
             )?;
             if *job.spec.id == *id {
                 self.check_inbox(&job, &received, conversation.sent);
+                conversation.has_marked |= job.has_due_undos();
             }
 
             let handle = leases[&lease];
@@ -98,6 +98,24 @@ impl Client {
             )?;
         }
         Ok(())
+    }
+
+    /// Checks that a job with a mark has ended only after its undo.
+    fn check_cancel(&self, job: &Job, has_marked: bool) {
+        if job.state.has_ended() && (!job.marks().is_empty() || (has_marked && !job.has_run_undo())) {
+            self.trace
+                .find(format!("inbox: {job:?} has ended without its undo"));
+        }
+
+        let was_requested = job
+            .events
+            .iter()
+            .any(|event| event.kind == EventKind::CancelRequested);
+        self.trace.count(match (job.has_run_undo(), was_requested) {
+            (true, _) => "inbox undos",
+            (false, true) => "inbox cleanups",
+            (false, false) => "plain cancels",
+        });
     }
 
     /// Checks that a job has each acknowledged message once, and has received its messages in order. One more message
@@ -186,9 +204,13 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
     };
     let call = |step| WorkflowCall::new(id.clone(), step);
 
+    let has_undo = id.ends_with(['1', '3', '5', '7', '9']);
+    if job.is_undoing_cancel() {
+        return undo(&broker, &job, handle).await;
+    }
     if job.is_cancelling() {
         let interruption = NewPart::Step {
-            name: receive(received).name,
+            name: receive(received, false).name,
             value: PartValue(b"null"[..].into()),
             millis: 0,
             failed: Some(Word::known(CANCELLED)),
@@ -201,7 +223,13 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
     }
 
     let step = PartName::known("poll");
-    report(announcement(&step)).await?;
+    if has_undo {
+        let mut mark = call(WorkflowStep::Add(handle, Vec::new()));
+        mark.report.undos.marks.push(step.clone());
+        broker.update_workflow(key(QUEUE), mark).await?;
+    } else {
+        report(announcement(&step)).await?;
+    }
     if job.step(&step).is_none_or(|state| state.is_due()) {
         let mut failure = call(WorkflowStep::Add(handle, Vec::new()));
         failure.report.retries.push(StepRetry {
@@ -223,7 +251,7 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
         };
         let wait = WorkflowStep::WaitAny {
             handle,
-            waits: vec![receive(next), retry],
+            waits: vec![receive(next, has_undo), retry],
             stays: false,
         };
         if broker.update_workflow(key(QUEUE), call(wait)).await?.over != [0] {
@@ -233,9 +261,39 @@ async fn work(broker: Broker, job: Job, handle: Handle, received: usize) -> Resu
     Ok(())
 }
 
-fn receive(number: usize) -> Wait {
+/// Records the undo of a cancelled job's step, and ends the job.
+async fn undo(broker: &Broker, job: &Job, handle: Handle) -> Result<(), BrokerError> {
+    let id = job.spec.id.clone();
+    for name in ["poll", "rollback:cancel", "undo:poll"] {
+        let record = NewPart::Step {
+            name: PartName::known(name),
+            value: PartValue(b"null"[..].into()),
+            millis: 0,
+            failed: None,
+            is_gather: false,
+        };
+        let call = WorkflowCall::new(id.clone(), WorkflowStep::Add(handle, vec![record]));
+        broker.update_workflow(key(QUEUE), call).await?;
+    }
+
+    let step = JobChange::Work(handle, WorkerReport::Succeed(None));
+    broker
+        .update_job(key(QUEUE), JobCall { id, step })
+        .await
+        .map(drop)
+}
+
+fn receive(number: usize, is_select: bool) -> Wait {
+    let channel = PartName::known("numbers");
     Wait {
-        target: WaitFor::Message(PartName::known("numbers")),
+        target: if is_select {
+            WaitFor::Select(vec![
+                EventSource::Channel(channel),
+                EventSource::Signal(PartName::known("stop")),
+            ])
+        } else {
+            WaitFor::Message(channel)
+        },
         name: format!("message-{number}").parse().expect("it is a valid name"),
         seconds: job_core::limits::DELAY_SECONDS_MAX,
     }

@@ -117,7 +117,7 @@ fn seeds_with_failed_steps_races_and_continuations_keep_every_promise() {
 }
 
 #[test]
-fn seeds_with_an_inbox_and_cleanups_keep_every_promise() {
+fn seeds_with_an_inbox_undos_and_cleanups_keep_every_promise() {
     let mut output = String::new();
     for seed in 7_000_000..7_000_005 {
         let run = play(&[&seed.to_string()]);
@@ -125,7 +125,7 @@ fn seeds_with_an_inbox_and_cleanups_keep_every_promise() {
         output.push_str(&run.output.replace('\n', ", "));
     }
 
-    for name in ["inbox checks", "inbox cleanups"] {
+    for name in ["inbox checks", "inbox cleanups", "inbox undos"] {
         assert!(total(&output, name) > 0, "no seed has {name}:\n{output}");
     }
 }

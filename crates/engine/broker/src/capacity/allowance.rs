@@ -5,7 +5,7 @@
 //! limits in order to finish (see [`Precedence`]). Meanwhile, workers' claims and reports must be admitted too, or the
 //! family's children would never run.
 
-use job_core::{Job, PartKey, PartType, Precedence};
+use job_core::{EventSource, Job, PartKey, PartType, Precedence};
 use queue_core::{Command, Partition, WorkflowCall, WorkflowStep};
 use types::TenantId;
 
@@ -138,12 +138,13 @@ fn ends_wait(job: &Job, call: &WorkflowCall) -> bool {
     match &call.step {
         WorkflowStep::Add(..) => false,
         WorkflowStep::Wait(..) | WorkflowStep::WaitAny { .. } => true,
-        WorkflowStep::Send { channel, .. } => job.receiver(channel).is_some(),
+        WorkflowStep::Send { channel, .. } => job.receiver(&EventSource::Channel(channel.clone())).is_some(),
         WorkflowStep::Signal { name, .. } => {
+            let is_selected = job.receiver(&EventSource::Signal(name.clone())).is_some();
             let kind = PartType::Signal;
             let name = name.clone();
             let key = Some(PartKey { kind, name });
-            job.waits().iter().any(|pending| pending.wait.signal_key() == key)
+            is_selected || job.waits().iter().any(|pending| pending.wait.signal_key() == key)
         }
     }
 }

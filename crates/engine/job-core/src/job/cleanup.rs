@@ -1,4 +1,5 @@
-//! The cancel of a job whose handler cleans up, and the job's record of the children that it has cancelled.
+//! The cancel of a job whose handler cleans up, as workflows of the 0.4.0 libraries can, and the job's record of the
+//! children that it has cancelled.
 
 use types::WallTime;
 
@@ -6,7 +7,7 @@ use super::{Job, Moment, State, Verdict};
 use crate::limits::CANCELLED_GROUPS_MAX;
 use crate::timeline::{Event, EventKind};
 use crate::workflow::{CancelledGroup, Cleanup};
-use crate::{NewJob, PartName};
+use crate::{NewJob, PartName, SAFE_DEFAULTS_LEVEL, UniqueUntil};
 
 impl Job {
     /// Returns the phase of the job's cleanup. An ended job keeps the phase in which it ended.
@@ -14,7 +15,7 @@ impl Job {
         self.workflow()?.cleanup
     }
 
-    fn set_cleanup(&mut self, cleanup: Cleanup) {
+    pub(super) fn set_cleanup(&mut self, cleanup: Cleanup) {
         self.change_workflow(|workflow| workflow.cleanup = Some(cleanup));
     }
 
@@ -23,26 +24,32 @@ impl Job {
         self.cleanup().is_some() && !self.has_ended()
     }
 
-    /// Returns whether the job was cancelled, and has not ended because its handler cleans up.
+    /// Returns whether the job was cancelled, and has not ended because its handler runs undos or cleans up.
     pub fn is_cancelling(&self) -> bool {
-        matches!(self.cleanup(), Some(Cleanup::Requested | Cleanup::Begun)) && !self.has_ended()
+        let cleans_up = matches!(self.cleanup(), Some(Cleanup::Requested | Cleanup::Begun));
+        (cleans_up && !self.has_ended()) || self.is_undoing_cancel()
     }
 
-    /// Returns whether the job is cancelling, and its handler has not recorded the interruption yet.
-    pub fn awaits_interruption(&self) -> bool {
-        self.cleanup() == Some(Cleanup::Requested) && !self.has_ended()
+    /// Returns whether the job is cancelling, and its handler may take no message and keep no child. That lasts until
+    /// the job ends, or until a handler that cleans up has recorded the interruption.
+    pub fn is_stopping_work(&self) -> bool {
+        (self.cleanup() == Some(Cleanup::Requested) && !self.has_ended()) || self.is_undoing_cancel()
     }
 
-    /// Returns whether the job's handler has ended the job after a cancel.
-    pub fn has_cleaned_up(&self) -> bool {
-        matches!(self.cleanup(), Some(Cleanup::Requested | Cleanup::Begun)) && self.state == State::Cancelled
+    /// Returns whether a cancel can explain why the success that the job's last worker reported did not make it succeed.
+    pub fn has_cancel_overtaken_success(&self, level: u32) -> bool {
+        // Below level 27, only a cleanup turns a success into a cancel.
+        let has_cleaned_up = matches!(self.cleanup(), Some(Cleanup::Requested | Cleanup::Begun));
+        (self.state == State::Cancelled && (has_cleaned_up || level >= SAFE_DEFAULTS_LEVEL))
+            || self.is_undoing_cancel()
     }
 
     /// Returns whether a cancel can still reach the handler in `next`, the job's next round. A round of another kind has
-    /// another handler.
+    /// another handler, and a handler that has marked a step does not clean up.
     pub fn passes_cleanup_to(&self, next: &NewJob) -> bool {
         matches!(self.cleanup(), Some(Cleanup::Declared | Cleanup::Requested))
             && next.spec.kind == self.spec.kind
+            && self.undos().is_none()
     }
 
     /// Records that the handler cleans up. A request to stop the worker becomes a request to clean up.
@@ -62,7 +69,17 @@ impl Job {
         self.set_cleanup(Cleanup::Requested);
         self.cancel_open_children();
         self.clear_receivers();
+        self.wake_for_cancel(now)
+    }
+
+    /// Adds the event of a cancel that needs a worker, and queues the job unless it is running or quarantined.
+    pub(super) fn wake_for_cancel(&mut self, now: Moment) -> Verdict {
         self.events.push(EventKind::CancelRequested, now.wall, 0, None);
+
+        // The undos must run even if another job has taken the unique key since this job was quarantined.
+        if self.state == State::Quarantined && now.level >= SAFE_DEFAULTS_LEVEL {
+            self.flags.has_released_key |= self.extras().unique_until == UniqueUntil::Failed;
+        }
 
         if matches!(self.state, State::Running | State::Quarantined) {
             return Verdict::Keep;
@@ -96,11 +113,13 @@ impl Job {
         if self.cleanup().is_some() {
             self.set_cleanup(Cleanup::Declared);
         }
+        self.abort_undos();
     }
 
-    /// Records that the job has cancelled the children of a gather, which were created between the two times.
-    pub fn note_cancelled_gather(&mut self, gather: &PartName, [from, until]: [WallTime; 2]) {
-        let gather = Some(gather.clone());
+    /// Records that the job has cancelled the children of a gather, or of all gathers, that were created between the two
+    /// times.
+    pub fn note_cancelled_children(&mut self, gather: Option<&PartName>, [from, until]: [WallTime; 2]) {
+        let gather = gather.cloned();
         self.remember_cancelled(CancelledGroup { gather, from, until });
     }
 
@@ -136,9 +155,7 @@ impl Job {
             State::Cancelled => self.cleanup() != Some(Cleanup::Begun),
             State::Discarded => true,
             State::Succeeded => false,
-            State::Queued | State::Running | State::Waiting | State::Quarantined => {
-                self.awaits_interruption()
-            }
+            State::Queued | State::Running | State::Waiting | State::Quarantined => self.is_stopping_work(),
         };
 
         let gather = child.gather();

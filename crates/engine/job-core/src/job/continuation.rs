@@ -17,23 +17,24 @@ impl Job {
 
     /// Stores a lineage. A default lineage is stored as `None`, so that the job keeps the encoding used before feature
     /// level 23.
-    fn set_lineage(&mut self, lineage: Lineage) {
+    pub(super) fn set_lineage(&mut self, lineage: Lineage) {
         self.tail.extras.lineage = (lineage != Lineage::default()).then(|| Box::new(lineage));
     }
 
     /// Returns the digest from which the idempotency keys of the job's steps are derived. Each continuation changes the
-    /// digest, even with the same payload.
+    /// digest, even with the same payload, and so does each restart after an undo.
     pub fn key_digest(&self) -> [u8; 8] {
         let lineage = self.lineage();
-        match (lineage.pinned_digest, lineage.continuations) {
-            (Some(pinned), _) => pinned,
-            (None, 0) => self.spec.digest,
-            (None, round) => {
-                let hash = Sha256::new()
-                    .chain_update(self.spec.digest)
-                    .chain_update(round.to_le_bytes())
-                    .finalize();
-                hash.first_chunk().copied().unwrap_or_default()
+        let restarts = self.undos().map_or(0, |undos| undos.restarts);
+        match (lineage.pinned_digest, lineage.continuations, restarts) {
+            (Some(pinned), ..) => pinned,
+            (None, 0, 0) => self.spec.digest,
+            (None, round, _) => {
+                let mut hash = Sha256::new_with_prefix(self.spec.digest).chain_update(round.to_le_bytes());
+                if restarts > 0 {
+                    hash.update(restarts.to_le_bytes());
+                }
+                hash.finalize().first_chunk().copied().unwrap_or_default()
             }
         }
     }

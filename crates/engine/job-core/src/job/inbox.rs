@@ -4,7 +4,7 @@
 use super::Job;
 use crate::limits::SEND_IDS_MAX;
 use crate::workflow::Inbox;
-use crate::{PartName, SendId, Wait};
+use crate::{EventSource, PartName, SendId, Wait};
 
 impl Job {
     fn inbox(&self) -> Option<&Inbox> {
@@ -23,6 +23,11 @@ impl Job {
     /// Returns the number of messages that no wait has received. An ended job keeps the count.
     pub fn unread_messages(&self) -> u32 {
         self.inbox().map_or(0, |inbox| inbox.unread)
+    }
+
+    /// Returns the number of messages that the inbox has accepted.
+    pub(crate) fn accepted_messages(&self) -> u64 {
+        self.inbox().map_or(0, |inbox| inbox.accepted)
     }
 
     /// Returns the number of received messages that replays have dropped with the job's parts.
@@ -57,13 +62,13 @@ impl Job {
         self.inbox().map_or(&[], |inbox| &inbox.receivers)
     }
 
-    /// Returns the pending wait that receives the next message of `channel` on its arrival.
-    pub fn receiver(&self, channel: &PartName) -> Option<&Wait> {
+    /// Returns the pending wait that takes the next event from `source` on its arrival.
+    pub fn receiver(&self, source: &EventSource) -> Option<&Wait> {
         let waits = self.waits().iter().map(|pending| &pending.wait);
-        let of_channel: Vec<_> = waits.filter(|wait| wait.channel() == Some(channel)).collect();
+        let of_source: Vec<_> = waits.filter(|wait| wait.takes_event_from(source)).collect();
 
         let mut receivers = self.receivers().iter();
-        receivers.find_map(|name| of_channel.iter().copied().find(|wait| wait.name == *name))
+        receivers.find_map(|name| of_source.iter().copied().find(|wait| wait.name == *name))
     }
 
     /// Sets the waits that may receive a message on its arrival.

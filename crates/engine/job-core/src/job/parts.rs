@@ -193,6 +193,10 @@ impl Job {
                 workflow.is_cancelling = false;
                 workflow.run = RunState::default();
                 workflow.steps.clear();
+                if let Some(undos) = &mut workflow.undos {
+                    undos.marks.clear();
+                    undos.has_run = false;
+                }
                 // The record of the interruption goes with the parts, so the handler is interrupted again.
                 if workflow.cleanup == Some(Cleanup::Begun) {
                     workflow.cleanup = Some(Cleanup::Requested);
@@ -211,7 +215,7 @@ impl Job {
                 State::Cancelled => self.cleanup() != Some(Cleanup::Begun),
                 State::Discarded => true,
                 State::Queued | State::Running | State::Waiting | State::Quarantined | State::Succeeded => {
-                    self.awaits_interruption()
+                    self.is_stopping_work()
                 }
             };
             if !state.is_open() {
@@ -236,6 +240,9 @@ impl Job {
                     workflow.steps.clear();
                     workflow.step_deadline = None;
                 }
+                if state == State::Succeeded {
+                    workflow.undos = None;
+                }
 
                 let is_earlier_child = workflow
                     .key()
@@ -249,10 +256,14 @@ impl Job {
         }
     }
 
-    /// Allows the next run to depart from the recorded steps, if the job was quarantined with a `diverged` error.
-    /// Called on a replay from quarantine.
-    pub(crate) fn accept_divergence(&mut self) {
-        if self.family().is_some() && self.error_code() == Some(DIVERGED) {
+    /// Returns whether the job's last error is that its handler has left the recorded path.
+    pub(super) fn has_diverged(&self) -> bool {
+        self.error_code() == Some(DIVERGED)
+    }
+
+    /// Allows the next run of a replayed job to depart from the recorded path.
+    pub fn accept_path(&mut self) {
+        if self.family().is_some() {
             self.change_workflow(|Workflow { run, .. }| {
                 (run.woken_by, run.accepts_divergence) = (None, true)
             });

@@ -52,10 +52,11 @@ impl Job {
         });
     }
 
-    /// Returns the total length of the names and checkpoints of the unfinished steps.
+    /// Returns the total length of the names and checkpoints of the unfinished steps, and of the marks.
     pub(super) fn step_state_bytes(&self) -> usize {
         let bytes = |step: &StepState| step.name.len() + step.checkpoint_bytes();
-        self.steps().iter().map(bytes).sum()
+        let marks = self.marks().iter().map(|name| name.len());
+        self.steps().iter().map(bytes).chain(marks).sum()
     }
 
     /// Records a heartbeat like [`Job::heartbeat`], together with the worker's report about the job's steps.
@@ -207,7 +208,7 @@ impl Job {
         self.awaited().is_some() && self.waits().iter().any(|pending| pending.wait.is_for_retry())
     }
 
-    /// Converts the dates of the steps to another partition's state clock.
+    /// Converts the dates of the steps and of the cancel to another partition's state clock.
     pub fn shift_steps(&mut self, shift: impl Fn(Timestamp) -> Timestamp) {
         self.change_steps(|step| {
             if let Some(date) = &mut step.retry {
@@ -215,12 +216,16 @@ impl Job {
             }
         });
         if let Some(workflow) = &mut self.tail.extras.workflow {
-            workflow.step_deadline = workflow.step_deadline.map(shift);
+            workflow.step_deadline = workflow.step_deadline.map(&shift);
+            if let Some(undos) = workflow.undos.as_mut().filter(|undos| undos.cancel.is_some()) {
+                undos.cancelled_at = shift(undos.cancelled_at);
+            }
         }
     }
 
     /// Prepares the steps for a new delivery.
     pub(super) fn deliver_steps(&mut self, now: Moment) {
+        self.deliver_cancel();
         self.end_due_backoffs(now);
         if self.step_deadline().is_some() {
             self.change_workflow(|workflow| workflow.step_deadline = None);
@@ -233,12 +238,19 @@ impl Job {
     }
 
     /// Resets the steps for a replay. Only their checkpoints stay.
+    ///
+    /// If a cancel causes the replay, a marked step that a crash or a timeout has ended is undone instead of repeated.
     pub(super) fn reset_steps(&mut self) {
+        let undone = if self.has_undelivered_cancel() {
+            self.marks().to_vec()
+        } else {
+            Vec::new()
+        };
         self.change_steps(|step| {
             step.attempts = 0;
             step.retry = None;
+            step.is_interrupted = step.is_running && undone.contains(&step.name);
             step.is_running = false;
-            step.is_interrupted = false;
         });
     }
 
@@ -253,16 +265,26 @@ impl Job {
         Some((format!("{noun} {}", names.join(", ")), first))
     }
 
-    /// Marks the announced steps as interrupted, so that one more delivery can record them and clean up. Returns false
-    /// if the job has no cleanup or no announced step, or has already had that delivery.
+    /// Marks announced steps as interrupted, so that one more delivery can record them and compensate: the marked steps
+    /// of a cancelled job, or all steps of a job that cleans up. Returns false if there is no such step, or if the job
+    /// has already had that delivery.
     pub(super) fn interrupt_steps(&mut self) -> bool {
-        let steps = self.steps();
-        let is_granted = self.has_cleanup()
-            && steps.iter().any(|step| step.is_running)
-            && !steps.iter().any(|step| step.is_interrupted);
+        let is_compensated = |name| {
+            if self.undos().is_some() {
+                self.is_undoing_cancel() && self.marks().contains(name)
+            } else {
+                self.has_cleanup()
+            }
+        };
+        let running = self.steps().iter().filter(|step| step.is_running);
+        let names: Vec<_> = running
+            .filter(|step| is_compensated(&step.name))
+            .map(|step| step.name.clone())
+            .collect();
 
+        let is_granted = !names.is_empty() && !self.steps().iter().any(|step| step.is_interrupted);
         if is_granted {
-            self.change_steps(|step| step.is_interrupted = step.is_running);
+            self.change_steps(|step| step.is_interrupted = names.contains(&step.name));
         }
         is_granted
     }

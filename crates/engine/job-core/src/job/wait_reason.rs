@@ -26,7 +26,7 @@ pub enum WaitReason {
     Children,
     /// The job waits for a signal.
     Signal,
-    /// The job waits for a message in its inbox.
+    /// The job waits for a message in its inbox, or for the first of several messages and signals.
     Message,
     /// The workflow is sleeping.
     Sleep,
@@ -88,10 +88,10 @@ impl WaitReason {
         match target {
             WaitFor::Time => Self::Sleep,
             WaitFor::Signal | WaitFor::SignalOf(_) => Self::Signal,
-            WaitFor::Children | WaitFor::Gather => Self::Children,
+            WaitFor::Children | WaitFor::Gather | WaitFor::CancelledChildren => Self::Children,
             WaitFor::Room(_) => Self::Room,
             WaitFor::Retry => Self::Retry,
-            WaitFor::Message(_) => Self::Message,
+            WaitFor::Message(_) | WaitFor::Select(_) => Self::Message,
         }
     }
 }
@@ -166,8 +166,8 @@ impl Job {
 
         Some(CurrentWait {
             reason: reason_of(pending),
-            // A wait for capacity restarts when it times out, so no deadline is shown.
-            until: (!pending.wait.is_for_room()).then(|| pending.until()),
+            // A wait for capacity or for cancelled children restarts when it times out, so no deadline is shown.
+            until: (pending.wait.leaves_record() || pending.wait.is_for_retry()).then(|| pending.until()),
             name: Some(name),
             others: self.waits().len() - 1,
         })

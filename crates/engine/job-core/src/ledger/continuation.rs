@@ -62,7 +62,8 @@ impl Ledger {
                 let record = self.read(signal).job;
                 let (_, key) = record.part().filter(|(_, key)| !read.contains(&key.name))?;
                 let arrival = (record.order().map(|order| order.sequence), record.created());
-                (record.part_state() != PartState::TimedOut).then(|| (arrival, key.clone(), signal))
+                let is_unread = record.part_state() != PartState::TimedOut && !record.has_won_select();
+                is_unread.then(|| (arrival, key.clone(), signal))
             })
             .collect();
         unread.sort_unstable();

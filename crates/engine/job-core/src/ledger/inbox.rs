@@ -11,7 +11,7 @@ use types::WallTime;
 use super::Ledger;
 use super::parts::family_of;
 use crate::name::PartName;
-use crate::workflow::{Family, Order, PartKey, PartType, PendingWait, Wait};
+use crate::workflow::{Family, Order, PartKey, PartType, PendingWait};
 use crate::{Job, PartSearch, Record, Row, RowId, SendId};
 
 impl Ledger {
@@ -41,28 +41,36 @@ impl Ledger {
         )
     }
 
-    /// Returns the oldest unread message of the channel that `wait` waits for.
-    pub fn next_message(&self, parent: &Job, wait: &Wait) -> Option<RowId> {
+    /// Returns the number and the row of a channel's oldest unread message.
+    pub(super) fn oldest_message(&self, parent: &Job, channel: &PartName) -> Option<(u64, RowId)> {
         if parent.unread_messages() == 0 {
             return None;
         }
 
+        let prefix = prefix_of(channel);
         let search = PartSearch {
-            only: Some((PartType::Unread, prefix_of(wait.channel()?).into())),
+            only: Some((PartType::Unread, prefix.as_str().into())),
             ..PartSearch::default()
         };
-        self.parts(parent, &search).next()
+        let row = self.parts(parent, &search).next()?;
+
+        let record = self.read(row).job;
+        let digits = record.workflow()?.key()?.name.strip_prefix(&prefix)?;
+        Some((u64::from_str_radix(digits, 16).ok()?, row))
     }
 
-    /// Binds an unread message to a wait of its job, which ends the wait.
-    pub fn bind_message(&mut self, parent: RowId, message: RowId, wait: &Wait) {
-        let family = self.ensure_family(parent);
-        let sequence = self.take_sequences(parent, 1).start;
-
+    /// Turns an unread message into the record of the wait that receives it.
+    pub(super) fn read_message(
+        &mut self,
+        parent: RowId,
+        message: RowId,
+        part: (Family, PartKey),
+        order: Order,
+    ) {
         self.rewrite(message, |record| {
             record.change_workflow(|workflow| {
-                workflow.part = wait.message_key().map(|key| (family, key));
-                workflow.order = Some(Order::new(sequence));
+                workflow.part = Some(part);
+                workflow.order = Some(order);
             });
         });
 
@@ -70,10 +78,8 @@ impl Ledger {
             job.change_inbox(|inbox| {
                 inbox.unread = inbox.unread.saturating_sub(1);
                 inbox.read += 1;
-                inbox.receivers.clear();
             });
         });
-        self.changed_queues.push(self.home(parent));
     }
 
     /// Returns the total length of a job's unread messages.
@@ -117,7 +123,7 @@ impl Ledger {
         }
     }
 
-    /// Panics if an unfinished job miscounts its unread messages, or is suspended although a message waits for it.
+    /// Panics if an unfinished job miscounts its unread messages, or is suspended although an event waits for it.
     pub(super) fn check_inbox(&self, Row { home, job, .. }: &Row) {
         if job.has_ended() || !self.tallies.contains_key(home) {
             return;
@@ -130,11 +136,11 @@ impl Ledger {
             "the unread messages of {job:?}"
         );
 
-        let has_message = |pending: &PendingWait| self.next_message(job, &pending.wait).is_some();
-        let may_receive = job.awaited().is_some() && !job.awaits_interruption();
+        let has_message = |pending: &PendingWait| self.next_event(job, &pending.wait).is_some();
+        let may_receive = job.awaited().is_some() && !job.is_stopping_work();
         assert!(
             !may_receive || !job.waits().iter().any(has_message),
-            "{job:?} waits for a message that has arrived"
+            "{job:?} waits for an event that has arrived"
         );
     }
 }

@@ -15,7 +15,7 @@ use crate::families::{Chore, PartSearch};
 use crate::name::PartName;
 use crate::row::Mark;
 use crate::workflow::{Family, Order, Parent, PartKey, PartTotals, PartType, Wait};
-use crate::{CANCELLED, Failure, Home, Job, Record, Row, RowId};
+use crate::{CANCELLED, Failure, Home, Job, Record, Row, RowId, State};
 
 /// The follow-up for the caller after one step of background work on workflows. The caller owns the messages, so the
 /// ledger cannot do this work itself.
@@ -55,7 +55,7 @@ impl Ledger {
     }
 
     /// Returns [`Ledger::counted_records`] plus the job's pending waits, each of which reserves a part for its timeout
-    /// record. Waits for capacity or a retry leave no record, and are not counted.
+    /// record. Waits that leave no record are not counted.
     pub fn counted_parts(&self, parent: &Job) -> u32 {
         let waits = parent
             .waits()
@@ -114,6 +114,34 @@ impl Ledger {
         family
             .flat_map(|family| self.families.cancellable(family))
             .collect()
+    }
+
+    /// Returns a job's open and quarantined children of the current round that have not been cancelled, each with its
+    /// creation time.
+    pub fn uncancelled_children(&self, parent: &Job) -> Vec<(RowId, WallTime)> {
+        let rows = family_of(parent).into_iter().flat_map(|family| {
+            let quarantined = self.families.quarantined(family);
+            self.families.cancellable(family).chain(quarantined)
+        });
+        rows.map(|row| (row, self.read(row).job))
+            .filter(|(_, child)| child.part().is_some_and(|(_, key)| key.kind == PartType::Child))
+            .map(|(row, child)| (row, child.created()))
+            .collect()
+    }
+
+    /// Returns whether a job that drops its parts needs new idempotency keys, because an undo has run or will run. The
+    /// undos of children count too, because their keys derive from the job's.
+    pub fn needs_new_keys(&self, job: &Job) -> bool {
+        let is_undone = |row| {
+            let child = self.read(row).job;
+            let will_be_undone = child.has_due_undos() && (child.state.is_open() || child.is_cancelling());
+            child.state != State::Succeeded && (will_be_undone || self.needs_new_keys(&child))
+        };
+        job.has_run_undo()
+            || self
+                .parts_of_type(job, PartType::Child)
+                .into_iter()
+                .any(is_undone)
     }
 
     /// Returns the children of a gather (group of children), each with its creation time.
@@ -231,8 +259,8 @@ impl Ledger {
 
     /// Performs one background cleanup step for a workflow whose parent was cancelled, is gone or can be evicted.
     /// Returns `None` if there is no such work.
-    pub fn run_chore(&mut self) -> Option<FamilyWork> {
-        let chore = self.families.next_chore()?;
+    pub fn run_chore(&mut self, level: u32) -> Option<FamilyWork> {
+        let chore = self.families.next_chore(level)?;
         let (Chore::Cancel(id) | Chore::EndCancelling(id) | Chore::Release(id) | Chore::Forget(id)) = chore;
         let Some(home) = self.live_home(id) else {
             return Some(self.free_stale(id).map_or(FamilyWork::Done, FamilyWork::Parted));
@@ -277,9 +305,10 @@ impl Ledger {
 
     /// Frees a replayed job's failed steps, so that these steps run again. Keeps a failure that the handler has already
     /// acted on, and keeps all failures if the last run was interrupted (for example by a crash). A job that is cleaning
-    /// up also keeps the calls that its cancel has interrupted.
+    /// up also keeps the calls that its cancel has interrupted. A cancelled job with marks keeps all failures, because
+    /// they decide which undos run.
     pub(super) fn clear_failed_steps(&mut self, parent: &Row) {
-        if family_of(&parent.job).is_none() || parent.job.was_cut_off() {
+        if family_of(&parent.job).is_none() || parent.job.was_cut_off() || parent.job.is_undoing_cancel() {
             return;
         }
 

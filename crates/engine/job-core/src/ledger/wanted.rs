@@ -16,6 +16,11 @@ impl Ledger {
     /// outcome. If the parent is quarantined too, the same must hold for the parent.
     pub fn is_wanted(&self, row: RowId) -> bool {
         let mut job = self.read(row).job;
+        // The replay of a cancelled child continues its undos, for which its parent may be waiting.
+        if job.is_undoing_cancel() {
+            return true;
+        }
+
         for _ in 0..=DEPTH_MAX {
             if job.workflow().is_none_or(|workflow| workflow.parent.is_none()) {
                 break;
@@ -37,7 +42,7 @@ impl Ledger {
     }
 
     fn wants(&self, parent: &Job, child: &Job) -> bool {
-        if parent.has_ended() || parent.is_cancel_requested || parent.awaits_interruption() {
+        if parent.has_ended() || parent.is_cancel_requested || parent.is_stopping_work() {
             return false;
         }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 
-use super::{PartKey, PartName, PartType};
+use super::{EventSource, PartKey, PartName, PartType};
 
 /// An event that a job can wait for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,21 +28,27 @@ pub enum WaitFor {
     Retry,
     /// The next message of this channel of the job's inbox.
     Message(PartName),
+    /// The first message or signal from these sources. This variant and the next require feature level 27.
+    Select(Vec<EventSource>),
+    /// The end of the job's children, which the wait cancels, and of the cancelled jobs below them. The wait adds no
+    /// workflow record.
+    CancelledChildren,
 }
 
 impl WaitFor {
     /// The names that clients see.
-    pub const NAMES: [&'static str; 6] = ["time", "signal", "children", "room", "retry", "message"];
+    pub const NAMES: [&'static str; 7] = ["time", "signal", "children", "room", "retry", "message", "select"];
 
     /// Returns the name that clients see.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Time => "time",
             Self::Signal | Self::SignalOf(_) => "signal",
-            Self::Children | Self::Gather => "children",
+            Self::Children | Self::Gather | Self::CancelledChildren => "children",
             Self::Room(_) => "room",
             Self::Retry => "retry",
             Self::Message(_) => "message",
+            Self::Select(_) => "select",
         }
     }
 }
@@ -59,8 +65,8 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Returns the key of the part that records the wait's timeout, or `None` for a wait for capacity or a
-    /// retry. For `WaitFor::Signal`, the signal and the timeout share one key, so only the first is recorded.
+    /// Returns the key of the part that records the wait's timeout, or `None` for a wait that leaves no
+    /// record. For `WaitFor::Signal`, the signal and the timeout share one key, so only the first is recorded.
     pub fn timeout_key(&self) -> Option<PartKey> {
         let kind = match self.target {
             WaitFor::Signal => PartType::Signal,
@@ -68,8 +74,9 @@ impl Wait {
             | WaitFor::Children
             | WaitFor::Gather
             | WaitFor::SignalOf(_)
-            | WaitFor::Message(_) => PartType::Timer,
-            WaitFor::Room(_) | WaitFor::Retry => return None,
+            | WaitFor::Message(_)
+            | WaitFor::Select(_) => PartType::Timer,
+            WaitFor::Room(_) | WaitFor::Retry | WaitFor::CancelledChildren => return None,
         };
         let name = self.name.clone();
         Some(PartKey { kind, name })
@@ -85,7 +92,9 @@ impl Wait {
             | WaitFor::Gather
             | WaitFor::Room(_)
             | WaitFor::Retry
-            | WaitFor::Message(_) => return None,
+            | WaitFor::Message(_)
+            | WaitFor::Select(_)
+            | WaitFor::CancelledChildren => return None,
         };
         let kind = PartType::Signal;
         Some(PartKey { kind, name })
@@ -100,9 +109,43 @@ impl Wait {
         }
     }
 
-    /// Returns the key under which the wait receives its message, if the wait is for a message.
+    /// Returns the channels and signals of a select, and nothing for any other wait.
+    pub fn selected_sources(&self) -> &[EventSource] {
+        if let WaitFor::Select(sources) = &self.target {
+            sources
+        } else {
+            &[]
+        }
+    }
+
+    /// Returns the channels from which the wait may take a message.
+    pub fn channels(&self) -> impl Iterator<Item = &PartName> {
+        let sources = self.selected_sources().iter();
+        let selected = sources.filter(|source| matches!(source, EventSource::Channel(_)));
+        selected.map(EventSource::name).chain(self.channel())
+    }
+
+    /// Returns the signals that a select names.
+    pub fn selected_signals(&self) -> impl Iterator<Item = &PartName> {
+        let sources = self.selected_sources().iter();
+        let selected = sources.filter(|source| matches!(source, EventSource::Signal(_)));
+        selected.map(EventSource::name)
+    }
+
+    /// Returns whether the wait uses up the event that ends it, as a wait for a message and a select do.
+    pub const fn takes_event(&self) -> bool {
+        matches!(self.target, WaitFor::Message(_) | WaitFor::Select(_))
+    }
+
+    /// Returns whether the wait may take an event from `source`.
+    pub fn takes_event_from(&self, source: &EventSource) -> bool {
+        let is_own_channel = matches!(source, EventSource::Channel(name) if self.channel() == Some(name));
+        is_own_channel || self.selected_sources().contains(source)
+    }
+
+    /// Returns the key of the part that records the wait's event, if the wait takes an event.
     pub fn message_key(&self) -> Option<PartKey> {
-        self.channel().map(|_| PartKey {
+        self.takes_event().then(|| PartKey {
             kind: PartType::Message,
             name: self.name.clone(),
         })
@@ -115,7 +158,17 @@ impl Wait {
 
     /// Returns whether the wait can add a workflow record. Any other wait is stored only while its job is suspended.
     pub const fn leaves_record(&self) -> bool {
-        !self.is_for_room() && !self.is_for_retry()
+        !self.is_for_room() && !self.is_for_retry() && !self.is_for_cancelled_children()
+    }
+
+    /// Returns whether the wait's target requires feature level 27.
+    pub const fn needs_safe_defaults(&self) -> bool {
+        matches!(self.target, WaitFor::Select(_) | WaitFor::CancelledChildren)
+    }
+
+    /// Returns whether the wait cancels the job's children, and waits for their end.
+    pub const fn is_for_cancelled_children(&self) -> bool {
+        matches!(self.target, WaitFor::CancelledChildren)
     }
 
     /// Returns whether the wait's target or one of its names requires feature level 26.
@@ -142,7 +195,10 @@ impl Wait {
 
     /// Returns whether the wait is for children.
     pub(crate) const fn is_for_children(&self) -> bool {
-        matches!(self.target, WaitFor::Children | WaitFor::Gather)
+        matches!(
+            self.target,
+            WaitFor::Children | WaitFor::Gather | WaitFor::CancelledChildren
+        )
     }
 }
 

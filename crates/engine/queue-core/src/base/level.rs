@@ -1,5 +1,4 @@
-//! Feature levels: the level that this process supports, and the level of the rules that the latest release lacks.
-//! [`legacy`] has the levels of the releases.
+//! The feature level that this process supports. [`legacy`] has the levels of the releases.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -25,14 +24,6 @@ pub fn level_max() -> u32 {
 pub fn act_as_version_of(level: u32) {
     UNDERSTOOD.store(level.min(LEVEL), Ordering::Relaxed);
 }
-
-/// The first feature level with these rules:
-///
-/// - A deployment creates its first data key by default.
-/// - Sign-outs are stored.
-/// - The pauses of a restore have marks.
-/// - A purge includes the messages that a replay withholds.
-pub const SAFE_DEFAULTS_LEVEL: u32 = 27;
 
 /// Rejects a feature level that this process does not support.
 pub(crate) fn check_level(level: u32) -> Result<u32, DecodeError> {

@@ -84,6 +84,13 @@ pub enum JobChange {
     /// Removes some workflow parts (steps, children and signals) of a succeeded job to free capacity. Only the
     /// partition's owner proposes this step.
     ForgetParts,
+    /// Like `Replay`, but the job's next run may depart from its recorded path. Requires feature level 27.
+    ReplayAcceptingPath {
+        /// The job's [`Job::stamp`] when a bulk action selected the job; `None` outside a bulk action.
+        stamp: Option<u64>,
+        /// Whether the replay is rejected for a child job that its parent no longer needs.
+        is_if_wanted: bool,
+    },
 }
 
 impl From<Action> for JobChange {

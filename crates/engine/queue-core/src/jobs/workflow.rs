@@ -5,7 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use job_core::{
-    Failure, JobId, PartKey, PartName, PartState, PartType, PathChange, SendId, State, StepRetry, Wait, Word,
+    EventSource, Failure, JobId, PartKey, PartName, PartState, PartType, PathChange, SendId, State,
+    StepRetry, UndoReport, Wait, Word,
 };
 use serde::{Deserialize, Serialize};
 use types::{QueueName, Slot, WallTime};
@@ -32,8 +33,8 @@ pub struct WorkflowCall {
     pub report: RunReport,
 }
 
-/// A worker's report about its run, beside the parts or waits of a [`WorkflowCall`]. The first three fields apply only
-/// to [`WorkflowStep::Add`].
+/// A worker's report about its run, beside the parts or waits of a [`WorkflowCall`]. All fields but `has_seen_cancel` apply
+/// only to [`WorkflowStep::Add`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunReport {
     /// The failed attempts of steps that will be retried.
@@ -45,6 +46,9 @@ pub struct RunReport {
     /// Whether the worker knows that the job is cancelling, and has no call to interrupt. A wait then suspends the job
     /// as usual.
     pub has_seen_cancel: bool,
+    /// The changes to the marks of steps. Stored beside the other fields, from feature level 27 on.
+    #[serde(skip)]
+    pub undos: UndoReport,
 }
 
 /// An operation on a job's workflow parts (steps, children, waits and signals).
@@ -155,11 +159,22 @@ impl WorkflowCall {
         {
             let length = |wait: &Wait| {
                 let signal = wait.signal_key().map_or(0, |key| key.name.len());
-                wait.name.len() + signal + wait.channel().map_or(0, |channel| channel.len())
+                let sources = wait.channels().chain(wait.selected_signals());
+                wait.name.len() + signal + sources.map(|name| name.len()).sum::<usize>()
             };
             return waits.iter().map(length).sum();
         }
         self.contents().map(|content| content.len()).sum()
+    }
+
+    /// Returns whether the call requires feature level 27.
+    pub fn needs_safe_defaults(&self) -> bool {
+        let waits = match &self.step {
+            WorkflowStep::Wait(_, wait) => std::slice::from_ref(wait),
+            WorkflowStep::WaitAny { waits, .. } => waits,
+            WorkflowStep::Add(..) | WorkflowStep::Signal { .. } | WorkflowStep::Send { .. } => &[],
+        };
+        self.report.undos != UndoReport::default() || waits.iter().any(Wait::needs_safe_defaults)
     }
 
     /// Returns the steps and children that the call adds.
@@ -205,11 +220,12 @@ pub struct WorkflowAnswer {
     pub state: State,
     /// The requested workflow parts that exist, or the error if the call was rejected.
     pub parts: Result<Vec<Part>, WorkflowError>,
-    /// Indexes of the waits that have ended, into the `waits` list of a `WaitAny` call.
+    /// Indexes of the waits that have ended, into the `waits` list of a `WaitAny` call. For an `Add`, indexes of the
+    /// reported marks that the job now has.
     pub over: Vec<u32>,
     /// Whether the job's cancellation was requested, so that the worker must stop. Never set below feature level 23.
     pub is_cancel_requested: bool,
-    /// Whether the job was cancelled, and its handler has to clean up. Never set below feature level 26.
+    /// Whether the job was cancelled, and its handler has to compensate. Never set below feature level 26.
     pub is_cancelling: bool,
 }
 
@@ -318,6 +334,9 @@ pub struct Part {
     /// The step that caused the child's last error. Like `error_code`, not sent between nodes.
     #[serde(skip)]
     pub failed_step: Option<PartName>,
+    /// The source of the event, if the part is the outcome of a select. Like `error_code`, not sent between nodes.
+    #[serde(skip)]
+    pub selected: Option<EventSource>,
 }
 
 /// The reason that a [`WorkflowCall`] changed nothing.
@@ -329,7 +348,7 @@ pub enum WorkflowError {
     NotAJob,
     /// The job is in a FIFO queue, where waiting would block its message group.
     FifoParent,
-    /// The job has ended, so signals and messages are no longer accepted.
+    /// The job has ended or is undoing its steps after a cancel, so signals and messages are no longer accepted.
     Ended,
     /// The wait for this signal has timed out.
     TooLate,

@@ -50,10 +50,6 @@ pub struct Totals {
     /// The current run of failures: failed attempts, expired leases and releases since the last delete, purge or
     /// workflow suspension.
     pub streak: Option<Streak>,
-    /// Reports that a run of a workflow has left its recorded path.
-    pub path_changes: u64,
-    /// Time of the last such report.
-    pub last_path_change: Option<Timestamp>,
 }
 
 impl Totals {
@@ -94,11 +90,6 @@ impl Totals {
     pub(crate) const fn count_renewal(&mut self, at: Timestamp) {
         self.renewals += 1;
         self.last_renewal = Some(at);
-    }
-
-    pub(crate) const fn count_path_change(&mut self, at: Timestamp) {
-        self.path_changes += 1;
-        self.last_path_change = Some(at);
     }
 
     pub(crate) fn count_dead_letter(&mut self, at: Timestamp) {

@@ -62,6 +62,8 @@ pub struct QueueView {
     pub is_expiry_deferred: bool,
     /// Number of submissions that were blocked because one of the queue's quarantined jobs holds the same unique key.
     pub blocked_submissions: u64,
+    /// The job that has been cancelling for the longest time.
+    pub oldest_cancel: Option<Box<job_core::OldestCancel>>,
     /// The message group that is most severely blocked by its first message.
     pub blocked_group: Option<Box<BlockedGroup>>,
     /// The worker that holds the oldest running job, if messages wait and none has been delivered for minutes.
@@ -296,6 +298,7 @@ impl Partition {
             oldest_expiring: expiring.map(|age_from| clock.since(age_from)),
             oldest_receive_count,
             blocked_submissions: jobs.blocked_submissions(home),
+            oldest_cancel: jobs.oldest_cancel(home).map(Box::new),
             is_expiry_deferred,
             blocked_group,
             oldest_job_worker,

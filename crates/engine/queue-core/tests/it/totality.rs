@@ -475,6 +475,10 @@ fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
     match rng.below(10) {
         0 if rng.percent(50) => JobChange::Run,
         0 if rng.percent(50) => JobChange::ReplayIfWanted { stamp: None },
+        0 if rng.percent(30) => JobChange::ReplayAcceptingPath {
+            stamp: None,
+            is_if_wanted: rng.percent(50),
+        },
         0 => JobChange::Replay,
         1 => JobChange::Cancel {
             is_forced: rng.percent(50),
@@ -638,12 +642,21 @@ fn any_run_report(rng: &mut Rng) -> queue_core::RunReport {
         cancel_children: any_names(rng),
         path_changed: pair.map(|(skipped, added)| job_core::PathChange { skipped, added }),
         has_seen_cancel: rng.percent(30),
+        undos: job_core::UndoReport {
+            marks: any_names(rng),
+            permanent_failures: any_names(rng),
+        },
     }
 }
 
 fn any_wait(rng: &mut Rng) -> Wait {
     let name = |rng: &mut Rng| rng.pick(&["a", "a.0", "a.1", "b"]).parse().expect("a name");
-    let target = match rng.below(9) {
+    let target = match rng.below(11) {
+        9 => WaitFor::Select(vec![
+            job_core::EventSource::Channel(name(rng)),
+            job_core::EventSource::Signal(name(rng)),
+        ]),
+        10 => WaitFor::CancelledChildren,
         6 => WaitFor::Retry,
         7 | 8 => WaitFor::Message(name(rng)),
         0 => WaitFor::Time,

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admission::Permit;
-use job_core::{JobId, JobsSnapshot, ReplayPlan};
-use queue_core::{Command, EnqueueEntry, JobAnswer, JobCall, JobLimits, JobSummary, LimitsStatus};
+use job_core::{JobId, JobsSnapshot, ReplayPlan, SAFE_DEFAULTS_LEVEL};
+use queue_core::{Command, EnqueueEntry, JobAnswer, JobCall, JobChange, JobLimits, JobSummary, LimitsStatus};
 use tokio::time::timeout;
 use types::{LogIndex, QueueKey};
 
@@ -46,6 +46,10 @@ impl Broker {
 
     /// Applies one state change to a job, such as a cancellation or a worker's report.
     pub async fn update_job(&self, key: QueueKey, call: JobCall) -> Result<JobAnswer, BrokerError> {
+        if matches!(call.step, JobChange::ReplayAcceptingPath { .. }) {
+            self.require_level(SAFE_DEFAULTS_LEVEL)?;
+        }
+
         let call = Box::new(call);
         let answer: Box<_> = self.write(key, |queue| Command::Job { queue, call }).await?;
         Ok(*answer)
@@ -61,6 +65,10 @@ impl Broker {
 
     /// Starts a bulk replay of a queue's quarantined jobs; without a plan, cancels it.
     pub async fn replay_jobs(&self, key: QueueKey, plan: Option<ReplayPlan>) -> Result<(), BrokerError> {
+        if plan.as_ref().is_some_and(|plan| plan.accepts_path) {
+            self.require_level(SAFE_DEFAULTS_LEVEL)?;
+        }
+
         let plan = plan.map(Box::new);
         self.write(key, |queue| Command::ReplayJobs { queue, plan }).await
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use admission::Permit;
-use queue_core::{Command, Part, WorkflowAnswer, WorkflowCall};
+use queue_core::{Command, Part, SAFE_DEFAULTS_LEVEL, WorkflowAnswer, WorkflowCall};
 use types::{QueueId, QueueKey, Slot};
 
 use crate::handle::broker::Broker;
@@ -38,6 +38,10 @@ impl Broker {
         key: QueueKey,
         call: WorkflowCall,
     ) -> Result<WorkflowAnswer, BrokerError> {
+        if call.needs_safe_defaults() {
+            self.require_level(SAFE_DEFAULTS_LEVEL)?;
+        }
+
         let contents = call.contents().count();
         let command = Command::Workflow {
             queue: QueueId(0),

@@ -32,6 +32,7 @@ pub(in crate::commands) fn apply(
         | JobChange::Replay
         | JobChange::ReplayAfresh
         | JobChange::ReplayIfWanted { .. }
+        | JobChange::ReplayAcceptingPath { .. }
         | JobChange::Discard { .. }
         | JobChange::Run
         | JobChange::Wake
@@ -64,10 +65,8 @@ fn apply_unleased_change(
 
     let refused = match change {
         JobChange::Replay => partition.replay_job(row, queue),
-        JobChange::ReplayAfresh => partition
-            .replay_job(row, queue)
-            .map(|()| partition.update_job(row, |job, _| job.drop_parts())),
-        JobChange::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
+        JobChange::ReplayAfresh => partition.replay_job_afresh(row, queue),
+        JobChange::Cancel { is_forced } => partition.cancel_job(row, *is_forced),
         JobChange::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
         JobChange::Run => partition.run_job_now(row),
         JobChange::IfUnchanged { stamp, action } => {
@@ -89,6 +88,21 @@ fn apply_unleased_change(
                 return apply_unleased_change(partition, queue, id, &JobChange::Replay);
             }
             Err(EventRefusal::NotWanted)
+        }
+        &JobChange::ReplayAcceptingPath { stamp, is_if_wanted } => {
+            let replay = match stamp {
+                _ if is_if_wanted => JobChange::ReplayIfWanted { stamp },
+                Some(stamp) => JobChange::IfUnchanged {
+                    stamp,
+                    action: Action::Replay,
+                },
+                None => JobChange::Replay,
+            };
+            let refused = apply_unleased_change(partition, queue, id, &replay)?.refused;
+            if refused.is_none() {
+                partition.update_job(row, |job, _| job.accept_path());
+            }
+            refused.map_or(Ok(()), Err)
         }
         JobChange::Wake => {
             partition.wake_for_room(row);
@@ -302,7 +316,9 @@ pub(super) fn answer_after_lease(
 ) -> JobAnswer {
     let job = partition.jobs.read(row).job;
     let fits = match report {
-        WorkerReport::Succeed(_) => job.state == State::Succeeded || job.has_cleaned_up(),
+        WorkerReport::Succeed(_) => {
+            job.state == State::Succeeded || job.has_cancel_overtaken_success(partition.level)
+        }
         WorkerReport::Fail { .. } | WorkerReport::Snooze { .. } => job.state != State::Succeeded,
         WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_) => false,
     };
@@ -444,6 +460,18 @@ impl Partition {
         let slot = found.slot;
         let is_hidden = slot.is_some_and(|slot| self.slab.header(slot).delivery != Delivery::Available);
         self.change_job(row, |job, now| job.run_now(is_hidden, now))
+    }
+
+    fn replay_job_afresh(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {
+        let job = self.jobs.read(row).job;
+        if job.state == State::Quarantined {
+            job.check_replay(true)?;
+        }
+
+        self.replay_job(row, queue)?;
+        self.renew_keys_after_undo(row);
+        self.update_job(row, |job, _| job.drop_parts());
+        Ok(())
     }
 
     fn replay_job(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
-use job_core::{Job, Lease, State};
+use job_core::{CANCELLED, Failure, FailureClass, Job, Lease, State, Word};
 use types::{QueueId, QueueKey, TenantId};
 
 use super::continuation::Continuation;
 use super::job;
 use crate::commands::messages::enqueue;
 use crate::{
-    Context, Effect, EnqueueEntry, FollowUp, FollowUpError, Footprint, Outcome, Partition, PayloadId,
-    QueueError, Quota, SourceSubscription, Success,
+    Context, Effect, EnqueueEntry, FollowUp, FollowUpError, Footprint, JobCall, JobChange, Outcome,
+    Partition, PayloadId, QueueError, Quota, SourceSubscription, Success, WorkerReport,
 };
 
 pub(in crate::commands) fn apply(
@@ -28,6 +28,12 @@ pub(in crate::commands) fn apply(
         return job::apply(partition, context, queue, &call);
     };
 
+    // Follow-ups and continuations are new work, which a cancelled workflow does not begin.
+    let rejects_new_work = |job: Job| job.rejects_new_work(partition.level);
+    if !success.follow_ups.is_empty() && partition.job_in_hand(message).is_some_and(rejects_new_work) {
+        return job::apply(partition, context, queue, &as_cancelled(success));
+    }
+
     // A job that cleans up after a cancel ends without follow-ups, so a follow-up cannot make the call fail either. If
     // the cancel came after the last call of a round, the next round is interrupted instead.
     let continuation = Continuation::find(partition, queue, message, success);
@@ -38,7 +44,7 @@ pub(in crate::commands) fn apply(
     };
     if partition
         .job_in_hand(message)
-        .is_some_and(|job| job.is_cancelling() && !cleans_up_later(&job))
+        .is_some_and(|job| job.is_cancelling() && !job.is_undoing_cancel() && !cleans_up_later(&job))
     {
         return job::apply(partition, context, queue, &call);
     }
@@ -82,6 +88,21 @@ pub(in crate::commands) fn apply(
         answer.job = Some(Box::new(partition.jobs.with_totals(partition.jobs.read(row).job)));
     }
     Ok(outcome)
+}
+
+/// Returns the report with which the worker would have left the job, had it known of the cancel.
+fn as_cancelled(success: &Success) -> JobCall {
+    let report = WorkerReport::Fail {
+        failure: Failure::new(FailureClass::Permanent, Word::known(CANCELLED), ""),
+        retry_after_seconds: None,
+        backoff: None,
+        detail: None,
+        max_attempts: None,
+    };
+    JobCall {
+        id: success.id.clone(),
+        step: JobChange::Work(success.handle, report),
+    }
 }
 
 /// Submits the follow-ups, except the one at index `continuation`. Returns the context for storing the job's output,

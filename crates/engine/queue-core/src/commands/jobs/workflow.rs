@@ -8,6 +8,7 @@ mod inbox;
 mod report;
 mod signal;
 mod subject;
+mod undos;
 mod wait;
 
 use std::collections::BTreeSet;
@@ -25,6 +26,9 @@ use crate::{
     WorkflowStep, legacy,
 };
 use subject::{Refusal, Subject};
+
+/// Length of the JSON `null`, which is the value of the records of undos and rollbacks.
+const NULL_BYTES: u64 = 4;
 
 pub(in crate::commands) fn apply(
     partition: &mut Partition,
@@ -93,20 +97,7 @@ fn carry_out(
         }
         WorkflowStep::Add(handle, parts) => {
             require_lease(partition, context, subject, handle)?;
-            let plans = plan(partition, subject, parts)?;
-            report::check(partition, subject, &call.report)?;
-
-            report::begin_cleanup(partition, subject, parts);
-            let has_retried = report::store(partition, subject, &call.report);
-            let parts = add(partition, context, subject, parts, plans)?;
-            report::cancel_gathers(partition, subject, &call.report.cancel_children);
-
-            if (call.restarts_timeout || has_retried)
-                && let Some(slot) = partition.jobs.read(subject.row).slot
-            {
-                partition.restart_timeout(slot, &subject.job);
-            }
-            (parts, Vec::new())
+            add_with_report(partition, context, subject, parts, call)?
         }
         WorkflowStep::Wait(handle, single) => {
             require_lease(partition, context, subject, handle)?;
@@ -149,6 +140,34 @@ fn carry_out(
         is_cancel_requested: is_told && subject.job.is_cancel_requested,
         is_cancelling: subject.job.is_cancelling(),
     })
+}
+
+/// Adds parts together with the worker's report. Returns the stored parts, and the indexes of the reported marks that
+/// the job has.
+fn add_with_report(
+    partition: &mut Partition,
+    context: Context,
+    subject: &Subject,
+    parts: &[NewPart],
+    call: &WorkflowCall,
+) -> Result<(Vec<Part>, Vec<u32>), Refusal> {
+    let plans = plan(partition, subject, parts)?;
+    report::check(partition, subject, &call.report)?;
+    let marks = undos::new_marks(partition, &subject.job, &call.report.undos)?;
+
+    report::begin_cleanup(partition, subject, parts);
+    undos::mark(partition, subject, marks);
+    let has_retried = report::store(partition, subject, &call.report);
+    let parts = add(partition, context, subject, parts, plans)?;
+    report::cancel_gathers(partition, subject, &call.report.cancel_children);
+    let marked = undos::settle(partition, subject, &call.report.undos, &parts);
+
+    if (call.restarts_timeout || has_retried)
+        && let Some(slot) = partition.jobs.read(subject.row).slot
+    {
+        partition.restart_timeout(slot, &subject.job);
+    }
+    Ok((parts, marked))
 }
 
 /// Returns whether this worker has already ended its attempt without succeeding, and the job has not been delivered
@@ -293,8 +312,14 @@ fn plan(partition: &Partition, subject: &Subject, parts: &[NewPart]) -> Result<V
                 if *is_gather && !has_gather(partition, &subject.job, name) {
                     return Err(WorkflowError::NoGather(position).into());
                 }
-                steps += u32::from(!is_gather);
-                value_bytes += partition.text_bytes(&value.0);
+                let is_reserved = undos::has_reserved_part(partition, &subject.job, name);
+                let bytes = partition.text_bytes(&value.0);
+                steps += u32::from(!is_gather && !is_reserved);
+                value_bytes += if is_reserved && bytes <= NULL_BYTES {
+                    0
+                } else {
+                    bytes
+                };
                 Plan::New(subject.queue)
             }
             (NewPart::Child(_, child), None) => {
@@ -309,7 +334,6 @@ fn plan(partition: &Partition, subject: &Subject, parts: &[NewPart]) -> Result<V
         });
     }
 
-    let totals = partition.jobs.part_totals(&subject.job);
     let reserved = report::interrupted_waits(partition, &subject.job, parts);
     if steps > 0 && partition.jobs.counted_parts(&subject.job) + steps > OTHER_PARTS_MAX + reserved {
         return Err(WorkflowError::TooManyParts.into());
@@ -319,15 +343,25 @@ fn plan(partition: &Partition, subject: &Subject, parts: &[NewPart]) -> Result<V
     }
 
     if children > 0 {
-        if totals.child_count() + children > CHILDREN_MAX {
-            return Err(WorkflowError::TooManyChildren.into());
-        }
-        if depth_of(&subject.job) >= DEPTH_MAX {
-            return Err(WorkflowError::TooDeep.into());
-        }
-        partition.check_children(subject.tenant, subject.row, children.into(), bytes)?;
+        check_new_children(partition, subject, children, bytes)?;
     }
     Ok(plans)
+}
+
+/// Validates the number and the total size of a call's new children against the limits.
+fn check_new_children(
+    partition: &Partition,
+    subject: &Subject,
+    count: u32,
+    bytes: u64,
+) -> Result<(), Refusal> {
+    if partition.jobs.part_totals(&subject.job).child_count() + count > CHILDREN_MAX {
+        return Err(WorkflowError::TooManyChildren.into());
+    }
+    if depth_of(&subject.job) >= DEPTH_MAX {
+        return Err(WorkflowError::TooDeep.into());
+    }
+    Ok(partition.check_children(subject.tenant, subject.row, count.into(), bytes)?)
 }
 
 /// Returns whether the job has started the gather (batch of child jobs) called `name`, by looking for the first child,

@@ -133,7 +133,10 @@ impl Partition {
                 let step = JobChange::from(*action);
                 return self.growth_by(queue, &JobCall { id, step });
             }
-            JobChange::Replay | JobChange::ReplayAfresh | JobChange::ReplayIfWanted { .. } => {
+            JobChange::Replay
+            | JobChange::ReplayAfresh
+            | JobChange::ReplayIfWanted { .. }
+            | JobChange::ReplayAcceptingPath { .. } => {
                 return JobGrowth::Net;
             }
             JobChange::Discard { .. } => return JobGrowth::Offset,

@@ -10,8 +10,8 @@
 
 use job_core::limits::MAX_ATTEMPTS_DEFAULT;
 use job_core::{
-    Carryover, EventKind, EventRefusal, Home, Job, Ledger, Moment, NewJob, RowId, State, SubmissionSource,
-    Verdict, Word,
+    Carryover, EventKind, EventRefusal, Home, Job, Ledger, Moment, NewJob, RowId, Spec, State,
+    SubmissionSource, Verdict, Word,
 };
 use types::{LeaseToken, MessageId, QueueId, Slot, WallTime};
 
@@ -146,7 +146,7 @@ impl Partition {
         new: &NewJob,
     ) -> Option<Result<EnqueuedMessage, QueueError>> {
         if new.via == SubmissionSource::Replay {
-            return self.replay_error(queue, &new.spec.id).map(Err);
+            return self.replay_error(queue, new).map(Err);
         }
 
         let Some(row) = self.known_job(queue, &new.spec.id) else {
@@ -193,13 +193,17 @@ impl Partition {
     }
 
     /// Returns the error that prevents replaying a job with a new payload, or `None` if the replay is allowed.
-    fn replay_error(&mut self, queue: QueueId, id: &str) -> Option<QueueError> {
-        let Some(row) = self.jobs.find(self.home(queue), id) else {
+    fn replay_error(&mut self, queue: QueueId, new: &NewJob) -> Option<QueueError> {
+        let Some(row) = self.jobs.find(self.home(queue), &new.spec.id) else {
             return Some(QueueError::NoSuchJob);
         };
         match self.jobs.state(row) {
             State::Quarantined | State::Cancelled | State::Discarded => {
-                self.has_lost_key(queue, row).then_some(QueueError::JobConflict)
+                let job = self.jobs.read(row).job;
+                match job.check_replay(drops_parts(&job.spec, new)) {
+                    Ok(()) => self.has_lost_key(queue, row).then_some(QueueError::JobConflict),
+                    Err(refusal) => Some(QueueError::NotReplayed(refusal)),
+                }
             }
             State::Succeeded => Some(QueueError::NotReplayed(EventRefusal::Ended)),
             State::Queued | State::Running | State::Waiting => {
@@ -284,6 +288,9 @@ impl Partition {
         };
         let payload = (new.spec.payload_version, digest);
 
+        if drops_parts(&stored, new) {
+            self.renew_keys_after_undo(row);
+        }
         self.jobs.carry(row, slot);
         let replayed = self.update_job(row, |job, now| {
             if new.extras.is_fresh {
@@ -667,6 +674,12 @@ impl Partition {
         self.hide_as(slot, to, self.ends_after(seconds));
         self.wait_in_flight(slot);
     }
+}
+
+/// Returns whether the replay `new` drops the workflow parts of a job that was submitted as `stored`.
+fn drops_parts(stored: &Spec, new: &NewJob) -> bool {
+    let keeps_parts = new.extras.carryover.as_deref() == Some(&Carryover::Parts);
+    new.extras.is_fresh || !(keeps_parts || new.is_same_as(stored))
 }
 
 /// Returns whether an SQS client is resending a job that was deleted or moved out of its dead-letter queue.

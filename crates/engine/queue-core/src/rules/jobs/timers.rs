@@ -68,6 +68,13 @@ impl Partition {
                 .and_then(|row| self.jobs.read(row).slot)
                 .filter(|slot| self.is_live(*slot));
             slot.into_iter().for_each(|slot| self.replay(slot, home.queue));
+            let accepts_path = self
+                .jobs
+                .replay(home)
+                .is_some_and(|replay| replay.plan.accepts_path);
+            if let Some(row) = slot.and(row).filter(|_| accepts_path) {
+                self.update_job(row, |job, _| job.accept_path());
+            }
             self.jobs.advance_replay(home, slot.and(row), self.clock);
             self.recount_jobs(home.queue);
         }

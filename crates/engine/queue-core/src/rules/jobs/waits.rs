@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use job_core::{Job, Order, PendingWait, Record, RowId, State, Verdict, Wait};
+use job_core::{EventSource, Job, Order, PendingWait, Record, RowId, State, Verdict, Wait};
 use types::Slot;
 
 use crate::Partition;
@@ -25,6 +25,18 @@ impl Partition {
         let verdict = self.settle_waits(row, &job, job.due_waits(self.wall));
         if let Some(slot) = self.jobs.read(row).slot.filter(|slot| self.is_live(*slot)) {
             self.apply_verdict(slot, verdict);
+        }
+    }
+
+    /// Ends the wait that takes the events from `source`, if an event is the next outcome that the handler sees.
+    pub(crate) fn offer_event(&mut self, row: RowId, source: &EventSource) {
+        let job = self.jobs.read(row).job;
+        if let Some(wait) = job.receiver(source)
+            && self.first_over(&job).is_none()
+            && let Some(event) = self.jobs.next_event(&job, wait)
+        {
+            self.jobs.bind_event(row, event, wait, self.wall);
+            self.end_waits(row);
         }
     }
 
@@ -81,22 +93,21 @@ impl Partition {
         let happened = self.first_over(job).filter(|wait| wait.leaves_record());
         let timed_out = self.record_timeouts(row, job, due);
 
-        // A wait for a retry or for capacity records nothing, so use it as the cause of the wake-up only if no other
-        // wait has ended.
+        // A wait that records nothing is the cause of the wake-up only if no other wait has ended.
         let retries: Vec<_> = due
             .iter()
             .map(|pending| &pending.wait)
             .filter(|wait| wait.is_for_retry())
             .collect();
-        let room = job
+        let unrecorded = job
             .waits()
             .iter()
             .map(|pending| &pending.wait)
-            .find(|wait| wait.is_for_room());
+            .find(|wait| wait.is_for_room() || wait.is_for_cancelled_children());
         let cause = happened
             .or(timed_out)
             .or(retries.first().copied())
-            .or(room)
+            .or(unrecorded)
             .filter(|_| job.awaited().is_some());
         let has_timed_out = happened.is_none() && timed_out.is_some();
 
@@ -118,12 +129,11 @@ impl Partition {
         waits.find(|wait| self.jobs.is_wait_over(job, wait))
     }
 
-    /// Returns whether an unread message arrived for a wait before its deadline. Such a wait does not time out, although
-    /// it may receive the message only later.
-    fn has_message_in_time(&self, job: &Job, pending: &PendingWait) -> bool {
-        let message = self.jobs.next_message(job, &pending.wait);
-        !job.awaits_interruption()
-            && message.is_some_and(|row| self.jobs.read(row).job.created() <= pending.until())
+    /// Returns whether an event arrived for a wait before its deadline. Such a wait does not time out, although it may
+    /// take the event only later.
+    fn has_event_in_time(&self, job: &Job, pending: &PendingWait) -> bool {
+        let event = self.jobs.next_event(job, &pending.wait);
+        !job.is_stopping_work() && event.is_some_and(|event| event.accepted <= pending.until())
     }
 
     /// Records a timeout for each `due` wait that is not over, in order. Returns the first wait that timed out.
@@ -142,7 +152,7 @@ impl Partition {
             if let Some(key) = pending.wait.timeout_key()
                 && !is_closed
                 && !self.jobs.is_wait_over(job, &pending.wait)
-                && !self.has_message_in_time(job, pending)
+                && !self.has_event_in_time(job, pending)
                 && keys.insert(key.clone())
             {
                 timeouts.push((key, pending));

@@ -5,7 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use job_core::limits::{CHORES_MAX, OUTPUT_SLOT_BYTES};
-use job_core::{FamilyWork, Order, PartKey, PartSearch, PartState, PartType, Record, Row, RowId};
+use job_core::{
+    EventRefusal, FamilyWork, Order, PartKey, PartSearch, PartState, PartType, Record, Row, RowId,
+    SAFE_DEFAULTS_LEVEL, State,
+};
 use types::{QueueId, TenantId, WallTime};
 
 use crate::jobs::workflow::SMALL_SET_WAITS;
@@ -43,6 +46,7 @@ impl Partition {
             sequence: job.order().map(|order| order.sequence),
             error_code: child.and_then(|_| job.error_code()).map(Into::into),
             failed_step: job.failed_step().cloned(),
+            selected: job.workflow()?.selected.clone(),
             error: job
                 .error
                 .filter(|_| child.is_some() || state == PartState::Failed),
@@ -104,15 +108,12 @@ impl Partition {
     pub(crate) fn tend_families(&mut self, most: u32) -> u32 {
         let mut done = 0;
         while done < most.min(CHORES_MAX)
-            && let Some(tended) = self.jobs.run_chore()
+            && let Some(tended) = self.jobs.run_chore(self.level)
         {
             match tended {
                 FamilyWork::Done => {}
                 FamilyWork::Parted(slot) => self.part_from_job(slot),
-                FamilyWork::Cancel(child) => {
-                    let cancelled = self.change_job(child, |job, now| job.cancel(false, now));
-                    debug_assert!(cancelled.is_ok(), "an open child has not ended");
-                }
+                FamilyWork::Cancel(child) => self.cancel_child(child),
             }
             done += 1;
         }
@@ -120,12 +121,53 @@ impl Partition {
         done
     }
 
+    /// Cancels a job. A quarantined job that has to compensate is replayed, so that a worker gets it.
+    pub(crate) fn cancel_job(&mut self, row: RowId, is_forced: bool) -> Result<(), EventRefusal> {
+        let was_cancelling = self.jobs.read(row).job.is_cancelling();
+        self.change_job(row, |job, now| job.cancel(is_forced, now))?;
+
+        // Below level 27, the job stays in quarantine until an operator replays it.
+        let Row { home, job, slot, .. } = self.jobs.read(row);
+        if job.state == State::Quarantined
+            && (!was_cancelling || job.has_undelivered_cancel())
+            && self.level >= SAFE_DEFAULTS_LEVEL
+            && let Some(slot) = slot
+        {
+            self.replay(slot, home.queue);
+        }
+        Ok(())
+    }
+
+    /// Cancels a child that has not ended, in this command. A child whose queue or quarantine was purged is left to the
+    /// sweep, or is discarded.
+    pub(crate) fn cancel_child(&mut self, child: RowId) {
+        if self.jobs.live_home(child).is_none() {
+            return;
+        }
+
+        let Row { job, slot, .. } = self.jobs.read(child);
+        match slot.filter(|slot| job.state == State::Quarantined && !self.is_live(*slot)) {
+            Some(purged) => self.discard_job(purged, "purged"),
+            None => {
+                let cancelled = self.cancel_job(child, false);
+                debug_assert!(cancelled.is_ok(), "the child has not ended");
+            }
+        }
+    }
+
+    /// Gives a job that is about to drop its parts new idempotency keys, if steps with the old keys are undone.
+    pub(crate) fn renew_keys_after_undo(&mut self, row: RowId) {
+        // Below level 27, there are no undos.
+        if self.level >= SAFE_DEFAULTS_LEVEL && self.jobs.needs_new_keys(&self.jobs.read(row).job) {
+            self.update_job(row, |job, _| job.renew_keys());
+        }
+    }
+
     /// Cancels those of `children` that are open, in this command.
     pub(crate) fn cancel_children(&mut self, children: impl IntoIterator<Item = RowId>) {
         for child in children {
             if self.jobs.live_home(child).is_some() && self.jobs.state(child).is_open() {
-                let cancelled = self.change_job(child, |job, now| job.cancel(false, now));
-                debug_assert!(cancelled.is_ok(), "an open child has not ended");
+                self.cancel_child(child);
             }
         }
     }
@@ -197,12 +239,13 @@ impl Partition {
         }
     }
 
-    /// Returns whether a call reports a retry or a path change that its job does not have yet.
+    /// Returns whether a call reports a retry, a mark or a path change that its job does not have yet.
     fn stores_report(&self, queue: QueueId, call: &WorkflowCall) -> bool {
         let report = &call.report;
         self.job_row(queue, &call.id).is_some_and(|row| {
             let job = self.jobs.read(row).job;
             report.retries.iter().any(|retry| job.is_new_retry(retry))
+                || report.undos.marks.iter().any(|step| !job.marks().contains(step))
                 || report
                     .path_changed
                     .iter()

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use job_core::{FamilyRenumbering, Row, RowId, Word};
+use job_core::{FamilyRenumbering, Row, RowId, SAFE_DEFAULTS_LEVEL, Word, Workflow};
 use types::{LogIndex, QueueId, Sequence, Slot, TenantId, Timestamp};
 
 use crate::messages::header::{Header, NO_GROUP};
@@ -108,6 +108,11 @@ impl Partition {
         let is_too_new = |extras: &job_core::Extras| {
             (self.level < legacy::LEVEL_23 && extras.needs_workflows_2())
                 || (self.level < legacy::LEVEL_26 && extras.needs_workflows_3())
+                || (self.level < SAFE_DEFAULTS_LEVEL
+                    && extras
+                        .workflow
+                        .as_deref()
+                        .is_some_and(Workflow::needs_safe_defaults))
         };
         let image = image.filter(|image| !image.jobs.iter().any(|(_, row)| is_too_new(row.job.extras())));
         image.ok_or(PlacementError::Damaged)

@@ -167,7 +167,7 @@ impl Partition {
             .collect()
     }
 
-    /// Cancels restored children. A child that cleans up does so again. Any other child ends at once, even if it was
+    /// Cancels restored children. A child that has to compensate does so again. Any other child ends at once, even if it was
     /// running when the backup was taken.
     pub(super) fn cancel_restored(&mut self, children: &[(QueueId, JobId)]) {
         for (queue, id) in children {
@@ -175,7 +175,8 @@ impl Partition {
                 .job_row(*queue, id)
                 .filter(|row| self.jobs.state(*row).is_open())
             {
-                let cancelled = self.change_job(row, |job, now| job.cancel(!job.has_cleanup(), now));
+                let cancelled =
+                    self.change_job(row, |job, now| job.cancel(!job.needs_worker_to_cancel(), now));
                 debug_assert!(cancelled.is_ok(), "an open child has not ended");
             }
         }

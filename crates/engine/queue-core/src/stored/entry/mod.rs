@@ -13,6 +13,7 @@
 
 mod fields;
 mod host;
+mod replay_plan;
 mod success;
 mod workflow;
 
@@ -302,7 +303,9 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
         Command::Succeed { queue, success } => success::put(out, (*queue, key), success, contents),
         Command::Workflow { queue, call } => workflow::put(out, (*queue, key), call, contents),
-        Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
+        Command::ReplayJobs { queue, plan } => {
+            put_queue_with(out, *queue, key, &replay_plan::StoredPlan::from(plan.clone()))
+        }
         Command::Schedule { queue, change } => put_queue_with(out, *queue, key, change),
         Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
         Command::LimitJobs { queue, limits } => put_queue_with(out, *queue, key, limits),
@@ -503,7 +506,8 @@ fn fields(
             Command::Job { queue, call }
         }
         kind::REPLAY_JOBS => {
-            let (queue, plan) = named.queue_with(decoder)?;
+            let (queue, plan): (_, replay_plan::StoredPlan) = named.queue_with(decoder)?;
+            let plan = plan.into();
             Command::ReplayJobs { queue, plan }
         }
         kind::FORGET_JOBS => Command::ForgetJobs {

@@ -5,9 +5,10 @@
 //! ```
 //!
 //! If a call sets `seen` or `restarts_timeout`, the first block holds a `Preface` with those fields instead of the
-//! step, and the step follows in a second block. A call with a report has a `ReportPreface` instead.
+//! step, and the step follows in a second block. A call with a report has a `ReportPreface` instead, or an
+//! `UndoPreface` if the report concerns undos.
 
-use job_core::{NewJob, PartName, SendId, Wait, Word};
+use job_core::{NewJob, PartName, SendId, UndoReport, Wait, Word};
 use serde::{Deserialize, Serialize};
 use types::{QueueId, QueueKey, QueueName};
 
@@ -25,6 +26,7 @@ enum StoredStep {
     Preface { seen: u32, restarts_timeout: bool },
     ReportPreface(u32, bool, RunReport),
     Send(PartName, [u8; 8], Option<SendId>),
+    UndoPreface(u32, bool, RunReport, UndoReport),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,6 +91,15 @@ pub(super) fn put(
 fn preface_of(call: &WorkflowCall) -> Option<StoredStep> {
     let seen = call.seen;
     let restarts_timeout = call.restarts_timeout;
+    if call.report.undos != UndoReport::default() {
+        let undos = call.report.undos.clone();
+        return Some(StoredStep::UndoPreface(
+            seen,
+            restarts_timeout,
+            call.report.clone(),
+            undos,
+        ));
+    }
     if call.report != RunReport::default() {
         return Some(StoredStep::ReportPreface(
             seen,
@@ -118,6 +129,12 @@ pub(super) fn read(
         StoredStep::ReportPreface(seen, restarts_timeout, report) => {
             (postcard(decoder)?, seen, restarts_timeout, report)
         }
+        StoredStep::UndoPreface(seen, restarts_timeout, report, undos) => (
+            postcard(decoder)?,
+            seen,
+            restarts_timeout,
+            RunReport { undos, ..report },
+        ),
         StoredStep::Add(..)
         | StoredStep::Wait(..)
         | StoredStep::Signal(..)
@@ -126,7 +143,7 @@ pub(super) fn read(
     };
 
     let step = match step {
-        StoredStep::Preface { .. } | StoredStep::ReportPreface(..) => {
+        StoredStep::Preface { .. } | StoredStep::ReportPreface(..) | StoredStep::UndoPreface(..) => {
             return Err(DecodeError::Invalid("step of a workflow"));
         }
         StoredStep::Send(channel, digest, id) => WorkflowStep::Send {

@@ -321,6 +321,21 @@ impl Model {
         if matches!(state, State::Cancelled | State::Discarded) {
             self.abandoned.extend(self.jobs[&name].children());
         }
+        if state == State::Cancelled {
+            let is_quarantined = |child: &Name| {
+                self.jobs
+                    .get(child)
+                    .is_some_and(|job| job.state == State::Quarantined)
+            };
+            let children: Vec<_> = self.jobs[&name]
+                .children()
+                .into_iter()
+                .filter(is_quarantined)
+                .collect();
+            for child in children {
+                self.leave(child, State::Cancelled);
+            }
+        }
     }
 
     fn cancel(&mut self, name: Name, is_forced: bool) {

@@ -1,4 +1,5 @@
-//! The calls of feature level 26: retries of steps, the inbox, cleanup after a cancel, and cancelled children.
+//! The calls of feature levels 26 and 27: retries of steps, the inbox and select, undos and cleanup after a cancel, and
+//! cancelled children.
 //!
 //! This file builds the commands. Each submodule tests one feature, and `seeded.rs` mixes all features.
 
@@ -7,11 +8,13 @@ mod cleanup;
 mod inbox;
 mod retries;
 mod seeded;
+mod select;
 mod stored;
+mod undos;
 
 use job_core::{
-    Checkpoint, EventKind, Failure, FailureClass, Job, PartName, PartType, SendId, State, StepReport,
-    StepRetry, WaitFor, Word,
+    CANCELLED, Checkpoint, EventKind, EventSource, Failure, FailureClass, Job, PartName, PartType, SendId,
+    State, StepReport, StepRetry, WaitFor, Word,
 };
 use queue_core::{Command, Handle, JobChange, NewPart, PartValue, RunReport, WorkerReport, WorkflowStep};
 use types::QueueId;
@@ -28,6 +31,26 @@ fn name(text: &str) -> PartName {
 
 fn receive(wait: &str, channel: &str) -> NewWait {
     (WaitFor::Message(name(channel)), wait.to_owned(), FOREVER)
+}
+
+fn select(wait: &str, channels: &[&str], signals: &[&str], seconds: u32) -> NewWait {
+    let channels = channels.iter().map(|channel| EventSource::Channel(name(channel)));
+    let signals = signals.iter().map(|signal| EventSource::Signal(name(signal)));
+    (
+        WaitFor::Select(channels.chain(signals).collect()),
+        wait.to_owned(),
+        seconds,
+    )
+}
+
+fn for_cancelled_children() -> NewWait {
+    (WaitFor::CancelledChildren, "rollback".to_owned(), FOREVER)
+}
+
+fn marks(steps: &[&str]) -> RunReport {
+    let mut report = RunReport::default();
+    report.undos.marks.extend(steps.iter().copied().map(name));
+    report
 }
 
 fn for_retry(step: &str) -> NewWait {
@@ -108,6 +131,20 @@ fn heartbeat_command(job: Name, handle: Handle, report: StepReport, text: Option
             *checkpoint = text.map(|text| Checkpoint(text.into()));
         }
     })
+}
+
+/// Returns a permanent failure with this code.
+fn failure_command(job: Name, handle: Handle, code: &'static str) -> Command {
+    work_command(job, handle, &Work::FailForGood, |step| {
+        if let WorkerReport::Fail { failure, .. } = step {
+            *failure = Failure::new(FailureClass::Permanent, Word::known(code), "");
+        }
+    })
+}
+
+/// Returns the report of a worker that has left its handler because of a cancel.
+fn cancelled_command(job: Name, handle: Handle) -> Command {
+    failure_command(job, handle, CANCELLED)
 }
 
 /// Returns the call that records the interruption of `wait` by a cancel.

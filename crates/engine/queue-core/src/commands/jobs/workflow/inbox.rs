@@ -1,7 +1,7 @@
 //! Delivers a message to the inbox of a job.
 
 use job_core::limits::{UNREAD_MESSAGES_MAX, VALUE_BYTES_MAX};
-use job_core::{PartKey, PartName, PartState, PartType, SendId, Spec, State};
+use job_core::{EventSource, PartKey, PartName, PartState, PartType, SendId, Spec, State};
 use types::WallTime;
 
 use super::subject::{Refusal, Subject};
@@ -29,7 +29,7 @@ pub(super) fn store(
         None => {}
     }
 
-    if job.has_ended() {
+    if job.has_ended() || job.is_undoing_cancel() {
         return Err(WorkflowError::Ended.into());
     }
     let held_bytes = partition.jobs.value_bytes(job) + partition.jobs.unread_bytes(job);
@@ -49,14 +49,7 @@ pub(super) fn store(
         .add_message(row, channel, (id, digest), partition.wall);
     partition.store_output(message, context, &value.0);
 
-    let job = partition.jobs.read(row).job;
-    if let Some(wait) = job.receiver(channel)
-        && partition.first_over(&job).is_none()
-        && let Some(oldest) = partition.jobs.next_message(&job, wait)
-    {
-        partition.jobs.bind_message(row, oldest, wait);
-        partition.end_waits(row);
-    }
+    partition.offer_event(row, &EventSource::Channel(channel.clone()));
 
     Ok(receipt(channel, context.wall, true))
 }
@@ -78,5 +71,6 @@ fn receipt(channel: &PartName, now: WallTime, is_new: bool) -> Part {
         sequence: None,
         error_code: None,
         failed_step: None,
+        selected: None,
     }
 }

@@ -7,7 +7,7 @@ use job_core::limits::STEP_STATES_MAX;
 use job_core::{CANCELLED, Job, Moment, PartName, PartType};
 
 use super::subject::Subject;
-use crate::{NewPart, Part, Partition, RunReport, Totals, WorkflowError, legacy};
+use crate::{NewPart, Part, Partition, RunReport, WorkflowError, legacy};
 
 /// The error code of a call that the handler has cancelled itself.
 const ABANDONED: &str = "abandoned";
@@ -36,7 +36,6 @@ pub(super) fn store(partition: &mut Partition, subject: &Subject, report: &RunRe
         && subject.job.is_new_path_change(change)
     {
         partition.update_job(subject.row, |job, now| job.add_path_change(change, now));
-        partition.count(subject.queue, Totals::count_path_change);
     }
 
     let mut has_retried = false;
@@ -61,7 +60,8 @@ pub(super) fn begin_cleanup(partition: &mut Partition, subject: &Subject, parts:
     let is_interruption =
         |part: &NewPart| matches!(part, NewPart::Step { failed: Some(code), .. } if &**code == CANCELLED);
 
-    if subject.job.awaits_interruption() && parts.iter().any(is_interruption) {
+    if subject.job.is_stopping_work() && !subject.job.is_undoing_cancel() && parts.iter().any(is_interruption)
+    {
         partition.cancel_children(partition.jobs.cancellable_children(&subject.job));
         partition.update_job(subject.row, Job::begin_cleanup);
     }
@@ -100,10 +100,11 @@ pub(super) fn follow_parts(job: &mut Job, parts: &[Part], now: Moment) {
     for part in parts.iter().filter(|part| part.is_new) {
         if part.key.kind == PartType::Step {
             job.finish_step(&part.key.name);
+            job.follow_undo_record(&part.key.name);
             if part.error.as_ref().is_some_and(|error| ends_call(&error.code)) {
                 job.drop_wait(&part.key.name, now);
             }
-        } else if job.awaits_interruption() {
+        } else if job.is_stopping_work() {
             // The worker added this child before it learned of the cancel.
             job.cancel_open_children();
         }
@@ -119,7 +120,7 @@ pub(super) fn cancel_gathers(partition: &mut Partition, subject: &Subject, gathe
         let times = || children.iter().map(|(_, created)| *created);
         if let Some((first, last)) = times().min().zip(times().max()) {
             partition.update_job(subject.row, |job, _| {
-                job.note_cancelled_gather(gather, [first, last])
+                job.note_cancelled_children(Some(gather), [first, last])
             });
         }
         partition.cancel_children(children.into_iter().map(|(row, _)| row));

@@ -1,7 +1,7 @@
 //! Delivers a signal to a job.
 
 use job_core::limits::{OTHER_PARTS_MAX, SIGNALS_MAX};
-use job_core::{Order, PartKey, PartState, Record};
+use job_core::{EventSource, Order, PartKey, PartState, Record, SAFE_DEFAULTS_LEVEL};
 
 use super::subject::{Refusal, Subject};
 use crate::{Context, Part, PartValue, Partition, Quota, WorkflowError, legacy};
@@ -30,14 +30,19 @@ pub(super) fn store(
         return Ok(partition.part(known).into_iter().collect());
     }
 
-    if job.has_ended() {
+    if job.has_ended() || job.is_undoing_cancel() {
         return Err(WorkflowError::Ended.into());
     }
 
     let mut waits = job.waits().iter();
     let is_awaited = waits.any(|pending| pending.wait.signal_key().as_ref() == Some(&key));
+    let source = EventSource::Signal(key.name.clone());
+    let is_selected = job
+        .waits()
+        .iter()
+        .any(|pending| pending.wait.takes_event_from(&source));
     // From level 23 on, an awaited signal is accepted beyond the limit.
-    let is_exempt = is_awaited && partition.level >= legacy::LEVEL_23;
+    let is_exempt = (is_awaited || is_selected) && partition.level >= legacy::LEVEL_23;
     if !is_exempt && partition.jobs.part_totals(&job).signals >= SIGNALS_MAX {
         return Err(WorkflowError::TooManySignals.into());
     }
@@ -55,8 +60,14 @@ pub(super) fn store(
     let order = partition.take_sequences(subject.row, 1).next().map(Order::new);
     let row = partition.record_part(subject.row, (key, order), Record::Value(digest), context.wall);
     partition.store_output(row, context, &value.0);
+    // Below level 27, signals and messages have no common order.
+    if partition.level >= SAFE_DEFAULTS_LEVEL {
+        partition.jobs.note_arrival(&job, row);
+    }
     if is_awaited {
         partition.end_waits(subject.row);
+    } else if is_selected {
+        partition.offer_event(subject.row, &source);
     }
 
     Ok(partition

@@ -6,6 +6,7 @@ use job_core::limits::OTHER_PARTS_MAX;
 use job_core::{EventRefusal, Job, Lease, Moment, PartName, PendingWait, Verdict, Wait};
 
 use super::subject::{Refusal, Subject};
+use super::undos;
 use crate::{FollowUpError, Handle, Part, Partition, WorkflowError};
 
 /// Suspends a job unless the wait is already over. Returns the workflow part (such as a signal or a timeout) that ended
@@ -18,8 +19,9 @@ pub(super) fn single(
 ) -> Result<Vec<Part>, Refusal> {
     let row = subject.row;
     let job = &subject.job;
-    if wait.is_for_retry() || wait.channel().is_some() || job.awaits_interruption() {
-        // The rules for retries, messages and cancelling jobs exist only for sets.
+    if wait.is_for_retry() || wait.takes_event() || wait.is_for_cancelled_children() || job.is_stopping_work()
+    {
+        // The rules for retries, events and cancels exist only for sets.
         any(partition, subject, handle, (std::slice::from_ref(wait), false))?;
     } else if !partition.jobs.is_wait_over(job, wait) {
         // A timeout is stored as a workflow part, and storing it must never fail. Check the limit on parts now instead.
@@ -61,6 +63,9 @@ pub(super) fn any(
     let wall = partition.wall;
 
     let open = open_waits(partition, &subject.job, waits)?;
+    if waits.iter().any(Wait::is_for_cancelled_children) {
+        undos::cancel_children(partition, subject);
+    }
     let has_new = subject.job.count_new_waits(&open) > 0;
     let mut pending = subject.job.dated_waits(&open, wall);
     if !pending.is_empty() {
@@ -115,13 +120,16 @@ pub(super) fn any(
 /// Returns whether the worker must keep a cancelling job in order to interrupt the handler. The job may still wait for
 /// the capacity to record the interruption.
 fn must_interrupt(subject: &Subject, waits: &[Wait]) -> bool {
-    subject.job.awaits_interruption() && !subject.has_seen_cancel && !waits.iter().any(Wait::is_for_room)
+    let job = &subject.job;
+    // No timer or event could wake a job whose cancel runs undos.
+    let would_hang = job.is_undoing_cancel() && waits.iter().all(Wait::leaves_record);
+    would_hang || (job.is_stopping_work() && !subject.has_seen_cancel && !waits.iter().any(Wait::is_for_room))
 }
 
-/// Returns whether one of `waits` is for a message, and a message would be the next outcome that the handler sees. A
+/// Returns whether one of `waits` takes an event, and an event would be the next outcome that the handler sees. A
 /// receive that has lost a race must not take a message.
 fn may_receive(partition: &Partition, subject: &Subject, (waits, stays): (&[Wait], bool)) -> bool {
-    if subject.job.awaits_interruption() || waits.iter().all(|wait| wait.channel().is_none()) {
+    if subject.job.is_stopping_work() || !waits.iter().any(Wait::takes_event) {
         return false;
     }
 
@@ -130,27 +138,29 @@ fn may_receive(partition: &Partition, subject: &Subject, (waits, stays): (&[Wait
     !has_unseen_step && !waits.iter().any(|wait| partition.jobs.is_wait_over(&job, wait))
 }
 
-/// Binds one message to the first of `waits` whose channel has an unread message. Returns whether there was such a wait.
+/// Binds one event to the first of `waits` for which an event has arrived. Returns whether there was such a wait.
 fn receive(partition: &mut Partition, subject: &Subject, waits: &[Wait]) -> bool {
-    let with_message = |wait| Some((wait, partition.jobs.next_message(&subject.job, wait)?));
-    let Some((wait, message)) = waits.iter().find_map(with_message) else {
+    let with_event = |wait| Some((wait, partition.jobs.next_event(&subject.job, wait)?));
+    let Some((wait, event)) = waits.iter().find_map(with_event) else {
         return false;
     };
 
-    partition.jobs.bind_message(subject.row, message, wait);
+    partition
+        .jobs
+        .bind_event(subject.row, event, wait, partition.wall);
     true
 }
 
-/// Returns the name of the first wait for each channel, in the order of `waits`.
+/// Returns the name of the first wait for each channel, and of a select, in the order of `waits`.
 fn receivers_among(waits: &[Wait]) -> Vec<PartName> {
     let mut channels = BTreeSet::new();
     let first = waits
         .iter()
-        .filter(|wait| wait.channel().is_some_and(|channel| channels.insert(channel)));
+        .filter(|wait| wait.takes_event() && channels.insert(wait.channel()));
     first.map(|wait| wait.name.clone()).collect()
 }
 
-/// Adds the waits for retries and for capacity to `pending`, because a job stores them only while it is suspended.
+/// Adds the waits that leave no record to `pending`, because a job stores them only while it is suspended.
 fn add_unrecorded_waits(pending: &mut Vec<PendingWait>, job: &Job, waits: &[Wait], now: Moment) {
     let mut steps = BTreeSet::new();
     let retries = waits
@@ -161,7 +171,9 @@ fn add_unrecorded_waits(pending: &mut Vec<PendingWait>, job: &Job, waits: &[Wait
     // If several waits are for free capacity in the account, keep only the wait that needs the most bytes, because the
     // job retries all its calls when it wakes.
     let rooms = waits.iter().filter_map(|wait| Some((wait.room_bytes()?, wait)));
-    if let Some((_, wait)) = rooms.max_by_key(|(bytes, _)| *bytes) {
+    let room = rooms.max_by_key(|(bytes, _)| *bytes).map(|(_, wait)| wait);
+    let children = waits.iter().find(|wait| wait.is_for_cancelled_children());
+    for wait in room.into_iter().chain(children) {
         let wait = wait.clone();
         let since = now.wall;
         pending.push(PendingWait { wait, since });
@@ -183,7 +195,8 @@ fn open_waits(partition: &Partition, job: &Job, waits: &[Wait]) -> Result<Vec<Wa
         if !keys.insert(key) {
             return Err(WorkflowError::Part(position, FollowUpError::Malformed));
         }
-        if !partition.jobs.is_wait_over(job, wait) {
+        // A cancel leaves the handler at its waits, so none of them may end afterwards.
+        if !partition.jobs.is_wait_over(job, wait) && !job.is_undoing_cancel() {
             open.push(wait.clone());
         }
     }

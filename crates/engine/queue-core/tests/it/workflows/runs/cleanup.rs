@@ -1,10 +1,10 @@
 //! The cancel of a job whose handler cleans up, and the extra delivery for interrupted steps.
 
 use job_core::limits::CRASHES_MAX;
-use job_core::{EventKind, Failure, FailureClass, State, Word};
-use queue_core::{RunReport, WorkerReport};
+use job_core::{EventKind, State};
+use queue_core::RunReport;
 
-use super::{announce, for_retry, report_command, retry, with_cleanup, work_command};
+use super::{announce, cancelled_command, for_retry, report_command, retry, with_cleanup};
 use crate::workflows::continuations::{follow_up, next_round};
 use crate::workflows::ops::{Answer, Decision, LEASE_SECONDS, MAIN, OTHER, Op, Work};
 use crate::workflows::records::failed;
@@ -97,11 +97,7 @@ fn a_failed_cleanup_is_quarantined_and_a_replay_continues_it() {
     assert_eq!(world.order(), ["rest"]);
 
     world.claim(MAIN);
-    let cancelled = work_command(PARENT, world.lease(PARENT), &Work::FailForGood, |step| {
-        if let WorkerReport::Fail { failure, .. } = step {
-            *failure = Failure::new(FailureClass::Permanent, Word::known("cancelled"), "");
-        }
-    });
+    let cancelled = cancelled_command(PARENT, world.lease(PARENT));
     assert_eq!(world.checked(&cancelled), Answer::State(State::Cancelled));
 }
 
@@ -158,15 +154,21 @@ fn the_last_timeout_in_a_step_is_delivered_again_only_with_a_cleanup() {
 }
 
 #[test]
-fn a_job_that_is_cancelled_in_quarantine_cleans_up_when_it_is_replayed() {
-    let mut world = World::cleaning_up();
-    world.work(PARENT, Work::FailForGood);
-    assert_eq!(world.must(&Op::Decide(PARENT, CANCEL)), State::Quarantined);
-    world.apply(&Op::Restart);
+fn a_job_that_is_cancelled_in_quarantine_is_replayed_to_clean_up() {
+    for (level, state) in [
+        (queue_core::legacy::LEVEL_26, State::Quarantined),
+        (queue_core::LEVEL, State::Queued),
+    ] {
+        let mut world = World::running_at_level(level);
+        world.heartbeat(PARENT, with_cleanup(), None);
+        world.work(PARENT, Work::FailForGood);
+        assert_eq!(world.must(&Op::Decide(PARENT, CANCEL)), state);
+        world.apply(&Op::Restart);
 
-    world.must(&Op::Decide(PARENT, REPLAY));
-    world.claim(MAIN);
-    assert!(world.parent().awaits_interruption());
+        world.apply(&Op::Decide(PARENT, REPLAY));
+        assert_eq!(world.claim(MAIN), Some(PARENT));
+        assert!(world.parent().is_stopping_work());
+    }
 }
 
 #[test]
@@ -180,7 +182,7 @@ fn a_cancel_between_two_rounds_reaches_the_next_round() {
         assert_eq!(world.must(&Op::Decide(PARENT, CANCEL)), State::Queued);
 
         assert_eq!(world.claim(MAIN), Some(PARENT));
-        assert!(world.parent().awaits_interruption());
+        assert!(world.parent().is_stopping_work());
         world.interrupt("rest");
         assert_eq!(world.work(PARENT, Work::Succeed(None)), State::Cancelled);
     }

@@ -196,5 +196,4 @@ fn a_path_change_is_reported_once_for_each_pair() {
     }
 
     assert_eq!(world.events(EventKind::PathChanged), 2);
-    assert_eq!(world.totals().path_changes, 2);
 }

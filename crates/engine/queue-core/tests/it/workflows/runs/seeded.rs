@@ -1,4 +1,4 @@
-//! Seeded sequences that mix the calls of feature level 26 into the operations of the model's chooser.
+//! Seeded sequences that mix the calls of feature levels 26 and 27 into the operations of the model's chooser.
 //!
 //! The partition's invariants are checked after each command, and every inbox is compared with a queue of the accepted
 //! messages.
@@ -10,14 +10,15 @@ use queue_core::{Command, WorkflowError};
 use queue_model::rng::Rng;
 
 use super::{
-    announce, cancel_gather, for_retry, heartbeat_command, interrupt_command, name, receive, report_command,
-    retry, send_command, with_cleanup,
+    announce, cancel_gather, cancelled_command, for_cancelled_children, for_retry, heartbeat_command,
+    interrupt_command, marks, name, receive, report_command, retry, select, send_command, with_cleanup,
 };
 use crate::jobs::seeds;
 use crate::workflows::choice::Chooser;
 use crate::workflows::continuations::next_round;
 use crate::workflows::ops::{Answer, Name, Op, Value, Work};
 use crate::workflows::run::leaves_nothing;
+use crate::workflows::script;
 use crate::workflows::wait_sets::sleep;
 use crate::workflows::world::World;
 
@@ -58,7 +59,11 @@ impl Run {
 
         // Background work, such as the cancel of a child, can end the job before the command is applied.
         if self.world.ask(&send) == Answer::Workflow(WorkflowError::Ended) {
-            assert!(self.world.state(job).has_ended());
+            assert!(
+                self.world
+                    .job(job)
+                    .is_some_and(|job| job.has_ended() || job.is_undoing_cancel())
+            );
             return;
         }
         if self.rng.percent(50) {
@@ -81,7 +86,7 @@ impl Run {
         let step = self.rng.pick(&STEPS);
         let report = |report| report_command(job, handle, &Work::Add(Vec::new()), report);
 
-        match self.rng.below(12) {
+        match self.rng.below(19) {
             0 => heartbeat_command(job, handle, with_cleanup(), None),
             1 => {
                 let report = StepReport {
@@ -98,12 +103,32 @@ impl Run {
             4 => report(cancel_gather(step)),
             5 => interrupt_command(job, handle, "t"),
             6 => self.world.success(job, [next_round(job, 1, &[])]),
+            7 | 8 => report(marks(&[step])),
+            9 => {
+                let record = self
+                    .rng
+                    .pick(&["rollback:0", "rollback:cancel", "undo:a", "undo:b"]);
+                self.world
+                    .command(&script::add(job, [script::step(record)]))
+                    .unwrap()
+            }
+            10 => cancelled_command(job, handle),
+            11 => self.world.command(&Op::Decide(job, script::CANCEL)).unwrap(),
             _ => {
-                let next = format!("m{}", self.world.received(job).len());
-                let all = [receive(&next, "inbox"), for_retry(step), sleep("t", 5)];
+                let parts = self.world.see(job).unwrap().parts;
+                let next = format!(
+                    "m{}",
+                    parts.iter().filter(|part| part.kind == PartType::Message).count()
+                );
+                let first = if self.rng.percent(50) {
+                    receive(&next, "inbox")
+                } else {
+                    select(&next, &["inbox"], &STEPS, script::FOREVER)
+                };
+                let all = [first, for_retry(step), sleep("t", 5), for_cancelled_children()];
                 let kept = all
                     .into_iter()
-                    .zip([90, 25, 25])
+                    .zip([90, 25, 25, 15])
                     .filter(|(_, percent)| self.rng.percent(*percent));
                 let waits = kept.map(|(wait, _)| wait).collect();
                 let wait = Work::WaitAny {
@@ -113,6 +138,15 @@ impl Run {
                 };
                 self.world.command(&Op::Work(job, 0, wait)).unwrap()
             }
+        }
+    }
+
+    /// Checks that no job with a mark can be ended by its worker's next report, and that a success removes the marks.
+    fn check_undos(&self) {
+        for (name, state) in self.world.listed() {
+            let job = self.world.job(name).unwrap();
+            assert!(job.marks().is_empty() || !job.is_cancel_requested, "{job:?}");
+            assert!(state != State::Succeeded || job.marks().is_empty(), "{job:?}");
         }
     }
 
@@ -171,6 +205,7 @@ fn play(seed: u64) -> usize {
 
         run.world.host.check();
         run.check_inboxes();
+        run.check_undos();
     }
 
     leaves_nothing(&mut run.world);

@@ -1,18 +1,18 @@
-//! The stored forms that feature level 26 adds to workflows.
+//! The stored forms that feature levels 26 and 27 add to workflows.
 
-use job_core::{PathChange, StepReport};
-use queue_core::{Command, Entry, EntryEncoder, Partition, RunReport, legacy};
+use job_core::{PathChange, ReplayPlan, StepReport};
+use queue_core::{Command, Entry, EntryEncoder, JobCall, JobChange, Partition, RunReport, legacy};
 use types::{Timestamp, WallTime};
 
 use super::{
-    announce, cancel_gather, for_retry, heartbeat_command, name, receive, report_command, retry,
-    send_command, with_cleanup,
+    announce, cancel_gather, for_cancelled_children, for_retry, heartbeat_command, marks, name, receive,
+    report_command, retry, select, send_command, with_cleanup,
 };
 use crate::fixture::{fixture, hex};
 use crate::workflows::commands;
 use crate::workflows::continuations::next_round;
 use crate::workflows::ops::{MAIN, OTHER, Op, Work};
-use crate::workflows::script::{PARENT, step};
+use crate::workflows::script::{CANCEL, PARENT, add, signal, step};
 use crate::workflows::stored::{HANDLE, snapshot};
 use crate::workflows::world::World;
 
@@ -36,7 +36,7 @@ fn full_run_report() -> RunReport {
     }
 }
 
-fn examples() -> [(&'static str, Command); 5] {
+fn examples() -> [(&'static str, Command); 9] {
     let add = Work::Add(vec![step("pay")]);
     let waits = vec![for_retry("book"), receive("answer", "review")];
     let wait = Work::WaitAny {
@@ -49,7 +49,35 @@ fn examples() -> [(&'static str, Command); 5] {
         ..RunReport::default()
     };
 
+    let mut undos = marks(&["charge"]);
+    undos.undos.permanent_failures.push(name("pay"));
+    let select = Work::WaitAny {
+        waits: vec![
+            select("next", &["cart"], &["checkout"], 60),
+            for_cancelled_children(),
+        ],
+        stays: true,
+        seen: 1,
+    };
+    let queue = HANDLE.queue;
+    let step = JobChange::ReplayAcceptingPath {
+        stamp: Some(7),
+        is_if_wanted: true,
+    };
+    let call = Box::new(JobCall {
+        id: "a".parse().unwrap(),
+        step,
+    });
+    let plan = Some(Box::new(ReplayPlan {
+        accepts_path: true,
+        ..ReplayPlan::default()
+    }));
+
     [
+        ("workflow-marks", report_command(PARENT, HANDLE, &add, undos)),
+        ("workflow-select", commands::work(PARENT, HANDLE, &select)),
+        ("job-replay-accepting-path", Command::Job { queue, call }),
+        ("replay-jobs-accepting-path", Command::ReplayJobs { queue, plan }),
         (
             "job-heartbeat-steps",
             heartbeat_command(PARENT, HANDLE, full_step_report(), Some("3")),
@@ -127,6 +155,27 @@ fn a_state_with_steps_and_an_inbox_keeps_its_bytes_and_its_waits() {
 
     world.apply(&Op::Pass(60));
     assert_eq!(world.claim(MAIN), Some(PARENT));
+}
+
+#[test]
+fn a_state_with_undos_and_a_select_keeps_its_bytes() {
+    let mut world = World::charged();
+    world.send("cart", 1, None);
+    world.must(&signal("checkout", 1));
+    for wait in ["first", "second"] {
+        world.wait_for(&[select(wait, &["cart"], &["checkout"], 60)]);
+    }
+    world.must(&Op::Decide(PARENT, CANCEL));
+    world.must(&add(PARENT, [step("rollback:cancel")]));
+
+    let bytes = snapshot(world.partition());
+    let stored = fixture("snapshot-5-undos.hex", &bytes);
+    assert_eq!(hex(&bytes), hex(&stored));
+
+    let before = world.parent();
+    world.host.partition = Partition::restore(&mut stored.as_slice()).unwrap();
+    world.host.check();
+    assert_eq!(world.parent(), before);
 }
 
 #[test]

@@ -1,0 +1,36 @@
+//! The stored form of the plan in a [`Command::ReplayJobs`](crate::Command::ReplayJobs).
+
+use job_core::ReplayPlan;
+use serde::{Deserialize, Serialize};
+
+/// The stored form of an optional plan. The first two variants are encoded like an `Option`, which is the format below
+/// feature level 27.
+#[derive(Serialize, Deserialize)]
+pub(super) enum StoredPlan {
+    None,
+    Plain(Box<ReplayPlan>),
+    AcceptingPath(Box<ReplayPlan>),
+}
+
+impl From<Option<Box<ReplayPlan>>> for StoredPlan {
+    fn from(plan: Option<Box<ReplayPlan>>) -> Self {
+        match plan {
+            None => Self::None,
+            Some(plan) if plan.accepts_path => Self::AcceptingPath(plan),
+            Some(plan) => Self::Plain(plan),
+        }
+    }
+}
+
+impl From<StoredPlan> for Option<Box<ReplayPlan>> {
+    fn from(stored: StoredPlan) -> Self {
+        match stored {
+            StoredPlan::None => None,
+            StoredPlan::Plain(plan) => Some(plan),
+            StoredPlan::AcceptingPath(mut plan) => {
+                plan.accepts_path = true;
+                Some(plan)
+            }
+        }
+    }
+}
