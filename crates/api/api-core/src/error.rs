@@ -242,11 +242,13 @@ const fn code_of_job(refusal: JobRefusal) -> Code {
         | JobRefusal::IdTaken
         | JobRefusal::OtherChild
         | JobRefusal::OtherSignal
+        | JobRefusal::Undone
         | JobRefusal::OtherMessage => Code::JobConflict,
         JobRefusal::InboxFull => Code::InboxFull,
         JobRefusal::TooLate | JobRefusal::NotWanted => Code::TooLate,
         JobRefusal::TooManyParts { .. } => Code::TooManyParts,
-        JobRefusal::Ended => Code::JobEnded,
+        JobRefusal::UndosDue => Code::UndosDue,
+        JobRefusal::Ended | JobRefusal::Cancelling => Code::JobEnded,
         JobRefusal::LeaseLost => Code::LeaseLost,
         JobRefusal::NotQuarantined => Code::NotQuarantined,
         JobRefusal::Quarantined => Code::JobQuarantined,
@@ -654,6 +656,7 @@ pub enum Code {
     EmptyValue,
     ExpiredToken,
     InboxFull,
+    UndosDue,
     IncompleteSignature,
     InternalFailure,
     InvalidAction,
@@ -777,6 +780,7 @@ impl Code {
             Self::InvalidMessageContents => modelled!(400, "InvalidMessageContents"),
             Self::InvalidParameterValue => generic!(400, "InvalidParameterValue", "InvalidParameterValueException"),
             Self::InboxFull => generic!(409, "InboxFull"),
+            Self::UndosDue => generic!(409, "UndosDue"),
             Self::JobConflict => generic!(409, "JobConflict"),
             Self::JobEnded => generic!(409, "JobEnded"),
             Self::JobQuarantined => generic!(409, "JobQuarantined"),

@@ -1,6 +1,6 @@
 //! Builds the responses for a job's workflow parts, and for the unfinished steps in a claim.
 
-use job_core::StepState;
+use job_core::{EventSource, StepState};
 use queue_core::Part;
 use rest_model::parts::{PartErrorView, PartView};
 use rest_model::time::Time;
@@ -43,6 +43,14 @@ pub(crate) fn part_view(part: &Part) -> PartView<'_> {
         ended: part.ended.map(Time),
         output_bytes: part.output.map(|(_, bytes)| bytes),
         output: None,
+        channel: match &part.selected {
+            Some(EventSource::Channel(name)) => Some((&**name).into()),
+            Some(EventSource::Signal(_)) | None => None,
+        },
+        signal: match &part.selected {
+            Some(EventSource::Signal(name)) => Some((&**name).into()),
+            Some(EventSource::Channel(_)) | None => None,
+        },
         queue: part.child.as_ref().map(|(queue, _)| queue.as_str().into()),
         id: part.child.as_ref().map(|(_, id)| (&**id).into()),
         error: part.error.as_ref().map(|error| PartErrorView {

@@ -58,6 +58,7 @@ An error response has an `error` with `code`, `message`, `cause`, `hint` and `re
 | 409 | `inbox_full` | the job has too many unread messages; nothing was stored |
 | 409 | `job_quarantined` | a quarantined job cannot be run now; replay it |
 | 409 | `not_quarantined` | only a quarantined job can be replayed as it is |
+| 409 | `undos_due` | a replay would drop the parts of a workflow whose undos are due |
 | 409 | `replay_running` | a replay of the quarantine is already running |
 | 413 | `too_large` | the jobs of one call have more than 1 MiB |
 | 429 | `quota_exceeded` | the account is at one of its limits |

@@ -122,6 +122,14 @@ static ERROR_TEXTS: &[(&[Code], ErrorText)] = &[
         ),
     ),
     (
+        &[Code::UndosDue],
+        ErrorText(
+            "undos_due",
+            "steps of the job have had their effect, and only its parts say how to undo them",
+            "cancel the job, so that its undos run, and then replay it with its payload and fresh; or replay it with its steps",
+        ),
+    ),
+    (
         &[Code::LeaseLost],
         ErrorText(
             "lease_lost",
@@ -208,7 +216,17 @@ fn job_error_text(error: &ApiError) -> ErrorText {
 }
 
 /// Job conflicts that have a specific cause and hint.
-static CONFLICTS: [(JobRefusal, &str, &str); 6] = [
+static CONFLICTS: [(JobRefusal, &str, &str); 8] = [
+    (
+        JobRefusal::Undone,
+        "the job would go on as if the undone steps still had their effect",
+        "add fresh: the job then starts over with new idempotency keys",
+    ),
+    (
+        JobRefusal::Cancelling,
+        "a cancelled workflow reads no further signal or message",
+        "see its undos with `holdfast jobs show`",
+    ),
     (
         JobRefusal::NotWanted,
         "the parent has ended, or has gone on without this child",

@@ -38,6 +38,12 @@ pub struct PartView<'a> {
     #[serde(skip_deserializing)]
     #[schemars(!skip_deserializing)]
     pub output: Option<&'a RawValue>,
+    /// The channel of the message that has ended a select
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub channel: Option<Cow<'a, str>>,
+    /// The signal that has ended a select. The value is the output of the signal's own part
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signal: Option<Cow<'a, str>>,
     /// The queue of a child, unless that was purged or deleted before the child had succeeded
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue: Option<Cow<'a, str>>,

@@ -33,6 +33,8 @@ pub struct ReplayInput<'a> {
     pub if_wanted: Option<bool>,
     /// Keeps its parts and their idempotency keys although the payload differs
     pub keep_steps: Option<bool>,
+    /// Lets the workflow's next run depart from its recorded path, instead of stopping as `diverged`
+    pub accept_path: Option<bool>,
 }
 
 /// A job that runs again
@@ -117,6 +119,8 @@ pub struct BulkReplayInput {
     pub max: Option<u64>,
     /// Jobs that were quarantined after this time stay
     pub until: Option<String>,
+    /// Lets the next run of each workflow depart from its recorded path
+    pub accept_path: Option<bool>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

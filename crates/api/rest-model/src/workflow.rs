@@ -37,7 +37,7 @@ pub struct WorkflowJson {
     /// The name of the wait that last woke the job, until the job is suspended again
     #[serde(skip_serializing_if = "Option::is_none")]
     pub woken_by: Option<String>,
-    /// True from a replay after the error `diverged` until it next records or waits
+    /// True from a replay with `accept_path` until the job next records or waits
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepts_divergence: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,10 +45,17 @@ pub struct WorkflowJson {
     /// Number of messages in the job's inbox; for a job that has ended, those that it never read
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unread: Option<u32>,
-    /// True if a cancel without `force` lets the job's handler clean up
+    /// The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in
+    /// lists
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undos: Option<Vec<String>>,
+    /// The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skipped_undos: Option<Vec<String>>,
+    /// True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cleanup: Option<bool>,
-    /// True from the cancel of a job with `cleanup` until the job ends
+    /// True from the cancel of a job with `undos` or `cleanup` until the job ends
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancelling: Option<bool>,
     /// The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims
@@ -61,7 +68,15 @@ impl WorkflowJson {
     pub fn from_job(job: &Job) -> Option<Self> {
         let workflow = job.workflow()?;
         let totals = workflow.totals.filter(|totals| totals.count() > 0);
+        let marks = || job.marks().iter().map(ToString::to_string).collect();
+        let has_skipped = job.has_ended() && !job.marks().is_empty();
+        let is_cancelled =
+            job.state == State::Cancelled || job.is_cancel_requested || job.is_undoing_cancel();
+        let shows_undos = job.has_due_undos() || (is_cancelled && job.family().is_some() && !has_skipped);
+
         Some(Self {
+            undos: shows_undos.then(marks),
+            skipped_undos: has_skipped.then(marks),
             parts: totals.map(|totals| totals.count()),
             parts_forgotten: job.extras().forgetting.map(|_| true),
             children: totals.filter(|totals| totals.child_count() > 0).map(Into::into),
@@ -94,6 +109,8 @@ impl WorkflowJson {
     pub fn listed(mut self) -> Self {
         self.parts = None;
         self.children = None;
+        self.undos = None;
+        self.skipped_undos = None;
         self.unfinished_steps = None;
         if let Some(waits) = self.waits.as_mut().filter(|waits| waits.len() > LISTED_WAITS_MAX) {
             self.waits_total = Some(waits.len());
@@ -170,6 +187,12 @@ pub struct WaitView {
     /// The awaited signal, if its name differs from the wait's name, or the channel of a message
     #[serde(skip_serializing_if = "Option::is_none")]
     pub of: Option<String>,
+    /// The channels of a select
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub channels: Option<Vec<String>>,
+    /// The signals of a select
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signals: Option<Vec<String>>,
     pub since: Time,
     /// The time at which the wait times out. For a wait that is not in a set, server downtime extends this time
     pub until: Time,
@@ -178,7 +201,10 @@ pub struct WaitView {
 impl From<&PendingWait> for WaitView {
     fn from(pending: &PendingWait) -> Self {
         let wait = &pending.wait;
+        let is_select = matches!(wait.target, WaitFor::Select(_));
         Self {
+            channels: is_select.then(|| wait.channels().map(ToString::to_string).collect()),
+            signals: is_select.then(|| wait.selected_signals().map(ToString::to_string).collect()),
             target: wait.target.name().into(),
             name: wait.name.to_string(),
             of: if let WaitFor::SignalOf(name) | WaitFor::Message(name) = &wait.target {

@@ -21,6 +21,8 @@ pub(crate) struct JobWork {
     pub(crate) action: Action,
     /// Whether the action is a replay that must skip child jobs whose parents no longer need them.
     pub(crate) skips_unwanted: bool,
+    /// Whether the action is a replay that lets workflows depart from their recorded paths.
+    pub(crate) accepts_path: bool,
     pub(crate) queues: BTreeMap<Home, QueueKey>,
     /// The jobs that remain to be processed, oldest first.
     pub(crate) picks: VecDeque<Pick>,
@@ -96,7 +98,12 @@ impl JobWork {
 
             let stamp = job.stamp();
             let action = self.action;
-            let step = if self.skips_unwanted {
+            let step = if self.accepts_path {
+                JobChange::ReplayAcceptingPath {
+                    stamp: Some(stamp),
+                    is_if_wanted: self.skips_unwanted,
+                }
+            } else if self.skips_unwanted {
                 JobChange::ReplayIfWanted { stamp: Some(stamp) }
             } else {
                 JobChange::IfUnchanged { stamp, action }

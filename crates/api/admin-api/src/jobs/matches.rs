@@ -77,9 +77,15 @@ impl Jobs {
     fn candidates(&self, criteria: &Criteria, action: Option<Action>) -> impl Iterator<Item = Match<'_>> {
         let homes = self.homes(&criteria.scope);
         let wait = criteria.wait;
+        // A cancel takes jobs out of quarantine only on request, and only to run undos that a discard would skip.
+        let undoes =
+            action == Some(Action::Cancel) && criteria.selection.state == Some(job_core::State::Quarantined);
+        let is_undone = move |job: &job_core::Job| undoes && job.has_due_undos() && !job.is_cancelling();
         self.snapshot
             .picks(&criteria.selection, move |home| homes.contains(&home))
-            .filter(move |(_, row)| action.is_none_or(|action| action.applies_to(row.job.state)))
+            .filter(move |(_, row)| {
+                action.is_none_or(|action| action.applies_to(row.job.state)) || is_undone(&row.job)
+            })
             .filter(move |(_, row)| wait.is_none_or(|wait| self.waits_for(wait, row.home, &row.job)))
             .map(|(pick, row)| Match {
                 pick,

@@ -160,6 +160,9 @@ pub struct JobActionRequest {
     /// Makes a replay of `jobs` skip children that their parent no longer needs; a replay by `filter` always skips them
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_wanted: Option<bool>,
+    /// Makes a replay let the next run of each workflow depart from its recorded path
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_path: Option<bool>,
 }
 
 /// One job of the account

@@ -32,6 +32,17 @@ pub enum JobRefusal {
     /// The job is a child whose parent has ended, or has continued without the child.
     #[error("The parent of this job no longer wants it.")]
     NotWanted,
+    /// A replay would drop the parts of a job whose undos are due.
+    #[error(
+        "The job has undos that are due, which this replay would drop. Cancel the job first, or keep its steps."
+    )]
+    UndosDue,
+    /// A replay would keep steps that were undone.
+    #[error("Steps of this job were undone, so it can only start over. Replay it with fresh.")]
+    Undone,
+    /// The job takes no further signals or messages, because it is undoing its steps.
+    #[error("The job was cancelled, and is undoing its steps.")]
+    Cancelling,
     /// The job would exceed a workflow limit.
     #[error("A job can have at most {most} {what}.")]
     TooManyParts {

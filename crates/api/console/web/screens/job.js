@@ -129,6 +129,7 @@ export const job = {
           [w.schedule, job.schedule && html`<a href=${link("schedules", [owner, queue, job.schedule])}>${job.schedule}</a>`],
           [w.jobProgress, progress && (progress.total == null ? count(progress.done) : say(w.progress, progress))],
           [w.unreadMessages, job.unread && count(job.unread)],
+          [w.dueUndos, job.undos?.join(", ")], [w.skippedUndos, job.skipped_undos?.join(", ")],
           [w.timeout, job.timeout_seconds && period(job.timeout_seconds)], [w.output, job.output_bytes && bytes(job.output_bytes)],
           [w.runsAt, job.run_at && time(job.run_at)], [w.knownUntil, job.known_until && time(job.known_until, { dateStyle: "long" })]]))}
       </aside></div>`;

@@ -10,8 +10,8 @@ use types::WallTime;
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 use crate::samples::{JobProblem, OutlookState, Sample, SampledQueue};
 
-/// Time for which a changed path is reported.
-const PATH_CHANGE_SHOWN_SECONDS: u64 = 86_400;
+/// Time after which a job that is still cancelling is reported. The default retries of a step end sooner.
+const LONG_CANCEL_SECONDS: u64 = 3_600;
 
 pub(super) fn of_jobs(queue: &SampledQueue, sample: &Sample) -> impl Iterator<Item = Finding> {
     queue.job_troubles.iter().map(|trouble| {
@@ -61,21 +61,20 @@ pub(super) fn of_quarantine(queue: &SampledQueue, now: WallTime) -> impl Iterato
         })
 }
 
-pub(super) fn of_path_changes(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
-    let totals = &queue.view.totals;
-    let last = totals.last_path_change?;
-    if sample.seconds_since(last) >= PATH_CHANGE_SHOWN_SECONDS {
+pub(super) fn of_long_cancel(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
+    let oldest = queue.view.oldest_cancel.as_ref()?;
+    if sample.seconds_since(oldest.since) < LONG_CANCEL_SECONDS {
         return None;
     }
 
     let numbers = Numbers {
-        count: Some(totals.path_changes),
+        jobs: vec![oldest.id.to_string()],
         ..Numbers::default()
     };
     Some(warning(
-        FindingCode::PathChanged,
+        FindingCode::LongCancel,
         queue,
-        sample.to_wall_time(last),
+        sample.to_wall_time(oldest.since),
         numbers,
     ))
 }

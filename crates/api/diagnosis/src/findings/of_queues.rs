@@ -8,7 +8,7 @@ use queue_core::{Quotas, Tenants, Usage, WEBHOOK_QUEUE_PREFIX};
 use types::{QueueKey, TenantId, WallTime};
 
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, Numbers, OnsetTimes, lines};
-use super::of_jobs::{describe_block, describe_stall, of_jobs, of_path_changes, of_quarantine};
+use super::of_jobs::{describe_block, describe_stall, of_jobs, of_long_cancel, of_quarantine};
 use super::of_losses::of_losses;
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
@@ -43,7 +43,7 @@ impl QueueFindings {
         let mut findings: Vec<_> = sample
             .queues()
             .iter()
-            .flat_map(|queue| of_quarantine(queue, sample.wall).chain(of_path_changes(queue, sample)))
+            .flat_map(|queue| of_quarantine(queue, sample.wall).chain(of_long_cancel(queue, sample)))
             .collect();
 
         let spare = spare_copies(sample);

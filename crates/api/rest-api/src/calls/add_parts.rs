@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use broker::{PartPage, PartQuery};
 use job_core::limits::PARTS_PER_CALL_MAX;
-use job_core::{PartSearch, PartType};
+use job_core::{PartName, PartSearch, PartType};
 use queue_core::{NewPart, Part, PartValue, RunReport, WorkflowCall, WorkflowStep};
 use rest_model::parts::PartView;
 use rest_model::submission::Submission;
@@ -46,6 +46,8 @@ pub(crate) struct Body<'a> {
     retries: Option<Vec<RetryInput>>,
     /// Up to 100 gathers whose open children are cancelled
     cancel_children: Option<Vec<String>>,
+    /// Up to 1000 steps that have an undo. A cancel then leaves the job open until each step `undo:NAME` is recorded
+    mark: Option<Vec<String>>,
     path_changed: Option<PathChangeInput>,
 }
 
@@ -70,6 +72,9 @@ struct PartInput<'a> {
     /// The code of the step's error; the `output` then describes the error
     #[serde(borrow)]
     failed: Option<Text<'a>>,
+    /// With `failed`: the error is permanent, so the step loses its mark
+    #[serde(default)]
+    permanent: bool,
     /// Whether the step records the outcome of the gather with the same name. Such a step does not count against the
     /// job's limit of parts
     #[serde(default)]
@@ -83,10 +88,13 @@ struct PartInput<'a> {
 #[derive(Serialize, JsonSchema)]
 struct StoredParts<'a> {
     parts: Vec<PartView<'a>>,
+    /// The steps in `mark` that are marked now. A cancelled job marks no step that has not begun
+    #[serde(skip_serializing_if = "Option::is_none")]
+    marked: Option<Vec<&'a str>>,
     /// True if the job was cancelled: no further step should begin
     #[serde(skip_serializing_if = "Option::is_none")]
     cancel: Option<bool>,
-    /// True if the job was cancelled, and its handler should clean up
+    /// True if the job was cancelled, and its undos must run
     #[serde(skip_serializing_if = "Option::is_none")]
     cancelling: Option<bool>,
 }
@@ -99,6 +107,7 @@ struct CheckedParts<'a> {
     /// Highest `seen` value among the parts: the last part `sequence` number that the worker's handler had received
     /// when it began a part.
     seen: u32,
+    permanent_failures: Vec<PartName>,
 }
 
 impl Call for AddParts {
@@ -120,9 +129,10 @@ impl Call for AddParts {
         let key = queue(context, path)?;
         let handle = open_lease(context, &key, &body.lease)?;
 
-        let report = run_report::check(
+        let mut report = run_report::check(
             body.retries.as_deref().unwrap_or_default(),
             body.cancel_children.as_deref().unwrap_or_default(),
+            body.mark.as_deref().unwrap_or_default(),
             body.path_changed.as_ref(),
         )?;
         let inputs = body.parts.unwrap_or_default();
@@ -138,8 +148,13 @@ impl Call for AddParts {
 
         let work = inputs.len() * JOB_WORK_BYTES;
         let checking = || check(context, path, inputs);
-        let CheckedParts { parts, outputs, seen } =
-            context.long_work.run(|| Some(key.tenant), work, checking).await?;
+        let CheckedParts {
+            parts,
+            outputs,
+            seen,
+            permanent_failures,
+        } = context.long_work.run(|| Some(key.tenant), work, checking).await?;
+        report.undos.permanent_failures = permanent_failures;
 
         // The response to an already recorded step contains the stored result, so the caller needs the permission to
         // receive.
@@ -153,16 +168,12 @@ impl Call for AddParts {
             report,
             ..WorkflowCall::new(parse_field("id", path.id)?, WorkflowStep::Add(handle, parts))
         };
-        let workflows::CallOutcome {
-            parts: stored,
-            cancel,
-            cancelling,
-            ..
-        } = workflows::send_call(context, &key, call).await?;
-        check_first_results(&stored)?;
+        let outcome = workflows::send_call(context, &key, call).await?;
+        let stored = &outcome.parts;
+        check_first_results(stored)?;
 
         let mut pages = Vec::with_capacity(stored.len());
-        for part in &stored {
+        for part in stored {
             pages.push(if is_known_step(part) {
                 Some(Box::pin(first_result(context, path, key.clone(), part)).await?)
             } else {
@@ -174,8 +185,15 @@ impl Call for AddParts {
         let parts = views.map(|((part, output), page)| view(part, output, page.as_ref()));
         Ok(context.reply(&StoredParts {
             parts: parts.collect::<Result<_, _>>()?,
-            cancel,
-            cancelling,
+            marked: body.mark.as_ref().map(|steps| {
+                let marked = outcome
+                    .over
+                    .iter()
+                    .filter_map(|position| steps.get(*position as usize));
+                marked.map(String::as_str).collect()
+            }),
+            cancel: outcome.cancel,
+            cancelling: outcome.cancelling,
         }))
     }
 }
@@ -190,6 +208,7 @@ fn check<'a>(
     let mut outputs = Vec::new();
     let mut keys = BTreeSet::new();
     let mut bytes = 0;
+    let mut permanent_failures = Vec::new();
 
     for (position, input) in inputs.into_iter().enumerate() {
         let within = |error: ApiError| error.within(&format!("parts[{position}]"));
@@ -208,12 +227,20 @@ fn check<'a>(
             return Err(too_large("parts"));
         }
 
+        if input.permanent {
+            permanent_failures.push(part.key().name);
+        }
         parts.push(part);
         outputs.push(input.output);
         seen = seen.max(input.seen.unwrap_or_default());
     }
 
-    Ok(CheckedParts { parts, outputs, seen })
+    Ok(CheckedParts {
+        parts,
+        outputs,
+        seen,
+        permanent_failures,
+    })
 }
 
 fn new_part(
@@ -222,6 +249,10 @@ fn new_part(
     input: &PartInput<'_>,
 ) -> Result<NewPart, ApiError> {
     let name = parse_field("name", &input.name)?;
+    if input.permanent && input.failed.is_none() {
+        return Err(invalid("Only a step with failed can be permanent."));
+    }
+
     match (input.output, input.job) {
         (Some(output), None) if !input.random_id => Ok(NewPart::Step {
             name,

@@ -15,7 +15,8 @@ impl Call for CancelJob {
     const METHOD: &'static str = routes::CancelJob::METHOD_NAME;
     const PATH: &'static str = routes::CancelJob::TEMPLATE;
     const SUMMARY: &'static str = "Cancels the job. A running job ends when its worker stops or its lease expires. A workflow with \
-         `cleanup` becomes `cancelling`, and ends when its handler has cleaned up. With `force`, any job ends at once.";
+         `undos` becomes `cancelling`, also in quarantine, and ends when a worker has run them. With `force`, any job ends at once, \
+         and shows its `skipped_undos`.";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<CancelInput, JobView<'_>>(&[200]);
     type Body<'a> = CancelInput;

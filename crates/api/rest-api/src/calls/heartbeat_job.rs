@@ -40,7 +40,7 @@ pub(crate) struct Body<'a> {
     step_timeout_seconds: Option<u32>,
     /// The step that `checkpoint` belongs to, instead of the job
     checkpoint_step: Option<String>,
-    /// Declares that a cancel must let the handler clean up
+    /// Sent by the 0.4.0 libraries: declares that a cancel must let the handler clean up
     cleanup: Option<bool>,
 }
 
@@ -48,7 +48,7 @@ impl Call for HeartbeatJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/heartbeat";
     const SUMMARY: &'static str = "Extends the lease, counted from now, but not beyond the timeout of the attempt. Answers with `lease_until`, and \
-         `cancel` if the worker should stop, or `cancelling` if a handler with `cleanup` should clean up.";
+         `cancel` if the worker should stop, or `cancelling` if it must run undos first.";
     const ACCESS: Access = WORKER;
     // Enough for the names of all steps of a job.
     const BODY_BYTES_MAX: usize = 160 << 10;

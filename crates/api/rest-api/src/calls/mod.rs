@@ -205,6 +205,7 @@ async fn send_job_change(
         | JobChange::Replay
         | JobChange::ReplayAfresh
         | JobChange::ReplayIfWanted { .. }
+        | JobChange::ReplayAcceptingPath { .. }
         | JobChange::Run
         | JobChange::Wake
         | JobChange::ForgetParts
@@ -236,6 +237,8 @@ const fn refusal_of(refused: EventRefusal) -> JobRefusal {
             what: "unfinished steps, with 256 KiB of checkpoints",
         },
         EventRefusal::NotWanted => JobRefusal::NotWanted,
+        EventRefusal::UndosDue => JobRefusal::UndosDue,
+        EventRefusal::Undone => JobRefusal::Undone,
         EventRefusal::NotQuarantined => JobRefusal::NotQuarantined,
         EventRefusal::LeaseLost | EventRefusal::NotRunning | EventRefusal::NotQueued => JobRefusal::LeaseLost,
     }

@@ -43,7 +43,8 @@ impl Call for ReplayJob {
     const SUMMARY: &'static str = "Returns a quarantined job to its queue, with all its attempts. With a new payload, a cancelled or \
          discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
          goes to the end of its message group. The metadata stays, unless the job had ended. The job keeps its parts, unless `fresh` is true, \
-         or the payload differs and `keep_steps` is not. Then `dropped` counts its `steps`, `signals`, `children` and received `messages`.";
+         or the payload differs and `keep_steps` is not. Then `dropped` counts its `steps`, `signals`, `children` and received `messages`. \
+         That is rejected while undos are due, and changes the idempotency keys after an undo has run.";
     const ACCESS: Access = Access::Owner;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<ReplayInput<'_>, ReplayedJob<'_>>(&[200]);
@@ -59,13 +60,14 @@ impl Call for ReplayJob {
         let has_payload = body.payload.is_some() || body.body.is_some();
         let keeps_steps = body.keep_steps == Some(true);
         let is_if_wanted = body.if_wanted == Some(true);
+        let accepts_path = body.accept_path == Some(true);
 
         if is_fresh && keeps_steps {
             return Err(invalid("A replay has either fresh or keep_steps."));
         }
-        if is_if_wanted && (is_fresh || keeps_steps || has_payload) {
+        if (is_if_wanted || accepts_path) && (is_fresh || keeps_steps || has_payload) {
             return Err(invalid(
-                "if_wanted cannot be combined with payload, body, fresh or keep_steps.",
+                "if_wanted and accept_path cannot be combined with payload, body, fresh or keep_steps.",
             ));
         }
         if !has_payload && (body.payload_version.is_some() || body.group.is_some()) {
@@ -86,6 +88,12 @@ impl Call for ReplayJob {
                 replay(context, &key, path.id, JobChange::ReplayAfresh).await?,
                 parts,
             )
+        } else if accepts_path {
+            let change = JobChange::ReplayAcceptingPath {
+                stamp: None,
+                is_if_wanted,
+            };
+            (replay(context, &key, path.id, change).await?, None)
         } else if is_if_wanted {
             let change = JobChange::ReplayIfWanted { stamp: None };
             (replay(context, &key, path.id, change).await?, None)

@@ -1,14 +1,14 @@
-//! The fields with which a worker reports on a run besides its parts: retries of steps, gathers to cancel, and a changed
-//! path.
+//! The fields with which a worker reports on a run besides its parts: retries of steps, gathers to cancel, marks, and a
+//! changed path.
 
-use job_core::limits::{MAX_ATTEMPTS, PARTS_PER_CALL_MAX};
-use job_core::{ErrorDetail, Failure, FailureClass, PathChange, StepRetry};
+use job_core::limits::{MAX_ATTEMPTS, OTHER_PARTS_MAX, PARTS_PER_CALL_MAX};
+use job_core::{ErrorDetail, Failure, FailureClass, PartName, PathChange, StepRetry, UndoReport};
 use queue_core::RunReport;
 use rest_model::lossy_text::LossyText;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::{ApiError, bad_field, parse_field};
+use super::{ApiError, bad_field, invalid, parse_field};
 use crate::field;
 use crate::job_fields::check_wait;
 
@@ -30,7 +30,7 @@ pub(super) struct RetryInput {
     stack: Option<LossyText>,
 }
 
-/// A run that has left its recorded path
+/// Sent by the 0.4.0 libraries: a run that has left its recorded path
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PathChangeInput {
@@ -44,6 +44,7 @@ pub(super) struct PathChangeInput {
 pub(super) fn check(
     retries: &[RetryInput],
     cancel_children: &[String],
+    mark: &[String],
     path_changed: Option<&PathChangeInput>,
 ) -> Result<RunReport, ApiError> {
     if retries.len() > PARTS_PER_CALL_MAX {
@@ -71,6 +72,10 @@ pub(super) fn check(
         cancel_children: gathers.collect::<Result<_, _>>()?,
         path_changed: path_changed.map(PathChangeInput::check).transpose()?,
         has_seen_cancel: false,
+        undos: UndoReport {
+            marks: check_marks(mark)?,
+            ..UndoReport::default()
+        },
     })
 }
 
@@ -91,6 +96,23 @@ impl RetryInput {
             detail: ErrorDetail::new(self.error_type.as_deref(), self.stack.as_deref()),
         })
     }
+}
+
+fn check_marks(steps: &[String]) -> Result<Vec<PartName>, ApiError> {
+    if steps.len() > OTHER_PARTS_MAX as usize {
+        return Err(bad_field("mark", "a list of up to 1000 steps", r#"["charge"]"#));
+    }
+
+    let check = |step: &String| {
+        let step: PartName = parse_field("mark", step)?;
+        match step.of_undo() {
+            Some(_) => Ok(step),
+            None => Err(invalid(
+                "The name of a step with an undo can have at most 123 characters.",
+            )),
+        }
+    };
+    steps.iter().map(check).collect()
 }
 
 impl PathChangeInput {

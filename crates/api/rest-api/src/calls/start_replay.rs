@@ -54,6 +54,7 @@ impl Call for StartReplay {
         let plan = ReplayPlan {
             expected: count,
             filter,
+            accepts_path: body.accept_path == Some(true),
             rate: body.rate,
             canary: body.canary.unwrap_or(0),
             // Jobs are replayed oldest first, so limiting the number excludes the jobs that were quarantined after

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use job_core::limits::{DELAY_SECONDS_MAX, OTHER_PARTS_MAX};
-use job_core::{PartState, Wait, WaitFor};
+use job_core::limits::{DELAY_SECONDS_MAX, OTHER_PARTS_MAX, SELECTED_SOURCES_MAX};
+use job_core::{EventSource, PartState, Wait, WaitFor};
 use queue_core::{RunReport, WorkflowCall, WorkflowStep};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,17 @@ use super::{
 };
 
 /// Allowed values of the `for` field.
-const TARGETS: [&str; 7] = ["time", "signal", "message", "children", "gather", "retry", "room"];
+const TARGETS: [&str; 9] = [
+    "time",
+    "signal",
+    "message",
+    "select",
+    "children",
+    "gather",
+    "cancelled_children",
+    "retry",
+    "room",
+];
 /// Maximum free capacity, in bytes, that a job can wait for (`for: "room"`). This is more than a single call can
 /// record.
 const ROOM_BYTES_MAX: u32 = 2 << 20;
@@ -56,12 +66,13 @@ pub(crate) struct Body<'a> {
     /// With `any`: the lease stays although no wait is over
     #[serde(default)]
     stay: bool,
-    /// With `any`: the handler has seen the cancel and has nothing to interrupt, so a cancelling job may be suspended
+    /// With `any`: the handler has seen the cancel, so a cancelling job may be suspended
     #[serde(default)]
     cancelling: bool,
 }
 
-/// A wait of a set, with the fields of a single one
+/// A wait of a set. A `select` must be the only wait beside those for `retry` and `room`. A wait for
+/// `cancelled_children` cancels the open and quarantined children, and is over when they have ended
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct WaitInput<'a> {
@@ -76,6 +87,9 @@ struct WaitInput<'a> {
     #[serde(borrow)]
     of: Option<Text<'a>>,
     bytes: Option<u32>,
+    /// For a `select`: the channels and signals, up to 100 in all. The event that the server accepted first ends the wait
+    channels: Option<Vec<String>>,
+    signals: Option<Vec<String>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -91,7 +105,7 @@ struct WaitState<'a> {
     /// True if the lease stays although the job was cancelled
     #[serde(skip_serializing_if = "Option::is_none")]
     cancel: Option<bool>,
-    /// True if the job was cancelled, and its handler should clean up
+    /// True if the job was cancelled, and its undos must run
     #[serde(skip_serializing_if = "Option::is_none")]
     cancelling: Option<bool>,
 }
@@ -135,6 +149,8 @@ impl Call for SuspendJob {
                     seconds,
                     of,
                     bytes,
+                    channels: None,
+                    signals: None,
                 }
                 .check()?;
                 WorkflowStep::Wait(open_lease(context, &key, &lease)?, wait)
@@ -195,11 +211,38 @@ fn check_set(inputs: &[WaitInput<'_>], stays: bool) -> Result<Vec<Wait>, ApiErro
         }
         waits.push(wait);
     }
+
+    let has_select = waits.iter().any(|wait| !wait.selected_sources().is_empty());
+    if has_select && keys.len() > 1 {
+        return Err(invalid(
+            "A select cannot be combined with other waits, except for a retry or for room.",
+        ));
+    }
     Ok(waits)
 }
 
 impl WaitInput<'_> {
+    fn sources(&self) -> Result<Vec<EventSource>, ApiError> {
+        let channels = self.channels.iter().flatten();
+        let channels = channels.map(|name| parse_field("channels", name).map(EventSource::Channel));
+        let signals = self.signals.iter().flatten();
+        let signals = signals.map(|name| parse_field("signals", name).map(EventSource::Signal));
+        let sources: Vec<_> = channels.chain(signals).collect::<Result<_, _>>()?;
+
+        let names: BTreeSet<_> = sources.iter().map(EventSource::name).collect();
+        if names.len() < sources.len() || !(1..=SELECTED_SOURCES_MAX).contains(&names.len()) {
+            return Err(invalid(
+                "A select names 1 to 100 channels and signals, and no name twice.",
+            ));
+        }
+        Ok(sources)
+    }
+
     fn check(&self) -> Result<Wait, ApiError> {
+        if self.target.as_str() != "select" && (self.channels.is_some() || self.signals.is_some()) {
+            return Err(invalid("Only a select has `channels` and `signals`."));
+        }
+
         let target = match (self.target.as_str(), &self.of, self.bytes) {
             ("time", None, None) => WaitFor::Time,
             ("signal", None, None) => WaitFor::Signal,
@@ -208,6 +251,8 @@ impl WaitInput<'_> {
                 Some(of) => parse_field("of", of)?,
                 None => parse_field("name", &self.name)?,
             }),
+            ("select", None, None) => WaitFor::Select(self.sources()?),
+            ("cancelled_children", None, None) => WaitFor::CancelledChildren,
             ("retry", None, None) => WaitFor::Retry,
             ("children", None, None) => WaitFor::Children,
             ("gather", None, None) => WaitFor::Gather,
@@ -223,7 +268,7 @@ impl WaitInput<'_> {
             _ => {
                 return Err(bad_field(
                     "for",
-                    "time, signal, message, children, gather, retry or room",
+                    "time, signal, message, select, children, gather, cancelled_children, retry or room",
                     "\"signal\"",
                 ));
             }

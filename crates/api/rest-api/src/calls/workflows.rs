@@ -14,11 +14,12 @@ pub(super) struct CallOutcome {
     pub(super) state: State,
     /// The workflow parts (steps, children, signals or timers) that the call refers to.
     pub(super) parts: Vec<Part>,
-    /// Indexes of the conditions that are already met, if the call waits for any of several.
+    /// Indexes of the conditions that are already met, if the call waits for any of several, or else of the reported
+    /// marks that the job has.
     pub(super) over: Vec<u32>,
     /// `Some(true)` if cancellation was requested, so the worker should stop.
     pub(super) cancel: Option<bool>,
-    /// `Some(true)` if the job was cancelled, and its handler should clean up.
+    /// `Some(true)` if the job was cancelled, and its handler should run the undos.
     pub(super) cancelling: Option<bool>,
 }
 
@@ -67,7 +68,8 @@ fn refusal(error: WorkflowError, state: State, queues: &[Option<QueueName>]) -> 
         WorkflowError::FifoParent => invalid(
             "A job of a FIFO queue cannot have steps, children, signals or waits: it would block its message group. Use a standard queue.",
         ),
-        WorkflowError::Ended => of_job(JobRefusal::Ended),
+        WorkflowError::Ended if state.has_ended() => of_job(JobRefusal::Ended),
+        WorkflowError::Ended => of_job(JobRefusal::Cancelling),
         WorkflowError::TooLate => of_job(JobRefusal::TooLate),
         WorkflowError::OtherValue => of_job(JobRefusal::OtherSignal),
         WorkflowError::OtherMessage => of_job(JobRefusal::OtherMessage),

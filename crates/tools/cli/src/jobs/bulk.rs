@@ -105,6 +105,17 @@ impl Targets {
         session: &mut Session,
         common: &SessionOptions,
     ) -> Result<Output, Failure> {
+        self.perform_request(self.request(action), session, common)
+    }
+
+    /// Works like [`Self::perform`], with the options in `request`.
+    pub(super) fn perform_request(
+        &self,
+        request: JobActionRequest,
+        session: &mut Session,
+        common: &SessionOptions,
+    ) -> Result<Output, Failure> {
+        let action = request.action;
         let (queue, jobs) = self.queue_and_jobs()?;
         let account = account(session, common, queue)?;
         let operator = Operator::open(&operator_options(common))?;
@@ -120,10 +131,10 @@ impl Targets {
                 }],
                 request: JobActionRequest {
                     jobs: Some(jobs),
-                    ..self.request(action)
+                    ..request
                 },
             }],
-            account => self.count(&operator, action, account, queue.map(queue_name))?,
+            account => self.count(&operator, &request, account, queue.map(queue_name))?,
         };
 
         self.confirm_plans(&operator, action, &plans)?;
@@ -167,7 +178,7 @@ impl Targets {
         }
     }
 
-    fn request(&self, action: BulkJobAction) -> JobActionRequest {
+    pub(super) fn request(&self, action: BulkJobAction) -> JobActionRequest {
         JobActionRequest {
             action,
             jobs: None,
@@ -175,16 +186,18 @@ impl Targets {
             until: None,
             rate: self.rate.map(|rate| u32::try_from(rate).unwrap_or(u32::MAX)),
             if_wanted: None,
+            accept_path: None,
         }
     }
 
     fn count(
         &self,
         operator: &Operator,
-        action: BulkJobAction,
+        request: &JobActionRequest,
         account: Option<String>,
         queue: Option<&str>,
     ) -> Result<Vec<Plan>, Failure> {
+        let action = request.action;
         let criteria = self.filter.criteria(queue);
         let query = matches_query(action, account, criteria.clone());
         let found = operator.fetch::<CountJobs>(&Nothing {}, &query)?.reply;
@@ -217,6 +230,7 @@ impl Targets {
                 request: JobActionRequest {
                     filter: Some(criteria.clone()),
                     until: Some(found.until),
+                    accept_path: request.accept_path,
                     ..self.request(action)
                 },
             })
@@ -232,8 +246,9 @@ impl Targets {
     ) -> Result<(), Failure> {
         let count: u64 = plans.iter().map(|plan| plan.count).sum();
         let loss = match action {
-            BulkJobAction::Cancel | BulkJobAction::Discard => {
-                format!(", and delete each payload{}", children(plans))
+            BulkJobAction::Cancel => format!(", and delete each payload{}", children(plans)),
+            BulkJobAction::Discard => {
+                format!(", skip any undos, and delete each payload{}", children(plans))
             }
             BulkJobAction::Run | BulkJobAction::Replay => String::new(),
         };

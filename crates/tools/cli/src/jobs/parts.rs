@@ -187,7 +187,12 @@ fn row(part: &Part) -> [String; 7] {
 
 /// Replays the quarantined children of a job, and then the job itself if it is quarantined. The JSON output is the job
 /// with the extra fields `replayed_children` and `skipped_children`.
-pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -> Result<Output, Failure> {
+pub(super) fn replay_children(
+    session: &mut Session,
+    job: &Job,
+    accepts_path: bool,
+    as_json: bool,
+) -> Result<Output, Failure> {
     let name = job.name();
     let is_quarantined = job.state == "quarantined";
     let children = match job
@@ -228,9 +233,14 @@ pub(super) fn replay_children(session: &mut Session, job: &Job, as_json: bool) -
         (format!("replay {count} of {name}{then}"), change)
     })?;
 
-    let (replayed, skipped) = replay_each(session, &children, as_json)?;
+    let accept_path = accepts_path.then_some(true);
+    let (replayed, skipped) = replay_each(session, &children, accept_path, as_json)?;
     if is_quarantined {
-        replay(session, &name, &ReplayInput::default()).map_err(|failure| after(replayed, failure))?;
+        let input = ReplayInput {
+            accept_path,
+            ..ReplayInput::default()
+        };
+        replay(session, &name, &input).map_err(|failure| after(replayed, failure))?;
     }
 
     let mut job = session.rest_fetch::<ShowJob>(&name.path(), &JobQuery::default())?;
@@ -291,10 +301,16 @@ fn quarantined_below(session: &mut Session, job: &JobName) -> Result<Vec<JobName
 
 /// Replays each child. Returns the number of children replayed, and the number skipped because their parent has ended
 /// or no longer waits for them.
-fn replay_each(session: &mut Session, children: &[JobName], as_json: bool) -> Result<(u64, u64), Failure> {
+fn replay_each(
+    session: &mut Session,
+    children: &[JobName],
+    accept_path: Option<bool>,
+    as_json: bool,
+) -> Result<(u64, u64), Failure> {
     let progress = Progress::new("replaying", children.len() as u64, as_json).quiet_in_logs();
     let input = ReplayInput {
         if_wanted: Some(true),
+        accept_path,
         ..ReplayInput::default()
     };
     let mut replayed = 0;

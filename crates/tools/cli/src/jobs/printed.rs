@@ -30,6 +30,8 @@ use crate::invocation::hints::with_account;
 
 /// Name of the table column that shows why a job is waiting.
 const WAIT_COLUMN: &str = "WAITING-FOR";
+/// Maximum number of steps that a line about undos names.
+const NAMED_STEPS_MAX: usize = 5;
 /// Names of the table columns that show which worker is running a job, and for how long.
 const WORKER_COLUMN: &str = "WORKER";
 const RUNNING_COLUMN: &str = "RUNNING-FOR";
@@ -127,27 +129,66 @@ pub(super) fn ended(job: &Answer<JobWithTimeline>) -> String {
     }
 }
 
+/// Describes what a cancel of the job has to run, as in `the undos of charge, reserve`, if there is anything.
+pub(super) fn due_undos(job: &Job) -> Option<String> {
+    let workflow = job.workflow();
+    match workflow.undos.as_deref() {
+        Some(steps @ [_, ..]) => Some(undos_of(steps)),
+        Some([]) | None => (workflow.cleanup == Some(true)).then(|| "its cleanup".to_owned()),
+    }
+}
+
+fn undos_of(steps: &[String]) -> String {
+    let noun = if steps.len() == 1 { "undo" } else { "undos" };
+    format!("the {noun} of {}", step_list(steps))
+}
+
+/// Joins the names of the first [`NAMED_STEPS_MAX`] steps, and counts the others.
+fn step_list(steps: &[String]) -> String {
+    let (named, others) = steps.split_at(steps.len().min(NAMED_STEPS_MAX));
+    let named = blank(&named.join(", "));
+    if others.is_empty() {
+        named
+    } else {
+        format!("{named} and {}", counted(others.len(), "more step"))
+    }
+}
+
+/// Formats the state of a job that was ended by force or discarded, with the undos that it has skipped.
+pub(super) fn with_skipped_undos(job: &Job) -> String {
+    let skipped = job.workflow().skipped_undos.as_deref();
+    state(job)
+        + &skipped
+            .map(|steps| format!("skipped {}\n", undos_of(steps)))
+            .unwrap_or_default()
+}
+
 pub(super) fn cancelled(job: &Job, tenant: &str) -> String {
+    let has_no_undos = job.workflow().undos.as_ref().is_some_and(Vec::is_empty);
+    let nothing = if has_no_undos {
+        "it has nothing to undo\n"
+    } else {
+        ""
+    };
+
     if job.workflow().cancelling == Some(true) {
         let name = job.name().to_string();
         let force = format!("holdfast jobs cancel {}{tenant} --force", quote(&name));
         let replay = format!("holdfast jobs replay {}{tenant}", quote(&name));
         let quarantine = if job.state == "quarantined" {
-            format!(
-                "it is quarantined; to run its cleanup: {}\n",
-                with_account(&replay)
-            )
+            format!("it is quarantined; to continue: {}\n", with_account(&replay))
         } else {
             String::new()
         };
+        let undos = due_undos(job).unwrap_or_else(|| "its undos".to_owned());
         format!(
-            "{name} is cancelling: it ends when its handler has cleaned up\n{quarantine}to end it now: {}\n",
+            "{name} is cancelling: it ends when a worker has run {undos}\n{quarantine}to end it now: {}\n",
             with_account(&force)
         )
     } else if job.state == "running" {
-        state(job) + "its worker will be asked to stop at its next heartbeat\n"
+        state(job) + "its worker will be asked to stop at its next heartbeat\n" + nothing
     } else {
-        state(job)
+        with_skipped_undos(job) + nothing
     }
 }
 
@@ -236,6 +277,12 @@ fn workflow(job: &Job) -> Vec<(&'static str, String)> {
     lines.extend(labelled_once("waiting for", awaited));
 
     lines.push(("unread messages", or_dash(workflow.unread)));
+    let due = workflow.undos.as_deref().filter(|steps| !steps.is_empty());
+    lines.push(("undos due", or_dash(due.map(step_list))));
+    lines.push((
+        "undos skipped",
+        or_dash(workflow.skipped_undos.as_deref().map(step_list)),
+    ));
     lines.push((
         "cleanup",
         or_dash((workflow.cleanup == Some(true)).then_some("on cancel")),

@@ -25,7 +25,7 @@ pub(super) const WAIT_REASONS: [&str; 12] = [
     "paused",
 ];
 
-/// Returns the job's state, with a note while a cancelled job cleans up.
+/// Returns the job's state, with a note while a cancelled job runs its undos.
 pub(super) fn state(job: &Job) -> String {
     if job.workflow().cancelling == Some(true) {
         format!("{} (cancelling)", job.state)
@@ -34,9 +34,20 @@ pub(super) fn state(job: &Job) -> String {
     }
 }
 
-/// Describes why the job is waiting. Falls back to the job's list of workflow waits if the job has several waits.
+/// Describes why the job is waiting. Falls back to the job's list of workflow waits if the job has several waits,
+/// or a select.
 pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
-    let Some(wait) = job.summary().wait.as_ref().filter(|wait| wait.others.is_none()) else {
+    let is_select = job
+        .workflow()
+        .waiting_for
+        .as_ref()
+        .is_some_and(|wait| wait.target == "select");
+    let Some(wait) = job
+        .summary()
+        .wait
+        .as_ref()
+        .filter(|wait| wait.others.is_none() && !is_select)
+    else {
         return waits::cell(job.workflow());
     };
 

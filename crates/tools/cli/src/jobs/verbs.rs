@@ -102,15 +102,15 @@ Examples:
     /// Shows the events of a job.
     #[command(after_help = "Examples:\n  holdfast jobs timeline exports/export-42")]
     Timeline(OneJob),
-    /// Cancels jobs. The worker of a running job is asked to stop, and a workflow with cleanup runs its cleanup first.
+    /// Cancels jobs. The worker of a running job is asked to stop, and a workflow runs its undos first.
     Cancel {
         #[command(flatten)]
         targets: Targets,
-        /// Cancels one job immediately: revokes its lease, and skips its cleanup.
+        /// Cancels one job immediately: revokes its lease, and skips its undos.
         #[arg(long)]
         force: bool,
     },
-    /// Discards one job, or many quarantined jobs, and deletes their payloads.
+    /// Discards one job, or many quarantined jobs, and deletes their payloads. Their undos do not run.
     ///
     /// With one job, --code sets the reason in its timeline [default: discarded].
     Discard(Targets),
@@ -182,6 +182,9 @@ pub(super) struct Replay {
     /// Replays the quarantined children of one workflow, then the job itself if it is quarantined.
     #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "payload_version"])]
     children: bool,
+    /// Lets the next run of each workflow depart from its recorded path. A step that a deploy has renamed runs again.
+    #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "stop"])]
+    accept_path: bool,
     #[command(flatten)]
     content: Content,
 }
@@ -251,7 +254,11 @@ impl Verb {
                     job.confirm_end(session, "discard", false, targets.yes)?;
                     let code = targets.filter.code.clone().map(Into::into);
                     let job = job.send::<DiscardJob>(session, &DiscardInput { code })?;
-                    Ok(Output::from_response("jobs.discard", job, printed::state))
+                    Ok(Output::from_response(
+                        "jobs.discard",
+                        job,
+                        printed::with_skipped_undos,
+                    ))
                 }
                 None => targets.perform(BulkJobAction::Discard, session, common),
             },
@@ -312,18 +319,18 @@ impl JobName {
         &self,
         session: &mut Session,
         verb: &str,
-        allows_cleanup: bool,
+        runs_undos: bool,
         yes: bool,
     ) -> Result<(), Failure> {
         let job = self.show(session, &JobQuery::default())?;
-        let cleanup = match (job.workflow().cleanup == Some(true), allows_cleanup) {
-            (false, _) => "",
-            (true, true) => " after its cleanup,",
-            (true, false) => " without its cleanup,",
+        let undos = match (printed::due_undos(&job), runs_undos) {
+            (None, _) => String::new(),
+            (Some(undos), true) => format!(" after {undos},"),
+            (Some(undos), false) => format!(" without {undos},"),
         };
         confirm(
             &format!(
-                "This will {verb} the {} job {}{cleanup} and delete its payload",
+                "This will {verb} the {} job {}{undos} and delete its payload",
                 job.state, self.id
             ),
             yes,
@@ -417,14 +424,18 @@ impl Replay {
             )),
             (Some(job), _) if self.children => {
                 let job = job.show(session, &JobQuery::default())?;
-                parts::replay_children(session, &job, common.json)
+                parts::replay_children(session, &job, self.accept_path, common.json)
             }
             (Some(job), _) => Ok(Output::from_response(
                 "jobs.replay",
                 self.one(session, &job)?,
                 parts::with_dropped,
             )),
-            (None, _) => self.targets.perform(BulkJobAction::Replay, session, common),
+            (None, _) => {
+                let mut request = self.targets.request(BulkJobAction::Replay);
+                request.accept_path = self.accept_path.then_some(true);
+                self.targets.perform_request(request, session, common)
+            }
         }
     }
 
@@ -435,6 +446,7 @@ impl Replay {
             payload_version: self.targets.filter.payload_version,
             fresh: self.fresh.then_some(true),
             keep_steps: self.keep_steps.then_some(true),
+            accept_path: self.accept_path.then_some(true),
             ..ReplayInput::default()
         };
 
@@ -480,6 +492,7 @@ impl Replay {
             payload_version: query.payload_version,
             rate: self.targets.rate.map(saturated),
             canary: self.canary,
+            accept_path: self.accept_path.then_some(true),
             max: Some(count),
             until: last_quarantined(&found).map(|time| time.to_string()),
         };

@@ -37,6 +37,13 @@ fn subject(wait: &WaitView) -> String {
         ("time", _) => format!("timer {name}"),
         ("room", _) => format!("room for {name}"),
         ("retry", _) => format!("retry of {name}"),
+        ("select", _) => {
+            let sources = wait.channels.iter().chain(&wait.signals).flatten();
+            format!(
+                "select {} ({name})",
+                sources.map(String::as_str).collect::<Vec<_>>().join(" or ")
+            )
+        }
         (what, Some(source)) => format!("{what} {source} ({name})"),
         (what, None) => format!("{what} {name}"),
     }

@@ -95,6 +95,8 @@ fn check(asked: &JobActionRequest) -> Result<(), &'static str> {
         Err("jobs takes 1 to 1,000 entries")
     } else if asked.if_wanted.is_some() && action_of(asked.action) != Action::Replay {
         Err("if_wanted applies only to replay")
+    } else if asked.accept_path.is_some() && action_of(asked.action) != Action::Replay {
+        Err("accept_path applies only to replay")
     } else if asked.rate == Some(0) {
         Err("rate must be at least 1")
     } else {
@@ -142,6 +144,7 @@ async fn pick(
     Ok(JobWork {
         action,
         skips_unwanted: action == Action::Replay && (named.is_empty() || asked.if_wanted == Some(true)),
+        accepts_path: asked.accept_path == Some(true),
         queues: jobs.queues,
         skipped: named.len().saturating_sub(picks.len()) as u64,
         picks: aside(|| picks.into_sorted_vec()).into(),

@@ -309,6 +309,10 @@ fn job_detail(
             // Offer `Run` for every queued job, because a delayed job is also `Queued` and only its message records the
             // delay. `Run` is harmless for a job that is already due.
             State::Queued | State::Waiting => vec![JobAction::Run, JobAction::Cancel],
+            // A cancel runs the undos, which a discard would skip.
+            State::Quarantined if job.has_due_undos() && !job.is_cancelling() => {
+                vec![JobAction::Replay, JobAction::Cancel, JobAction::Discard]
+            }
             State::Quarantined => vec![JobAction::Replay, JobAction::Discard],
             State::Succeeded | State::Cancelled | State::Discarded => Vec::new(),
         },

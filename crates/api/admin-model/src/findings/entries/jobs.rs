@@ -67,13 +67,9 @@ declare_findings! {
         page: |finding| ConsolePage::jobs(finding, "quarantined"),
     }
 
-    /// A workflow passed over a recorded step or wait and added a new one, in the last day. `count` includes
-    /// earlier changes since the node started.
-    PathChanged: "path_changed", rank 630, runbook "workflow-path-changed" {
-        sentence: |numbers| format!(
-            "workflows left their recorded path {}: a deploy has renamed or replaced a step or a wait",
-            amount(numbers.count, "time")?
-        ),
+    /// A workflow was cancelled more than an hour ago, and has not finished its undos. `jobs` names the oldest one.
+    LongCancel: "long_cancel", rank 630, runbook "a-cancel-does-not-finish" {
+        sentence: |numbers| format!("job {} is cancelled, but has not finished its undos", numbers.jobs.first()?),
         remedy: list_jobs,
     }
 

@@ -101,7 +101,9 @@ export function isDestructive(verb) {
 
 /** @param {Api.JobDetail} job */
 function freshField(job) {
-  return job.parts ? html`<p class="soft">${w.partsStay}</p>${check(w.startAfresh, "fresh")}` : "";
+  if (!job.parts) return "";
+  const path = job.error_code == "diverged" ? check(w.acceptPath, "accept") : "";
+  return html`<p class="soft">${w.partsStay}</p>${path}${job.undos?.length ? "" : check(w.startAfresh, "fresh")}`;
 }
 
 /** Returns the `fresh` field only if it is checked, because a server without workflows rejects it. @param {Values} typed */
@@ -128,9 +130,18 @@ async function childrenWarning(job) {
 
 /** Offers a forced cancel for a job that a plain cancel does not end at once. @type {(job: Api.JobDetail, typed: Values) => View} */
 function forceField(job, typed) {
-  if (!job.cleanup && job.state != "running") return "";
-  const cleanup = html`<p class=${typed.force ? "warning" : "soft"}>${typed.force ? w.cleanupSkipped : w.cancelWithCleanup}</p>`;
-  return html`${check(w.forceCancel, "force")}${job.cleanup ? cleanup : ""}`;
+  if (!hasUndos(job) && job.state != "running") return "";
+  return html`${check(w.forceCancel, "force")}${undoNote(job, Boolean(typed.force))}`;
+}
+
+/** @param {Api.JobDetail} job */
+function hasUndos(job) {
+  return Boolean(job.undos?.length || job.cleanup);
+}
+
+/** Says whether the end of the job runs its undos. @type {(job: Api.JobDetail, skips: boolean) => View} */
+function undoNote(job, skips) {
+  return hasUndos(job) ? html`<p class=${skips ? "warning" : "soft"}>${skips ? w.undosSkipped : w.cancelWithUndos}</p>` : "";
 }
 
 /** @type {(job: Api.JobDetail, verb: Api.JobAction, effect?: string) => Promise<void>} */
@@ -140,11 +151,12 @@ export async function confirmAction(job, verb, effect = w.jobEffects[verb]) {
   ask({
     title: say(w.jobActions[verb], job),
     body: (typed) => html`<p>${summaryOf(job)}</p><p class="soft">${effect}</p>
-      ${verb == "replay" ? freshField(job) : ""}${verb == "cancel" ? forceField(job, typed) : ""}${danger || typed.fresh ? warning : ""}`,
+      ${verb == "replay" ? freshField(job) : ""}${verb == "cancel" ? forceField(job, typed) : ""}${verb == "discard" ? undoNote(job, true) : ""}
+      ${danger || typed.fresh ? warning : ""}`,
     submit: w.jobButtons[verb],
     dismiss: danger ? w.keepJob : undefined,
     danger,
-    run: (typed) => (verb == "replay" ? replay(job, freshOf(typed)) : post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {})),
+    run: (typed) => (verb == "replay" ? replay(job, typed.accept && !typed.fresh ? { accept_path: true } : freshOf(typed)) : post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {})),
   });
 }
 

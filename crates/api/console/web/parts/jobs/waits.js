@@ -12,7 +12,8 @@ export function waitStories(job, most) {
   const waits = waitsOf(job);
   const stories = waits.slice(0, most).map((wait) => {
     const until = time(wait.until, { dateStyle: "medium", timeStyle: "medium" });
-    return html`${sentence(word(w.waitStories, wait.for), { name: wait.of ?? wait.name, until })} `;
+    const name = wait.for == "select" ? [...wait.channels ?? [], ...wait.signals ?? []].join(", ") : wait.of ?? wait.name;
+    return html`${sentence(word(w.waitStories, wait.for), { name, until })} `;
   });
   return html`${stories}${waits.length > most ? say(w.moreWaits, { count: waits.length - most }) : ""}`;
 }

@@ -22,13 +22,13 @@ function outputOf({ name, value }) {
 
 /** @param {Api.JobDetail} job */
 export function sendToInbox(job) {
-  const awaited = waitsOf(job).find((wait) => wait.for == "message");
+  const awaited = waitsOf(job).find((wait) => wait.for == "message" || wait.channels?.length);
   // One ID for the dialog, so that a second click after a lost response adds no second message.
   const id = `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
   ask({
     title: w.sendToJob,
     body: () => html`<p class="soft">${w.inboxEffect}</p>
-      ${field(w.channel, "name", { value: awaited?.of ?? awaited?.name ?? "", required: true })}${area(w.jsonValue, "value")}`,
+      ${field(w.channel, "name", { value: awaited?.channels?.[0] ?? awaited?.of ?? awaited?.name ?? "", required: true })}${area(w.jsonValue, "value")}`,
     submit: w.sendToJob,
     async run(typed) {
       await call("POST", `${addressOf(job)}/inbox/${typed.name}`, `{"id":"${id}","output":${outputOf(typed)}}`);
@@ -39,11 +39,11 @@ export function sendToInbox(job) {
 
 /** @param {Api.JobDetail} job */
 export function sendSignal(job) {
-  const awaited = waitsOf(job).find((wait) => wait.for == "signal");
+  const awaited = waitsOf(job).find((wait) => wait.for == "signal" || wait.signals?.length);
   ask({
     title: w.sendSignal,
     body: () => html`<p class="soft">${w.signalEffect}</p>
-      ${field(w.name, "name", { value: awaited?.of ?? awaited?.name ?? "", required: true })}${area(w.jsonValue, "value")}`,
+      ${field(w.name, "name", { value: awaited?.signals?.[0] ?? awaited?.of ?? awaited?.name ?? "", required: true })}${area(w.jsonValue, "value")}`,
     submit: w.sendSignal,
     async run(typed) {
       await call("PUT", `${addressOf(job)}/signals/${typed.name}`, `{"output":${outputOf(typed)}}`);

@@ -32,7 +32,7 @@ export default {
     "group_blocked.failing": "Grupo[ {group}] bloqueado desde hace {age_seconds}. En espera: {count}. Su primer mensaje ha fallado {failures} {failures|vez|veces}[ con {error_code}].",
     "group_blocked.quarantined": "Grupo[ {group}] bloqueado desde hace {age_seconds}. En espera: {count}. Su primera tarea está en cuarentena.",
     blocked_submissions: "{count} {count|tarea|tareas} sin ejecutar: una tarea en cuarentena tiene la clave única.",
-    path_changed: "Los flujos dejaron su recorrido registrado {count} {count|vez|veces}: un despliegue renombró o sustituyó un paso o una espera.",
+    long_cancel: "La tarea {held} está cancelada, pero no ha terminado de deshacer sus pasos.",
     quarantine: "{count} {count|tarea|tareas} en cuarentena[ tras {error_code}].",
     retrying: "{count} {count|tarea se reintenta|tareas se reintentan}[ tras {error_code}][ (tipo {kind})].",
     unsupported: "Ningún worker admite {kind}: {count} {count|tarea|tareas} en espera.",

@@ -32,7 +32,7 @@ export default {
     "group_blocked.failing": "Группа[ {group}] заблокирована уже {age_seconds}. Сообщений ждёт: {count}. Неудачных попыток у первого сообщения: {failures}[, ошибка {error_code}].",
     "group_blocked.quarantined": "Группа[ {group}] заблокирована уже {age_seconds}. Сообщений ждёт: {count}. Её первая задача в карантине.",
     blocked_submissions: "Пропущено задач: {count}. Уникальный ключ у задачи в карантине.",
-    path_changed: "Отклонений от записанного пути: {count}. В новой версии кода шаг или ожидание переименованы или заменены.",
+    long_cancel: "Задача {held} отменена, но её шаги ещё не откачены.",
     quarantine: "Задач в карантине[ после {error_code}]: {count}.",
     retrying: "Задач ждёт повтора[ после {error_code}][ (вид {kind})]: {count}.",
     unsupported: "Ни один воркер не поддерживает {kind}. Задач ждёт: {count}.",

@@ -1,4 +1,4 @@
-//! A cancel of a job with the flag `cleanup` reaches the handler, and a forced cancel does not.
+//! A cancel of a job with the flag `cleanup`, which the 0.4.0 libraries set, reaches the handler, and a forced cancel does not.
 
 use anyhow::{Result, ensure};
 use harness::{Server, Shell};
@@ -98,7 +98,7 @@ fn a_parent_cancels_the_children_of_one_gather() -> Result<()> {
 }
 
 #[test]
-fn the_command_line_says_how_a_quarantined_job_cleans_up_and_which_messages_a_replay_drops() -> Result<()> {
+fn the_command_line_says_how_a_failed_cleanup_continues_and_which_messages_a_replay_drops() -> Result<()> {
     let server = Server::dev()?;
     let caller = Caller::of(&server).with_queues()?;
     let shell = Shell::of(&server);
@@ -110,11 +110,12 @@ fn the_command_line_says_how_a_quarantined_job_cleans_up_and_which_messages_a_re
         "wait",
         json!({ "any": [{ "name": "note", "for": "message", "of": "notes" }] }),
     )?;
+    caller.done("POST /jobs/flows/a/cancel", &json!({}))?;
     claim.tell("fail", json!({ "class": "permanent" }))?;
 
     let cancelled = shell.done("jobs cancel flows/a --yes")?;
     ensure!(
-        cancelled.contains("to run its cleanup: holdfast jobs replay flows/a"),
+        cancelled.contains("to continue: holdfast jobs replay flows/a"),
         "{cancelled}"
     );
 

@@ -14,3 +14,4 @@ mod sets;
 mod step_state;
 mod summaries;
 mod survival;
+mod undos;

@@ -24,7 +24,7 @@ const BAD_PARTS: &str = r#"{"name":"a b","output":1} | 400 invalid | parts[2]: V
 
 /// The request below `/jobs/flows/`, its body, the refusal, and a piece of its message. Calls of a worker get the lease.
 const BAD_CALLS: &str = r#"POST a/parts | {"parts":[]} | 400 invalid | parts must be a list of 1 to 100
-POST a/wait | {"name":"x","for":"ever"} | 400 invalid | for must be time, signal, message, children, gather, retry or room
+POST a/wait | {"name":"x","for":"ever"} | 400 invalid | for must be time, signal, message, select, children, gather, cancelled_children, retry or room
 POST a/wait | {"name":"","for":"time"} | 400 invalid | for parameter name is invalid
 POST a/wait | {"name":"x","for":"time","seconds":-1} | 400 invalid | seconds must be whole seconds from 0 to 34560000 (400 days)
 POST a/wait | {"name":"x","for":"time","seconds":34560001} | 400 invalid | seconds must be whole seconds from 0 to 34560000 (400 days)
@@ -33,6 +33,13 @@ POST a/parts | {"retries":[{"name":"x","attempt":0,"seconds":1}]} | 400 invalid 
 POST a/parts | {"retries":[{"name":"x","attempt":1,"seconds":604801}]} | 400 invalid | retries[0]: seconds must be whole seconds from 0 to 604800
 POST a/parts | {"cancel_children":["a b"]} | 400 invalid | for parameter cancel_children is invalid
 POST a/parts | {"path_changed":{"skipped":"x"}} | 400 invalid | missing field `added`
+POST a/parts | {"mark":["a b"]} | 400 invalid | for parameter mark is invalid
+POST a/parts | {"parts":[{"name":"x","output":1,"permanent":true}]} | 400 invalid | Only a step with failed can be permanent.
+POST a/wait | {"any":[{"name":"x","for":"select"}]} | 400 invalid | A select names 1 to 100 channels and signals
+POST a/wait | {"any":[{"name":"x","for":"select","channels":["y"],"signals":["y"]}]} | 400 invalid | and no name twice
+POST a/wait | {"any":[{"name":"x","for":"select","signals":["y"]},{"name":"z","for":"time"}]} | 400 invalid | A select cannot be combined
+POST a/wait | {"any":[{"name":"x","for":"time","signals":["y"]}]} | 400 invalid | Only a select has
+POST a/replay | {"accept_path":true,"fresh":true} | 400 invalid | accept_path cannot be combined
 POST a/heartbeat | {"checkpoint_step":"x"} | 400 invalid | checkpoint_step needs a checkpoint.
 POST a/heartbeat | {"step_timeout_seconds":0} | 400 invalid | step_timeout_seconds must be
 POST a/succeed | {"keep_options":true} | 400 invalid | keep_options needs "continue": true.
