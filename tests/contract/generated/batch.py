@@ -1,24 +1,26 @@
 """Runs many programs side by side on one worker, and compares each with the reference.
 
 The clock moves a day at a time, and only when every job has ended or is suspended. Before that, the worker is killed and replaced for as
-long as a run has frozen at one of its program's crashes. Cancels come last in a day, and release 2 is deployed between two days.
+long as a run has frozen at one of its program's crashes. Each job is cancelled at its own point, and release 2 is deployed
+between two days.
 """
 
 from __future__ import annotations
 
+import json
 import time
 from collections import Counter
 from contextlib import suppress
-from functools import partial
 
 from deployment import FINAL_STATES, Deployment, Json
 from holdfast import HoldfastError
 from subject import Subject
 from waiting import wait_for
 
-from generated.checks import Trial, first_fault
-from generated.program import DAY, DEPLOY_DAY, Program, message_value, submitted_step
-from generated.reference import LANGUAGES, outcomes
+from generated.checks import Child, Run, Trial, first_fault
+from generated.program import DAY, DEPLOY_DAY, Program
+from generated.reference import outcomes
+from generated.terms import LANGUAGES
 
 # Time without a new step or page after which a worker with frozen runs is asked to hand over its other jobs. A handover of a job that is
 # only slow could lose the failure of its step, which the reference does not allow for.
@@ -31,27 +33,38 @@ class Batch:
         trials = (Trial(program, outcomes(program, LANGUAGES[deployment.subject])) for program in programs)
         self.trials = {trial.id: trial for trial in trials}
         self.workers, self.release = 0, 1
-        # The trial that submits a job with each of these steps.
-        self.submitters = {submitted_step(op): trial for trial in self.trials.values() for op in trial.program.ops_with("submit")}
+        self.by_seed = {str(trial.program.seed): trial for trial in self.trials.values()}
         # The lines of the file `steps` that earlier days have written.
         self.observed_lines = 0
 
     def disagreements(self) -> list[str]:
         """Describes each program that has not done what it could do in one process, the shortest first."""
         self._run()
-        for id, name, page in map(str.split, self.deployment.lines("pages")):
-            self.trials[id].pages.setdefault(name, []).append(int(page))
+        self._collect()
 
         keys = self.deployment.step_keys()
         owners = Counter(key for steps in keys.values() for each in steps.values() for key in set(each))
         assert set(owners.values()) <= {1}, "two steps have the same idempotency key"
 
-        children = {child["id"] for trial in self.trials.values() for child in trial.children.values()}
-        submitted = {id for id, steps in keys.items() if steps.keys() & self.submitters}
-        assert {id for id, steps in keys.items() if steps} <= {*self.trials, *children, *submitted}, "a child was added twice"
-
         trials = sorted(self.trials.values(), key=lambda trial: len(str(trial.program)))
-        return [f"{trial.program}\n  {fault}" for trial in trials if (fault := first_fault(trial, keys))]
+        return [f"{trial.program}\n  {fault}" for trial in trials if (fault := first_fault(trial))]
+
+    def _collect(self) -> None:
+        """Gives each trial its pages, the arguments of its undos and the states of its children."""
+        for id, name, page in map(str.split, self.deployment.lines("pages")):
+            self.trials[id].pages.setdefault(name, []).append(int(page))
+
+        for undo in map(json.loads, self.deployment.lines("undos")):
+            self._owner(undo["job"], undo["step"]).undos.append(undo)
+
+        for trial in self.trials.values():
+            spawned = trial.program.spawned_steps()
+            for id in {run.job for run in trial.runs if run.job != trial.id and run.step not in spawned}:
+                trial.children[id] = Child(self.deployment.job(id)["state"], id in trial.listed_children)
+
+    def _owner(self, id: str, step: str) -> Trial:
+        """Returns the trial of a job. In the jobs that a program starts, the name of each step ends with the seed."""
+        return self.trials.get(id) or self.by_seed[step.rpartition(".")[2]]
 
     def _run(self) -> None:
         for trial in self.trials.values():
@@ -65,7 +78,7 @@ class Batch:
         for day in range(last_day + 1):
             self._send_events(day)
             worker = self._finish_day(worker, day)
-            if self._cancel(day):
+            while self._cancel_at_rest(day):
                 worker = self._finish_day(worker, day)
 
             if day + 1 == DEPLOY_DAY:
@@ -92,30 +105,54 @@ class Batch:
         worker.kill()
         for id in running:
             self.trials[id].kills += 1
+
+        for trial in self._uncancelled("crash"):
+            if (self.deployment.folder / f"{trial.id}.{trial.cancel.step}.crashed").exists():
+                self._cancel(trial)
+
         self.deployment.expire_leases()
         return self._start_worker()
 
     def _send_events(self, day: int) -> None:
         for trial in (trial for trial in self.trials.values() if not trial.job):
-            program = trial.program
-            sends = [partial(self.deployment.signal, trial.id, name, name) for name, due in program.signals.items() if due == day]
-            for channel, days in program.messages.items():
-                values = [message_value(channel, index) for index, due in enumerate(days) if due == day]
-                sends += [partial(self.deployment.send, trial.id, channel, value) for value in values]
-
-            for send in sends:
+            for event in (event for event in trial.program.events if event.day == day):
+                send = self.deployment.signal if event.is_signal else self.deployment.send
                 try:
-                    send()
+                    send(trial.id, event.name, event.value)
                 except HoldfastError as error:
-                    assert error.code in ("too_late", "job_ended"), f"{program}\n  {error}"
+                    assert error.code in ("too_late", "job_ended"), f"{trial.program}\n  {error}"
+                else:
+                    trial.accepted_messages += not event.is_signal
 
-    def _cancel(self, day: int) -> bool:
-        """Cancels the jobs whose day has come, and returns whether there were any."""
-        trials = [trial for trial in self.trials.values() if trial.program.cancel_day == day and not trial.job]
+    def _uncancelled(self, point: str) -> list[Trial]:
+        trials = self.trials.values()
+        return [trial for trial in trials if trial.program.cancel and trial.cancel.at == point and trial.cancelled_at is None]
+
+    def _cancel_at_rest(self, day: int) -> bool:
+        """Cancels the jobs whose day has come or that wait for it in quarantine, and returns whether there were any."""
+        trials = [trial for trial in self._uncancelled("day") if trial.cancel.day == day and not trial.job]
+        trials += [trial for trial in self._uncancelled("quarantine") if trial.has_failed()]
         for trial in trials:
-            self.deployment.cancel(trial.id)
-            trial.was_cancelled = True
+            self._cancel(trial)
         return bool(trials)
+
+    def _cancel_in_steps(self) -> bool:
+        """Cancels the jobs whose held step has begun, lets these steps go on, and returns whether there were any."""
+        trials = self._uncancelled("step")
+        begun = {tuple(line.split()[:2]) for line in self.deployment.lines("steps")} if trials else set()
+        trials = [trial for trial in trials if (trial.id, trial.cancel.step) in begun]
+        for trial in trials:
+            self._cancel(trial)
+            self.deployment.touch(trial.program.step(trial.cancel.step)["hold"])
+        return bool(trials)
+
+    def _cancel(self, trial: Trial) -> None:
+        try:
+            self.deployment.cancel(trial.id)
+        except HoldfastError as error:
+            # A handler need not wait for the step at which its job is cancelled.
+            assert self.deployment.job(trial.id)["state"] == "succeeded", f"{trial.program}\n  {error}"
+        trial.job, trial.cancelled_at = None, len(self.deployment.lines("steps"))
 
     def _wait_until_idle(self, worker: Subject) -> list[str]:
         """Waits until only frozen runs are left, and returns their jobs."""
@@ -140,6 +177,7 @@ class Batch:
         raise AssertionError("these jobs neither end nor wait:\n" + "\n".join(programs))
 
     def _is_idle(self, worker: Subject) -> bool:
+        self._cancel_in_steps()
         frozen, counts = self._frozen(worker), self.deployment.counts()
         if counts["queued"] or counts["running"] > len(frozen):
             return False
@@ -147,7 +185,7 @@ class Batch:
         # A list is not one moment, so the jobs must not have changed while it was read.
         jobs, ledger = self._open_jobs(), self.deployment.lines("runs")
         busy = [job for job in jobs if not (job["id"] in frozen if job["state"] == "running" else self._is_suspended(job))]
-        return not busy and (counts, ledger) == (self.deployment.counts(), self.deployment.lines("runs"))
+        return not busy and (counts, ledger) == (self.deployment.counts(), self.deployment.lines("runs")) and not self._cancel_in_steps()
 
     def _frozen(self, worker: Subject) -> set[str]:
         return set(self.deployment.lines(f"{worker.name}.frozen"))
@@ -175,9 +213,9 @@ class Batch:
 
     def _observe(self, day: int) -> None:
         lines = self.deployment.lines("steps")
-        for id, name, _ in map(str.split, lines[self.observed_lines :]):
-            if trial := self.trials.get(id) or self.submitters.get(name):
-                trial.effects.add((name, day))
+        for position, line in enumerate(lines[self.observed_lines :], self.observed_lines):
+            id, step, key = line.split()
+            self._owner(id, step).runs.append(Run(id, step, key, day, position))
         self.observed_lines = len(lines)
 
         waiting = {job["id"] for job in self.deployment.jobs("waiting")}
@@ -185,4 +223,4 @@ class Batch:
             if not trial.job and trial.id not in waiting:
                 trial.job, trial.day = self.deployment.job(trial.id), day
                 assert trial.job["state"] in FINAL_STATES, f"{trial.program}\n  {trial.job}"
-                trial.children = self.deployment.parts(trial.id, "child")
+                trial.listed_children = {child["id"] for child in self.deployment.parts(trial.id, "child").values()}

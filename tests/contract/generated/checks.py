@@ -5,16 +5,39 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from deployment import Json
 
-from generated.program import Program, submitted_step
-from generated.reference import CANCELLED, DIVERGED, End, Outcome, Returned, returned
+from generated.program import UNDO, Cancel, Program
+from generated.reference import CANCELLED, CONCURRENT_RECEIVE, DIVERGED, ROLLED_BACK, UNDO_FAILED, UNDO_MISSING, Outcome
+from generated.terms import End, Returned, returned
 
-CLASSES = {"declined": "Declined", "wait_timed_out": "WaitTimedOut", "child_failed": "ChildFailed", "diverged": DIVERGED}
+CLASSES = {
+    "declined": "Declined",
+    "wait_timed_out": "WaitTimedOut",
+    "child_failed": "ChildFailed",
+    "rolled_back": ROLLED_BACK.error,
+    "diverged": DIVERGED,
+    "concurrent_receive": CONCURRENT_RECEIVE,
+    "undo_failed": UNDO_FAILED,
+    "undo_missing": UNDO_MISSING,
+}
 
-# For each job and each of its steps, the idempotency key of each run of the code.
-Keys = defaultdict[str, dict[str, list[str]]]
+
+class Run(NamedTuple):
+    """One run of the code of a step or an undo, with the position of its line in the file `steps`."""
+
+    job: str
+    step: str
+    key: str
+    day: int
+    position: int
+
+
+class Child(NamedTuple):
+    state: str
+    is_in_parts: bool
 
 
 @dataclass
@@ -27,54 +50,84 @@ class Trial:
     job: Json | None = None
     day: int = 0
     kills: int = 0
-    was_cancelled: bool = False
-    # Each step with each day on which its code has run.
-    effects: set[tuple[str, int]] = field(default_factory=set)
-    children: dict[str, Json] = field(default_factory=dict)
+    # The number of lines in the file `steps` just after the cancel.
+    cancelled_at: int | None = None
+    accepted_messages: int = 0
+    # The runs in the job and in the jobs that it has started, in order.
+    runs: list[Run] = field(default_factory=list)
+    # The lines of the file `undos` from these jobs.
+    undos: list[Json] = field(default_factory=list)
+    # The ids of the children in the job's parts, and each child that has run a step.
+    listed_children: set[str] = field(default_factory=set)
+    children: dict[str, Child] = field(default_factory=dict)
     # The pages that each step has copied, in order.
     pages: dict[str, list[int]] = field(default_factory=dict)
 
     @property
     def id(self) -> str:
         """Is also the job's kind, so that the failures of all programs do not open one circuit breaker."""
-        name = f"seed-{self.program.seed}"
-        return f"{self.program.option}-{name}" if self.program.option else name
+        return f"seed-{self.program.seed}"
+
+    @property
+    def cancel(self) -> Cancel:
+        assert self.program.cancel
+        return self.program.cancel
+
+    def has_failed(self) -> bool:
+        """Returns whether an error of the handler or of an undo has quarantined the job."""
+        return self.job is not None and self.job["state"] == "quarantined" and _error_class(self.job) not in (DIVERGED, CONCURRENT_RECEIVE)
+
+    def keys(self, id: str) -> dict[str, list[str]]:
+        """Returns the idempotency key of each run of each step of a job."""
+        found = defaultdict(list)
+        for run in self.runs:
+            if run.job == id:
+                found[run.step].append(run.key)
+        return dict(found)
 
 
-def first_fault(trial: Trial, keys: Keys) -> str | None:
-    return (
-        _repeated_submission(trial, keys)
-        or _wrong_outcome(trial)
-        or _repeated_effect(trial, keys[trial.id])
-        or _wrong_child(trial, keys)
-        or _wrong_pages(trial, keys[trial.id])
-        or _wrong_path_event(trial, keys[trial.id])
+def first_fault(trial: Trial) -> str | None:
+    checks = (
+        _repeated_submission,
+        _new_work_after_cancel,
+        _wrong_outcome,
+        _repeated_effect,
+        _wrong_undo_arguments,
+        _overlapping_undo,
+        _wrong_child,
+        _wrong_pages,
     )
+    return next((fault for check in checks if (fault := check(trial))), None)
 
 
 def _wrong_outcome(trial: Trial) -> str | None:
-    effects = frozenset(trial.effects)
-    if trial.job and any((day, steps) == (trial.day, effects) and _is_end(trial, end) for end, day, steps in trial.expected):
-        return None
+    runs = [run for run in trial.runs if run.job not in trial.children]
+    effects = frozenset((run.step, run.day) for run in runs)
+    undos = tuple(dict.fromkeys(run.step for run in runs if run.step.startswith(UNDO)))
+
+    if job := trial.job:
+        matches = [each for each in trial.expected if (each.day, each.effects, each.undos) == (trial.day, effects, undos)]
+        if matches := [each for each in matches if _is_end(job, each.end)]:
+            return _lost_message(trial, job, matches)
 
     seen = f"day {trial.day}: {_describe(trial.job)}" if trial.job else "never ended"
-    nearest = sorted(trial.expected, key=lambda outcome: len(outcome.effects ^ effects))[:3]
-    possible = "".join(f"\n    day {day}: {end}, steps {sorted(steps)}" for end, day, steps in nearest)
-    return f"got {seen}, steps {sorted(effects)}\n  the nearest of {len(trial.expected)} possible outcomes:{possible}"
+    nearest = sorted(trial.expected, key=lambda outcome: (len(outcome.effects ^ effects), outcome.undos != undos))[:3]
+    possible = "".join(f"\n    day {each.day}: {each.end}, steps {sorted(each.effects)}, undos {each.undos}" for each in nearest)
+    return f"got {seen}, steps {sorted(effects)}, undos {undos}\n  the nearest of {len(trial.expected)} possible outcomes:{possible}"
 
 
-def _is_end(trial: Trial, end: End) -> bool:
-    job = trial.job
-    if trial.was_cancelled and (isinstance(end, Returned) or end.error == CANCELLED):
-        return job["state"] == "cancelled"
+def _is_end(job: Json, end: End) -> bool:
     if isinstance(end, Returned):
         return job["state"] == "succeeded" and returned(job.get("output")) == end
+    if end == CANCELLED:
+        return job["state"] == "cancelled" and not job.get("undos") and not job.get("skipped_undos")
     if job["state"] != "quarantined":
         return False
+    return _error_class(job) == end.error and re.search(rf"\b{end.source}\b", job["error"]["message"]) is not None
 
-    message = job["error"]["message"]
-    error = "Broken" if "secret-text" in message else CLASSES.get(job["error_code"])
-    return error == end.error and re.search(rf"\b{end.source}\b", message) is not None
+
+def _error_class(job: Json) -> str | None:
+    return CLASSES.get(job["error_code"]) or ("Broken" if "secret-text" in job["error"]["message"] else None)
 
 
 def _describe(job: Json) -> str:
@@ -84,51 +137,102 @@ def _describe(job: Json) -> str:
     return f"{job['state']} {error.get('code')}: {error.get('message')}"
 
 
-def _repeated_effect(trial: Trial, keys: dict[str, list[str]]) -> str | None:
-    """A step's code runs again only after its own failure or a crash, and with the same key."""
-    steps = {op["run"]: op for op in trial.program.ops_with("run")}
-    for name, each in keys.items():
-        failures = trial.program.failures(steps[name.split("-")[0]])
-        if len(set(each)) > 1 or len(each) > 1 + failures + trial.kills:
-            return f"after {trial.kills} crashes, {name} has run with the keys {each}"
+def _lost_message(trial: Trial, job: Json, outcomes: list[Outcome]) -> str | None:
+    """Each message was received or is reported as unread. A branch that the handler's end cuts off may have taken one unseen."""
+    if trial.program.has_branches() or job["state"] == "quarantined":
+        return None
+
+    unread = job.get("unread") or 0
+    if any(outcome.received + unread == trial.accepted_messages for outcome in outcomes):
+        return None
+    return f"of {trial.accepted_messages} messages, {outcomes[0].received} were received and {unread} are unread"
+
+
+def _new_work_after_cancel(trial: Trial) -> str | None:
+    """Only undos and steps that have one run after a cancel. Other branches go on until the worker has learnt of the cancel."""
+    if trial.cancelled_at is None or (trial.cancel.at == "step" and trial.program.has_branches()):
+        return None
+
+    for run in trial.runs:
+        is_late = run.job == trial.id and run.position >= trial.cancelled_at and run.step not in trial.program.spawned_steps()
+        if is_late and not run.step.startswith(UNDO) and "undo" not in trial.program.step(run.step):
+            return f"{run.step} ran after the cancel"
     return None
 
 
-def _repeated_submission(trial: Trial, keys: Keys) -> str | None:
-    for name in map(submitted_step, trial.program.ops_with("submit")):
-        jobs = [id for id, steps in keys.items() if name in steps]
+def _repeated_effect(trial: Trial) -> str | None:
+    """The code of a step or an undo runs again only after its own failure or a crash, and with the same key."""
+    for name, keys in trial.keys(trial.id).items():
+        step = trial.program.step(name)
+        attempts = 1 + trial.program.failures(step)
+        # A cancel in quarantine gives new attempts to an undo, and to a step with an undo.
+        if trial.cancelled_at is not None and (name.startswith(UNDO) or "undo" in step) and step.keys() & {"fail", "decline"}:
+            attempts *= 2
+
+        if len(set(keys)) > 1 or len(keys) > attempts + trial.kills:
+            return f"after {trial.kills} crashes, {name} has run with the keys {keys}"
+    return None
+
+
+def _wrong_undo_arguments(trial: Trial) -> str | None:
+    """An undo can read its step's key, and gets the step's result unless the step has run out of attempts."""
+    for undo in trial.undos:
+        keys = trial.keys(undo["job"]).get(undo["step"], [])
+        if undo["step_key"] not in keys:
+            return f"the undo of {undo['step']} has read the key {undo['step_key']}, but the step ran with {keys}"
+
+        if undo["job"] == trial.id:
+            step = trial.program.step(undo["step"])
+            if undo["result"] != (None if step.get("fail") else step.get("pages") or step["value"]):
+                return f"the undo of {undo['step']} got the result {undo['result']}"
+    return None
+
+
+def _overlapping_undo(trial: Trial) -> str | None:
+    """An undo runs after its step's last attempt, and when no child that has begun is still at work."""
+    spans: dict[str, list[int]] = defaultdict(list)
+    for run in trial.runs:
+        spans[run.job if run.job in trial.children else run.step].append(run.position)
+
+    for undo in (run for run in trial.runs if run.job == trial.id and run.step.startswith(UNDO)):
+        for name, positions in spans.items():
+            # Children of an earlier round go on during a rollback.
+            if name == undo.step or (name in trial.children and not trial.children[name].is_in_parts):
+                continue
+            if positions[0] < undo.position < positions[-1]:
+                return f"{undo.step} ran before {name} had ended"
+    return None
+
+
+def _repeated_submission(trial: Trial) -> str | None:
+    for name in trial.program.spawned_steps():
+        jobs = {run.job for run in trial.runs if run.step == name}
         if len(jobs) > 1:
             return f"{name} was submitted {len(jobs)} times"
     return None
 
 
-def _wrong_child(trial: Trial, keys: Keys) -> str | None:
-    for name, child in trial.children.items():
-        if len(keys[child["id"]].get("work", [])) > 1:
-            return f"the step of the child {name} ran with the keys {keys[child['id']]['work']}"
+def _wrong_child(trial: Trial) -> str | None:
+    """A child is added once, runs each step once, and is undone if it was cancelled. Its undo fails once."""
+    reserve = f"reserve.{trial.program.seed}"
+    for id, child in trial.children.items():
+        if not child.is_in_parts and trial.job and not trial.job.get("continuations"):
+            return f"the child {id} has run, but is not among the job's parts"
+
+        runs = {name: len(keys) for name, keys in trial.keys(id).items()}
+        undos = runs.pop(UNDO + reserve, 0)
+        if set(runs.values()) != {1} or undos != (2 if child.state == "cancelled" and reserve in runs else 0):
+            return f"the child {id} is {child.state}, and has run {trial.keys(id)}"
     return None
 
 
-def _wrong_pages(trial: Trial, keys: dict[str, list[str]]) -> str | None:
+def _wrong_pages(trial: Trial) -> str | None:
     """A step starts at the first page, skips none, and repeats one only after a crash."""
-    paged = {op["run"] for op in trial.program.ops_with("pages")}
-    for name in (name for name in keys if name.split("-")[0] in paged):
+    for name in (name for name in trial.keys(trial.id) if "pages" in trial.program.step(name)):
         pages = trial.pages.get(name, [])
         distinct = list(dict.fromkeys(pages))
-        if not pages or distinct != list(range(len(distinct))) or len(pages) > len(distinct) + trial.kills:
+        # A held step that loses a race is stopped before its first page.
+        is_missing = not pages and "hold" not in trial.program.step(name)
+        if is_missing or distinct != list(range(len(distinct))) or len(pages) > len(distinct) + trial.kills:
             return f"after {trial.kills} crashes, {name} has copied the pages {pages}"
-    return None
-
-
-def _wrong_path_event(trial: Trial, keys: dict[str, list[str]]) -> str | None:
-    """Only a step that has run under two names changes the path. A crash may lose the event."""
-    if any(outcome.end.error == DIVERGED for outcome in trial.expected if not isinstance(outcome.end, Returned)):
-        return None
-
-    is_renamed = {"old", "new"} <= set(keys)
-    is_reported = any(event["event"] == "path_changed" for event in trial.job["timeline"])
-    if is_reported and not is_renamed:
-        return "the job has the event path_changed, although no part was renamed"
-    if is_renamed and not is_reported and not trial.kills:
-        return "a step was renamed, but the job lacks the event path_changed"
     return None

@@ -1,8 +1,7 @@
 """Writes a small workflow for each seed, from the operations that ../README.md defines.
 
 The programs keep the one rule for users: their path depends only on what steps and waits give them. No record says when a pause has
-ended, so none may decide a race. In a race, each is followed by a call that leaves a record, which taking an early signal or a
-place in the limiter's queue does not.
+ended or whose turn it was at the limiter, so neither comes after the handler has started a second branch.
 """
 
 from __future__ import annotations
@@ -11,22 +10,31 @@ from collections.abc import Iterator
 from random import Random
 from typing import Any
 
-from generated.program import DAY, Op, Program, walk
+from generated.program import DAY, UNDO, Cancel, Event, Op, Program, undo_of, walk
 
 # Two failures and two crashes leave each step an attempt that counts. A third crash in a row would quarantine the job.
 ERRORS_MAX, CRASHES_MAX = 2, 2
+# Each undo and each branch multiplies the orders that the reference must try.
+UNDOS_MAX, BRANCHES_MAX = 4, 6
 TYPES = ("number", "time", "bytes", "set", "map")
 # The share of programs that may use each feature. A program with few features shows best which one is at fault.
 FEATURES = {
     "messages": 0.35,
-    "submissions": 0.3,
-    "checkpoints": 0.2,
-    "limiter": 0.12,
+    # Without it, a program with messages has no waits in its branches, because most such programs would stop.
+    "crowded_waits": 0.3,
+    "submissions": 0.2,
+    "follow_ups": 0.15,
+    "continuation": 0.15,
+    "checkpoints": 0.15,
+    "limiter": 0.08,
     "step_backoff": 0.3,
-    "job_backoff": 0.15,
-    "deploy": 0.2,
-    "cleanup": 0.25,
-    "strict": 0.2,
+    "job_backoff": 0.12,
+    "deploy": 0.12,
+    "undos": 0.3,
+    "rollbacks": 0.3,
+    "cancel": 0.5,
+    "catch_all": 0.35,
+    "background": 0.3,
 }
 
 
@@ -40,41 +48,90 @@ class _Writer:
     def __init__(self, seed: int, has_races: bool) -> None:
         self.seed, self.random, self.has_races = seed, Random(seed), has_races
         self.features = {name for name, share in FEATURES.items() if self.chance(share)}
-        if self.features & {"cleanup", "limiter"}:
-            self.features.discard("strict")
+        if "rollbacks" in self.features or ("cancel" in self.features and self.chance(0.75)):
+            self.features.add("undos")
 
-        self.names = self.open_races = self.open_branches = 0
+        self.names = self.all_branches = self.open_races = self.open_branches = self.round = 0
         self.signals: dict[str, int] = {}
-        self.messages: dict[str, list[int]] = {}
+        self.messages: list[tuple[int, str]] = []
+        # Each step with the number of times that loops run it.
         self.steps: list[tuple[Op, int]] = []
         self.limited_steps: list[Op] = []
-        self.is_concurrent = False
+        self.has_crowded_race = False
 
     def program(self) -> Program:
         ops = [self.deploy()] if "deploy" in self.features else []
-        for size in self.split(self.random.randint(3, 9), self.random.randint(1, 3)):
-            ops.append(self.op([""], size))
+        ops += self.main_line(self.random.randint(3, 7 if "continuation" in self.features else 9))
+        if "rollbacks" in self.features and self.chance(0.6):
+            ops = self.saga(ops)
+
+        last_round = ops
+        if "continuation" in self.features:
+            self.round += 1
+            last_round = self.main_line(self.random.randint(1, 3))
+            ops += self.continuation(last_round)
+
+        self.add_undos()
+        self.add_failures()
+        self.add_crashes()
+        cancel = self.cancel(last_round) if "cancel" in self.features else None
+        retries = {"max_attempts": ERRORS_MAX + 1, "backoff_days": 1} if "job_backoff" in self.features else {}
+        return Program(self.seed, ops, self.events(), cancel, **retries)
+
+    def main_line(self, size: int) -> list[Op]:
+        ops = []
+        for each in self.split(size, self.random.randint(1, 3)):
+            ops.append(self.op([""], each))
             # A suspension makes the next run replay all that came before.
-            if self.chance(0.7 if self.features & {"deploy", "cleanup"} else 0.4):
+            if self.chance(0.6 if self.features & {"deploy", "cancel"} else 0.4):
                 ops.append({"sleep": self.name("nap"), "seconds": self.days() if "deploy" in self.features else DAY})
             elif self.may_pause(0.2):
                 ops.append(self.pause())
+        return ops
 
-        has_cleanup = "cleanup" in self.features
-        if has_cleanup and self.chance(0.6):
-            ops = [{"try": {"do": ops}, "finally": self.op([""], self.random.randint(1, 2), 0)}]
+    def saga(self, ops: list[Op]) -> list[Op]:
+        """Rolls back after an error in `ops` or in a last step. The handler then fails, returns or does more work."""
+        start = 1 if "deploy" in self.features else 0
+        body = {"do": [*ops[start:], self.step([""], 0.8)]}
+        saga = {"try": body, "except": "any", "then": {"rollback": True}, "raise": self.chance(0.3)}
+        return [*ops[:start], saga, *(self.main_line(self.random.randint(1, 2)) if self.chance(0.5) else [])]
 
-        self.add_failures()
-        self.add_crashes()
-        return Program(
-            self.seed,
-            ops,
-            self.signals,
-            {channel: sorted(days) for channel, days in self.messages.items()},
-            option=next((name for name in ("cleanup", "strict") if name in self.features), None),
-            cancel_day=self.choose({0: 3, 1: 2, 2: 1}) if has_cleanup else None,
-            **({"max_attempts": ERRORS_MAX + 1, "backoff_days": 1} if "job_backoff" in self.features else {}),
-        )
+    def continuation(self, next_round: list[Op]) -> list[Op]:
+        """Returns a continuation without `return`, and operations after it that must not run."""
+        op = {"continue": next_round}
+        never = {"run": self.name("never"), "value": None}
+        follow_up = self.follow_up([""], 0)
+        return self.random.choice([[op, never], [{"try": op, "finally": never}], [{"swallow": op, "then": never}, follow_up]])
+
+    def events(self) -> list[Event]:
+        events = [Event(day, name, name, is_signal=True) for name, day in self.signals.items()]
+        events += [Event(day, channel, f"{channel}:{number}") for number, (day, channel) in enumerate(self.messages)]
+        self.random.shuffle(events)
+        return sorted(events, key=lambda event: event.day)
+
+    def cancel(self, last_round: list[Op]) -> Cancel:
+        """Chooses the point of the cancel, and prepares the program for it."""
+        points = {op["run"]: op for op, rounds in self.steps if rounds == 1}
+        if "rollbacks" in self.features:
+            points |= {UNDO + name: op["undo"] for name, op in points.items() if "undo" in op}
+        # The cancel could come just after the job was stopped for its waits, and the rules do not say what follows then.
+        if "messages" in self.features and (self.has_crowded_race or "crowded_waits" in self.features):
+            points = {}
+
+        crashes = [name for name, op in points.items() if op.get("crash") in ("inside", "after")]
+        match self.choose({"day": 3, "quarantine": 1, "step": 3 * bool(points), "crash": 5 * bool(crashes)}):
+            case "step":
+                name = self.random.choice(list(points))
+                points[name]["hold"] = f"{self.seed}.cancelled"
+                return Cancel("step", step=name)
+            case "crash":
+                return Cancel("crash", step=self.random.choice(crashes))
+            case "quarantine":
+                last_round.append({"run": self.name("last"), "value": None, "decline": True})
+                return Cancel("quarantine")
+
+        last_round.append({"sleep": self.name("nap"), "seconds": 2 * DAY})
+        return Cancel("day", day=self.choose({0: 4, 1: 2, 2: 1}))
 
     def deploy(self) -> Op:
         """Returns the handler's first step, which release 2 renames, removes or adds."""
@@ -84,21 +141,42 @@ class _Writer:
     def op(self, endings: list[str], size: int, risk: float = 0.05) -> Op:
         """`risk` is the chance that a step or a wait ends with an error."""
         if size == 1:
-            calls = {
-                self.step: 6,
-                self.sleep: 1.5,
-                self.signal: 2,
-                self.gather: 1,
-                self.receive: 5 * ("messages" in self.features),
-                self.submission: 3 * ("submissions" in self.features and endings == [""]),
-                self.paged_step: 5 * ("checkpoints" in self.features),
-                self.limited_step: 5 * ("limiter" in self.features),
-            }
-            call = self.choose(calls)(endings, risk)
-            has_pause = self.may_pause(0.15) and not (call.keys() & {"signal", "limit"} and self.open_races)
-            return {"do": [self.pause(), call]} if has_pause else call
-        shapes = {self.sequence: 2, self.attempt: 3, self.parallel: 2, self.race: 3 * self.has_races, self.loop: 1 / len(endings)}
+            return self.call(endings, risk)
+
+        may_branch = self.all_branches + 2 <= BRANCHES_MAX
+        # The languages differ in what a lost race does to a background task.
+        has_background = "background" in self.features and not self.open_races
+        shapes = {
+            self.sequence: 2,
+            self.attempt: 3,
+            self.parallel: 2 * may_branch,
+            self.race: 3 * (may_branch and self.has_races),
+            self.loop: (3 if "messages" in self.features else 1) / len(endings),
+            self.swallow: 4 * ("catch_all" in self.features),
+            self.settle: 2 * (may_branch and "catch_all" in self.features),
+            self.event: 3 * has_background,
+            self.queue: 3 * (may_branch and has_background),
+        }
         return self.choose(shapes)(endings, size, risk)
+
+    def call(self, endings: list[str], risk: float) -> Op:
+        has_messages = "messages" in self.features
+        may_wait = not (has_messages and self.open_branches) or "crowded_waits" in self.features
+        calls = {
+            self.step: 9 if "undos" in self.features else 6,
+            self.sleep: 1.5 * may_wait,
+            self.signal: 2 * may_wait,
+            self.gather: (2 if "undos" in self.features else 1) * may_wait,
+            self.receive: 4 * (has_messages and may_wait),
+            self.select: 7 * (has_messages and may_wait),
+            self.rollback: 1.5 * ("rollbacks" in self.features and bool(self.steps)),
+            self.submission: 3 * ("submissions" in self.features and endings == [""]),
+            self.follow_up: 5 * ("follow_ups" in self.features and endings == [""] and not self.open_branches),
+            self.paged_step: 5 * ("checkpoints" in self.features),
+            self.limited_step: 8 * ("limiter" in self.features and not self.all_branches and endings == [""]),
+        }
+        call = self.choose(calls)(endings, risk)
+        return {"do": [self.pause(), call]} if endings == [""] and self.may_pause(0.15) else call
 
     def sequence(self, endings: list[str], size: int, risk: float) -> Op:
         return {"do": [self.op(endings, each, risk) for each in self.split(size, self.random.randint(2, 3))]}
@@ -111,19 +189,38 @@ class _Writer:
     def parallel(self, endings: list[str], size: int, risk: float) -> Op:
         return {"parallel": self.branches(endings, size, risk)}
 
+    def settle(self, endings: list[str], size: int, risk: float) -> Op:
+        return {"settle": self.branches(endings, size, 0.3)}
+
+    def event(self, endings: list[str], size: int, risk: float) -> Op:
+        return {"event": self.op(endings, size - 1, risk)}
+
+    def queue(self, endings: list[str], size: int, risk: float) -> Op:
+        return {"queue": self.branches(endings, size, risk), "workers": self.random.randint(1, 2)}
+
     def race(self, endings: list[str], size: int, risk: float) -> Op:
         self.open_races += 1
         branches = self.branches(endings, min(size, 5), risk)
         self.open_races -= 1
-        if self.chance(0.25):
+        if self.chance(0.1 if "messages" in self.features else 0.25):
             branches.insert(self.random.randint(0, len(branches)), {"signal": self.name("never")})
+        elif "messages" in self.features and not self.open_branches and self.chance(0.4):
+            branches.append(self.receive(endings, risk))
+        self.has_crowded_race |= any(branch.keys() & {"signal", "receive"} for branch in branches)
+
+        # Only gathers and receives are aborted in Node.js, as direct branches.
+        branches = [{"do": [branch]} if "select" in branch else branch for branch in branches]
+
         # A step for each winner shows in the effects if two runs have chosen differently.
-        return {"race": branches, "then": [self.step(endings, 0) for _ in branches], "cancel": self.chance(0.5)}
+        race = {"race": branches, "then": [self.step(endings, 0) for _ in branches], "cancel": self.chance(0.5)}
+        return {**race, "peek": True} if self.chance(0.4) else race
 
     def branches(self, endings: list[str], size: int, risk: float) -> list[Op]:
-        self.is_concurrent = True
+        sizes = self.split(size, self.random.randint(2, min(3, BRANCHES_MAX - self.all_branches)))
+        self.all_branches += len(sizes)
+
         self.open_branches += 1
-        branches = [self.op(endings, each, risk) for each in self.split(size, self.random.randint(2, 3))]
+        branches = [self.op(endings, each, risk) for each in sizes]
         self.open_branches -= 1
         return branches
 
@@ -134,10 +231,18 @@ class _Writer:
         for clause in clauses:
             op[clause] = self.op(endings, max((size - body) // len(clauses), 1), risk)
         if "then" in op:
-            raised = sorted(set(_errors(op["try"]))) + ["Cancelled"] * ("cleanup" in self.features)
+            raised = sorted(set(_errors(op["try"])))
             op["except"] = self.random.choice(raised) if raised and self.chance(0.6) else "any"
             op["raise"] = self.chance(0.2)
+            if "rollbacks" in self.features and self.chance(0.5):
+                op["then"] = {"do": [{"rollback": True}, op["then"]]}
         return op
+
+    def swallow(self, endings: list[str], size: int, risk: float) -> Op:
+        return {"swallow": self.op(endings, size - 1, 0.25), "then": self.op(endings, 1, risk)}
+
+    def rollback(self, endings: list[str], risk: float) -> Op:
+        return {"rollback": True}
 
     def step(self, endings: list[str], risk: float) -> Op:
         name = self.name("step")
@@ -166,10 +271,34 @@ class _Writer:
         kind = name if self.open_branches else "workflow"
         return {"submit": kind, "payload": {"ops": [{"run": f"{name}.{self.seed}", "value": None}]}}
 
+    def follow_up(self, endings: list[str], risk: float) -> Op:
+        return {"follow": [{"run": f"{self.name('follow')}.{self.seed}", "value": None}]}
+
+    def select(self, endings: list[str], risk: float) -> Op:
+        channels = self.random.choice([["review"], ["review"], ["review", "bids"], []])
+        # No wait for one signal asks for `stop`, so a continuation keeps it unless it has won.
+        signals = self.random.sample(["stop", self.shared_signal()], self.random.randint(0 if channels else 1, 2))
+        op: Op = {"select": self.name("select"), "channels": channels, "signals": signals}
+        if not channels or self.chance(0.5):
+            op["seconds"] = self.days()
+
+        for channel in channels:
+            self.add_messages(channel, endings)
+        for name in signals:
+            self.signals.setdefault(name, self.event_day())
+        return op
+
+    def add_messages(self, channel: str, endings: list[str]) -> None:
+        """Adds a message for each round of the loops, so that no call waits forever, whichever takes a message first."""
+        self.messages += [(self.event_day(), channel) for _ in endings]
+
+    def shared_signal(self) -> str:
+        """Returns a signal that several waits may name. A continuation drops those that were read, so each round has its own."""
+        return self.random.choice(["approved", "paid"]) + str(self.round)
+
     def receive(self, endings: list[str], risk: float) -> Op:
-        """Adds a message for each round, so that no receive waits forever, whichever takes a message first."""
         op: Op = {"receive": self.name("receive"), "of": self.choose({"review": 3, "bids": 1})}
-        self.messages.setdefault(op["of"], []).extend(self.random.randint(0, 4) for _ in endings)
+        self.add_messages(op["of"], endings)
         if self.chance(0.4):
             op["seconds"] = self.days()
         if "seconds" in op and not self.chance(risk):
@@ -182,7 +311,7 @@ class _Writer:
     def signal(self, endings: list[str], risk: float) -> Op:
         op: Op = {"signal": self.name("signal")}
         if self.chance(0.3):
-            op["of"] = self.random.choice(["approved", "paid"])
+            op["of"] = self.shared_signal()
         for name in [op["of"]] if "of" in op else [op["signal"] + ending for ending in endings]:
             if self.chance(0.75):
                 self.signals.setdefault(name, self.random.randint(0, 4))
@@ -197,24 +326,40 @@ class _Writer:
     def gather(self, endings: list[str], risk: float) -> Op:
         op: Op = {"gather": self.name("gather"), "children": [], "allow_failures": not self.chance(risk) and self.chance(0.5)}
         for place in range(self.random.randint(1, 3)):
-            ops = [{"sleep": "wait", "seconds": self.days()}] if self.chance(0.25) else []
-            ops.append({"run": "work", "value": place, "decline": self.chance(0.4 if op["allow_failures"] else risk)})
+            # The undo is slow, so that a parent that does not wait for it overtakes it.
+            has_undo = "undos" in self.features and self.chance(0.5)
+            ops: list[Op] = [{"run": f"reserve.{self.seed}", "value": place, "undo": {"millis": 60, "errors": 1}, "backoff": 0}] * has_undo
+            if self.chance(0.5 if "undos" in self.features else 0.25):
+                ops.append({"sleep": "wait", "seconds": self.days()})
+            ops.append({"run": f"work.{self.seed}", "value": place, "decline": self.chance(0.4 if op["allow_failures"] else risk)})
             op["children"].append({"kind": "workflow", "payload": {"ops": ops}})
         if self.chance(risk):
             op["seconds"] = self.days()
         return op
 
+    def add_undos(self) -> None:
+        undos = UNDOS_MAX if "undos" in self.features else 0
+        for op, rounds in self.steps:
+            # The file `undos` has only results that are JSON.
+            if rounds <= undos and "type" not in op and self.chance(0.7):
+                op["undo"] = dict(self.choose({(): 12, (("millis", 20),): 6, (("decline", True),): 1, (("fail", True),): 1}))
+                undos -= rounds
+
     def add_failures(self) -> None:
-        """Adds failures that a retry mends, and the steps' own options for retries."""
+        """Adds failures that a retry fixes, and the steps' own options for retries."""
         has_backoff = bool(self.features & {"step_backoff", "job_backoff"})
         errors = ERRORS_MAX * (1 + has_backoff)
         for op, rounds in self.random.sample(self.steps, len(self.steps)):
-            if rounds <= errors and "pages" not in op and self.chance(0.6 if has_backoff else 0.3):
-                op["errors"] = self.random.randint(1, min(errors // rounds, ERRORS_MAX))
-                errors -= op["errors"] * rounds
-            if "step_backoff" in self.features and op.keys() & {"errors", "fail", "stop_at"}:
+            codes = [op, op["undo"]] if "undo" in op else [op]
+            for code in self.random.sample(codes, len(codes)):
+                if rounds <= errors and "pages" not in code and self.chance(0.6 if has_backoff else 0.3):
+                    code["errors"] = self.random.randint(1, min(errors // rounds, ERRORS_MAX))
+                    errors -= code["errors"] * rounds
+
+            if "step_backoff" in self.features and any(code.keys() & {"errors", "fail", "stop_at"} for code in codes):
                 op["backoff"] = self.choose({0: 1, 1: 3, 2: 1}) * DAY
-                op["max_attempts"] = self.random.randint(1, 3) if op.get("fail") else op.get("errors", 1) + self.random.randint(1, 2)
+                needed = max(0 if code.get("fail") else code.get("errors", int("stop_at" in code)) for code in codes)
+                op["max_attempts"] = needed + self.random.randint(1, 2)
 
         # A step that kept the limiter through a backoff of days would stop all other jobs.
         for op in self.limited_steps:
@@ -227,19 +372,21 @@ class _Writer:
             return
 
         # An attempt that a crash cuts short counts towards `errors`, which would change the days of the remaining ones.
-        delayed = [op for op, _ in self.steps if op.get("backoff") and not op.get("fail")]
-        if delayed and self.is_concurrent:
+        codes = [(op, op, rounds) for op, rounds in self.steps]
+        codes += [(op["undo"], undo_of(op), rounds) for op, rounds in self.steps if "undo" in op]
+        delayed = [code for code, fields, _ in codes if fields.get("backoff") and code.keys() & {"errors", "stop_at"}]
+        if delayed and self.all_branches:
             return
 
         crashes = CRASHES_MAX
-        for op, rounds in self.random.sample(self.steps, len(self.steps)):
-            if rounds <= crashes and self.chance(0.5):
-                op["crash"] = self.random.choice(["before", "after"] if op in delayed else ["before", "inside", "after"])
+        for code, _, rounds in self.random.sample(codes, len(codes)):
+            places = ["before", "after"] * ("run" in code) + ["inside"] * all(code is not each for each in delayed)
+            if places and rounds <= crashes and self.chance(0.5):
+                code["crash"] = self.random.choice(places)
                 crashes -= rounds
 
     def may_pause(self, probability: float) -> bool:
-        """A strict workflow may stop if its branches do I/O outside steps."""
-        return self.chance(probability) and not ("strict" in self.features and self.is_concurrent)
+        return self.chance(probability) and not self.all_branches
 
     def pause(self) -> Op:
         return {"pause": self.random.choice([1, 10, 40])}
@@ -250,6 +397,10 @@ class _Writer:
 
     def days(self) -> int:
         return self.choose({1: 3, 2: 2, 3: 1}) * DAY
+
+    def event_day(self) -> int:
+        """Events are close together, so that a select often has several to choose from."""
+        return self.choose({0: 4, 1: 3, 2: 2, 3: 1, 4: 1})
 
     def split(self, size: int, count: int) -> list[int]:
         cuts = sorted(self.random.sample(range(1, size), min(count, size) - 1))
@@ -271,5 +422,7 @@ def _errors(body: Op) -> Iterator[str]:
             yield "Broken"
         if "gather" in op and not op["allow_failures"]:
             yield "ChildFailed"
-        if "seconds" in op and "sleep" not in op and "default" not in op:
+        if "rollback" in op:
+            yield "RolledBack"
+        if "seconds" in op and not op.keys() & {"sleep", "select", "default"}:
             yield "WaitTimedOut"

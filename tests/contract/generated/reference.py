@@ -1,407 +1,378 @@
-"""Finds every outcome that a program could have in one process that never crashes. It knows nothing of records, replays or the libraries.
+"""Finds every outcome that a program could have in one process under the rules for workflows. It knows nothing of records or replays.
 
 A program is a term, which is rewritten one event at a time. Time passes in days. Steps and pauses take no time, the events of one day
-happen in any order, and the next day begins when none is left. A failure that is retried on the same day is no event.
+happen in any order, and the next day begins when none is left. A failure that is retried on the same day is no event. Neither is a crash,
+unless the job is cancelled: a step that it cuts short then does not run again.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from dataclasses import replace
+from typing import NamedTuple
 
-from generated.program import DAY, DEPLOY_DAY, Op, Program, message_value, submitted_step
+from generated.program import DEPLOY_DAY, Event, Program
+from generated.terms import (
+    ABORTED,
+    NULL,
+    Compiler,
+    Continue,
+    End,
+    FollowUp,
+    Language,
+    Leaf,
+    Path,
+    Raised,
+    Ready,
+    Reducer,
+    Returned,
+    Rollback,
+    Step,
+    Stuck,
+    Term,
+    Threads,
+    Wait,
+    leaves,
+    outlives_its_caller,
+    put,
+    returned,
+)
 
-
-class Language(NamedTuple):
-    """How the constructs of a subject differ, as in ../README.md."""
-
-    waits_for_all_branches: bool = False
-    cancels_losers: bool = False
-    drops_losers: bool = False
-    aborts_losers: bool = False
-
-
-LANGUAGES = {
-    "asyncio": Language(cancels_losers=True),
-    "node": Language(aborts_losers=True),
-    "threads": Language(waits_for_all_branches=True),
-    "rust": Language(waits_for_all_branches=True, drops_losers=True),
-}
-
-
-@dataclass(frozen=True)
-class Returned:
-    json: str
-
-
-@dataclass(frozen=True)
-class Raised:
-    error: str
-    source: str
-
-
-End = Returned | Raised
-# The errors of a cancelled job and of a strict workflow whose path has changed.
-CANCELLED, DIVERGED = "Cancelled", "Diverged"
-# The end of a branch that the handler has cancelled.
-ABORTED = Raised("Aborted", "")
+CANCELLED, ROLLED_BACK = Raised("Cancelled"), Raised("RolledBack")
+# The errors that stop a job whatever its handler catches.
+DIVERGED, CONCURRENT_RECEIVE, UNDO_FAILED, UNDO_MISSING = "Diverged", "ConcurrentReceive", "UndoFailed", "UndoMissing"
 
 
 class Outcome(NamedTuple):
     end: End
     day: int
-    # Each step with each day on which its code has begun.
+    # Each step and undo with each day on which its code has begun.
     effects: frozenset[tuple[str, int]]
-
-
-@dataclass(frozen=True)
-class Step:
-    name: str
-    end: End
-    # The days between each failed attempt and the next, and the day from which the next may begin.
-    delays: tuple[int, ...] = ()
-    due: int = 0
-    has_begun: bool = False
-
-
-@dataclass(frozen=True)
-class Wait:
-    """Ends with one of the events that are due: `on` a day, or `after` a number of days from its start. Or it takes a message."""
-
-    on: tuple[tuple[int, End], ...] = ()
-    after: tuple[tuple[int, End], ...] = ()
-    channel: str | None = None
-    takes_abort_signal: bool = False
-
-
-@dataclass(frozen=True)
-class Sequence:
-    """Runs its one branch, then the `rest`. Its result is the `template` filled with theirs."""
-
-    branches: tuple[Term]
-    rest: tuple[Term, ...]
-    template: str
-    results: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True)
-class Parallel:
-    branches: tuple[Term, ...]
-
-
-@dataclass(frozen=True)
-class Race:
-    branches: tuple[Term, ...]
-    sequels: tuple[Term, ...]
-    cancels: bool
-
-
-@dataclass(frozen=True)
-class Except:
-    branches: tuple[Term]
-    error: str
-    handler: Term
-    raises_again: bool
-
-
-@dataclass(frozen=True)
-class Finally:
-    branches: tuple[Term]
-    cleanup: Term
-
-
-Term = Returned | Raised | Step | Wait | Sequence | Parallel | Race | Except | Finally
-
-
-def returned(value: Any) -> Returned:
-    return Returned(json.dumps(value, separators=(",", ":"), sort_keys=True))
+    # The undos in the order in which they have begun.
+    undos: tuple[str, ...]
+    # The number of messages that the handler has taken.
+    received: int
 
 
 def outcomes(program: Program, language: Language) -> set[Outcome]:
-    main = _Compiler(program, language).term({"do": program.ops}, "")
-    first = _State(_Reducer(language, 0).threads((main,)), 0, cancel_day=program.cancel_day)
+    rules = _Rules(program, language)
+    first = rules.run(_State(), (Compiler(program, language).term({"do": program.ops}),))
 
     found: set[Outcome] = set()
     open_states, seen = [first], {first}
     while open_states:
-        state = open_states.pop()
-        following = _after_one_event(state, program, language)
-        if _has_ended(state.threads[0]):
-            found.add(_with_deploy(program, state))
-            if _has_lost_its_last_step(program, state):
-                found.add(Outcome(Raised(DIVERGED, "old"), state.day, state.effects))
-        elif not following:
-            following = [_after_the_day(state, program)]
+        for each in rules.following(open_states.pop()):
+            if isinstance(each, Outcome):
+                found.add(each)
+                continue
 
-        open_states += set(following) - seen
-        seen.update(following)
+            count = len(seen)
+            seen.add(each)
+            if len(seen) > count:
+                open_states.append(each)
     return found
 
 
 class _State(NamedTuple):
     # The main line first, and then the branches that nothing waits for any more.
-    threads: tuple[Term, ...]
-    day: int
+    threads: Threads = ()
+    day: int = 0
     effects: frozenset[tuple[str, int]] = frozenset()
-    # The values of the messages that were received.
-    taken: frozenset[str] = frozenset()
-    # The day of a cancel that is still to come.
-    cancel_day: int | None = None
-    # The first day on which the handler runs under release 2.
-    deploy_day: int | None = None
+    # The messages that were received, and the signals that have won a select.
+    taken: frozenset[Event] = frozenset()
+    follow_ups: frozenset[str] = frozenset()
+    is_first_round: bool = True
+    # How the handler has ended. Only the calls that outlive it are then left in `threads`.
+    end: End | Continue | None = None
+    # The undos that are due, in the order of their steps' outcomes; the last of them if it has begun; and all that have begun.
+    due: tuple[Step, ...] = ()
+    undo: Step | None = None
+    undos: tuple[str, ...] = ()
+    # The program has reached the step or crash at which it is cancelled, so the cancel comes at any moment.
+    is_cancel_near: bool = False
+    cancelled_on: int | None = None
 
-    def next_messages(self, program: Program) -> dict[str, tuple[int, str]]:
-        """Returns the day and the value of each channel's oldest message that was not received."""
-        found: dict[str, tuple[int, str]] = {}
-        for channel, days in program.messages.items():
-            for index, day in enumerate(days):
-                if (value := message_value(channel, index)) not in self.taken:
-                    found.setdefault(channel, (day, value))
+    @property
+    def is_cancelled(self) -> bool:
+        return self.cancelled_on is not None
+
+    def outcome(self, end: End) -> Outcome:
+        return Outcome(end, self.day, self.effects, self.undos, sum(not event.is_signal for event in self.taken))
+
+    def with_effects(self, *steps: str) -> _State:
+        return self._replace(effects=self.effects | {(step, self.day) for step in steps})
+
+
+class _Calls:
+    """The places at which a state is blocked."""
+
+    def __init__(self, state: _State) -> None:
+        self.all = list(leaves(state.threads))
+        self.waits = [leaf for _, leaf in self.all if isinstance(leaf, Wait)]
+        self.lasting = [leaf for _, leaf in self.all if outlives_its_caller(leaf)]
+
+        phases = {leaf.phase for leaf in self.lasting if isinstance(leaf, Rollback)}
+        self.has_rollback, self.is_undoing = bool(phases), "undoing" in phases
+        self.has_lasting_step = any(isinstance(leaf, Step) for leaf in self.lasting)
+        # Whether a call that has not begun may do so.
+        self.allows_new_work = not state.is_cancelled and not self.has_rollback
+        # The receives and selects that are pending beside another wait.
+        self.crowded = [wait for wait in self.waits if wait.channels or wait.kind == "select"] if len(self.waits) > 1 else []
+
+
+type _Next = Iterator[_State | Outcome]
+
+
+class _Rules:
+    """Each rule yields the states that can follow a state, or the outcome with which the job ends there."""
+
+    def __init__(self, program: Program, language: Language) -> None:
+        self.program, self.language = program, language
+        self.has_crashes = bool(program.ops_with("crash"))
+        releases = [op["release"] for op in program.ops_with("release")]
+        self.deploy_adds_step = any("2" in each for each in releases)
+        self.deploy_removes_step = any("2" not in each for each in releases)
+
+    def run(self, state: _State, threads: Threads) -> _State:
+        return state._replace(threads=Reducer(self.language, state.day).threads(threads))
+
+    def resume(self, state: _State, path: Path, term: Term) -> _State:
+        return self.run(state, put(state.threads, path, term))
+
+    def following(self, state: _State) -> list[_State | Outcome]:
+        calls = _Calls(state)
+        found = list(self.events(state, calls)) or list(self.rest(state, calls))
+
+        # The server ends a cancelled job whose worker has crashed, unless it has something to undo.
+        if state.is_cancelled and self.has_crashes and not state.due and not calls.has_lasting_step:
+            found.append(state.outcome(CANCELLED))
+        # The rules leave open whether waits that will never be sent stop a job.
+        if not calls.allows_new_work:
+            found += [state.outcome(Raised(CONCURRENT_RECEIVE, wait.name)) for wait in calls.crowded]
         return found
 
+    def events(self, state: _State, calls: _Calls) -> _Next:
+        """Yields the result of each event that can happen today."""
+        if state.is_cancel_near and not state.is_cancelled:
+            yield from self.cancel(state)
 
-def _after_one_event(state: _State, program: Program, language: Language) -> list[_State]:
-    following, messages = [], state.next_messages(program)
-    for place, thread in enumerate(state.threads):
-        for move in _moves(thread, state.day, messages):
-            threads = _Reducer(language, state.day).threads(_put(state.threads, place, move.term))
-            effects = state.effects | {(move.step, state.day)} if move.step else state.effects
-            taken = state.taken | {move.message} if move.message else state.taken
-            following.append(state._replace(threads=threads, effects=effects, taken=taken))
+        if isinstance(state.end, Raised) and state.end != CANCELLED and not calls.is_undoing:
+            yield from self.quarantine(state, state.end)
+            # The rules leave open whether a handler's failure waits for a rollback that another branch has just called.
+            if not calls.has_rollback:
+                return
 
-        # Threads affect each other only through messages. Without those, one order is enough until the end, which cuts each off anywhere.
-        if following and not program.messages and not _has_ended(state.threads[0]):
-            break
-    return following
+        is_stopping = bool(calls.crowded) and calls.allows_new_work
+        if is_stopping:
+            yield from (state.outcome(Raised(CONCURRENT_RECEIVE, wait.name)) for wait in calls.crowded)
 
+        for path, leaf in calls.all:
+            gets_outcome = isinstance(leaf, Wait) or (isinstance(leaf, Step) and leaf.is_running)
+            if not (is_stopping and gets_outcome):
+                yield from self.move(state, calls, path, leaf)
 
-def _after_the_day(state: _State, program: Program) -> _State:
-    """Moves on to the next day with an event, or to the cancel if that comes first."""
-    messages = state.next_messages(program)
-    day = min(due for thread in state.threads for due in _dates(thread, messages))
-    if state.cancel_day is not None and state.cancel_day < day:
-        day = state.cancel_day
-        state = state._replace(threads=tuple(_interrupt(thread, day) for thread in state.threads), cancel_day=None)
+        if state.end is None and isinstance(main := state.threads[0], (Returned, Raised)):
+            yield from self.end_handler(state, calls, main)
+        if (calls.is_undoing or state.end == CANCELLED) and not calls.has_lasting_step:
+            yield from self.compensate(state, calls)
+        elif isinstance(state.end, (Returned, Continue)) and not calls.lasting:
+            yield self.end_round(state, state.end)
 
-    if state.deploy_day is None and day >= DEPLOY_DAY:
-        state = state._replace(deploy_day=day)
-    return state._replace(day=day)
+    def move(self, state: _State, calls: _Calls, path: Path, leaf: Leaf) -> _Next:
+        match leaf:
+            case Step(is_running=True):
+                yield from self.finish_attempt(state, calls, path, leaf)
+            case Step() if leaf.due <= state.day and _may_run(leaf, state, calls):
+                state, step = _begin_attempt(state, leaf)
+                yield self.resume(state, path, step)
+            case Wait() if not calls.is_undoing:
+                yield from self.finish_wait(state, path, leaf)
+            case Rollback(phase="new") if not state.is_cancelled:
+                yield self.resume(state, path, replace(leaf, phase="called"))
+            case Rollback(phase="called") if not calls.is_undoing:
+                yield self.resume(state, path, replace(leaf, phase="undoing"))
+            case Ready() if state.is_cancelled or not leaf.is_frozen:
+                yield self.resume(state, path, leaf.end)
+            case FollowUp():
+                yield self.resume(state._replace(follow_ups=state.follow_ups | {leaf.step}), path, NULL)
+            case Continue():
+                yield from self.end_handler(state, calls, leaf)
 
-
-def _interrupt(term: Term, day: int) -> Term:
-    """Lets each call in which the term is blocked raise `Cancelled`."""
-    if isinstance(term, (Step, Wait)):
-        return Wait(on=((day, Raised(CANCELLED, "")),))
-    if _has_ended(term):
-        return term
-    return replace(term, branches=tuple(_interrupt(branch, day) for branch in term.branches))
-
-
-def _with_deploy(program: Program, state: _State) -> Outcome:
-    """Adds the step that release 2 has put at the handler's start. It runs late, or stops a strict workflow."""
-    has_new_step = any("2" in op["release"] for op in program.ops_with("release"))
-    if not has_new_step or state.deploy_day is None:
-        return Outcome(state.threads[0], state.day, state.effects)
-    if program.option == "strict":
-        earlier = frozenset((name, day) for name, day in state.effects if day < state.deploy_day)
-        return Outcome(Raised(DIVERGED, "new"), state.deploy_day, earlier)
-    return Outcome(state.threads[0], state.day, state.effects | {("new", state.deploy_day)})
-
-
-def _has_lost_its_last_step(program: Program, state: _State) -> bool:
-    """Returns whether release 2 has removed the only step that the job recorded. A run that records nothing then stops as `diverged`."""
-    is_removed = any("2" not in op["release"] for op in program.ops_with("release"))
-    submitted = {submitted_step(op) for op in program.ops_with("submit")}
-    return is_removed and state.deploy_day is not None and {name for name, _ in state.effects} - submitted == {"old"}
-
-
-class _Compiler(NamedTuple):
-    program: Program
-    language: Language
-
-    def term(self, op: Op | None, ending: str) -> Term:
-        if op is None:
-            return returned(None)
-        if "run" in op:
-            return self.step(op, op["run"] + ending)
-        if "submit" in op:
-            return Step(submitted_step(op), returned(None))
-        if "limit" in op:
-            return self.term(op["limit"], ending)
-        if "release" in op:
-            return self.term(op["release"].get("1"), ending)
-        if "pause" in op or "sleep" in op:
-            return Wait(after=((op.get("seconds", 0) // DAY, returned(None)),))
-        if "signal" in op:
-            signal, days = op.get("of", op["signal"] + ending), self.program.signals
-            arrival = ((days[signal], returned(signal)),) if signal in days else ()
-            return Wait(arrival, _timeout(op, op["signal"] + ending))
-        if "receive" in op:
-            return Wait(after=_timeout(op, op["receive"] + ending), channel=op["of"], takes_abort_signal=True)
-        if "gather" in op:
-            return _gather(op, op["gather"] + ending)
-        if "do" in op:
-            return _list([self.term(each, ending) for each in op["do"]])
-        if "loop" in op:
-            return _list([self.term(op["body"], f"{ending}-{round}") for round in range(op["loop"])])
-        if "parallel" in op:
-            return Parallel(tuple(self.term(each, ending) for each in op["parallel"]))
-        if "race" in op:
-            branches, sequels = (tuple(self.term(each, ending) for each in op[field]) for field in ("race", "then"))
-            return Race(branches, sequels, op["cancel"])
-        term = self.term(op["try"], ending)
-        if "except" in op:
-            term = Except((term,), op["except"], self.term(op["then"], ending), op["raise"])
-        return Finally((term,), self.term(op["finally"], ending)) if "finally" in op else term
-
-    def step(self, op: Op, name: str) -> Step:
-        error = "Broken" if op.get("fail") else "Declined" if op.get("decline") else None
-        end = Raised(error, name) if error else returned("type" in op or op.get("pages") or op["value"])
-
-        backoff = op["backoff"] // DAY if "backoff" in op else self.program.backoff_days
-        return Step(name, end, (backoff,) * self.program.failures(op) if backoff else ())
-
-
-def _timeout(op: Op, name: str) -> tuple[tuple[int, End], ...]:
-    if "seconds" not in op:
-        return ()
-    return ((op["seconds"] // DAY, returned(op["default"]) if "default" in op else Raised("WaitTimedOut", name)),)
-
-
-def _gather(op: Op, name: str) -> Wait:
-    """Each child may sleep, and then has one step."""
-    children = [child["payload"]["ops"] for child in op["children"]]
-    days = max(sum(each.get("seconds", 0) for each in ops) for ops in children) // DAY
-    if any(ops[-1]["decline"] for ops in children) and not op["allow_failures"]:
-        end: End = Raised("ChildFailed", name)
-    else:
-        end = returned([{"error": "declined"} if ops[-1]["decline"] else [each.get("value") for each in ops] for ops in children])
-    return Wait(after=((days, end), *_timeout(op, name)), takes_abort_signal=True)
-
-
-def _list(terms: list[Term]) -> Sequence:
-    return _sequence("[" + ",".join("{}" for _ in terms) + "]", *terms)
-
-
-def _sequence(template: str, first: Term, *rest: Term) -> Sequence:
-    return Sequence((first,), rest, template)
-
-
-def _catches(clause: str, end: Raised) -> bool:
-    return clause == end.error or (clause == "any" and end.error not in (CANCELLED, ABORTED.error))
-
-
-def _has_ended(term: Term) -> bool:
-    return isinstance(term, (Returned, Raised))
-
-
-def _dates(term: Term, messages: dict[str, tuple[int, str]]) -> Iterator[int]:
-    if isinstance(term, Step):
-        yield term.due
-    if isinstance(term, Wait):
-        yield from (due for due, _ in term.on)
-        if term.channel in messages:
-            yield messages[term.channel][0]
-    for branch in getattr(term, "branches", ()):
-        yield from _dates(branch, messages)
-
-
-class _Move(NamedTuple):
-    """A term after an event, with the step that the event has begun or the message that it has taken."""
-
-    term: Term
-    step: str | None = None
-    message: str | None = None
-
-
-def _moves(term: Term, day: int, messages: dict[str, tuple[int, str]]) -> Iterator[_Move]:
-    """Yields each event that can happen today."""
-    if isinstance(term, Step):
-        if term.has_begun:
-            yield _Move(replace(term, has_begun=False, due=day + term.delays[0], delays=term.delays[1:]) if term.delays else term.end)
-        elif term.due <= day:
-            yield _Move(replace(term, has_begun=True), step=term.name)
-    elif isinstance(term, Wait):
-        yield from (_Move(end) for due, end in term.on if due <= day)
-        if term.channel in messages and messages[term.channel][0] <= day:
-            _, value = messages[term.channel]
-            yield _Move(returned(value), message=value)
-    elif not _has_ended(term):
-        for place, branch in enumerate(term.branches):
-            for move in _moves(branch, day, messages):
-                yield move._replace(term=replace(term, branches=_put(term.branches, place, move.term)))
-
-
-def _put(terms: tuple[Term, ...], place: int, term: Term) -> tuple[Term, ...]:
-    return (*terms[:place], term, *terms[place + 1 :])
-
-
-class _Reducer:
-    """Runs the code between two events, until each branch is blocked in a step or a wait."""
-
-    def __init__(self, language: Language, day: int) -> None:
-        self.language, self.day = language, day
-        self.detached: list[Term] = []
-
-    def threads(self, threads: tuple[Term, ...]) -> tuple[Term, ...]:
-        main, *others = (self.reduce(thread) for thread in threads)
-        while self.detached:
-            others.append(self.reduce(self.detached.pop()))
-        # The order of the others means nothing, so any fixed one lets equal states meet.
-        return (main, *sorted((other for other in others if not _has_ended(other)), key=hash))
-
-    def reduce(self, term: Term) -> Term:
-        if isinstance(term, Wait) and term.after:
-            return replace(term, on=(*term.on, *((self.day + days, end) for days, end in term.after)), after=())
-        if not hasattr(term, "branches"):
-            return term
-        term = replace(term, branches=tuple(map(self.reduce, term.branches)))
-        ends = [branch for branch in term.branches if _has_ended(branch)]
-        if not ends:
-            return term
-        if isinstance(term, Parallel):
-            return self.join(term, ends)
-        return self.reduce(self.resume(term, ends[0]))
-
-    def join(self, term: Parallel, ends: list[End]) -> Term:
-        errors = [end for end in ends if isinstance(end, Raised)]
-        if len(ends) < len(term.branches) and (not errors or self.language.waits_for_all_branches):
-            return term
-        self.detached += term.branches
-        return errors[0] if errors else Returned("[" + ",".join(end.json for end in ends) + "]")
-
-    def resume(self, term: Sequence | Race | Except | Finally, end: End) -> Term:
-        if isinstance(term, Finally):
-            return _sequence("{1}", term.cleanup, end)
-        if isinstance(term, Except):
-            if isinstance(end, Returned) or not _catches(term.error, end):
-                return end
-            return _sequence('{{"caught":"' + end.error + '","then":{}}}', term.handler, *([end] if term.raises_again else []))
-        if isinstance(term, Race):
-            self.leave(term)
-            place = term.branches.index(end)
-            return _sequence(f"[{place},{{}},{{}}]", end, term.sequels[place])
-        if isinstance(end, Raised):
-            return end
-        results = (*term.results, end.json)
-        return Sequence(term.rest[:1], term.rest[1:], term.template, results) if term.rest else Returned(term.template.format(*results))
-
-    def leave(self, race: Race) -> None:
-        if self.language.drops_losers:
+    def finish_attempt(self, state: _State, calls: _Calls, path: Path, step: Step) -> _Next:
+        if _is_held(step, state) or (calls.is_undoing and not step.undo):
             return
-        for branch in race.branches:
-            is_aborted = self.language.aborts_losers and isinstance(branch, Wait) and branch.takes_abort_signal
-            is_cancelled = race.cancels and (self.language.cancels_losers or is_aborted)
-            self.detached.append(self.cancel(branch) if is_cancelled else branch)
 
-    def cancel(self, term: Term) -> Term:
-        """Raises an error that only `finally` sees, wherever the term is blocked."""
-        if _has_ended(term):
-            return term
-        if isinstance(term, Race):
-            self.leave(term)
-        if isinstance(term, (Step, Wait, Race)):
-            return ABORTED
-        return replace(term, branches=tuple(map(self.cancel, term.branches)))
+        # Without an undo, another attempt is new work, be it after a failure or a crash.
+        if state.is_cancelled and not step.undo and (step.has_retries or self.has_crashes):
+            yield self.resume(state, path, Stuck())
+            if step.cancel_point == "inside":
+                return
+
+        if step.delays:
+            yield self.resume(state, path, _retried(step, state.day))
+            return
+
+        if step.undo and step.end != Raised("Declined", step.name):
+            state = state._replace(due=(*state.due, step.undo))
+
+        if calls.is_undoing:
+            yield self.resume(state, path, Stuck(step.is_aborted))
+        elif step.is_aborted:
+            yield self.resume(state, path, ABORTED)
+        elif step.cancel_point == "after" and isinstance(step.end, Returned) and state.end is None:
+            yield self.resume(state._replace(is_cancel_near=True), path, Ready(step.end, is_frozen=True))
+        else:
+            yield self.resume(state, path, step.end)
+
+    def finish_wait(self, state: _State, path: Path, wait: Wait) -> _Next:
+        event = self.first_event(state, wait)
+        if state.cancelled_on is not None:
+            # A signal that came before the cancel is an outcome already, but the run need not know of it.
+            if wait.kind == "signal" and event and event.day <= state.cancelled_on:
+                yield self.resume(state, path, returned(event.value))
+                yield self.resume(state, path, Stuck())
+            return
+
+        yield from (self.resume(state, path, end) for day, end in wait.on if day <= state.day)
+        if event and event.day <= state.day:
+            value = {"name": event.name, "value": event.value} if wait.kind == "select" else event.value
+            taken = state.taken if wait.kind == "signal" else state.taken | {event}
+            yield self.resume(state._replace(taken=taken), path, returned(value))
+
+    def first_event(self, state: _State, wait: Wait) -> Event | None:
+        """Returns the first event for the wait, which may be yet to come. A wait for one signal also gets a signal that has won."""
+        events = (event for event in self.program.events if event.name in (wait.signals if event.is_signal else wait.channels))
+        return next((event for event in events if wait.kind == "signal" or event not in state.taken), None)
+
+    def end_handler(self, state: _State, calls: _Calls, end: End | Continue) -> _Next:
+        left = state._replace(threads=(NULL, *calls.lasting), end=end)
+        if not state.is_cancelled:
+            yield left
+            if self.has_lost_its_last_step(state):
+                yield state.outcome(Raised(DIVERGED, "old"))
+            return
+
+        pending = [leaf for _, leaf in calls.all if isinstance(leaf, (Step, Wait, Rollback, Stuck))]
+        is_awaited = any(isinstance(leaf, Wait) or not leaf.is_aborted for leaf in pending)
+        may_succeed = isinstance(end, Returned) and not state.follow_ups and not is_awaited
+        if may_succeed:
+            yield left
+        # A call that goes on after the handler has cancelled it may count as pending.
+        if pending or not may_succeed:
+            yield left._replace(end=CANCELLED)
+
+    def has_lost_its_last_step(self, state: _State) -> bool:
+        """Returns whether release 2 has removed the only step that the job recorded. A run that records nothing then stops."""
+        if not (self.deploy_removes_step and state.is_first_round and state.day >= DEPLOY_DAY):
+            return False
+        return {name for name, _ in state.effects} - set(self.program.spawned_steps()) == {"old"}
+
+    def end_round(self, state: _State, end: Returned | Continue) -> _State | Outcome:
+        state = state.with_effects(*state.follow_ups)
+        if isinstance(end, Returned):
+            return state.outcome(end)
+        return self.run(state._replace(end=None, due=(), follow_ups=frozenset(), is_first_round=False), (end.next_round,))
+
+    def compensate(self, state: _State, calls: _Calls) -> _Next:
+        """Runs the due undos one at a time, and then ends the rollback or the cancelled job."""
+        if not state.due:
+            yield self.end_rollback(state, calls) if calls.is_undoing else state.outcome(CANCELLED)
+            return
+
+        undo = state.undo or state.due[-1]
+        if not undo.is_running:
+            if undo.due <= state.day:
+                state, undo = _begin_attempt(state, undo)
+                yield state._replace(undo=undo, undos=state.undos if undo.name in state.undos else (*state.undos, undo.name))
+        elif _is_held(undo, state):
+            return
+        elif undo.delays:
+            yield state._replace(undo=_retried(undo, state.day))
+        elif isinstance(undo.end, Raised):
+            yield from self.quarantine(state._replace(undo=None), Raised(UNDO_FAILED, undo.name.partition(":")[2]))
+        else:
+            yield state._replace(undo=None, due=state.due[:-1])
+
+    def end_rollback(self, state: _State, calls: _Calls) -> _State:
+        threads = state.threads
+        for path, leaf in calls.all:
+            if isinstance(leaf, Rollback) and leaf.phase == "undoing":
+                threads = put(threads, path, Ready(ABORTED if leaf.is_aborted else NULL))
+            elif isinstance(leaf, (Step, Wait, Stuck)):
+                threads = put(threads, path, Ready(ABORTED if leaf == Stuck(is_aborted=True) else ROLLED_BACK))
+        return self.run(state, threads)
+
+    def quarantine(self, state: _State, error: Raised) -> _Next:
+        cancel = self.program.cancel
+        if state.is_cancelled or not (state.is_cancel_near or (cancel and cancel.at == "quarantine")):
+            yield state.outcome(error)
+            return
+
+        # A step with an undo that the failure has left in its backoff goes on with all its attempts.
+        threads = state.threads
+        for path, leaf in leaves(threads):
+            if isinstance(leaf, Step) and leaf.undo and leaf.has_begun and leaf.has_retries:
+                fields = self.program.step(leaf.name)
+                delays = Compiler(self.program, self.language).step(fields, leaf.name).delays if fields.get("fail") else leaf.delays
+                threads = put(threads, path, replace(leaf, delays=delays, due=0))
+        yield from self.cancel(state._replace(threads=threads))
+
+    def cancel(self, state: _State) -> _Next:
+        state = state._replace(cancelled_on=state.day)
+        # A handler that has returned before the cancel may still wait for a step with an undo.
+        if state.end is None or (isinstance(state.end, Returned) and not state.follow_ups):
+            yield state
+        if state.end is not None:
+            yield state._replace(end=CANCELLED)
+
+    def rest(self, state: _State, calls: _Calls) -> _Next:
+        """Leaves a cancelled handler that can never move again. Or else moves on to the next day with an event, or to the cancel."""
+        if state.is_cancelled and state.end is None and not calls.lasting:
+            yield state._replace(threads=(NULL,), end=CANCELLED)
+            return
+
+        day, cancel = min(self.dates(state, calls)), self.program.cancel
+        if cancel and cancel.at == "day" and cancel.day < day and not state.is_cancelled:
+            woken = list(self.cancel(state._replace(day=cancel.day)))
+        else:
+            woken = [state._replace(day=day)]
+
+        for each in woken:
+            assert isinstance(each, _State)
+            yield self.meet_new_step(each, calls) if self.deploy_adds_step and each.is_first_round and each.day >= DEPLOY_DAY else each
+
+    def meet_new_step(self, state: _State, calls: _Calls) -> Outcome:
+        """Release 2 has a new step at the handler's start. In a cancelled job it never begins, so the handler declares no undo."""
+        if not state.is_cancelled:
+            return state.outcome(Raised(DIVERGED, "new"))
+        return state.outcome(Raised(UNDO_MISSING) if state.due or calls.has_lasting_step else CANCELLED)
+
+    def dates(self, state: _State, calls: _Calls) -> Iterator[int]:
+        if state.undo:
+            yield state.undo.due
+        yield from (leaf.due for _, leaf in calls.all if isinstance(leaf, Step) and _may_run(leaf, state, calls))
+
+        for wait in calls.waits if calls.allows_new_work else ():
+            yield from (day for day, _ in wait.on)
+            if event := self.first_event(state, wait):
+                yield event.day
+
+
+def _may_run(step: Step, state: _State, calls: _Calls) -> bool:
+    if not step.has_begun:
+        return calls.allows_new_work
+    return step.undo is not None or not (state.is_cancelled or calls.is_undoing)
+
+
+def _begin_attempt(state: _State, step: Step) -> tuple[_State, Step]:
+    if step.cancel_point in ("running", "inside"):
+        state = state._replace(is_cancel_near=True)
+    return state.with_effects(step.name), replace(step, has_begun=True, is_running=True)
+
+
+def _is_held(step: Step, state: _State) -> bool:
+    return step.cancel_point in ("running", "inside") and not state.is_cancelled
+
+
+def _retried(step: Step, day: int) -> Step:
+    return replace(step, is_running=False, due=day + step.delays[0], delays=step.delays[1:])
