@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 from collections import defaultdict
@@ -99,8 +100,11 @@ class Deployment:
     def send(self, id: str, channel: str, value: Any, /, **fields: str) -> None:
         self.client.call("POST", f"/jobs/jobs/{id}/inbox/{channel}", {"output": value, **fields})
 
-    def cancel(self, id: str, **fields: bool) -> None:
-        self.client.call("POST", f"/jobs/jobs/{id}/cancel", fields)
+    def cancel(self, id: str, **fields: bool) -> Json:
+        return self.client.call("POST", f"/jobs/jobs/{id}/cancel", fields)
+
+    def replay(self, id: str, **fields: bool) -> None:
+        self.client.call("POST", f"/jobs/jobs/{id}/replay", fields)
 
     def log(self) -> str:
         return "".join(worker.log() for worker in self._workers)
@@ -119,6 +123,18 @@ class Deployment:
 
     def step_runs(self, id: str) -> dict[str, int]:
         return {name: len(keys) for name, keys in self.step_keys()[id].items()}
+
+    def step_order(self, *ids: str) -> list[str]:
+        """Returns the name of the step or undo for each run of its code in these jobs, in order."""
+        return [name for id, name, _ in map(str.split, self.lines("steps")) if id in ids]
+
+    def undos(self, id: str) -> list[Json]:
+        """Returns the arguments of each run of an undo, in order."""
+        return [undo for undo in map(json.loads, self.lines("undos")) if undo["job"] == id]
+
+    def undone(self, id: str) -> list[tuple[str, Any]]:
+        """Returns the step and its result for each run of an undo, in order."""
+        return [(undo["step"], undo["result"]) for undo in self.undos(id)]
 
     def runs(self, worker: str | None = None) -> list[str]:
         """Returns the id of the job for each start of a handler, in order."""

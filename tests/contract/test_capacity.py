@@ -37,8 +37,7 @@ def room_waits(deployment, id):
 def test_gathers_larger_than_the_quota_of_messages_all_finish(deployment):
     deployment.limit_messages(10)
     parents = numbered("album", 4)
-    submit(deployment, parents[:2], gather(12, action="wait"))
-    submit(deployment, parents[2:], gather(12, action="wait"), kind="workflow")
+    submit(deployment, parents, gather(12, action="wait"))
     deployment.start(concurrency=2)
 
     # The children are held, or they could end as fast as their parent adds them, and the parent would never have to wait.
@@ -55,7 +54,7 @@ def test_gathers_larger_than_the_quota_of_messages_all_finish(deployment):
 
 def test_nested_gathers_finish_in_a_quota_that_is_full_of_parents(deployment):
     parents = numbered("album", 2)
-    submit(deployment, parents, gather(2, gather(2)), kind="workflow")
+    submit(deployment, parents, gather(2, gather(2)))
     deployment.limit_messages(2)
     deployment.start(concurrency=2)
     for id in parents:

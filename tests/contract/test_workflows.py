@@ -94,11 +94,11 @@ def test_one_slot_runs_a_parent_and_its_children(deployment: Deployment) -> None
     deployment.client.create_queue("idle")
     broken = flow({"run": "x", "value": "mended", "fail": True})
     rejected = {"kind": "work", "payload": {"action": "reject", "seconds": 0}}
-    submit(deployment, "strict", {"gather": "fan", "children": [echo("good"), broken]})
+    submit(deployment, "picky", {"gather": "fan", "children": [echo("good"), broken]})
     lenient = {"gather": "fan", "children": [echo("good"), rejected, echo("never", queue="idle"), broken], "allow_failures": True}
     submit(deployment, "lenient", lenient, {"signal": "go"})
 
-    error, child = deployment.permanent_error("strict"), deployment.parts("strict", "child")["fan.1"]
+    error, child = deployment.permanent_error("picky"), deployment.parts("picky", "child")["fan.1"]
     assert error["code"] == "child_failed" and ("fan.1" in error["message"] or child["id"] in error["message"]), error
     deployment.wait_until_suspended("lenient", "fan")
     children = deployment.parts("lenient", "child")
@@ -109,8 +109,8 @@ def test_one_slot_runs_a_parent_and_its_children(deployment: Deployment) -> None
     for id in (child["id"], children["fan.3"]["id"]):
         deployment.client.replay("jobs", id)
         deployment.wait_until(id, "succeeded")
-    deployment.client.replay("jobs", "strict")
-    assert deployment.output("strict") == [["good", ["mended"]]]
+    deployment.client.replay("jobs", "picky")
+    assert deployment.output("picky") == [["good", ["mended"]]]
     # The parent has gone on with the failure, so the replay of its child must not change the result.
     deployment.signal("lenient", "go", None)
     [*known, replayed], _ = deployment.output("lenient")

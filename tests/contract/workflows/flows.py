@@ -8,11 +8,10 @@ from deployment import Deployment, Json
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 QUICK_RETRIES = {"first_seconds": 0, "max_seconds": 0}
 REJECTED = {"kind": "work", "payload": {"action": "reject", "seconds": 0}}
+ROLLBACK = {"rollback": True}
 
 needs_steps = pytest.mark.not_for(command="a command has no steps")
 cancels_losers = pytest.mark.not_for(**dict.fromkeys(["threads", "processes"], "a thread cannot be cancelled"))
-# For the rules that a task shares with a workflow.
-both_kinds = pytest.mark.parametrize("kind", ["flow", "workflow"])
 
 
 def submit(deployment: Deployment, id: str, *ops: Json, kind: str = "workflow", **fields: Any) -> str:
@@ -25,12 +24,26 @@ def step(name: str, **fields: Any) -> Json:
     return {"run": name, "value": name, **fields}
 
 
+def undoable(name: str, undo: Json | None = None, **fields: Any) -> Json:
+    """Returns a step with an undo, whose code follows the fields in `undo`."""
+    return step(name, undo=undo or {}, **fields)
+
+
 def sleep(name: str, seconds: int = HOUR) -> Json:
     return {"sleep": name, "seconds": seconds}
 
 
 def receive(name: str, channel: str, **fields: Any) -> Json:
     return {"receive": name, "of": channel, **fields}
+
+
+def select(name: str, **fields: Any) -> Json:
+    return {"select": name, **fields}
+
+
+def deploy(file: str, before: Json | None, after: Json | None) -> Json:
+    """Returns code that changes when the file is created, and changes back when it is deleted."""
+    return {"if": file, "then": after, "else": before}
 
 
 def do(*ops: Json) -> Json:

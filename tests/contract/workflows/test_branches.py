@@ -1,10 +1,9 @@
-"""What a branch does outside steps is neither cut short nor trusted."""
+"""What a branch does outside steps is neither cut short nor trusted, and a wait in a branch leaves the whole handler."""
 
 import pytest
 from deployment import Deployment, Json, numbered
-from waiting import wait_for
 
-from workflows.flows import do, needs_steps, sleep, step, submit
+from workflows.flows import HOUR, do, needs_steps, receive, sleep, step, submit
 
 pytestmark = needs_steps
 
@@ -35,13 +34,28 @@ def test_a_loser_that_outlasts_its_handler_releases_a_shared_limiter(shared: Dep
 
 
 @pytest.mark.not_for(**dict.fromkeys(["threads", "processes"], "the system decides every race of threads"))
-def test_a_race_that_io_decides_is_reported_or_stops_a_strict_workflow(shared: Deployment) -> None:
+def test_a_race_that_io_decides_has_diverged(shared: Deployment) -> None:
     offers = [do(step("quote-a"), {"pause": 600}), do(step("quote-b"), {"pause": 200})]
-    race = {"race": offers, "then": [step("book-a"), step("book-b")]}
-    lenient, strict = (submit(shared, f"io-race-{kind}", race, kind=kind) for kind in ("workflow", "strict"))
+    id = submit(shared, "io-race", {"race": offers, "then": [step("book-a"), step("book-b")]})
 
-    shared.wait_until(lenient, "succeeded")
-    wait_for("the warning", lambda: any(all(word in line for word in (lenient, "quote-a", "quote-b")) for line in shared.log().split("\n")))
+    assert shared.permanent_error(id)["code"] == "diverged"
+    assert shared.step_runs(id) == {"quote-a": 1, "quote-b": 1}
 
-    assert shared.permanent_error(strict)["code"] == "diverged"
-    assert shared.step_runs(strict) == {"quote-a": 1, "quote-b": 1}
+
+def test_a_wait_in_a_branch_leaves_a_handler_that_is_blocked_on_an_event(shared: Deployment) -> None:
+    id = submit(shared, "ballot", {"event": {"loop": 2, "body": receive("vote", "votes")}}, step("announce"))
+    for round, vote in enumerate(["yes", "no"]):
+        shared.wait_until_suspended(id, f"vote-{round}")
+        shared.send(id, "votes", vote)
+
+    assert shared.output(id) == [["yes", "no"], "announce"]
+
+
+def test_a_retry_in_a_branch_leaves_a_handler_that_is_blocked_on_a_queue(shared: Deployment) -> None:
+    crawl = {"queue": [step("a", errors=1, backoff=HOUR), step("b"), step("c")], "workers": 2}
+    id = submit(shared, "crawl", crawl, step("index"))
+    shared.wait_until_suspended(id, "a")
+    shared.server.advance(HOUR)
+
+    assert shared.output(id) == [["a", "b", "c"], "index"]
+    assert shared.step_runs(id) == {"a": 2, "b": 1, "c": 1, "index": 1}

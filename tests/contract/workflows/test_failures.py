@@ -5,7 +5,7 @@ import re
 import pytest
 from deployment import Deployment, Json
 
-from workflows.flows import HOUR, REJECTED, both_kinds, do, gather, needs_steps, sleep, step, submit
+from workflows.flows import HOUR, REJECTED, do, gather, needs_steps, sleep, step, submit
 
 pytestmark = needs_steps
 
@@ -33,15 +33,14 @@ def test_a_failure_that_was_compensated_outlasts_a_replay(shared: Deployment, id
     assert shared.parts(id, "step")["ship"]["state"] == "failed"
 
 
-@both_kinds
 @pytest.mark.parametrize("attempts", [1, 2])
-def test_a_failure_names_its_step_and_omits_the_frames_of_the_library(shared: Deployment, kind: str, attempts: int) -> None:
-    id = f"named-{kind}-{attempts}"
+def test_a_failure_names_its_step_and_omits_the_frames_of_the_library(shared: Deployment, attempts: int) -> None:
+    id = f"named-{attempts}"
     ops = [step("list"), step("charge", errors=attempts)]
-    shared.submit(id, kind=kind, payload={"ops": ops}, max_attempts=attempts, backoff={"first_seconds": HOUR, "max_seconds": HOUR})
+    shared.submit(id, kind="workflow", payload={"ops": ops}, max_attempts=attempts, backoff={"first_seconds": HOUR, "max_seconds": HOUR})
     job = shared.wait_until(id, "quarantined" if attempts == 1 else "waiting")
     assert job["failed_step"] == "charge", job
-    assert job["error"]["message"].startswith("step charge: ") == (kind == "workflow"), job
+    assert job["error"]["message"].startswith("step charge: "), job
     assert not re.search(r"holdfast/_|src/(replay|worker|client)/|holdfast_worker::", job["error"]["stack"]), job["error"]["stack"]
     shared.client.cancel("jobs", id)
 

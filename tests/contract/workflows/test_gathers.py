@@ -2,14 +2,13 @@
 
 from deployment import Deployment
 
-from workflows.flows import DAY, both_kinds, echo, gather, needs_steps, sleep, step, submit
+from workflows.flows import DAY, echo, gather, needs_steps, sleep, step, submit
 
 pytestmark = needs_steps
 
 
-@both_kinds
-def test_a_finished_gather_outlasts_its_childrens_queue(shared: Deployment, kind: str) -> None:
-    id = submit(shared, f"trial-{kind}", gather("mail", echo("welcome", queue="urgent")), sleep("trial", 30 * DAY), step("bill"), kind=kind)
+def test_a_finished_gather_outlasts_its_childrens_queue(shared: Deployment) -> None:
+    id = submit(shared, "trial", gather("mail", echo("welcome", queue="urgent")), sleep("trial", 30 * DAY), step("bill"))
     shared.wait_until_suspended(id, "trial")
     shared.server.advance(20 * DAY)
     shared.client.call("DELETE", "/api/queues/purge?queue=urgent")
@@ -17,18 +16,17 @@ def test_a_finished_gather_outlasts_its_childrens_queue(shared: Deployment, kind
     assert shared.output(id) == [["welcome"], None, "bill"]
 
 
-@both_kinds
-def test_a_finished_gather_allows_new_payloads_but_no_other_children(shared: Deployment, kind: str) -> None:
+def test_a_finished_gather_allows_new_payloads_but_no_other_children(shared: Deployment) -> None:
     a, b = echo("a"), echo("b")
     extended = [{**each, "payload": {**each["payload"], "footer": None}} for each in (a, b)]
     lists = {"extended": extended, "longer": [a, b, echo("c")], "shorter": [a], "swapped": [b, a]}
     for name, children in lists.items():
-        fan = {"if": f"deploy-{kind}", "then": gather("mail", *children), "else": gather("mail", a, b)}
-        shared.wait_until_suspended(submit(shared, f"{name}-{kind}", fan, sleep("trial"), step("bill"), kind=kind), "trial")
-    shared.touch(f"deploy-{kind}")
+        fan = {"if": "new-children", "then": gather("mail", *children), "else": gather("mail", a, b)}
+        shared.wait_until_suspended(submit(shared, name, fan, sleep("trial"), step("bill")), "trial")
+    shared.touch("new-children")
     shared.server.advance("1h")
-    assert shared.output(f"extended-{kind}") == [["a", "b"], None, "bill"]
-    for id in (f"{name}-{kind}" for name in ("longer", "shorter", "swapped")):
+    assert shared.output("extended") == [["a", "b"], None, "bill"]
+    for id in ("longer", "shorter", "swapped"):
         error = shared.permanent_error(id)
         assert error["code"] == "job_conflict" and "mail" in error["message"], error
         assert (shared.step_runs(id), len(shared.parts(id, "child"))) == ({}, 2)

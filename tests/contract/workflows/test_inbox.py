@@ -3,14 +3,13 @@
 from deployment import Deployment
 from waiting import wait_for
 
-from workflows.flows import HOUR, both_kinds, cancels_losers, do, needs_steps, receive, sleep, step, submit
+from workflows.flows import DAY, HOUR, cancels_losers, do, needs_steps, receive, step, submit
 
 pytestmark = needs_steps
 
 
-@both_kinds
-def test_each_round_of_a_review_gets_its_own_answer(shared: Deployment, kind: str) -> None:
-    id = submit(shared, f"review-{kind}", {"loop": 2, "body": do(step("draft"), receive("verdict", "review"))}, kind=kind)
+def test_each_round_of_a_review_gets_its_own_answer(shared: Deployment) -> None:
+    id = submit(shared, "review", {"loop": 2, "body": do(step("draft"), receive("verdict", "review"))})
     for round, verdict in enumerate(["revise", "approve"]):
         shared.wait_until_suspended(id, f"verdict-{round}")
         shared.send(id, "review", verdict)
@@ -63,29 +62,30 @@ def test_a_receive_that_has_timed_out_takes_no_later_message(shared: Deployment)
 
 @cancels_losers
 def test_a_receive_that_has_lost_a_race_takes_no_message(shared: Deployment) -> None:
-    race = {"race": [receive("first", "replies"), sleep("deadline")], "cancel": True}
+    race = {"race": [receive("first", "replies"), step("call", errors=1, backoff=HOUR)], "cancel": True}
     id = submit(shared, "lost-reply", race, step("remind", hold="reminded"), receive("second", "replies"))
-    shared.wait_until_suspended(id, "first", "deadline")
+    shared.wait_until_suspended(id, "first", "call")
     shared.server.advance(HOUR)
 
     shared.wait_for_step(id, "remind")
     shared.send(id, "replies", "late")
     shared.touch("reminded")
-    assert shared.output(id) == [[1, None, None], "remind", "late"]
+    assert shared.output(id) == [[1, "call", None], "remind", "late"]
 
 
-def test_a_receive_behind_io_keeps_its_deadline_when_another_branch_wakes_the_job(shared: Deployment) -> None:
+def test_a_receive_behind_io_keeps_its_deadline_when_a_retry_wakes_the_job(shared: Deployment) -> None:
+    retries = do(step("first", errors=1, backoff=HOUR), step("second", errors=1, backoff=DAY))
     reply = do({"pause": 200}, receive("reply", "replies", seconds=2 * HOUR, default="none"))
-    id = submit(shared, "patient", {"parallel": [do(sleep("first"), {"signal": "go"}), reply]})
+    id = submit(shared, "slow-branch", {"parallel": [retries, reply]})
     shared.wait_until_suspended(id, "first", "reply")
     shared.server.advance(HOUR)
 
-    shared.wait_until_suspended(id, "go", "reply")
+    shared.wait_until_suspended(id, "second", "reply")
     shared.server.advance(HOUR)
-    shared.wait_until_suspended(id, "go")
+    shared.wait_until_suspended(id, "second")
 
-    shared.signal(id, "go")
-    assert shared.output(id) == [[[None, None], [None, "none"]]]
+    shared.server.advance(DAY)
+    assert shared.output(id) == [[["first", "second"], [None, "none"]]]
 
 
 def test_a_message_stays_with_its_receive_after_a_crash(deployment: Deployment) -> None:

@@ -1,11 +1,14 @@
-"""A follow-up with the job's own id continues that job."""
+"""A workflow continues with `continue_with`, or with a follow-up that has its own id."""
 
-from deployment import Deployment
+import pytest
+from deployment import Deployment, Json
 from waiting import wait_for
 
-from workflows.flows import DAY, child, gather, needs_steps, sleep, step, submit
+from workflows.flows import DAY, HOUR, child, do, gather, needs_steps, receive, sleep, step, submit, undoable
 
 pytestmark = needs_steps
+
+CONTINUE = {"continue": [{"signal": "end"}]}
 
 
 def test_an_endless_loop_keeps_its_id_until_it_is_cancelled(shared: Deployment) -> None:
@@ -43,9 +46,9 @@ def test_a_parent_waits_for_the_last_round_of_its_child(shared: Deployment) -> N
 
 
 def test_a_task_that_follows_up_with_its_own_id_ends(shared: Deployment) -> None:
-    id = submit(shared, "sub-9", step("bill"), {"follow": None, "again": True}, kind="flow")
-    assert shared.output(id) == ["bill", None]
-    assert shared.step_runs(id) == {"bill": 1}
+    id = submit(shared, "sub-9", {"follow": None, "again": True}, kind="plain")
+    assert shared.output(id) == [None]
+    assert shared.runs().count(id) == 1
 
 
 def test_a_continuation_can_keep_the_options_of_its_job(deployment: Deployment) -> None:
@@ -63,3 +66,49 @@ def test_a_continuation_can_keep_the_options_of_its_job(deployment: Deployment) 
     deployment.expire_leases()
     deployment.start("next")
     assert deployment.output(id) == ["ended"]
+
+
+@pytest.mark.parametrize(
+    ("id", "ending"),
+    [
+        pytest.param("continued", CONTINUE, id="plain"),
+        pytest.param("continued-caught", {"swallow": CONTINUE, "then": step("apologize")}, id="caught"),
+        pytest.param("continued-finally", {"try": CONTINUE, "finally": step("close")}, id="finally"),
+    ],
+)
+def test_nothing_runs_after_a_continuation(shared: Deployment, id: str, ending: Json) -> None:
+    submit(shared, id, step("bill"), ending, step("pay-out"), receive("next", "top-ups"))
+    shared.wait_until_suspended(id, "end")
+    shared.signal(id, "end", "ended")
+
+    assert shared.output(id) == ["ended"]
+    assert shared.step_order(id) == ["bill"]
+
+
+def test_a_handler_that_catches_its_continuation_and_returns_still_continues(shared: Deployment) -> None:
+    id = submit(shared, "continued-returned", {"swallow": CONTINUE})
+    shared.wait_until_suspended(id, "end")
+    shared.signal(id, "end", "ended")
+
+    assert shared.output(id) == ["ended"]
+
+
+def test_a_continuation_lets_begun_steps_finish_and_no_other_branch_go_on(shared: Deployment) -> None:
+    branches = [
+        do(step("export", hold="exported"), step("mail")),
+        undoable("charge", errors=1, backoff=HOUR),
+        do(step("count", hold="counted"), CONTINUE),
+    ]
+    id = submit(shared, "continued-beside", {"parallel": branches})
+    for name in ("export", "charge"):
+        shared.wait_for_step(id, name)
+    shared.touch("counted")
+    wait_for("the record", lambda: "count" in shared.parts(id, "step"))
+    shared.touch("exported")
+
+    shared.wait_until_suspended(id, "charge")
+    assert "export" in shared.parts(id, "step")
+    shared.server.advance(HOUR)
+
+    shared.wait_until_suspended(id, "end")
+    assert shared.step_runs(id) == {"export": 1, "charge": 2, "count": 1}

@@ -3,7 +3,7 @@
 from deployment import Deployment
 from waiting import wait_for
 
-from workflows.flows import both_kinds, child, do, gather, needs_steps, sleep, step, submit
+from workflows.flows import child, do, gather, needs_steps, sleep, step, submit
 
 pytestmark = needs_steps
 
@@ -12,7 +12,7 @@ def test_a_bulk_replay_skips_children_that_were_compensated(shared: Deployment) 
     ship = gather("ship", child(step("ship", decline=True), queue="bulk"))
     submit(shared, "refunded", {"try": ship, "except": "ChildFailed", "then": step("refund")})
     submit(shared, "refunding", {"try": ship, "except": "ChildFailed", "then": do(step("refund"), {"signal": "end"})})
-    submit(shared, "lenient", {**ship, "allow_failures": True}, step("refund"), {"signal": "end"}, kind="flow")
+    submit(shared, "lenient", {**ship, "allow_failures": True}, step("refund"), {"signal": "end"})
     submit(shared, "blocked", ship)
     shared.wait_until("refunded", "succeeded")
     shared.wait_until_suspended("refunding", "end")
@@ -33,11 +33,10 @@ def test_a_bulk_replay_skips_children_that_were_compensated(shared: Deployment) 
     assert shared.output("refunding") == [{"caught": "ChildFailed", "then": ["refund", None]}]
 
 
-@both_kinds
-def test_a_corrected_payload_can_keep_steps_and_keys(shared: Deployment, kind: str) -> None:
-    start, kept, dropped = [step("charge"), {"signal": "approved"}], f"kept-{kind}", f"dropped-{kind}"
+def test_a_corrected_payload_can_keep_steps_and_keys(shared: Deployment) -> None:
+    start, kept, dropped = [step("charge"), {"signal": "approved"}], "kept", "dropped"
     for id in (kept, dropped):
-        submit(shared, id, *start, step("ship", decline=True), kind=kind)
+        submit(shared, id, *start, step("ship", decline=True))
         shared.signal(id, "approved", "ada")
         shared.wait_until(id, "quarantined")
 

@@ -3,27 +3,44 @@
 from deployment import Deployment, numbered
 from waiting import wait_for
 
-from workflows.flows import both_kinds, needs_steps, step, submit
+from workflows.flows import ROLLBACK, echo, gather, needs_steps, receive, select, sleep, step, submit
 
 pytestmark = needs_steps
 
 
-@both_kinds
-def test_no_step_begins_after_a_cancel(shared: Deployment, kind: str) -> None:
-    id = f"cancelled-{kind}"
+def test_no_step_begins_after_a_cancel(shared: Deployment) -> None:
     rest = {"try": step("charge"), "except": "any", "then": step("refund")}
-    submit(shared, id, step("reserve", hold=id), rest, step("ship"), kind=kind)
+    id = submit(shared, "cancelled", step("reserve", hold="reserved"), rest, step("ship"))
     shared.wait_for_step(id, "reserve")
-    shared.client.cancel("jobs", id)
-    shared.touch(id)
+    shared.cancel(id)
+    shared.touch("reserved")
+
     shared.wait_until(id, "cancelled")
     assert shared.step_runs(id) == {"reserve": 1}
     assert list(shared.parts(id, "step")) == ["reserve"]
 
 
-@both_kinds
-def test_a_slow_step_counts_although_its_neighbour_fails(shared: Deployment, kind: str) -> None:
-    id = submit(shared, f"neighbours-{kind}", {"parallel": [step("slow", millis=300), step("flaky", errors=3)]}, kind=kind)
+def test_a_step_or_wait_in_a_task_is_unsupported_whatever_the_handler_catches(shared: Deployment) -> None:
+    calls = {
+        "run": step("charge"),
+        "sleep": sleep("rest"),
+        "signal": {"signal": "paid"},
+        "receive": receive("reply", "replies"),
+        "select": select("next", signals=["paid"]),
+        "gather": gather("fan", echo("x")),
+        "rollback": ROLLBACK,
+    }
+    for name, call in calls.items():
+        id = submit(shared, f"task-{name}", {"swallow": call}, kind="plain")
+
+        error = shared.wait_until(id, "waiting")["error"]
+        assert error["class"] == "unsupported" and "workflow" in error["message"], error
+        assert (shared.step_runs(id), shared.parts(id, "child")) == ({}, {}), id
+        shared.cancel(id)
+
+
+def test_a_slow_step_counts_although_its_neighbour_fails(shared: Deployment) -> None:
+    id = submit(shared, "neighbours", {"parallel": [step("slow", millis=300), step("flaky", errors=3)]})
     assert shared.output(id) == [["slow", "flaky"]]
     assert shared.step_runs(id) == {"slow": 1, "flaky": 4}
 

@@ -6,7 +6,7 @@ from urllib.parse import quote
 import pytest
 from deployment import Deployment
 
-from workflows.flows import both_kinds, child, gather, needs_steps, receive, sleep, step, submit
+from workflows.flows import child, gather, needs_steps, receive, sleep, step, submit
 
 pytestmark = needs_steps
 
@@ -14,21 +14,19 @@ MIB = 1024 * 1024
 TYPES = ["number", "time", "bytes", "set", "map"]
 
 
-@both_kinds
-def test_steps_signals_and_outputs_may_be_large(shared: Deployment, kind: str) -> None:
+def test_steps_signals_and_outputs_may_be_large(shared: Deployment) -> None:
     large = step("x", repeat=MIB // 4)
-    id = submit(shared, f"large-{kind}", large, gather("fan", child(large)), {"signal": "text"}, kind=kind)
+    id = submit(shared, "large", large, gather("fan", child(large)), {"signal": "text"})
     shared.wait_until_suspended(id, "text")
     shared.signal(id, "text", "y" * (MIB // 4))
     is_whole = shared.output(id) == ["x" * (MIB // 4), [["x" * (MIB // 4)]], "y" * (MIB // 4)]
     assert is_whole and shared.step_runs(id) == {"x": 1}
 
 
-@both_kinds
-def test_a_result_over_the_limit_is_refused_with_the_limit(shared: Deployment, kind: str) -> None:
+def test_a_result_over_the_limit_is_refused_with_the_limit(shared: Deployment) -> None:
     # The quotation marks count.
     fits, exceeds = {"run": "fits", "value": "x", "repeat": MIB - 2}, {"run": "exceeds", "value": "x", "repeat": MIB - 1}
-    id = submit(shared, f"limit-{kind}", fits, exceeds, kind=kind)
+    id = submit(shared, "limit", fits, exceeds)
     error = shared.permanent_error(id)
     assert error["code"] == "too_large" and "exceeds" in error["message"], error
     assert str(MIB) in error["message"] or "1 MiB" in error["message"], error
@@ -72,5 +70,4 @@ def test_a_result_that_would_change_is_refused(shared: Deployment) -> None:
 
 def test_a_workflow_gets_the_results_of_children_that_keep_no_output(shared: Deployment) -> None:
     fan = gather("fan", *(child({"run": "count", "value": number}, kind="quiet") for number in (1, 2)))
-    assert shared.output(submit(shared, "sum-workflow", fan)) == [[[1], [2]]]
-    assert shared.output(submit(shared, "sum-flow", fan, kind="flow")) == [[None, None]]
+    assert shared.output(submit(shared, "sum", fan)) == [[[1], [2]]]

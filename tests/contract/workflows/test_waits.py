@@ -4,7 +4,7 @@ import pytest
 from deployment import Deployment, numbered
 from holdfast import HoldfastError
 
-from workflows.flows import DAY, HOUR, both_kinds, do, echo, gather, needs_steps, sleep, step, submit
+from workflows.flows import DAY, HOUR, do, echo, gather, needs_steps, sleep, step, submit
 
 pytestmark = needs_steps
 
@@ -68,11 +68,10 @@ def test_the_clocks_of_parallel_sleeps_start_together(shared: Deployment) -> Non
     assert shared.output(id) == [[[None, f"woke-{each}"] for each in hours]]
 
 
-@both_kinds
-def test_a_reminder_leaves_the_signal_open(shared: Deployment, kind: str) -> None:
+def test_a_reminder_leaves_the_signal_open(shared: Deployment) -> None:
     first, second = ({"signal": name, "of": "approved", "seconds": DAY} for name in ("day-1", "day-2"))
     approval = {"try": first, "except": "WaitTimedOut", "then": do(step("remind"), second)}
-    id = submit(shared, f"approval-{kind}", approval, sleep("rest"), kind=kind)
+    id = submit(shared, "approval", approval, sleep("rest"))
     shared.wait_until_suspended(id, "day-1")
     shared.server.advance(DAY)
     shared.wait_until_suspended(id, "day-2")
@@ -83,16 +82,14 @@ def test_a_reminder_leaves_the_signal_open(shared: Deployment, kind: str) -> Non
     assert shared.output(id) == [{"caught": "WaitTimedOut", "then": ["remind", "ada"]}, None]
 
 
-@both_kinds
-def test_a_signal_that_a_plain_wait_has_closed_cannot_be_awaited_again(shared: Deployment, kind: str) -> None:
+def test_a_signal_that_a_plain_wait_has_closed_cannot_be_awaited_again(shared: Deployment) -> None:
     waits = [{"signal": "approved", "seconds": 0, "default": None}, {"signal": "again", "of": "approved"}]
-    error = shared.permanent_error(submit(shared, f"closed-{kind}", *waits, kind=kind))
+    error = shared.permanent_error(submit(shared, "closed", *waits))
     assert error["code"] == "invalid" and "approved" in error["message"], error
 
 
-@both_kinds
-def test_stray_signals_do_not_keep_out_the_awaited_one(shared: Deployment, kind: str) -> None:
-    id = submit(shared, f"strays-{kind}", {"signal": "go"}, kind=kind)
+def test_stray_signals_do_not_keep_out_the_awaited_one(shared: Deployment) -> None:
+    id = submit(shared, "strays", {"signal": "go"})
     shared.wait_until_suspended(id, "go")
     for name in numbered("stray", 100):
         shared.signal(id, name)
@@ -102,11 +99,10 @@ def test_stray_signals_do_not_keep_out_the_awaited_one(shared: Deployment, kind:
     assert shared.output(id) == [1]
 
 
-@both_kinds
-def test_a_gather_waits_only_for_its_own_children(shared: Deployment, kind: str) -> None:
+def test_a_gather_waits_only_for_its_own_children(shared: Deployment) -> None:
     shared.client.create_queue("idle")
     slow = {"try": gather("c.slow", echo("never", queue="idle"), seconds=HOUR), "except": "WaitTimedOut"}
-    id = submit(shared, f"own-{kind}", slow, gather("c", echo("quick")), kind=kind)
+    id = submit(shared, "own", slow, gather("c", echo("quick")))
     shared.wait_until_suspended(id, "c.slow")
     shared.server.advance(HOUR)
     assert shared.output(id) == [{"caught": "WaitTimedOut", "then": None}, ["quick"]]

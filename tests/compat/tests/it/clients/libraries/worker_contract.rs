@@ -74,13 +74,16 @@ fn workflows_record_steps_and_wait_without_a_worker() -> Result<()> {
 fn ordinary_code_is_correct_in_a_workflow() -> Result<()> {
     check_subjects(
         &LIBRARIES,
-        "workflows --ignore=workflows/test_{cleanup,children,inbox,retries,handovers,paths}.py",
+        "workflows --ignore=workflows/test_{cancels,undos,children,inbox,retries,handovers,paths}.py",
     )
 }
 
 #[test]
-fn workflows_retry_steps_receive_messages_and_clean_up() -> Result<()> {
-    check_subjects(&LIBRARIES, "workflows/test_{cleanup,children,inbox,retries}.py")
+fn workflows_retry_steps_receive_messages_and_undo() -> Result<()> {
+    check_subjects(
+        &LIBRARIES,
+        "workflows/test_{cancels,undos,children,inbox,retries}.py",
+    )
 }
 
 #[test]
