@@ -20,10 +20,15 @@ def feature_level(fixture: Path) -> int:
 *EARLIER, LATEST = sorted((file.parent for file in REPOSITORY.glob("tests/releases/*/version.json")), key=feature_level)
 
 
+def handovers(fixture: Path) -> list[str]:
+    """Returns the handovers whose first half the fixture's libraries can run."""
+    level = feature_level(fixture)
+    return [name for name, each in HANDOVERS.items() if each.feature_level <= level <= (each.last_feature_level or level)]
+
+
 def recordings(fixture: Path) -> list[tuple[str, str]]:
     """Returns the handover and the subject of each folder that the fixture's `workflows.tar.gz` must have."""
-    names = [name for name, handover in HANDOVERS.items() if handover.feature_level <= feature_level(fixture)]
-    return [(name, subject) for name in names for subject in RELEASED_SUBJECTS]
+    return [(name, subject) for name in handovers(fixture) for subject in RELEASED_SUBJECTS]
 
 
 def unpack(archive: Path, folder: Path, prefix: str = "") -> None:

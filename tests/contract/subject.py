@@ -18,6 +18,7 @@ from waiting import LIMIT_SECONDS, wait_for
 
 SUBJECTS = ("threads", "asyncio", "processes", "node", "rust", "command")
 PROGRAMS = Path(__file__).absolute().with_name("programs")
+RELEASED_PROGRAMS = PROGRAMS.with_name("released")
 REPOSITORY = PROGRAMS.parents[2]
 
 
@@ -39,6 +40,8 @@ class Settings:
     workflows: Sequence[str] = ("workflow",)
     # The folder with the Python and Node.js libraries.
     libraries: str = os.environ.get("CONTRACT_LIBRARIES", str(REPOSITORY / "clients"))
+    # The name of a program in `released`, which then replaces the subject's own.
+    program: str | None = None
 
 
 class Subject:
@@ -53,7 +56,7 @@ class Subject:
             **variables,
             "CONTRACT_SETTINGS": json.dumps(asdict(settings)),
             "CONTRACT_LIBRARIES": settings.libraries,
-            "PYTHONPATH": f"{settings.libraries}/python{os.pathsep}{PROGRAMS}",
+            "PYTHONPATH": os.pathsep.join([f"{settings.libraries}/python", str(PROGRAMS), str(RELEASED_PROGRAMS)]),
         }
         with self._log.open("x") as log:
             self._process = subprocess.Popen(
@@ -101,11 +104,12 @@ class Subject:
 
 def _command(settings: Settings) -> list[str]:
     if settings.subject == "node":
-        return ["node", str(PROGRAMS / "worker.mjs")]
+        return ["node", str(RELEASED_PROGRAMS / f"{settings.program}.mjs" if settings.program else PROGRAMS / "worker.mjs")]
     if settings.subject == "rust":
         return [os.environ["CONTRACT_RUST_WORKER"]]
     if settings.subject != "command":
-        return [sys.executable, "-m", "holdfast._command", "tasks", *_flags(queues=",".join(settings.queues), health=settings.health)]
+        flags = _flags(queues=",".join(settings.queues), health=settings.health)
+        return [sys.executable, "-m", "holdfast._command", settings.program or "tasks", *flags]
     flags = _flags(
         name=settings.name,
         queues=",".join(settings.queues),
