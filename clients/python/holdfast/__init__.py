@@ -7,14 +7,12 @@ from ._client.handle import AsyncJobHandle, JobHandle
 from ._client.submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from ._integrations.rehearsal import run_twice
 from ._replay.job import Job, Saved, current_job
-from ._replay.steps import Steps
+from ._replay.steps import Selected, StepOptions, Steps
 from ._values.endings import (
-    Cancelled,
     Permanent,
     RetryAfter,
     Snooze,
     StepFailed,
-    StepInterrupted,
     Stopped,
     Suspended,
     Unsupported,
@@ -29,7 +27,6 @@ __all__ = [
     "AsyncJobHandle",
     "Backoff",
     "BatchError",
-    "Cancelled",
     "Client",
     "HoldfastError",
     "Job",
@@ -42,9 +39,10 @@ __all__ = [
     "RetryAfter",
     "Saved",
     "ScheduleOptions",
+    "Selected",
     "Snooze",
     "StepFailed",
-    "StepInterrupted",
+    "StepOptions",
     "Steps",
     "Stopped",
     "Submission",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import contextvars
+import json
 import os
 import threading
 import time
@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
+from queue import Queue
 from typing import Any
 
-import holdfast
 from holdfast import AsyncClient, AsyncJobHandle, Client, Job, JobFailed, JobHandle, NewJob, Permanent, WaitTimedOut
 
 Op = dict[str, Any]
@@ -43,9 +43,9 @@ class Declined(Permanent):
         self.reason = reason
 
 
-CLASSES = {"Broken": Broken, "Declined": Declined, "WaitTimedOut": WaitTimedOut, "ChildFailed": Permanent, "any": Exception, None: ()}
-INTERRUPTIONS = {"Cancelled": holdfast.Cancelled, "StepInterrupted": holdfast.StepInterrupted}
-CLASSES.update(INTERRUPTIONS)
+CLASSES = {"Broken": Broken, "Declined": Declined, "WaitTimedOut": WaitTimedOut, "any": Exception, None: ()}
+CODES = {"child_failed": "ChildFailed", "rolled_back": "RolledBack"}
+CLASSES.update(dict.fromkeys(CODES.values(), Permanent))
 
 
 @cache
@@ -59,9 +59,12 @@ class Run:
 
     def __init__(self, job: Job, worker: str, release: int) -> None:
         self.job, self.worker, self.release, self.is_frozen = job, worker, release, False
+        self.tasks: list[asyncio.Task[None]] = []  # A loop holds its tasks only weakly.
 
-    def begin_step(self, op: Op, name: str, key: str) -> None:
+    def begin_step(self, op: Op, name: str, key: str, undone: Op | None) -> None:
         append("steps", f"{self.job.id} {name} {key}")
+        if undone:
+            append("undos", json.dumps({"job": self.job.id, "step_key": self.job.steps.key(undone["step"]), **undone}, default=str))
         if op.get("exit"):
             os._exit(1)
 
@@ -92,6 +95,11 @@ class Run:
             return op["value"] * op["repeat"]
         return SAMPLES[op["type"]] if "type" in op else op.get("value")
 
+    def submit_on_thread(self, op: Op) -> None:
+        thread = threading.Thread(target=CLIENT.submit, args=(self.job.queue, op.get("id"), op["submit"], op.get("payload")))
+        thread.start()
+        thread.join()
+
     def follow(self, op: Op) -> None:
         payload = self.job.payload if op["follow"] is None else {"ops": op["follow"]}
         self.job.follow_up(self.job.kind, payload, id=self.job.id if op.get("again") else op.get("id"))
@@ -119,8 +127,14 @@ class PlainRun(Run):
             return steps.signal(op["signal"] + ending, **chosen(op, "of", "seconds", "default"))
         if "receive" in op:
             return steps.receive(op["receive"] + ending, **chosen(op, "of", "seconds", "default"))
+        if "select" in op:
+            return event_of(steps.select(op["select"] + ending, **chosen(op, "channels", "signals", "seconds")))
+        if "rollback" in op:
+            return steps.rollback()
+        if "submit" in op and op.get("thread"):
+            return self.submit_on_thread(op)
         if "submit" in op:
-            CLIENT.submit(self.job.queue, kind=op["submit"], payload=op.get("payload"))
+            CLIENT.submit(self.job.queue, op.get("id"), op["submit"], op.get("payload"))
             return None
         if "continue" in op:
             return self.job.continue_with({"ops": op["continue"]})
@@ -142,6 +156,12 @@ class PlainRun(Run):
                 return [future.result() for future in self.start(threads, op["parallel"], ending)]
         if "race" in op:
             return self.race(op, ending)
+        if "settle" in op:
+            return self.settle(op, ending)
+        if "event" in op:
+            return self.event(op, ending)
+        if "queue" in op:
+            return self.queue(op, ending)
         if "try" in op:
             return self.attempt(op, ending)
         if "if" in op:
@@ -157,11 +177,14 @@ class PlainRun(Run):
         try:
             return self.perform(op["swallow"], ending)
         except BaseException:
+            self.perform(op.get("then"), ending)
             return "swallowed"
 
     def step(self, op: Op, name: str) -> Any:
-        def code(key):
-            self.begin_step(op, name, key)
+        def code(key, op=op, name=name, undone=None):
+            self.begin_step(op, name, key, undone)
+            if op.get("wait"):
+                self.job.steps.sleep("inside", 1)
             while is_held(op):
                 time.sleep(POLL_SECONDS)
             time.sleep(op.get("millis", 0) / 1000)
@@ -174,15 +197,16 @@ class PlainRun(Run):
             value = self.finish_step(op, name)
             return CLIENT.submit(self.job.queue, kind=op["submit"], payload={"action": "return"}) if "submit" in op else value
 
+        def undo(key, result):
+            code(key, op["undo"], f"undo:{name}", {"step": name, "result": result})
+
         self.block_if(self.freezes(op, name, "before"))
-        value = self.job.steps.run(name, code, **step_options(op))
+        value = self.job.steps.run(name, code, **step_options(op, undo))
         self.block_if(self.freezes(op, name, "after"))
         return step_result(op, value)
 
     def start(self, threads: ThreadPoolExecutor, ops: list[Op], ending: str) -> list[Future[Any]]:
-        """Starts the branches. One that submits a job needs the handler's context, so that the submission is recorded."""
-        contexts = [contextvars.copy_context() if "'submit'" in repr(each) else contextvars.Context() for each in ops]
-        return [threads.submit(context.run, self.perform, each, ending) for context, each in zip(contexts, ops, strict=False)]
+        return [threads.submit(self.perform, each, ending) for each in ops]
 
     def race(self, op: Op, ending: str) -> list[Any]:
         threads = ThreadPoolExecutor(len(op["race"]))
@@ -190,7 +214,49 @@ class PlainRun(Run):
         done, _ = wait(futures, return_when=FIRST_COMPLETED)
         threads.shutdown(wait=False)
         place = min(map(futures.index, done))
-        return [place, futures[place].result(), self.perform(sequel(op, place), ending)]
+        return [place, None if op.get("peek") else futures[place].result(), self.perform(sequel(op, place), ending)]
+
+    def settle(self, op: Op, ending: str) -> list[Any]:
+        with ThreadPoolExecutor(len(op["settle"])) as threads:
+            futures = self.start(threads, op["settle"], ending)
+            wait(futures)
+        return ["rejected" if future.exception() else future.result() for future in futures]
+
+    def event(self, op: Op, ending: str) -> Any:
+        outcomes, is_done = {}, threading.Event()
+
+        def work():
+            outcomes[0] = self.outcome(op["event"], ending)
+            is_done.set()
+
+        threading.Thread(target=work, daemon=True).start()
+        is_done.wait()
+        return results(outcomes)[0]
+
+    def queue(self, op: Op, ending: str) -> list[Any]:
+        outcomes, places = {}, Queue()
+        for place in range(len(op["queue"])):
+            places.put(place)
+
+        def work():
+            while (place := places.get()) is not None:
+                outcomes[place] = self.outcome(op["queue"][place], ending)
+                places.task_done()
+
+        for _ in range(op["workers"]):
+            threading.Thread(target=work, daemon=True).start()
+        try:
+            places.join()
+        finally:
+            for _ in range(op["workers"]):
+                places.put(None)
+        return results(outcomes)
+
+    def outcome(self, op: Op, ending: str) -> Any:
+        try:
+            return self.perform(op, ending)
+        except Exception as error:
+            return error
 
     def attempt(self, op: Op, ending: str) -> Any:
         try:
@@ -232,8 +298,14 @@ class AsyncRun(Run):
             return await steps.signal_async(op["signal"] + ending, **chosen(op, "of", "seconds", "default"))
         if "receive" in op:
             return await steps.receive_async(op["receive"] + ending, **chosen(op, "of", "seconds", "default"))
+        if "select" in op:
+            return event_of(await steps.select_async(op["select"] + ending, **chosen(op, "channels", "signals", "seconds")))
+        if "rollback" in op:
+            return await steps.rollback_async()
+        if "submit" in op and op.get("thread"):
+            return await asyncio.get_running_loop().run_in_executor(None, self.submit_on_thread, op)
         if "submit" in op:
-            await ASYNC_CLIENT.submit(self.job.queue, kind=op["submit"], payload=op.get("payload"))
+            await ASYNC_CLIENT.submit(self.job.queue, op.get("id"), op["submit"], op.get("payload"))
             return None
         if "continue" in op:
             return self.job.continue_with({"ops": op["continue"]})
@@ -254,6 +326,12 @@ class AsyncRun(Run):
             return await self.parallel(op, ending)
         if "race" in op:
             return await self.race(op, ending)
+        if "settle" in op:
+            return await self.settle(op, ending)
+        if "event" in op:
+            return await self.event(op, ending)
+        if "queue" in op:
+            return await self.queue(op, ending)
         if "try" in op:
             return await self.attempt(op, ending)
         if "if" in op:
@@ -267,11 +345,14 @@ class AsyncRun(Run):
         try:
             return await self.perform(op["swallow"], ending)
         except BaseException:
+            await self.perform(op.get("then"), ending)
             return "swallowed"
 
     async def step(self, op: Op, name: str) -> Any:
-        async def code(key):
-            self.begin_step(op, name, key)
+        async def code(key, op=op, name=name, undone=None):
+            self.begin_step(op, name, key, undone)
+            if op.get("wait"):
+                await self.job.steps.sleep_async("inside", 1)
             await self.hold(op)
             if "millis" in op:
                 await asyncio.sleep(op["millis"] / 1000)
@@ -284,8 +365,11 @@ class AsyncRun(Run):
             value = self.finish_step(op, name)
             return await ASYNC_CLIENT.submit(self.job.queue, kind=op["submit"], payload={"action": "return"}) if "submit" in op else value
 
+        async def undo(key, result):
+            await code(key, op["undo"], f"undo:{name}", {"step": name, "result": result})
+
         await self.block_if(self.freezes(op, name, "before"))
-        value = await self.job.steps.run_async(name, code, **step_options(op))
+        value = await self.job.steps.run_async(name, code, **step_options(op, undo))
         await self.block_if(self.freezes(op, name, "after"))
         return step_result(op, value)
 
@@ -306,7 +390,45 @@ class AsyncRun(Run):
                 for task in tasks:
                     task.cancel()
         place = min(map(tasks.index, done))
-        return [place, tasks[place].result(), await self.perform(sequel(op, place), ending)]
+        return [place, None if op.get("peek") else tasks[place].result(), await self.perform(sequel(op, place), ending)]
+
+    async def settle(self, op: Op, ending: str) -> list[Any]:
+        outcomes = await asyncio.gather(*(self.perform(each, ending) for each in op["settle"]), return_exceptions=True)
+        return ["rejected" if isinstance(each, BaseException) else each for each in outcomes]
+
+    async def event(self, op: Op, ending: str) -> Any:
+        outcomes, is_done = {}, asyncio.Event()
+
+        async def work():
+            outcomes[0] = await self.outcome(op["event"], ending)
+            is_done.set()
+
+        self.tasks.append(asyncio.create_task(work()))
+        await is_done.wait()
+        return results(outcomes)[0]
+
+    async def queue(self, op: Op, ending: str) -> list[Any]:
+        outcomes, places = {}, asyncio.Queue()
+        for place in range(len(op["queue"])):
+            places.put_nowait(place)
+
+        async def work():
+            while True:
+                place = await places.get()
+                outcomes[place] = await self.outcome(op["queue"][place], ending)
+                places.task_done()
+
+        workers = [asyncio.create_task(work()) for _ in range(op["workers"])]
+        await places.join()
+        for worker in workers:
+            worker.cancel()
+        return results(outcomes)
+
+    async def outcome(self, op: Op, ending: str) -> Any:
+        try:
+            return await self.perform(op, ending)
+        except Exception as error:
+            return error
 
     async def attempt(self, op: Op, ending: str) -> Any:
         try:
@@ -338,14 +460,26 @@ def class_of(error: BaseException) -> str:
         return "Declined"
     if isinstance(error, WaitTimedOut):
         return "WaitTimedOut"
-    for name, cls in INTERRUPTIONS.items():
-        if isinstance(error, cls):
-            return name
-    return "ChildFailed" if isinstance(error, Permanent) and error.code == "child_failed" else "other"
+    return CODES.get(error.code, "other") if isinstance(error, Permanent) else "other"
 
 
-def step_options(op: Op) -> dict[str, Any]:
-    options = chosen(op, "max_attempts", "shield")
+def results(outcomes: dict[int, Any]) -> list[Any]:
+    """Returns the results in the order of their places, or raises the first error."""
+    ordered = [outcomes[place] for place in sorted(outcomes)]
+    for each in ordered:
+        if isinstance(each, Exception):
+            raise each
+    return ordered
+
+
+def event_of(selected: Any) -> Op | None:
+    return selected and {"name": selected.name, "value": selected.value}
+
+
+def step_options(op: Op, undo: Any) -> dict[str, Any]:
+    options = chosen(op, "max_attempts")
+    if "undo" in op:
+        options["undo"] = undo
     if "backoff" in op:
         options["backoff"] = {"first_seconds": op["backoff"], "max_seconds": op["backoff"], "jitter": 0}
     if "timeout" in op:

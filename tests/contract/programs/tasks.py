@@ -132,12 +132,10 @@ task, handler, mailer = (work_async, handle_async, mail_async) if SETTINGS["subj
 worker.task(kind="work", **options)(task)
 worker.task(kind="mail", **options)(mailer)
 interpreter = flow_async if SETTINGS["subject"] == "asyncio" else flow
-worker.task(kind="quiet", **{**options, "output": False})(interpreter)
-if "flow" not in SETTINGS["workflows"]:
-    worker.task(kind="flow", **options)(interpreter)
-flags = ["strict", "cleanup"]
-for kind in dict.fromkeys([*SETTINGS["workflows"], *flags]):
-    worker.workflow(kind=kind, **options, **{flag: True for flag in flags if flag in kind})(interpreter)
+worker.task(kind="plain", **options)(interpreter)
+worker.workflow(kind="quiet", **{**options, "output": False})(interpreter)
+for kind in dict.fromkeys(["flow", *SETTINGS["workflows"]]):
+    worker.workflow(kind=kind, **options)(interpreter)
 worker.on("other", **options)(handler)
 elsewhere = worker.task(kind="remote", queue="elsewhere", **options)(task)
 if SETTINGS["release"] == 2:

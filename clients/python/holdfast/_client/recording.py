@@ -1,7 +1,10 @@
 """The hook through which a workflow records the client calls of its handler, so that a later run does not repeat them."""
 
+import threading
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import ContextVar
+from functools import cache, partial, wraps
 from typing import Any, Protocol
 
 from .submission import NewJob
@@ -36,3 +39,35 @@ def current() -> Recorder | None:
 def identified(queue: str, job: NewJob) -> NewJob:
     """Returns the job with the id under which it will be submitted."""
     return found.identify(queue, job) if not job._step and (found := current()) else job
+
+
+@cache
+def follow_threads() -> None:
+    """Passes the recorder on to the threads that a handler starts, and to the work that it submits to a pool.
+
+    Neither inherits context variables, and Python has no hook for them. Their calls would be repeated in every run.
+    """
+    start = threading.Thread.start
+    submit: Callable[..., Future[Any]] = ThreadPoolExecutor.submit
+
+    @wraps(start)
+    def start_with_recorder(thread: threading.Thread) -> None:
+        if found := current():
+            vars(thread)["run"] = partial(_with_recorder, found, thread.run)
+        start(thread)
+
+    @wraps(submit)
+    def submit_with_recorder(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        if not (found := current()):
+            return submit(pool, function, *args, **kwargs)
+        # A thread that the pool starts for this work may go on to work for other code, so the thread gets no recorder.
+        future: Future[Any] = _with_recorder(None, submit, pool, partial(_with_recorder, found, function), *args, **kwargs)
+        return future
+
+    threading.Thread.start = start_with_recorder  # type: ignore[method-assign, assignment]
+    ThreadPoolExecutor.submit = submit_with_recorder  # type: ignore[method-assign, assignment]
+
+
+def _with_recorder(given: Recorder | None, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    with recorder.set(given):
+        return function(*args, **kwargs)

@@ -13,10 +13,9 @@ from .._client.async_client import AsyncClient
 from .._client.errors import HoldfastError
 from .._client.submission import NewJob
 from .._client.wire.transport import run_now
-from .._replay.history import OTHER_PARTS_MAX, Part
+from .._replay.history import OTHER_PARTS_MAX, ROLLBACK, Part
 from .._replay.job import Job, is_async
 from .._replay.mode import ASYNC, BLOCKING
-from .._replay.rules import TASK, WORKFLOW, Rules
 from .._replay.runs import deliver, output_of
 from .._values.endings import Permanent, Snooze, Unsupported
 from .._values.failures import blame_of
@@ -38,17 +37,18 @@ def run_twice(handler: Callable[..., Any], payload: Any = None, *, id: str = "te
     `signals` and the `messages` of each channel complete first, and then the earliest sleep, backoff or timeout. A child is run the same
     way, by the handler that `children` has for its kind, or else by its task. Returns the handler's last return value.
 
-    `handler` takes the `Job`, or is a workflow whose arguments are in `payload`. With `workflow=True`, a plain handler also follows the
-    rules of a workflow: a failed step is retried until its last attempt. Other errors propagate to the test.
+    `handler` takes the `Job`, or is a workflow whose arguments are in `payload`. With `workflow=True`, a plain handler is a workflow too,
+    and may have steps. A failed step or undo is retried until its last attempt. Other errors propagate to the test. A `select` gets the
+    messages of its channels in turn, and then its signals.
     """
     claim = {"id": id, "queue": "test", "kind": "test", "payload": payload, "payload_version": payload_version}
     signals = {name: exact_json(value, f"the signal {name}") for name, value in (signals or {}).items()}
     inbox = {channel: exact_json(list(values), f"the channel {channel}") for channel, values in (messages or {}).items()}
-    if isinstance(handler, Task) and handler._handler.rules.records_failures:
+    if isinstance(handler, Task) and handler._handler.is_workflow:
         claim.update(kind=handler.kind, queue=handler.queue, payload=handler.new_job(**payload or {})._encoded().payload)
         claim.update(payload_version=handler._options.get("payload_version") or payload_version)
         return Rehearsal(claim, signals, children or {}, inbox).run_task(handler)
-    return Rehearsal(claim, signals, children or {}, inbox).run(handler, is_async(handler), WORKFLOW if workflow else TASK)
+    return Rehearsal(claim, signals, children or {}, inbox).run(handler, is_async(handler), workflow)
 
 
 class Rehearsal:
@@ -64,6 +64,8 @@ class Rehearsal:
         self._parts: dict[tuple[str, str], Part] = {}
         self._children: dict[str, dict[str, Any]] = {}  # Each child job as first submitted, by name.
         self._tasks: dict[str, Any] = {}  # The task that made each child, by the child's id.
+        self._marks: set[str] = set()
+        self._won: set[str] = set()  # The signals that a select has returned.
         self._crashed: set[str] = set()
         self._dates: dict[str, float] = {}  # Simulated deadline of each pending wait.
         self._now = 0.0
@@ -73,18 +75,19 @@ class Rehearsal:
     def run_task(self, task: Task[..., Any]) -> Any:
         self._claim["max_attempts"] = task._handler.max_attempts or _ATTEMPTS
         self._claim["backoff"] = task._handler.backoff
-        return self.run(task._handler.function, task._handler.is_async, task._handler.rules)
+        return self.run(task._handler.function, task._handler.is_async, task._handler.is_workflow)
 
-    def run(self, handler: Callable[[Job], Any], is_async: bool, rules: Rules) -> Any:
+    def run(self, handler: Callable[[Job], Any], is_async: bool, is_workflow: bool) -> Any:
         """Delivers the job until the handler has returned twice, and returns its last value."""
         has_returned = False
         deliveries = 0
         while deliveries < _DELIVERIES_MAX:
             claim = copy.deepcopy({**self._claim, "parts": len(self._parts), "steps": list(self._steps.values())})
+            claim["undos"] = sorted(self._marks)
             self._job = job = Job(claim, self._tell)
             job._make_handle = lambda record: AsyncClient()._make_handle(record)
             job._prepare = self._prepare
-            job._rules = rules
+            job._is_workflow = is_workflow
             value, has_failed = self._deliver(job, handler, is_async)
 
             if not (job._reason or job._is_suspended or has_failed):
@@ -116,7 +119,7 @@ class Rehearsal:
                 return None, False
             cause = blame_of(error)
             is_transient = isinstance(error, Exception) and not isinstance(error, (Permanent, Snooze, Unsupported))
-            if cause and not cause.code and is_transient and job._rules.records_failures:
+            if cause and not cause.code and is_transient and job._is_workflow:
                 return None, True
             raise
 
@@ -131,7 +134,7 @@ class Rehearsal:
 
         rehearsal = Rehearsal(claim, self._signals, self._handlers, self._messages)
         try:
-            value = rehearsal.run(function, is_async(function), TASK) if function else rehearsal.run_task(task)
+            value = rehearsal.run(function, is_async(function), False) if function else rehearsal.run_task(task)
             has_output = function or task._handler.output or claim.get("returns")
             reader: Any = task._handler.function if task else function
             return {"state": "succeeded", "output": output_of(rehearsal._job, reader, value) if has_output else None}
@@ -151,7 +154,8 @@ class Rehearsal:
                 return self._report(fields)
 
             if verb == "parts":
-                if first := {entry["name"] for entry in fields["parts"] if "job" not in entry and not entry.get("gather")} - self._crashed:
+                steps = {entry["name"] for entry in fields["parts"] if "duration_ms" in entry and not entry.get("gather")}
+                if first := steps - self._crashed:
                     self._crashed |= first
                     raise HoldfastError(409, "lease_lost", "the worker has died before the record")
                 return {"parts": copy.deepcopy([self._add(entry) for entry in fields["parts"]])}
@@ -160,7 +164,7 @@ class Rehearsal:
                 return {"parts": copy.deepcopy(list(self._parts.values()))}
 
             if verb == "wait":
-                return self._wait(fields.get("any") or [fields], fields.get("stay", False))
+                return self._wait(fields["any"], fields.get("stay", False))
 
             if verb == "result":
                 self._claim["result"] = {"key": fields["key"], "state": "reserved"}
@@ -177,7 +181,8 @@ class Rehearsal:
     def _report(self, fields: dict[str, Any]) -> dict[str, Any]:
         for retry in fields.get("retries", ()):
             self._state_of(retry["name"]).update(attempts=retry["attempt"], due=False, date=self._now + retry["seconds"])
-        return {"parts": []}
+        self._marks.update(fields.get("mark", ()))
+        return {"parts": [], "marked": fields.get("mark", [])}
 
     def _date_of(self, wait: dict[str, Any]) -> float:
         if wait["for"] == "retry":
@@ -186,6 +191,8 @@ class Rehearsal:
 
     def _add(self, entry: dict[str, Any]) -> Part:
         name = entry["name"]
+        if entry.get("permanent") or name.startswith("undo:"):
+            self._marks.discard(name.removeprefix("undo:"))
         if "failed" in entry:
             return self._keep("step", name, "failed", output=entry["output"], error={"code": entry["failed"]})
         if "job" not in entry:
@@ -199,6 +206,12 @@ class Rehearsal:
 
     def _wait(self, waits: list[dict[str, Any]], stays: bool) -> dict[str, Any]:
         """Suspends the job, and completes the first of its waits before the next delivery."""
+        if any(wait["for"] == "cancelled_children" for wait in waits):
+            for part in self._parts.values():
+                if part["state"] == "queued":
+                    part["state"] = "cancelled"
+            return {"state": "running", "over": [ROLLBACK]}
+
         self._dates = {wait["name"]: self._date_of(wait) for wait in waits}
         if stays:
             due = [wait["name"] for wait in waits if wait["for"] == "retry" and self._dates[wait["name"]] <= self._now]
@@ -214,6 +227,8 @@ class Rehearsal:
         elif receivers := [wait for wait in waits if wait["for"] == "message" and self._unread.get(wait["of"])]:
             first = receivers[0]
             self._keep("message", first["name"], "succeeded", output=copy.deepcopy(self._unread[first["of"]].popleft()))
+        elif selects := [wait for wait in waits if wait["for"] == "select" and self._select(wait)]:
+            first = selects[0]
         else:
             first = min(waits, key=lambda wait: self._dates[wait["name"]])
             self._now = self._dates[first["name"]]
@@ -222,6 +237,19 @@ class Rehearsal:
 
         self._claim["woken_by"] = first["name"]
         return {"state": "waiting"}
+
+    def _select(self, wait: dict[str, Any]) -> Part | None:
+        """Records the next event of a select, if there is one."""
+        for channel in wait["channels"]:
+            if unread := self._unread.get(channel):
+                return self._keep("message", wait["name"], "succeeded", channel=channel, output=copy.deepcopy(unread.popleft()))
+
+        for signal in wait["signals"]:
+            if signal in self._signals and signal not in self._won:
+                self._won.add(signal)
+                self._keep("signal", signal, "succeeded", output=copy.deepcopy(self._signals[signal]))
+                return self._keep("message", wait["name"], "succeeded", signal=signal)
+        return None
 
     def _keep(self, type: str, name: str, state: str, **fields: Any) -> Part:
         if type != "child" and (type, name) not in self._parts:

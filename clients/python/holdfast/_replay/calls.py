@@ -5,7 +5,7 @@ import heapq
 import itertools
 from collections.abc import Iterator
 
-from .call import Call, State
+from .call import WORKING, Call, State
 from .delivery import Actor
 from .history import Order, Part, order_of
 
@@ -17,6 +17,7 @@ class Calls:
         self._all: dict[Call, None] = {}
         self._by_state: list[dict[Call, None]] = [{} for _ in range(len(State))]
         self._ready: list[tuple[Order, int, Call]] = []
+        self._receives: dict[Call, None] = {}
         self._numbers = itertools.count()
         self.actors: dict[Actor, int] = {}  # The threads and tasks that are inside calls, each with the number of its calls.
         self.blocked_loops: set[asyncio.AbstractEventLoop] = set()  # The event loops that a blocking call is blocking.
@@ -33,13 +34,15 @@ class Calls:
     def add(self, call: Call) -> None:
         if call not in self._all:
             self._all[call] = self._by_state[call.state][call] = None
+            if call.takes_message:
+                self._receives[call] = None
             if not call.has_left:
                 self.actors[call.actor] = self.actors.get(call.actor, 0) + 1
                 if loop := call.blocked_loop:
                     self.blocked_loops.add(loop)
 
     def leave(self, call: Call) -> None:
-        """Marks that the caller has left the call. The call stays pending while its record or its children are being sent."""
+        """Marks that the caller has left the call. The call stays if it must finish, or its record or children are being sent."""
         call.has_left = True
         call.event = None
         if (count := self.actors.get(call.actor, 0)) > 1:
@@ -48,11 +51,14 @@ class Calls:
             self.actors.pop(call.actor, None)
         if loop := call.blocked_loop:
             self.blocked_loops.discard(loop)
-        if call.state not in (State.ADDING, State.RECORDING):
+
+        is_finished = call.state is State.RELEASED or (call.state in (State.READY, State.PARKED) and not call.is_rollback)
+        if is_finished or not (call.must_finish or call.state in (State.ADDING, State.RECORDING)):
             self.discard(call)
 
     def discard(self, call: Call) -> None:
         self._all.pop(call, None)
+        self._receives.pop(call, None)
         self._by_state[call.state].pop(call, None)
 
     def move(self, call: Call, state: State) -> None:
@@ -88,11 +94,26 @@ class Calls:
         event, call.event = call.event, None
         if event:
             event.set()
+        if call.has_left:
+            self.discard(call)
 
     def first_ready(self) -> Call | None:
         while self._ready and self._ready[0][2] not in self._by_state[State.READY]:
             heapq.heappop(self._ready)
         return self._ready[0][2] if self._ready else None
+
+    def receive_beside_wait(self) -> tuple[Call, Call] | None:
+        """Returns a pending receive or select and another pending wait, if there is such a pair."""
+        if not self._receives or len(self._all) == 1:
+            return None
+
+        waits = [call for call in self._all
+                 if call.wait and not (call.is_step or call.has_left) and call.state not in (State.RELEASED, State.PARKED)]
+        return next(((call, other) for call in waits if call.takes_message for other in waits if other is not call), None)
+
+    def has_unfinished(self) -> bool:
+        """Returns whether a call that must finish has yet to reach its outcome."""
+        return any(call.must_finish for call in self.having(State.ASKED, State.WAITING, *WORKING))
 
     def having(self, *states: State) -> list[Call]:
         return [call for state in states for call in self._by_state[state]]

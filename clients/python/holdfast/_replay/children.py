@@ -48,7 +48,7 @@ class Children:
 
     def outcome(self) -> Part | None:
         recorded = self._history.find("timer", self._name) or self._history.find("step", self._name)
-        return recorded or (None if self._jobs else self._unrecorded(0))
+        return recorded or (None if self._jobs else {"type": "step", "name": self._name, "state": "succeeded", "output": {"failed": []}})
 
     async def prepare(self, mode: Mode, seen: int) -> None:
         """Finds the children that the server does not have yet, and validates all of them before the first is submitted."""
@@ -102,15 +102,17 @@ class Children:
     def have_cancelled(self) -> bool:
         return "cancelled" in self._states()
 
-    def have_finished(self) -> bool:
-        """Returns whether all children have been added and have ended, and none was cancelled."""
-        return self._states().isdisjoint((None, "cancelled", *_OPEN))
+    def are_added(self) -> bool:
+        return None not in self._states()
+
+    def have_succeeded(self) -> bool:
+        return self._states() == {"succeeded"}
 
     def _states(self) -> set[str | None]:
         return {(self._history.find("child", name) or {}).get("state") for name in self._names}
 
-    def entry(self) -> dict[str, Any] | None:
-        """Returns the step that records the gather's outcome, or None if nothing is to be recorded.
+    def entry(self) -> dict[str, Any]:
+        """Returns the step that records the gather's outcome.
 
         Once the step is recorded, replaying a child does not change the outcome.
         """
@@ -119,16 +121,10 @@ class Children:
 
         failures = self._failures()
         raises = bool(failures) and not self._allows_failures
-        if raises and not self._job._rules.records_failures:
-            return None
-
         record = {"count": len(self._jobs), "digests": "".join(self._digests), **gather_record.pack(failures)}
         if raises:
             record.update(code="child_failed", message=self._describe(failures))
         return {"output": record, "gather": True, **({"failed": "child_failed"} if raises else {})}
-
-    def unrecorded_outcome(self) -> Part:
-        return {**self._unrecorded(self._history.sequence), "output": gather_record.pack(self._failures())}
 
     def results(self, outcome: Part) -> list[Any] | Permanent:
         """Returns the outputs, or the error `child_failed`."""
@@ -142,9 +138,6 @@ class Children:
         if failures and not self._allows_failures:
             return Permanent("child_failed", record.get("message") or self._describe(failures))
         return [_failure(part, *failures[place]) if place in failures else self._output(place, part) for place, part in self._children()]
-
-    def _unrecorded(self, sequence: int) -> Part:
-        return {"type": "step", "name": self._name, "state": "succeeded", "sequence": sequence, "output": {"failed": []}}
 
     def _output(self, place: int, part: Part) -> Any:
         try:
@@ -232,8 +225,7 @@ class Children:
             name = self._names[place]
             is_random = not child._has_own_id and fields["id"] == child.id
             entry = {"name": name, "job": fields, "seen": seen, "random_id": is_random}
-            if job._rules.passes_on_identity:
-                fields.update({"returns": True, "key": key_of(job, f"child\n{name}")} if is_random else {"returns": True})
+            fields.update({"returns": True, "key": key_of(job, f"child\n{name}")} if is_random else {"returns": True})
 
             if (size := len(encode(entry)) + 1) > BATCH_BYTES_MAX:
                 raise Permanent("too_large", f"the child {name} has {size} bytes, and the limit is {BATCH_BYTES_MAX}")

@@ -12,7 +12,6 @@ from .._values.recorded import Reading
 from .._values.references import HandleMaker
 from .driver import Mailbox
 from .history import History
-from .rules import Rules
 from .step_states import StepState, StepStates
 
 # A thread or a task that runs a handler's code.
@@ -33,7 +32,7 @@ class Delivery(Protocol):
     timeout_seconds: int | None
     _label: str
     _claim: dict[str, Any]
-    _rules: Rules
+    _is_workflow: bool
     _reason: str | None
     _attempt: int
     _failures: int
@@ -41,12 +40,16 @@ class Delivery(Protocol):
     _make_handle: HandleMaker
     _is_cancelling: bool
     _is_suspended: bool
+    _is_continuing: bool
+    _is_in_handler: bool
+    _is_left: bool
     _has_ended: bool
+    _has_succeeded: bool
+    _follow_ups: list[tuple[str, NewJob]]
     _root: Actor | None
     _earlier_threads: list[threading.Thread] | None
     _orm_connections: list[Any] | None
-    _patience: float
-    _patient_runs: int
+    _is_patient: bool
     _link: tuple[Mailbox, Send] | None
     _add_parts_now: Callable[[dict[str, Any]], dict[str, Any] | None] | None
     _cached_history: History | None
@@ -57,28 +60,27 @@ class Delivery(Protocol):
     @property
     def _earlier(self) -> Delivery | None: ...
 
-    def check(self) -> None: ...
-
     def _refuse_in_step(self, what: str) -> None: ...
 
     def _suspend(self) -> None: ...
 
     def _stop(self, reason: str) -> None: ...
 
-    def _note_cancelling(self) -> None: ...
+    def _note_cancel(self) -> None: ...
 
     def _is_stalled(self) -> bool: ...
 
 
 class Stepping:
-    """One attempt of a step, as its code sees it. `state` is None if the step shares the job's attempts and checkpoint."""
+    """One attempt of a step, as its code sees it."""
 
-    def __init__(self, job: Delivery, name: str, state: StepState | None):
+    def __init__(self, job: Delivery, name: str, state: StepState, is_undo: bool):
         self.job = job
         self.name = name
         self.state = state
-        self.attempt = state.attempts + 1 if state else 0
-        self.checkpoint = state.checkpoint if state else None
+        self.attempt = state.attempts + 1
+        self.checkpoint = state.checkpoint
+        self.is_undo = is_undo
         self.has_timed_out = False
 
 
@@ -94,7 +96,7 @@ def is_last_attempt(job: Delivery) -> bool:
 
 def reading_of(job: Delivery) -> Reading:
     """Returns the options for reading the result of a step or a child."""
-    return Reading(has_classes=True, is_strict=job._rules.keeps_types, make_handle=job._make_handle)
+    return Reading(has_classes=True, is_strict=True, make_handle=job._make_handle)
 
 
 def key_of(job: Delivery, name: str) -> str:

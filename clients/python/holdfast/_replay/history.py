@@ -6,9 +6,9 @@ from collections import defaultdict
 from datetime import datetime
 from typing import Any
 
+from .._values import legacy
 from .._values.annotations import restore
-from .._values.classes import name_of
-from .._values.endings import Cancelled, Permanent
+from .._values.endings import Permanent
 
 Part = dict[str, Any]
 # Sort key of a part: sequence number, then end time. Parts stored before the server had sequence numbers sort first.
@@ -18,7 +18,11 @@ CHILDREN_MAX = 10_000
 OTHER_PARTS_MAX = 1000
 # Approximate memory of a decoded part, without its output.
 PART_BYTES = 1024
-_OWN_NAME = re.compile(r"submit:[\da-f]{16}|(submit|send|signal):.+:\d+|cancel:\d+")
+# The name of the wait for cancelled children, and the step which records that a cancel has begun to undo.
+ROLLBACK = "rollback"
+CANCEL_RECORD = "rollback:cancel"
+_ROLLBACK_CALL = re.compile(r"rollback:\d+")
+_COMPENSATION = re.compile(r"undo:.+|rollback:(cancel|\d+:done)")
 
 
 class History:
@@ -27,23 +31,31 @@ class History:
         self.sequence = 0  # Every part up to this sequence number is known.
         self.replayed = 0  # The last sequence number that existed before this run.
         self.path: list[tuple[int, str]] = []  # The sequence numbers and names of the calls that earlier runs have recorded.
-        self.passed_sequence = 0  # The highest sequence number of a step that the handler has received, or no longer wants.
-        self.has_interruption = False  # Whether a cancel has interrupted a call.
+        self.rollbacks: list[str] = []  # The names of the rollbacks among those calls.
+        self._passed_sequence = 0  # The highest sequence number of a step that the handler has received, or no longer wants.
         self.size = 0  # The approximate memory of the parts, in bytes.
         self.newest: Part | None = None  # The step, message or timeout with the highest sequence number.
         self._has_changeable_part = False
+        self._compensated_sequence = 0  # The highest sequence number of a step that the engine has recorded for itself.
         self._known: defaultdict[str, dict[str, Part]] = defaultdict(dict)
         # The steps, messages and timeouts. Signals are excluded, because a signal may arrive long before its wait, or never
         # be awaited.
         self._outcomes: list[tuple[Order, str]] = []
-        self._calls: list[tuple[int, str]] = []  # The outcomes without those of recorded client calls, in the form of `path`.
         self._expected: list[tuple[Order, str]] = []  # Heap of the outcomes that the handler is expected to reach.
-        self._overtaken: list[tuple[Order, str]] = []  # Heap of the parts that `skip` has taken from `_expected`.
         self._passed: set[str] = set()
 
     @property
     def count(self) -> int:
         return sum(map(len, self._known.values()))
+
+    @property
+    def has_children(self) -> bool:
+        return bool(self._known["child"])
+
+    @property
+    def passed_sequence(self) -> int:
+        """The highest sequence number of a step that the handler will not react to any more."""
+        return max(self._passed_sequence, self._compensated_sequence)
 
     @property
     def is_reusable(self) -> bool:
@@ -55,9 +67,9 @@ class History:
         self.sequence = other.sequence
         self.size = other.size
         self.newest = other.newest
+        self._compensated_sequence = other._compensated_sequence
         self._known.update({type: dict(parts) for type, parts in list(other._known.items())})
         self._outcomes = sorted(other._outcomes)
-        self._calls = sorted(other._calls)
         self._expected = list(self._outcomes)
 
     def find(self, type: str, name: str) -> Part | None:
@@ -82,16 +94,16 @@ class History:
             # A child has no sequence number, and a replay of the job may clear a failed step.
             if not part.get("sequence") or part["state"] not in ("succeeded", "timed_out"):
                 self._has_changeable_part = True
-                self.has_interruption = self.has_interruption or is_cancelled(part)
 
     def _expect(self, part: Part) -> None:
         name = part["name"]
         order = order_of(part)
-        self._outcomes.append((order, name))
-        heapq.heappush(self._expected, (order, name))
+        if part["type"] == "step" and is_compensation(name):
+            self._compensated_sequence = max(self._compensated_sequence, order[0])
+        else:
+            self._outcomes.append((order, name))
+            heapq.heappush(self._expected, (order, name))
 
-        if not is_own_name(name):
-            self._calls.append((order[0], name))
         if order[0] and (not self.newest or order[0] > self.newest["sequence"]):
             self.newest = part
 
@@ -102,14 +114,18 @@ class History:
     def note_loaded(self) -> None:
         """Marks the known parts as those of earlier runs."""
         self.replayed = self.sequence
-        self.path = sorted(self._calls)
+        self.path = sorted((order[0], name) for order, name in self._outcomes)
+        self.rollbacks = [name for name in self._known["step"] if name.startswith(ROLLBACK) and _ROLLBACK_CALL.fullmatch(name)]
         self.is_loaded = True
+
+        if self._has_changeable_part and any(map(legacy.is_cleanup_begun, self._known["step"].values())):
+            raise Permanent("diverged", "the job has begun its cleanup under version 0.4.0 (try: finish it with that version's library)")
 
     def pass_by(self, name: str) -> None:
         """Marks that the handler has received the outcome of `name`, or no longer wants it."""
         self._passed.add(name)
         if step := self.find("step", name):
-            self.passed_sequence = max(self.passed_sequence, step.get("sequence") or 0)
+            self._passed_sequence = max(self._passed_sequence, step.get("sequence") or 0)
 
     def pass_next(self, type: str, name: str) -> Part | None:
         """Works like `pass_by` and returns the part, but only if the part has succeeded and is the next one that is expected."""
@@ -126,34 +142,24 @@ class History:
         heapq.heappop(expected)
         self._passed.add(name)
         if type == "step":
-            self.passed_sequence = max(self.passed_sequence, part.get("sequence") or 0)
+            self._passed_sequence = max(self._passed_sequence, part.get("sequence") or 0)
         return part
 
     def expects(self, before: Order | None = None) -> bool:
         """Returns whether the handler has yet to reach an expected part that precedes `before`, or any expected part if `before` is None.
         """
-        return self._has_pending(self._expected, before)
+        expected = self._expected
+        while expected and expected[0][1] in self._passed:
+            heapq.heappop(expected)
+        return bool(expected) and (before is None or expected[0][0] < before)
 
-    def skip(self, before: Order) -> None:
+    def skip(self, before: Order | None) -> None:
         """Stops expecting the parts that precede `before`, which a deploy may have removed or reordered."""
         while self.expects(before):
-            heapq.heappush(self._overtaken, heapq.heappop(self._expected))
-
-    def may_reach(self, before: Order | None = None) -> bool:
-        """Works like `expects`, for the skipped parts. The handler still reaches those if a deploy has only added a step in front."""
-        return self._has_pending(self._overtaken, before)
-
-    def forget_skipped(self, before: Order) -> None:
-        while self.may_reach(before):
-            heapq.heappop(self._overtaken)
-
-    def _has_pending(self, heap: list[tuple[Order, str]], before: Order | None) -> bool:
-        while heap and heap[0][1] in self._passed:
-            heapq.heappop(heap)
-        return bool(heap) and (before is None or heap[0][0] < before)
+            heapq.heappop(self._expected)
 
     def last_step(self) -> str | None:
-        steps = (part for name, part in self._known["step"].items() if not is_own_name(name))
+        steps = (part for name, part in self._known["step"].items() if not is_compensation(name))
         return max(steps, key=order_of, default={}).get("name")
 
     def steps_and_timers(self) -> list[Part]:
@@ -163,8 +169,8 @@ class History:
         """Rejects a step before its code runs, if recording the step would exceed the limit on parts."""
         count = running + sum([len(self._known[type]) for type in ("step", "signal", "timer", "message")])
         if count >= OTHER_PARTS_MAX and count - sum(f"{step}.0" in self._known["child"] for step in self._known["step"]) >= OTHER_PARTS_MAX:
-            limit = f"a job has up to {OTHER_PARTS_MAX} steps, sleeps and signals"
-            raise Permanent("too_many_parts", f"step {name}: {limit} (try: continue in a follow-up)")
+            limit = f"a job has up to {OTHER_PARTS_MAX} steps, sleeps, signals and submissions"
+            raise Permanent("too_many_parts", f"step {name}: {limit} (try: continue in a follow-up, or use submit_many)")
 
     def check_room_for_children(self, name: str, count: int) -> None:
         if len(self._known["child"]) + count > CHILDREN_MAX:
@@ -180,25 +186,21 @@ def seconds_between(earlier: Part, later: Part) -> float:
     return float((times[1] - times[0]).total_seconds()) if all(isinstance(each, datetime) for each in times) else 0
 
 
-def is_own_name(name: str) -> bool:
-    """Returns whether the name is that of a recorded client call."""
-    return ":" in name and bool(_OWN_NAME.fullmatch(name))
+def is_compensation(name: str) -> bool:
+    """Returns whether the name is that of a step which the engine records for a rollback or a cancel, and which no handler calls."""
+    return ":" in name and bool(_COMPENSATION.fullmatch(name))
 
 
 def is_abandoned(part: Part) -> bool:
-    return _has_ended_as(part, "abandoned")
-
-
-def is_cancelled(part: Part) -> bool:
-    return _has_ended_as(part, "cancelled")
-
-
-def _has_ended_as(part: Part, code: str) -> bool:
-    """Returns whether a library has ended the call with this code. A step's own error may have the same code, but has its own class."""
-    if part["state"] != "failed" or part["type"] != "step" or (part.get("error") or {}).get("code") != code:
+    """Returns whether a handler has cancelled the call. A step's own error may have the same code, but has its own class."""
+    if part["state"] != "failed" or part["type"] != "step" or (part.get("error") or {}).get("code") != "abandoned":
         return False
-    classes = (part.get("output") or {}).get("classes")
-    return not classes or (code == "cancelled" and classes[0] in ("Cancelled", name_of(Cancelled)))
+    return not (part.get("output") or {}).get("classes")
+
+
+def has_failed_for_good(part: Part) -> bool:
+    """Returns whether a step has ended in a permanent error, and so has had no effect to undo."""
+    return part["state"] == "failed" and bool((part.get("output") or {}).get("permanent")) and not legacy.is_interrupted(part)
 
 
 def output_of(part: Part) -> Any:

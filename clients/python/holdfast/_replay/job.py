@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from datetime import datetime
-from typing import Any, NamedTuple, Unpack
+from typing import Any, NamedTuple, NoReturn, Unpack
 
 from .._client.errors import HoldfastError
 from .._client.submission import JobOptions, NewJob
@@ -20,14 +20,11 @@ from .delivery import Actor, Send, Stepping, _current, _stepping
 from .driver import Mailbox
 from .history import History
 from .mode import Mode
-from .rules import TASK
 from .step_states import StepStates
 from .steps import Steps
+from .thresholds import QUIET_SECONDS
 
 _Tell = Callable[..., Awaitable[dict[str, Any]]]
-
-# Interval at which `sleep` checks whether the step that has called it has timed out.
-_STEP_POLL_SECONDS = 0.1
 
 
 class Saved(NamedTuple):
@@ -42,10 +39,10 @@ class Job:
 
     # Converts `(queue, job)` pairs to request entries, passing them through the submit middleware.
     _prepare: Callable[[list[tuple[str, NewJob]]], Coroutine[Any, Any, list[dict[str, Any]]]]
-    _is_suspended = _has_ended = False
-    _rules = TASK
+    _is_workflow = _is_suspended = _is_continuing = False
+    _is_in_handler = _has_ended = _has_succeeded = False
+    _is_left = False  # Whether the engine is ending the handler.
     _steps: Steps | None = None
-    _on_steps: Callable[[], None] | None = None
     # The mailbox of the worker's event loop, and the function that sends requests from that loop.
     _link: tuple[Mailbox, Send] | None = None
     # Tries to add parts from the calling thread. Returns None if the request must go through `_link`.
@@ -59,8 +56,7 @@ class Job:
     # still be alive.
     _earlier: Job | None = None
     _later: Job | None = None
-    _patience = 0.0
-    _patient_runs = 0
+    _is_patient = False  # Whether a run has been suspended too early, so that the next gives its busy code more time.
     _read_signals: Sequence[str] = ()
 
     def __init__(self, claim: dict[str, Any], tell: Callable[..., dict[str, Any]], lease_seconds: int = 30):
@@ -80,7 +76,7 @@ class Job:
         self.metadata: dict[str, str] = claim.get("metadata") or {}
         self.timeout_seconds: int | None = claim.get("timeout_seconds")
         self._last_checkpoint: str | None = claim.get("checkpoint")
-        self._states = StepStates(claim.get("steps") or [])
+        self._states = StepStates(claim)
         self._is_cancelling = bool(claim.get("cancelling"))
         self._make_handle: HandleMaker = without_client
 
@@ -123,10 +119,8 @@ class Job:
 
     @property
     def steps(self) -> Steps:
-        """The job's durable steps: `run`, `gather`, `sleep`, `signal` and `receive`."""
+        """The job's durable steps: `run`, `gather`, `sleep`, `signal`, `receive`, `select` and `rollback`. Only a workflow has steps."""
         if not self._steps:
-            if self._on_steps:
-                self._on_steps()
             vars(self).setdefault("_steps", Steps(self))  # Two threads may race here, and must get the same object.
         assert self._steps
         return self._steps
@@ -174,6 +168,8 @@ class Job:
         if isinstance(kind, NewJob) and (payload is not None or id is not None or options):
             raise TypeError("a NewJob has its own payload, id and options")
         self._refuse_in_step("a follow-up")
+        if self._is_continuing:
+            raise Suspended
 
         given = kind if isinstance(kind, NewJob) else NewJob(kind, payload, id=id, **options)
         try:
@@ -184,19 +180,26 @@ class Job:
         self._follow_ups.append((queue or given._queue or self.queue, job))
         return job.id
 
-    def continue_with(self, payload: Any = None, **options: Unpack[JobOptions]) -> None:
-        """Makes a workflow start over with this payload once its handler has returned. The job keeps the options that are not given."""
-        if not self._rules.keeps_step_states:
+    def continue_with(self, payload: Any = None, **options: Unpack[JobOptions]) -> NoReturn:
+        """Leaves the handler as a wait does, and starts the workflow over with this payload. The job keeps the options that are not given.
+        """
+        if not self._is_workflow:
             raise Permanent("invalid_follow_up", "only a workflow can continue its job (try: use worker.workflow)")
 
         options.setdefault("payload_version", self.payload_version)
         self.follow_up(self.kind or "", payload, id=self.id, **options)
         self._follow_ups[-1][1]._keeps_options = True
 
+        self._is_continuing = True
+        self.steps._run.wake()
+        raise Suspended
+
     def check(self) -> None:
         """Raises `Stopped` if the handler should stop. Call it regularly during long work."""
         if self._stopped.is_set():
             raise Suspended if self._is_suspended else Stopped(self._reason)
+        if self._is_left:
+            raise Suspended
         if (step := _stepping.get()) and step.has_timed_out:
             raise Stopped("timeout")
 
@@ -204,8 +207,8 @@ class Job:
         """Sleeps, but raises `Stopped` as soon as the handler should stop. An async handler uses `asyncio.sleep`."""
         left = in_seconds(seconds)
         deadline = time.monotonic() + left
-        while self._own_step() and left > _STEP_POLL_SECONDS:
-            self._stopped.wait(_STEP_POLL_SECONDS)
+        while self._is_workflow and left > QUIET_SECONDS:  # Neither a step's timeout nor the engine sets the event.
+            self._stopped.wait(QUIET_SECONDS)
             self.check()
             left = deadline - time.monotonic()
 
@@ -213,12 +216,12 @@ class Job:
         self.check()
 
     def _own_step(self) -> Stepping | None:
-        """Returns the step whose code is the caller, if that step has its own attempts and checkpoint."""
+        """Returns the step whose code is the caller, if it is a step of this job."""
         step = _stepping.get()
-        return step if step and step.state and step.job._states is self._states else None
+        return step if step and step.job._states is self._states else None
 
     async def _checkpoint(self, tell: _Tell, text: str) -> None:
-        if (step := self._own_step()) and step.state:
+        if step := self._own_step():
             await self._renew(tell, checkpoint=text, checkpoint_step=step.name)
             step.state.checkpoint = text
         else:
@@ -253,10 +256,10 @@ class Job:
 
     async def _renew(self, tell: _Tell, **fields: Any) -> None:
         answer = await self._step(tell, "heartbeat", lease_seconds=self._lease_seconds, **fields)
-        if answer.get("cancel"):
+        if self._is_workflow and (answer.get("cancel") or answer.get("cancelling")):
+            self._note_cancel()
+        elif answer.get("cancel") or answer.get("cancelling"):
             self._stop("cancelled")
-        if answer.get("cancelling"):
-            self._note_cancelling()
         self.check()
 
     async def _step(self, tell: _Tell, verb: str, **fields: Any) -> dict[str, Any]:
@@ -275,8 +278,7 @@ class Job:
     def _refuse_in_step(self, what: str) -> None:
         if (step := _stepping.get()) and step.job is self:
             error = Permanent("nested_step", f"{what} is inside the step {step.name}, which later runs skip (try: move it out of the step)")
-            if self._rules.records_failures:
-                self.steps._run.stop(error)
+            (self.steps._run.stop if step.is_undo else self.steps._run.reject)(error)
             raise error
 
     def _suspend(self) -> None:
@@ -293,16 +295,13 @@ class Job:
         if views[-1]._steps:
             views[-1]._steps._run.halt(reason)
 
-    def _note_cancelling(self) -> None:
-        """Lets a workflow clean up. A task has no cleanup, so it stops as after any other cancel."""
+    def _note_cancel(self) -> None:
+        """Tells a workflow's run that the job is cancelled."""
         views = self._views()
         for job in views:
             job._is_cancelling = True
-
-        if not self._rules.keeps_step_states:
-            self._stop("cancelled")
-        elif views[-1]._steps:
-            views[-1]._steps._run.note_cancelling()
+        if views[-1]._steps or views[-1]._is_in_handler:
+            views[-1].steps._run.wake()
 
     def _is_stalled(self) -> bool:
         steps = self._views()[-1]._steps
@@ -310,13 +309,6 @@ class Job:
 
     async def _run_own_step(self, mode: Mode, name: str, function: Callable[[str], Any]) -> Any:
         return await self.steps._call(mode, name, self.steps._own_step, function)
-
-    def _after_steps(self, callback: Callable[[], None]) -> None:
-        """Calls `callback` once the stopped job has no running step."""
-        if steps := self._views()[-1]._steps:
-            steps._run.after_steps(callback)
-        else:
-            callback()
 
     def _history(self) -> History | None:
         """Returns the parts that the latest run knows, if the run has called `steps` in this process."""
@@ -333,19 +325,17 @@ class Job:
             views.append(views[-1]._later)
         return views
 
-    def _for_another_run(self, last: Job, payload: Any, patience: float) -> Job:
+    def _for_another_run(self, last: Job, payload: Any) -> Job:
         job = copy.copy(last)
         del job._steps
         job._earlier = self
         last._later = job
         job._reason = self._reason
         job._is_cancelling = self._is_cancelling
-        job._has_ended = False
+        job._has_ended = job._is_continuing = False
         job.payload = payload
         job._follow_ups = []
         job._result = None
-        job._patience = patience
-        job._patient_runs = last._patient_runs + (patience != last._patience)
 
         job._claim = {**last._claim, "parts": 1}
         if last._result:

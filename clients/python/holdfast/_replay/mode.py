@@ -2,9 +2,9 @@
 
 import asyncio
 import inspect
-import threading
 from collections.abc import Callable
 from contextlib import suppress
+from queue import SimpleQueue
 from typing import Any
 
 from .._values.endings import Permanent
@@ -14,14 +14,18 @@ class Event:
     """A one-shot event that wakes one caller from any thread. Lighter than a `Future`, because every step needs an event."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._lock.acquire()
+        self._work: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
 
     def set(self) -> None:
-        self._lock.release()
+        self._work.put(None)
+
+    def lend(self, work: Callable[[], object]) -> None:
+        """Has the waiting thread call `work`, and then wait on."""
+        self._work.put(work)
 
     async def wait(self) -> None:
-        self._lock.acquire()
+        while work := self._work.get():
+            work()
 
 
 class AsyncEvent(Event):

@@ -3,49 +3,49 @@
 Calls register here under one lock, and then wait. `_next_request` advances the calls and returns the next request to send. It runs on
 the loop of `Server.mailbox` whenever something has changed. A handler without concurrent branches takes a fast path: it receives recorded
 outcomes, and begins and records steps, without going through that loop.
+
+A cancel, a rollback, a continuation and the end of the handler all work alike: they park every call that need not finish.
 """
 
+import asyncio
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from .._client.async_client import BATCH_JOBS_MAX
 from .._values.endings import Permanent, Snooze, Stopped, Suspended
-from .._values.failures import Blame, blame, is_final
+from .._values.failures import Blame, blame, is_final, leaves_of
 from .._values.plain import encode
 from .branches.activity import Activity
-from .branches.suspension import Suspension
+from .branches.leaving import interrupt
 from .call import WORKING, Call, State
 from .calls import Calls
-from .delivery import Delivery, current_actor, is_last_attempt
+from .delivery import Actor, Delivery, current_actor, is_last_attempt
 from .driver import Driver, Request
-from .gate import Gate
-from .history import History, Part, is_abandoned, lost, seconds_between
+from .history import CANCEL_RECORD, History, Part, is_abandoned, lost, seconds_between
 from .mode import Event, Mode
 from .path import Path
 from .server import NoRoom, Server, first_batch
-from .step.shields import Shields
-from .turns import Allowance, Turns
+from .thresholds import BUSY_SECONDS, STUCK_SECONDS
+from .turns import Turns
+from .undos import Undos
 
 log = logging.getLogger("holdfast")
 
 # Interval at which a job that cannot be suspended yet polls whether one of its waits is over.
 POLL_SECONDS = 1
-# Time that a handler has to cancel an abandoned step again, in addition to the time that the step took in the first
-# run.
-ABANDON_SECONDS = 30
-# Maximum number of times in one delivery that a handler is rerun because it was suspended too early.
-PATIENT_RUNS_MAX = 3
+# The stops of a run that has not failed. Neither is ever raised.
+_CANCELLED = Stopped("cancelled")
+_CONTINUED = Suspended()
 
 
 class Run:
     def __init__(self, job: Delivery):
         self._job = job
-        self._rules = job._rules
         self._lock = threading.RLock()
         self.history = History(is_loaded=not job._claim.get("parts"))
         self._server = Server(job, self.history, self._lock)
@@ -54,24 +54,34 @@ class Run:
         self._calls = Calls()
         self._turns = Turns(job, self.history, self._activity, self._calls, self._driver.wake_later)
         self._names: set[str] = set()
-        self._path = Path(job, self.history, self._names)
-        self._gate = Gate(job, self.history, self._calls, self._activity, self._turns, self._path, self.stop)
-        self._shields = Shields(job, self.history, self._turns)
+        self._path = Path(job, self.history, self._names, self._calls, self._activity, self._turns, self.stop)
+        self._undos = Undos(job, self.history)
         self._direct: Call | None = None
         self._overdue: list[str] = []  # The gathers that have timed out, and whose children must be cancelled.
-        self._cancelled: list[Call] = []  # Abandoned calls, which are recorded only if the handler continues.
-        self._stop: BaseException | None = None  # The error that ends the run, regardless of what the handler does.
-        self._unwinding: BaseException | None = None  # The error that calls raise once no step is running.
-        self._after_steps: list[Callable[[], None]] = []
-        self._suspension: Suspension | None = None
+        self._abandoned: list[Call] = []  # The records of cancelled calls, which are sent only if the handler continues.
         # The waits last sent to the server, with `Activity.changes` and the time of sending.
         self._sent: tuple[list[Call], int, float] = ([], 0, 0)
+
+        self._rollbacks: list[Call] = []  # The rollbacks that have not returned.
+        self._rollback: Call | None = None  # The rollback whose turn has come.
+        self._is_compensating = False  # Whether the handler has come to rest for that rollback, or for the cancel.
+        # The error that would have stopped the run if the job were not cancelled. The undos must run regardless.
+        self._rejection: BaseException | None = None
+
+        self._stop: BaseException | None = None  # The error that ends the run, regardless of what the handler does.
+        self._has_missed_cancel = False  # Whether the run has stopped before it knew of a cancel.
+        self._suspension: dict[str, Any] | None = None  # The wait request to send once the handler has been left.
+        # The threads and tasks that were in I/O at the suspension. While there are any, the suspension may be premature.
+        self._busy: set[Actor] = set()
+        self._has_reacted = False  # Whether the handler has been quiet since its calls have raised.
+        self._unwinding: BaseException | None = None  # The error that calls raise once no step is running.
+        self._left_at = 0.0
         self._ended: Event | None = None
-        self._has_returned = self._is_final = self._has_raised = self._is_closed = False
-        self._for_stragglers = Allowance()
+        self._error: BaseException | None = None  # The error with which the handler has ended.
+        self._has_raised = self._is_closed = False
+
         self.interrupted: list[str] = []  # The steps whose code was running when the worker ended the run.
-        # If set, the handler must rerun in this delivery, and idle this many seconds before it is suspended.
-        self.patience: float | None = None
+        self.must_rerun = False  # Whether the handler must run again in this delivery.
 
     @property
     def is_stalled(self) -> bool:
@@ -81,9 +91,9 @@ class Run:
         """Returns a recorded success without registering a call, if nothing else happens in the run. Otherwise the caller must `ask`."""
         job = self._job
         with self._lock:
-            if self._calls or self._driver.is_active or self._stop or self._cancelled or job._reason or job._has_ended:
+            if self._calls or self._driver.is_active or self._stop or self._abandoned or job._reason or job._has_ended:
                 return None
-            if name in self._names or (actor := current_actor()) is not job._root:
+            if name in self._names or job._is_continuing or (actor := current_actor()) is not job._root:
                 return None
 
             if part := self._turns.hand_over_next(actor, type, name):
@@ -94,27 +104,169 @@ class Run:
     def ask(self, call: Call) -> None:
         """Registers a call. The caller must then await `turn`, and finally call `leave`."""
         with self._lock:
-            is_duplicate = call.name in self._names
-            self._names.add(call.name)
+            names = (call.name, f"undo:{call.name}") if call.undo else (call.name,)
+            duplicates = self._names.intersection(names)
+            self._names.update(names)
             self._admit(call)
-            if is_duplicate:
-                raise Permanent("duplicate_step", f"the name {call.name} is used twice in one run (try: add an id or a number to it)")
+            if duplicates:
+                raise Permanent("duplicate_step", f"the name {min(duplicates)} is used twice in one run (try: add an id or a number to it)")
 
-            self._record_cancelled()
+            if call.undo:
+                self._undos.declare(call)
+            if call.is_rollback:
+                self._rollbacks.append(call)
+
+            self._record_abandoned()
             if self.history.is_loaded and not self._stop:
                 self._look_up(call)
-                if call.state is State.ASKED and not self._overdue and self._gate.is_open(call):
+                if call.state is State.ASKED and self._may_begin_at_once(call):
                     self._begin(call)
 
     async def turn(self, call: Call) -> bool:
         """Waits for the call's turn. Returns true if the caller must do the call's work, and false once `call.part` holds the outcome."""
+        try:
+            return await self._turn(call)
+        except asyncio.CancelledError:
+            if not call.must_finish or self._unwinding:
+                raise
+            self._note_cancellation(call)
+
+        # The task stays in the call, so that its blocks stay open. After a second cancellation, the call goes on without the task.
+        with suppress(Exception):
+            await self._turn(call)
+        raise asyncio.CancelledError
+
+    def submit(self, call: Call, entry: dict[str, Any] | None) -> None:
+        """Queues a step's `entry` for recording. If `entry` is None, queues the prepared children of a gather instead."""
+        is_alone = not (call.mode.is_async or call.blocked_loop or call.start or self._activity.is_concurrent or self._driver.is_active)
+        part = self._server.record_now(call.entry_of(entry)) if entry and is_alone and not self._stop else None
+
+        with self._lock:
+            if self._is_closed:
+                self._park(call)
+            elif part:
+                self._calls.resolve(call, part)
+            elif entry:
+                self._queue(call, entry)
+            else:
+                self._calls.move(call, State.ADDING)
+            if call.start:
+                self._driver.wake()
+
+    def retry(self, call: Call, report: dict[str, Any]) -> None:
+        """Queues the report of a step's failed attempt. The step's next turn is its next attempt."""
+        self._job._states.end(call.name)
+        with self._lock:
+            if self._is_closed:
+                self._park(call)
+            else:
+                call.retry = report
+                self._calls.move(call, State.RETRYING)
+                self._driver.wake()
+
+    def is_unattended(self, call: Call) -> bool:
+        """Returns whether the handler has started a step and has ended without awaiting anything, so that the step has lost no race."""
+        return self._job._has_ended and call.starts_branch and not call.must_finish and call.turn == self._turns.count
+
+    def fail(self, call: Call, error: BaseException) -> None:
+        """Parks a call, and stops the run with an error that is not recorded."""
+        self._job._states.end(call.name)
+        with self._lock:
+            if call.must_finish and not call.part:
+                self.stop(error)
+            else:
+                self.reject(error)
+            self._calls.add(call)
+            self._park(call)
+            self._driver.wake()
+
+    def reject(self, error: BaseException) -> None:
+        """Stops the run for a mistake of the handler, unless the job is cancelled."""
+        with self._lock:
+            if self._job._is_cancelling:
+                self._rejection = self._rejection or error
+            else:
+                self.stop(error)
+
+    def has_rejected(self, error: BaseException) -> bool:
+        return error is self._stop or error is self._rejection
+
+    def abandon(self, call: Call, seconds: float) -> None:
+        """Notes that the handler has cancelled a call whose work has begun, or has cancelled a wait through its own timer."""
+        with self._lock:
+            if not self._stop:
+                self._abandoned.append(call.abandonment(seconds))
+
+    def leave(self, call: Call) -> None:
+        with self._lock:
+            if call not in self._calls:
+                return
+            self._calls.leave(call)
+            if call is self._direct:
+                self._direct = None
+
+            if call.state is State.RELEASED:
+                self._path.races.note_outcome(call.actor)
+            elif not call.must_finish:
+                self._note_cancellation(call)
+
+            self.history.pass_by(call.name)
+            self._activity.disturb()
+            if self._calls or self._stop or self._ended or self._overdue or self._job._is_cancelling or self._job._is_continuing:
+                self._driver.wake()
+
+    def wake(self) -> None:
+        """Has the run checked, because its job has been cancelled or continued."""
+        self._driver.wake()
+
+    def stop(self, error: BaseException) -> None:
+        """Prevents further steps from beginning, and ends the run with `error`."""
+        with self._lock:
+            if not self._stop:
+                self._stop = error
+                self._has_missed_cancel = not self._job._is_cancelling
+                self._driver.wake()
+
+    def halt(self, reason: str) -> None:
+        """Ends the run at the worker's request."""
+        with self._lock:
+            self._abort(Stopped(reason))
+
+    async def finish(self, mode: Mode, error: BaseException | None) -> BaseException | None:
+        """Waits for the pending steps after the handler has ended. Returns the error that replaces the handler's outcome, if any."""
+        job = self._job
+        with self._lock:
+            self._error = None if job._is_continuing else error
+            if error is None or not any(isinstance(each, Suspended) for each in leaves_of(error)):
+                self._note_late_activity(job._root)
+            if not self._error:
+                self._record_abandoned()
+
+            self._activity.disturb()
+            has_work = self._calls or self._stop or self._overdue or self._abandoned or job._is_cancelling or self._undos.to_mark_late()
+            if self.history.is_loaded and not (has_work or self._divergence()):
+                self._close()
+            elif not self._is_closed:
+                self._ended = mode.event()
+                self._driver.wake()
+
+        if self._ended:
+            await self._ended.wait()
+
+        if self._stop is _CANCELLED:
+            return Stopped("cancelled")
+        # Ignore a stop from the worker that no call has raised: the handler has already done all its work.
+        is_too_late = isinstance(self._stop, Stopped) and not (self._has_raised or self._ended)
+        return None if is_too_late or self._stop is _CONTINUED else self._stop
+
+    async def _turn(self, call: Call) -> bool:
         if call.state is State.READY:
             await call.mode.give_way()
 
         with self._lock:
-            if call.state is State.READY and not self._driver.is_active and self._turns.is_next(call.part):
+            if call.state is State.READY and not self._driver.is_active and self._is_next(call):
                 self._turns.hand_over(call)
-            if call.state not in (State.RUNNING, State.RELEASED):
+            if call.state is not State.RELEASED and (call.start or call.state is not State.RUNNING):
                 call.event = call.mode.event()
                 self._driver.wake()
             event = call.event
@@ -125,175 +277,22 @@ class Run:
             raise call.error
         return call.state is State.RUNNING
 
-    def submit(self, call: Call, entry: dict[str, Any] | None) -> None:
-        """Queues a step's `entry` for recording. If `entry` is None, queues the prepared children of a gather instead."""
-        is_alone = not (call.mode.is_async or call.blocked_loop or self._activity.is_concurrent or self._driver.is_active or self._stop)
-        part = self._server.record_now(call.entry_of(entry)) if entry and is_alone else None
-
-        with self._lock:
-            if self._is_closed:
-                self._calls.release(call, State.RELEASED, self._error_for_calls())
-            elif part:
-                self._calls.resolve(call, part)
-            elif entry:
-                self._queue(call, entry)
-            else:
-                self._calls.move(call, State.ADDING)
-
-    def retry(self, call: Call, report: dict[str, Any]) -> None:
-        """Queues the report of a step's failed attempt. The step's next turn is its next attempt."""
-        with self._lock:
-            if self._is_closed:
-                self._calls.release(call, State.RELEASED, self._error_for_calls())
-            else:
-                call.retry = report
-                self._calls.move(call, State.RETRYING)
-
-    def is_unattended(self, call: Call) -> bool:
-        """Returns whether the handler has started a step and has ended without awaiting anything, so that the step has lost no race."""
-        return self._job._has_ended and call.starts_branch and not call.has_shield and call.turn == self._turns.count
-
-    async def refuse(self, call: Call, error: BaseException) -> None:
-        """Handles an error that is not recorded.
-
-        In a workflow, the error stops the run. In a task, this returns and the caller raises the error.
-        """
-        with self._lock:
-            if call.error:
-                return
-            if not self._rules.records_failures:
-                if call.state is State.RUNNING and not call.children:
-                    self._fail_waits(error)
-                return
-
-            self.stop(error)
-            if self._unwinding or self._is_closed:
-                raise self._error_for_calls()
-            if call.blocked_loop:  # The running steps may need this loop.
-                raise error
-
-            self._calls.add(call)
-            self._calls.move(call, State.ASKED)
-        await self.turn(call)
-
-    def cancel(self, call: Call, seconds: float) -> None:
-        """Notes that the handler has cancelled a call whose work has begun, or has cancelled a wait through its own timer."""
-        with self._lock:
-            if self._rules.records_failures and not (self._stop or call.has_shield):
-                record = Call(call.mode, call.name)
-                record.has_left = True
-                record.entry = {**call.ending("abandoned"), "duration_ms": round(seconds * 1000)}
-                record.seen = call.seen
-                self._cancelled.append(record)
-
-    def defer_cancel(self, call: Call) -> None:
-        """Notes that the task of a step with `shield` was cancelled, and stays in the call until the step has its outcome."""
-        with self._lock:
-            if not call.deferred_cancels:
-                call.has_lost_to_timer = call.turn == self._turns.count
-            call.deferred_cancels += 1
-
-    def leave(self, call: Call) -> None:
-        with self._lock:
-            if call not in self._calls:
-                return
-            self._calls.leave(call)
-            if call is self._direct:
-                self._direct = None
-
-            if call.has_shield:
-                self._shields.note_leave(call)
-                if call.has_lost_to_timer and call.entry and not self._job._has_ended:
-                    self._run_again()  # A later run receives the outcome before the timer fires.
-
-            if call.state is State.RELEASED:
-                self._gate.races.note_outcome(call.actor)
-            elif self._rules.records_failures:
-                self._note_cancellation(call)
-
-            self.history.pass_by(call.name)
-            self._activity.disturb()
-            if self._calls or self._stop or self._ended or self._overdue:
-                self._driver.wake()
-
-    def note_cancelling(self) -> None:
-        self._driver.wake()
-
-    def stop(self, error: BaseException) -> None:
-        """Prevents further steps from beginning, and ends the run with `error`."""
-        with self._lock:
-            if not self._stop:
-                self._stop = error
-                self._driver.wake()
-
-    def has_stopped_for(self, error: BaseException) -> bool:
-        return self._stop is error
-
-    def halt(self, reason: str) -> None:
-        """Stops the run at the worker's request. Running steps are still recorded only if the reason is `cancelled`."""
-        with self._lock:
-            if reason == "cancelled":
-                self.stop(Stopped(reason))
-            else:
-                self._abort(Stopped(reason))
-
-    def after_steps(self, callback: Callable[[], None]) -> None:
-        """Calls `callback` once the stopped run has no unfinished step, unless the handler ends first."""
-        with self._lock:
-            if self._unwinding or self._is_closed:
-                callback()
-            else:
-                self._after_steps.append(callback)
-
-    async def finish(self, mode: Mode, error: BaseException | None) -> BaseException | None:
-        """Waits for the pending steps after the handler has ended. Returns the error that replaces the handler's outcome, if any."""
-        with self._lock:
-            self._has_returned = error is None
-            self._is_final = error is None or is_final(error, is_last_attempt(self._job))
-            self._shields.note_end(error)
-            self._after_steps = []
-            if self._suspension:
-                self._suspension.note_end(self._job._root, error)
-            if self._has_returned:
-                self._record_cancelled()
-
-            self._activity.disturb()
-            has_reports = self._overdue or self._cancelled or self._path.added or self._path.early_cancel
-            if not (self._calls or self._suspension or has_reports or self._divergence()) and self.history.is_loaded:
-                self._close()
-            elif not self._is_closed:
-                self._ended = mode.event()
-                self._driver.wake()
-
-        if self._ended:
-            await self._ended.wait()
-        with self._lock:
-            if unfinished := self._shields.error(self.stop):
-                return self._stop or unfinished
-
-        # Ignore a stop from the worker that no call has raised: the handler has already done all its work.
-        return None if isinstance(self._stop, Stopped) and not self._has_raised else self._stop
-
     def _admit(self, call: Call) -> None:
         job = self._job
         call.starts_branch = self._activity.add(call.actor)
         if job._reason:
             self.halt(job._reason)
 
-        if self._suspension and self._unwinding:
-            self._suspension.note_call(call.actor)
-        if call.has_shield:
-            self._shields.add(call)
-
-        may_be_late = call.has_shield and self._shields.outlast_handler and not (self._stop or self._is_closed)
-        if self._unwinding or (job._has_ended and not may_be_late):
+        if self._unwinding or job._has_ended or job._is_continuing:
+            if self._unwinding:
+                self._note_late_activity(call.actor)
             call.error = self._error_for_calls()
             self._driver.wake()
             raise call.error
 
         if call.is_direct:
             self._direct = call
-        elif call.blocked_loop and self._calls:  # The calls that this call waits for may need the blocked loop.
+        elif call.blocked_loop and (self._calls or call.is_rollback):  # The calls that this call waits for may need the blocked loop.
             raise Permanent("async_handler", f"{call.name} would block the event loop, which other calls need (try: use the _async forms)")
 
         call.seen = self._turns.seen
@@ -301,28 +300,63 @@ class Run:
         self._calls.add(call)
         self._activity.disturb()
         if call.actor is not job._root:
-            self._gate.races.note_call(call.actor, call.name)
+            self._path.races.note_call(call.actor, call.name)
+
+    def _is_next(self, call: Call) -> bool:
+        """Returns whether a call's outcome may be delivered without a check of the run."""
+        return len(self._calls) == 1 and not (self._rollbacks or self._job._is_continuing) and self._turns.is_next(call.part)
+
+    def _may_begin_at_once(self, call: Call) -> bool:
+        # A step must not begin while a pending outcome could make the handler cancel it.
+        if len(self._calls) > 1 and (self._calls.count(State.READY) or self._is_recording_abandoned()):
+            return False
+        if self._job._is_cancelling or self._rollbacks or self._overdue or call.undo or self._undos.to_mark_late():
+            return False
+        return not self._must_announce(call) and self._path.is_clear(call)
+
+    def _is_recording_abandoned(self) -> bool:
+        return any(call.has_left for call in self._calls.having(State.RECORDING))
+
+    def _must_announce(self, call: Call) -> bool:
+        """Returns whether the server must know of a step before it begins. That takes a request, so it is done only if it may matter."""
+        if not call.is_step or call.is_announced:
+            return False
+        return bool(call.timeout_seconds) or self._job._attempt > 1 or is_last_attempt(self._job)
 
     def _note_cancellation(self, call: Call) -> None:
         """Handles a call whose task was cancelled before the call had returned."""
-        seconds = time.monotonic() - call.asked_at
-        is_open = call.state in (State.ASKED, State.WAITING, State.RETRYING) or (call.children and call.state is State.RUNNING)
+        with self._lock:
+            seconds = time.monotonic() - call.asked_at
+            is_open = call.state in (State.ASKED, State.WAITING, State.RETRYING) or (call.children and call.state is State.RUNNING)
 
-        if self._rules.keeps_step_states and (call.state is State.ADDING or (is_open and (call.is_resumed() or call.retry))):
-            self._calls.discard(call)
-            self.cancel(call, seconds)
-        elif call.state in (State.RECORDING, State.WAITING, State.READY) and not self._job._has_ended:
-            # If a timer caused the cancellation rather than another outcome, a later run would diverge, because it
-            # would receive this call's outcome before the timer fires.
-            if call.entry and call.turn == self._turns.count:
-                self._run_again()
-            elif call.wait and not call.entry and not self._turns.may_have_caused(call):
-                self.cancel(call, seconds)
+            if not call.must_finish and (call.state is State.ADDING or (is_open and (call.is_resumed() or call.retry))):
+                self._calls.discard(call)
+                self.abandon(call, seconds)
+            elif self._job._has_ended or self._stop:
+                return
+            elif (call.entry or (call.start and call.state is State.RUNNING)) and call.state is not State.PARKED:
+                # If a timer caused the cancellation rather than another outcome, a later run would diverge, because it
+                # would receive this call's outcome before the timer fires.
+                if call.turn == self._turns.count and not call.is_rollback:
+                    self.stop(Suspended())
+                    self.must_rerun = True
+            elif call.wait and not call.is_step and call.state in (State.WAITING, State.READY) and not self._turns.may_have_caused(call):
+                self.abandon(call, seconds)
+
+    def _note_late_activity(self, actor: Actor | None) -> None:
+        """Notes a call or the handler's end after a suspension. Unless that is a reaction to `Suspended`, the handler was not waiting."""
+        if self._busy and (self._has_reacted or actor in self._busy):
+            if self._job._is_patient:
+                self._stop = self._stuck()
+            self.must_rerun = not self._job._is_patient
+            self._job._is_patient = True
+            self._suspension = None
+            self._busy = set()
 
     def _error_for_calls(self) -> BaseException:
         is_first = not self._has_raised
-        error = self._unwinding or Stopped("ended")
-        self._has_raised = self._has_raised or not self._job._has_ended
+        error = self._unwinding or (Suspended() if self._job._is_continuing else Stopped("ended"))
+        self._has_raised = self._has_raised or bool(self._unwinding and not self._job._has_ended)
         if isinstance(error, Exception):  # Raise the error only once, so that a handler that catches it and retries still ends.
             return error if is_first and not self._job._has_ended else Suspended()
         return type(error)(*error.args)
@@ -332,68 +366,105 @@ class Run:
             if call.cancels_children and part["type"] == "timer" and call.children and call.children.may_be_open():
                 self._overdue.append(call.name)
             if not is_abandoned(part):
-                self._calls.resolve(call, part)
+                self._resolve(call, part)
             else:
                 self._calls.move(call, State.ABANDONED)
-                call.deadline = time.monotonic() + seconds_between({"ended": part.get("started")}, part) + ABANDON_SECONDS
+                call.deadline = time.monotonic() + seconds_between({"ended": part.get("started")}, part) + STUCK_SECONDS
         elif call.wait and not call.children:
             self._calls.move(call, State.WAITING)
-        elif call.is_retry and not (call.has_backed_off or call.is_direct or (call.may_have_begun and self._gate.is_cancel_due)):
+        elif call.is_retry and not (call.has_backed_off or call.is_direct):
             # A retry that is due is a wait too, because the server then records the timers that have run out meanwhile.
             self._calls.await_retry(call)
 
+    def _resolve(self, call: Call, part: Part) -> None:
+        if call.start:
+            self._job._states.end(call.name)
+        if call.has_left and not call.is_rollback:
+            self._calls.discard(call)
+            self.history.pass_by(call.name)
+        else:
+            self._calls.resolve(call, part)
+
     def _begin(self, call: Call) -> None:
-        if self._rules.works_by_step and self._job._is_stopping():
+        if self._job._is_stopping():
             self.stop(Snooze(0))
             return
 
-        if not call.children:
+        if not (call.children or call.must_finish):
             try:
                 self.history.check_room(call.name, self._calls.count(*WORKING))
             except Permanent as error:
-                self._fail(call, error)
+                self.fail(call, error)
                 return
-        self._calls.release(call, State.RUNNING)
+
+        if call.start:
+            self._calls.move(call, State.RUNNING)
+            call.start(self._event_of(call.actor))
+        elif call.is_step or call.children:
+            self._calls.release(call, State.RUNNING)
+        else:
+            self._queue(call, {"output": None})
+
+    def _event_of(self, actor: Actor) -> Event | None:
+        """Returns the event for which a parked thread waits. An undo runs on its step's thread, to which connections may be bound."""
+        if not isinstance(actor, threading.Thread):
+            return None
+        if self._ended and actor is self._job._root:
+            return self._ended
+        return next((call.event for call in self._calls.having(State.PARKED) if call.actor is actor and call.event), None)
 
     def _queue(self, call: Call, entry: dict[str, Any]) -> None:
         call.entry = call.entry_of(entry)
         self._calls.add(call)
         self._calls.move(call, State.RECORDING)
 
-    def _record_cancelled(self) -> None:
-        while self._cancelled and not self._stop:
-            call = self._cancelled.pop(0)
+    def _record_abandoned(self) -> None:
+        while self._abandoned and not self._stop:
+            call = self._abandoned.pop(0)
             self._queue(call, call.entry or {})
 
-    def _fail(self, call: Call, error: BaseException) -> None:
-        """Fails a call with an error that the library raised."""
-        with self._lock:
-            if call.has_left:
-                self._calls.discard(call)
-            if self._rules.records_failures or isinstance(error, (Stopped, Suspended)):
-                self.stop(error)
-                if call.state is not State.RELEASED:
-                    self._calls.move(call, State.ASKED)
-            else:
-                self._calls.release(call, State.RELEASED, error)
+    def _park(self, call: Call) -> None:
+        if call.has_left and not call.is_rollback:
+            self._calls.discard(call)
+        elif self._unwinding or self._is_closed:
+            self._calls.release(call, State.RELEASED, self._error_for_calls())
+        elif not call.is_in_the_way:
+            self._calls.move(call, State.PARKED)
+        elif self._rollbacks and not self._stop:
+            self._calls.release(call, State.RELEASED, _rolled_back(call))
+        else:
+            self._rejection = self._rejection or _CANCELLED
+            self._calls.release(call, State.RELEASED, Suspended())
 
-    def _fail_waits(self, error: BaseException) -> None:
-        """Fails a task's waits when a concurrent step fails.
+    def _park_unwanted(self) -> None:
+        job = self._job
+        is_overtaken = self._rollback or job._is_continuing
+        if is_overtaken or job._is_cancelling or self._ended:
+            for call in self._calls.having(State.ASKED, State.WAITING, State.ABANDONED, *([State.READY] if is_overtaken else [])):
+                if not self._may_go_on(call):
+                    self._park(call)
 
-        Otherwise a wait would hide the error and delay the retry until the wait ends.
-        """
-        for call in self._calls.having(State.WAITING, State.ASKED, State.ADDING) if isinstance(error, Exception) else ():
-            if call.wait:
-                self._fail(call, error)
+    def _may_go_on(self, call: Call) -> bool:
+        job = self._job
+        if call.is_rollback:
+            return not self._rollback and (call.state is State.READY or not job._is_cancelling)
+        if call.state is State.READY:
+            return False
+        if call.must_finish or (call.undo and call.is_resumed()):
+            # After the handler's failure, the mark stays, and a replay or a cancel makes the next attempt.
+            return not (self._error and call.is_retry) or job._is_cancelling or bool(self._rollbacks)
 
-    def _run_again(self) -> None:
-        if not self._stop:
-            self.stop(Suspended())
-            self.patience = self._job._patience
+        if self._rollback or job._is_continuing:
+            return False
+        if self._ended:
+            return call.state is State.ASKED and not (job._is_cancelling or call.is_retry or call.cancels_children)
+        return call.state is State.ABANDONED or bool(call.children and call.children.are_added())
 
     def _next_request(self) -> Request:
         if self._is_closed:
             return None
+        if not (self.history.is_loaded or self._stop):
+            return partial(self._attempt, self._server.load)
         if self._direct:
             return self._next_of_direct(self._direct)
 
@@ -402,191 +473,315 @@ class Run:
             [call] = self._calls
             if call.state is State.RECORDING:
                 return partial(self._record, [call])
-            if call.state is State.READY and self._turns.is_next(call.part):
+            if call.state is State.READY and self._is_next(call):
                 self._turns.hand_over(call)
                 return None
 
-        if not self._stop:
-            if not self.history.is_loaded:
-                return self._load
-            for call in self._calls.having(State.ASKED, State.WAITING):
-                self._look_up(call)
+        for call in self._calls.having(State.ASKED, State.WAITING) if not self._stop else ():
+            self._look_up(call)
         if self._overdue:
-            return self._cancel_overdue
+            return partial(self._attempt, self._cancel_overdue)
 
         self._turns.begin_check()
-        unannounced = self._begin_asked() if self._turns.hand_over_ready(bool(self._ended)) else []
+        self._park_unwanted()
+        preparation = self._begin_asked() if self._hand_over_ready() else None
         if recording := self._calls.having(State.RECORDING):
             return partial(self._record, recording)
         if retrying := self._calls.having(State.RETRYING):
             return partial(self._report_retries, retrying[:BATCH_JOBS_MAX])
-        if unannounced:
-            return partial(self._announce, unannounced)
+        if preparation:
+            return partial(self._attempt, preparation)
 
         for call in self._calls.having(State.ADDING):
             if not self._stop:
                 return partial(self._add_children, call)
-            self._fail(call, self._stop)
+            self._park(call)
 
-        self._gate.check_abandoned(self._driver.wake_later)
+        self._check_abandoned()
         if self._turns.must_give_way() and not self._ended:
             self.stop(Snooze(1))
-        if self._shields.outlast_handler and not self._stop:
-            return self._next_of_shields()
-        return self._next_of_end() if self._stop or self._ended else self._next_of_waits()
+        if not self._stop and (self._rollback or self._job._is_cancelling) and self._compensate():
+            return self._next_request()
+
+        if self._job._is_cancelling:
+            is_over = self._has_outrun_cancel()
+        else:
+            is_over = bool(self._ended or self._job._is_continuing) and not (self._rollbacks or self._calls.has_unfinished())
+        if is_over and not self._ended:
+            self.stop(_CONTINUED)
+        return self._next_of_end() if self._stop or is_over else self._next_of_waits()
 
     def _next_of_direct(self, call: Call) -> Request:
+        """Advances a client call that blocks the handler's loop."""
         if call.state is State.ASKED and not self._stop:
-            if not self.history.is_loaded:
-                return self._load
             self._look_up(call)
-            if call.state is State.ASKED:
-                self._begin(call)
 
         if call.state is State.ASKED:
-            self._has_raised = True
-            self._calls.release(call, State.RELEASED, Suspended())
+            if self._stop or self._job._is_cancelling or self._rollbacks:
+                self._park(call)
+            elif late := self._undos.to_mark_late():
+                return partial(self._attempt, partial(self._mark, late))
+            elif error := self._path.error_of(call):  # No other branch can move, so waiting for one would not help.
+                self.fail(call, error)
+            else:
+                self._begin(call)
         return partial(self._record, [call]) if call.state is State.RECORDING else None
 
-    def _begin_asked(self) -> list[Call]:
-        """Lets the new steps and gathers begin, or a cancel interrupt them. Returns the steps that must be announced first."""
-        if self._stop or self._gate.is_recording_cancelled():
-            return []
-        if self._ended:
-            self._gate.drop_unwanted(self._shields.outlast_handler)
+    def _hand_over_ready(self) -> bool:
+        """Delivers the ready outcomes in order, and returns whether none is left. After the handler's end, none is held back."""
+        if not (self._stop or self._ended or self._rollback) and (pair := self._calls.receive_beside_wait()):
+            if not self._turns.is_quiet():
+                return False
+            problem = f"{pair[0].name} waits for a message while {pair[1].name} is pending too, so events could be lost or reordered"
+            advice = "(try: wait for all of them in one select, with seconds for a timeout)"
+            self.reject(blame(Permanent("concurrent_receive", f"{problem} {advice}"), Blame(pair[0].name, keeps_message=True)))
+            for call in pair:
+                if call.state not in WORKING:
+                    self._park(call)
+
+        while call := self._calls.first_ready():
+            if not (self._ended or self._turns.may_hand_over(call)):
+                return False
+            if call.is_rollback:
+                self._begin_rollback(call)
+            else:
+                self._turns.hand_over(call)
+        return True
+
+    def _begin_asked(self) -> Request:
+        """Lets the new steps and gathers begin. Returns the request that must be sent first, if any."""
+        is_blocked = self._ended or self._calls.count(State.ASKED, State.WAITING, State.PARKED)
+        if is_blocked and (late := self._undos.to_mark_late()):
+            return partial(self._mark, late)
+        if self._stop or self._is_recording_abandoned():
+            return None
 
         asked = self._calls.having(State.ASKED)
-        if exposed := self._gate.exposed_to_cancel():
-            if not (self._ended or any(call.outlasts_cancel() for call in asked)) and self._gate.may_interrupt(exposed):
-                self._record_cancelled()
-                for call in exposed:
-                    call.seen = self._turns.seen
-                    self._queue(call, call.ending("cancelled"))
-            asked = [call for call in self._calls.having(State.ASKED) if call.outlasts_cancel()]
+        if self._rollbacks:
+            asked = [call for call in asked if call is self._rollbacks[0] or (call.must_finish and not call.is_rollback)]
+        if not asked or not (self._ended or not self._activity.is_concurrent or self._turns.is_quiet()):
+            return None
+        if not (self._job._is_cancelling or self._rollback or self._path.admits(asked)):
+            return None
 
-        if not asked or not (self._ended or not self._activity.is_concurrent or self._turns.is_quiet()) or not self._gate.admits(asked):
-            return []
-        if any(map(self._gate.must_announce, asked)):
-            return [call for call in asked if call.is_step]
+        if unmarked := [call for call in asked if call.undo and not call.must_finish]:
+            for call in unmarked:  # The server may store the mark whatever the handler does meanwhile.
+                call.must_finish = True
+            return partial(self._mark, unmarked)
+        if any(map(self._must_announce, asked)):
+            return partial(self._announce, [call for call in asked if call.is_step])
 
         for call in asked:
             if not self._stop:
                 self._begin(call)
-        return []
+        return None
+
+    def _check_abandoned(self) -> None:
+        """Fails a call that an earlier run has cancelled, if the handler waits in it for too long."""
+        for call in self._calls.having(State.ABANDONED):
+            if (seconds := call.deadline - time.monotonic()) > 0:
+                self._driver.wake_later(seconds)
+            else:
+                subject = "wait" if call.wait else "step"
+                self.fail(call, Permanent("diverged", f"an earlier run cancelled the {subject} {call.name}, and this one waits for it"))
+
+    def _begin_rollback(self, call: Call) -> None:
+        self._rollback = call
+        self._is_compensating = self._undos.have_children_ended = False
+        self.history.pass_by(call.name)
+        self._calls.move(call, State.PARKED)
+        self._park_unwanted()
+
+    def _end_rollback(self, rollback: Call, done: Part) -> None:
+        self._rollback = None
+        self._rollbacks.remove(rollback)
+        self._is_compensating = self._undos.have_children_ended = False
+
+        for call in self._calls.having(State.PARKED):
+            if call in self._rollbacks:
+                self._calls.move(call, State.ASKED)
+            elif call is not rollback:
+                self.history.pass_by(call.name)
+                self._calls.release(call, State.RELEASED, self._error_for_calls() if self._job._is_continuing else _rolled_back(call))
+
+        rollback.part = done
+        self._turns.hand_over(rollback)
+
+    def _compensate(self) -> bool:
+        """Takes the next step of the current rollback, or else of the job's cancel. Returns whether anything has changed."""
+        undos = self._undos
+        rollback = self._rollback
+        if waits := self._calls.having(State.WAITING):
+            # A gather of a cancelled job waits for the end of its children.
+            if undos.have_children_ended or not any(call.children for call in waits) or any(map(_awaits_children, waits)):
+                return False
+            self._calls.add(undos.wait_for_children())
+            return True
+        if self._calls.count(*WORKING, State.ASKED, State.READY, State.ABANDONED) or self._has_outrun_cancel():
+            return False
+
+        done = rollback and self.history.find("step", f"{rollback.name}:done")
+        missing = None if done else self._missing_undo()
+        if missing or not (self._is_compensating or self._ended):
+            # A branch that is in I/O may yet declare an undo, or return.
+            if not self._turns.is_at_rest(STUCK_SECONDS if missing else BUSY_SECONDS):
+                return False
+        self._is_compensating = True
+
+        if rollback and done:
+            self._end_rollback(rollback, done)
+        elif missing:
+            self.stop(missing)
+        elif call := undos.next_call(rollback):
+            self._calls.add(call)
+        else:
+            self.stop(_CANCELLED)
+        return True
+
+    def _missing_undo(self) -> BaseException | None:
+        """Returns the error that keeps the undos from beginning, because this run may not know them all."""
+        error = self._undos.undeclared()
+        if not error and self._job._claim.get("cleanup") and (name := self._path.unasked_part()) and self.history.find("step", name):
+            # Version 0.4.0 set no marks, so any recorded step may have an undo.
+            error = Permanent("diverged", f"the cancel has not reached the step {name}, which may have an undo (try: revert the deploy)")
+
+        causes = (each for each in (self._rejection, self._error) if isinstance(each, Exception))
+        return error and next(causes, error)
+
+    def _has_outrun_cancel(self) -> bool:
+        """Returns whether the handler of a cancelled job has returned without needing anything that the cancel forbids."""
+        job = self._job
+        if not (job._is_cancelling and self._ended) or self._error or self._rejection or self._is_compensating or job._follow_ups:
+            return False
+        if any(call.state is not State.RELEASED for call in self._calls):
+            return False
+        return not (self.history.find("step", CANCEL_RECORD) or self._divergence())
 
     def _next_of_waits(self) -> Request:
-        waits = self._calls.having(State.WAITING)
+        job = self._job
+        waits = [call for call in self._calls.having(State.WAITING) if not (job._is_cancelling and call.children)]
         is_working = self._calls.count(*WORKING, State.ABANDONED)
         if not waits:  # A wait that the handler has cancelled must not time out during a later step.
-            return partial(self._poll, []) if is_working and self._sent[0] else None
+            return partial(self._attempt, partial(self._poll, [])) if is_working and self._sent[0] else None
 
-        if self._calls.count(State.READY, State.ASKED) or self._gate.exposed_to_cancel() or not self._turns.is_quiet():
+        if self._calls.count(State.READY, State.ASKED) or not self._turns.is_quiet():
             return None
-        if not self._rules.waits_as_set:
-            return None if is_working else partial(self._wait_for_one, waits[0])
-
-        if self._cancelled:
-            self._record_cancelled()
+        if self._abandoned:
+            self._record_abandoned()
             return self._next_request()
 
         # A request that lacks a wait of the previous delivery would restart the clock of that wait.
-        if (self._path.unasked_wait() and not self._turns.is_at_rest()) or not self._gate.admits(waits):
-            return self._next_of_end() if self._stop else None
+        if not (job._is_cancelling or self._rollback):
+            if (self._path.unasked_wait() and not self._turns.is_at_rest()) or not self._path.admits(waits):
+                return self._next_of_end() if self._stop else None
 
         sent, changes, sent_at = self._sent
         seconds = sent_at + POLL_SECONDS - time.monotonic()
         if waits != sent or seconds <= 0 or (not is_working and changes != self._activity.changes):
-            return partial(self._poll, waits)
+            return partial(self._attempt, partial(self._poll, waits))
 
         self._driver.wake_later(seconds)
-        if is_working or (busy := self._turns.busy()) is None or self._turns.awaits_neighbours():
+        if is_working or not self._turns.is_at_rest(STUCK_SECONDS if job._is_patient else BUSY_SECONDS):
             return None
 
-        limit = self._turns.busy_seconds() if busy else 0
-        if (waited := self._turns.seconds_unchanged()) < max(limit, self._job._patience):
-            self._turns.look_again()
-            return None
-
-        self._suspend(Suspension([call.wait or {} for call in waits], self._turns.seen, busy, waited))
+        if self._activity.has_timer and (timed := [call for call in waits if not (call.is_step or call.must_finish)]):
+            problem = "a timeout of asyncio or of a future surrounds the wait, and would never fire while the job is suspended"
+            self.stop(blame(Permanent("invalid", f"{problem} (try: pass seconds to the wait, or use select)"), Blame(timed[0].name)))
+        else:
+            self._suspend([call.wait or {} for call in waits])
+            self._busy = set() if self._ended else self._turns.busy() or set()
         return self._next_of_end()
 
-    def _next_of_shields(self) -> Request:
-        """Waits for the retries of the shielded steps that have outlasted the handler."""
-        if self._calls.count(*WORKING, State.READY, State.ASKED) or (self._activity.is_concurrent and self._shields.awaits_branches()):
-            return None
-
-        if waits := self._shields.in_backoff():
-            if waits != self._sent[0]:
-                return partial(self._poll, waits)
-            self._suspend(Suspension([call.wait or {} for call in waits], self._turns.seen))
-        return self._next_of_end()
-
-    def _suspend(self, suspension: Suspension) -> None:
+    def _suspend(self, waits: list[dict[str, Any]]) -> None:
         if not self._stop:
-            self._suspension = suspension
-            suspension.has_seen_cancel = self._gate.is_cancel_due and bool(self._ended or not self._gate.exposed_to_cancel())
+            self._suspension = {"any": waits, "seen": self._turns.seen, **self._knowledge()}
             self.stop(Suspended())
+
+    def _knowledge(self) -> dict[str, Any]:
+        """Returns the field without which the server does not suspend a cancelled job."""
+        return {"cancelling": True} if self._job._is_cancelling else {}
 
     def _next_of_end(self) -> Request:
         if self._calls.count(*WORKING, State.READY) or (not self._stop and self._calls.count(State.ASKED)):
             return None
-
         if not self._ended:
-            # Wait until the handler is quiet: code that has just received an outcome may be about to return.
-            if not self._unwinding and (self._suspension or self._turns.is_quiet()):
-                self._unwind()
-            elif self._suspension and self._suspension.needs_watching and self._activity.is_concurrent:
-                self._suspension.is_unaffected = self._turns.busy() == set()
-            return None
+            return self._next_of_leaving()
 
-        # A branch that has lost a race may still be in I/O, and reach a missing part afterwards.
-        is_premature = self._suspension and self._suspension.patience is not None
-        change = None if is_premature else self._path.change(self._has_returned and not self._stop, bool(self._suspension))
-        message = self._divergence()
-        if (change or message) and not self._stop and self._turns.busy() != set() and self._for_stragglers.spend():
-            return None
-
-        if change and not self._job._reason:
-            return partial(self._report_change, change)
-        if self._suspension:
+        if self._has_missed_cancel and self._job._is_cancelling:
+            self.must_rerun = True
+        elif self._suspension:
             return self._end_suspended
-
-        if message:
-            self._stop = Permanent("diverged", f"{message} (try: branch only on recorded values; a replay accepts this path)")
-        elif self._is_final and not self._stop and self._abandon_gathers():
+        elif error := self._divergence():
+            # A branch that has lost a race may still be in I/O, and reach the missing part afterwards.
+            if not self._turns.is_at_rest():
+                return None
+            self._stop = error
+        elif self._abandon_gathers():
             return self._next_request()
 
-        for call in self._calls.having(State.WAITING) if self._has_returned and not self._stop else ():
-            if call.is_retry:
+        for call in self._calls.having(State.PARKED) if not (self._error or self._stop) else ():
+            if call.is_retry and not call.part:
                 log.warning("job %s: the handler has ended, so the failed step %s gets no further attempt", self._job._label, call.name)
         self._close()
         return None
 
+    def _next_of_leaving(self) -> Request:
+        """Ends the handler of a run that has stopped."""
+        turns = self._turns
+        if not self._unwinding:
+            # Wait until the handler is quiet: code that has just received an outcome may be about to return.
+            if self._suspension or turns.is_quiet():
+                self._unwind()
+        elif time.monotonic() - self._left_at > STUCK_SECONDS:
+            return self._give_up
+        elif turns.is_quiet():
+            self._has_reacted = True
+            # Code in I/O may be the main line, for which the suspended branches have lost a race. Or it may be cleaning up.
+            if turns.busy() == set() if self._busy else (not self._has_raised or turns.is_at_rest()):
+                self._busy = set()
+                self._interrupt()
+
+        turns.look_again()
+        return None
+
+    def _interrupt(self) -> None:
+        self._job._is_left = self._has_raised = True
+        self._activity.disturb()
+        interrupt(self._job, self._activity.own_actors())
+
+    def _stuck(self) -> Permanent:
+        problem = "the handler was left for a wait or a stop, but its code outside steps is still busy"
+        if self._busy and self._suspension:
+            problem = f"code outside steps is still busy, so the job cannot be suspended for {self._suspension['any'][0]['name']}"
+        return Permanent("stuck_handler", f"{problem} (try: move I/O into steps, and await branches instead of polling them)")
+
     def _abandon_gathers(self) -> bool:
         """Queues the records that cancel the children which must not outlast the handler. Returns whether there are any."""
-        for call in self._calls.having(State.WAITING):
-            if call.cancels_children and call.is_resumed():
+        if self._stop not in (None, _CONTINUED) or (self._error and not is_final(self._error, is_last_attempt(self._job))):
+            return False
+
+        for call in self._calls.having(State.PARKED):
+            if call.cancels_children and call.is_resumed() and not call.part:
                 call.cancels_children = False
-                self.cancel(call, time.monotonic() - call.asked_at)
+                self._abandoned.append(call.abandonment(time.monotonic() - call.asked_at))
 
-        self._cancelled = [call for call in self._cancelled if call.entry and call.entry.get("gather") and self._rules.keeps_step_states]
-        has_any = bool(self._cancelled)
-        self._record_cancelled()
-        return has_any
+        records = [call for call in self._abandoned if call.entry and call.entry.get("gather")]
+        self._abandoned = []
+        for call in records:
+            self._queue(call, call.entry or {})
+        return bool(records)
 
-    def _divergence(self) -> str | None:
-        return self._path.divergence(self._server.has_recorded) if self._has_returned and not self._stop else None
+    def _divergence(self) -> Permanent | None:
+        return None if self._error or self._stop not in (None, _CONTINUED) else self._path.error_at_end(self._server.has_recorded)
 
     def _unwind(self) -> None:
         """Raises an error in the pending calls.
 
         Except on an abort, this follows the running steps, because a task group would cancel them.
         """
-        stop = self._stop
-        self._unwinding = self._unwinding or (stop if isinstance(stop, (Permanent, Stopped)) else Suspended())
+        self._unwinding = self._unwinding or (self._stop if isinstance(self._stop, Permanent) else Suspended())
+        self._left_at = time.monotonic()
         self._release_pending()
-        while self._after_steps:
-            self._after_steps.pop()()
 
     def _release_pending(self) -> None:
         self._activity.disturb()
@@ -596,63 +791,73 @@ class Run:
 
     def _abort(self, error: BaseException) -> None:
         """Ends the run without waiting for its steps, whose results could not be recorded."""
-        if not self._is_closed:
-            self.interrupted = [call.name for call in self._calls.having(State.RUNNING) if not call.children]
-            self._stop = error
-            self._suspension = None
-            self.patience = None
-            self._unwinding = error if isinstance(error, Exception) else None
-            self._unwind()
-            self._close()
+        if self._is_closed:
+            return
+
+        running = self._calls.having(State.RUNNING)
+        self.interrupted = [call.name for call in running if not call.children]
+        interrupt(self._job, [call.task for call in running if call.task])
+
+        self._stop = error
+        self._unwinding = error if isinstance(error, (Exception, Stopped)) else Suspended()
+        self._suspension = None
+        self._busy = set()
+        self.must_rerun = False
+        self._close()
 
     def _close(self) -> None:
         self._is_closed = self._driver.is_closed = True
+        if self._unwinding and self._ended:  # The remaining branches may hold limiters, and wait for what will never happen.
+            interrupt(self._job, self._activity.own_actors() - self._calls.actors.keys() - {self._job._root})
         self._release_pending()
         if self._ended:
             self._ended.set()
 
-    async def _load(self) -> None:
+    async def _attempt(self, request: Callable[[], Awaitable[None]]) -> None:
+        """Sends a request whose failure stops the run."""
         try:
-            await self._server.load()
+            await request()
         except Exception as error:
             self.stop(error)
 
-    async def _announce(self, calls: list[Call]) -> None:
+    async def _mark(self, steps: list[Call]) -> None:
+        marked = []
         try:
-            await self._server.announce({call.name: call.timeout_seconds for call in calls})
-        except Exception as error:
-            self.stop(error)
+            marked = (await self._server.call("parts", {"mark": [call.name for call in steps]}))["marked"]
+        finally:
+            with self._lock:
+                self._undos.note_marks(steps, marked)
+                unmarked = [call for call in steps if not call.must_finish and call.state in (State.ASKED, State.WAITING)]
+                for call in unmarked:
+                    self._park(call)
+
+        if unmarked and not self._job._is_cancelling:
+            raise Permanent("diverged", f"the step {unmarked[0].name} has been undone, and cannot run again (try: replay with --fresh)")
+
+    async def _announce(self, calls: list[Call]) -> None:
         for call in calls:
             call.is_announced = True
+        await self._server.announce({call.name: call.timeout_seconds for call in calls})
 
     async def _report_retries(self, calls: list[Call]) -> None:
         try:
-            await self._server.report(retries=[call.retry for call in calls], restart_timeout=True)
+            await self._server.call("parts", {"retries": [call.retry for call in calls], "restart_timeout": True})
         except Exception as error:
             for call in calls:
-                self._fail(call, blame(error, Blame(call.name)))
+                self.fail(call, blame(error, Blame(call.name)))
             return
 
         with self._lock:
             for call in calls:
                 assert call.step_state
                 call.step_state.attempts += 1
-                call.step_state.is_due = call.may_have_begun = False
                 if call.state is State.RETRYING:
                     self._calls.await_retry(call)
 
     async def _cancel_overdue(self) -> None:
         with self._lock:
             names, self._overdue = self._overdue[:BATCH_JOBS_MAX], self._overdue[BATCH_JOBS_MAX:]
-        try:
-            await self._server.report(cancel_children=names)
-        except Exception as error:
-            self.stop(error)
-
-    async def _report_change(self, change: dict[str, str]) -> None:
-        self._path.note_reported(change)
-        with suppress(Exception):  # The warning is logged, and the event is not worth failing the job for.
-            await self._server.report(path_changed=change)
+        await self._server.call("parts", {"cancel_children": names})
 
     async def _record(self, calls: list[Call]) -> None:
         entries = [call.entry or {} for call in calls]
@@ -669,23 +874,19 @@ class Run:
                     await self._record([call])
                 return
             for call in calls[:len(entries)]:
-                self._fail(call, blame(error, Blame(call.name)))
+                self.fail(call, blame(error, Blame(call.name)))
         else:
             with self._lock:
                 for call, part in zip(calls, parts, strict=False):
-                    if call.has_left:
-                        self._calls.discard(call)
-                        self.history.pass_by(call.name)
-                    elif call.state is State.RECORDING:
-                        self._calls.resolve(call, part)
+                    if call.state is State.RECORDING:
+                        self._resolve(call, part)
 
     async def _wait_for_room(self, calls: list[Call]) -> None:
         """Suspends the job until the server has capacity.
 
         The worker keeps the step results, so that a redelivery to the same worker need not rerun the steps.
         """
-        kept = {call.name: call.entry for call in calls if call.entry and not call.children and not call.has_left}
-        if kept:
+        if kept := {call.name: call.entry for call in calls if call.entry and call.is_step}:
             self._job._claim.setdefault("kept", {}).update(kept)
             await self._server.call("keep", {"steps": kept})
 
@@ -694,25 +895,29 @@ class Run:
             room["bytes"] = len(encode(calls[0].entry["output"]))
 
         with self._lock:
-            waits = [call.wait or {} for call in self._calls.having(State.WAITING) if self._rules.waits_as_set]
-            self._suspend(Suspension([room, *waits], self._turns.seen))
+            waits = [call for call in self._calls.having(State.WAITING) if call.must_finish or not self._job._is_cancelling]
+            self._suspend([room, *(call.wait or {} for call in waits)])
             for call in calls:
-                self._fail(call, Suspended())
+                self._park(call)
 
     async def _add_children(self, call: Call) -> None:
         assert call.children
         try:
-            if await call.children.add_next(self._server):
+            if self._job._is_cancelling and not call.children.are_added():
+                with self._lock:
+                    self._park(call)
+            elif await call.children.add_next(self._server):
                 await self._conclude(call)
         except NoRoom:
             await self._wait_for_room([call])
         except Exception as error:
-            self._fail(call, error)
+            self.fail(call, error)
 
     async def _conclude(self, call: Call) -> None:
         """Makes a gather wait for its children, or records the outcome if all children have ended."""
-        assert call.children
-        if self._rules.cleans_up and not self._job._is_cancelling and call.children.have_cancelled():
+        children = call.children
+        assert children
+        if children.have_cancelled() and not self._job._is_cancelling:
             await self._server.announce({})  # The response shows whether the children were cancelled with the job.
 
         with self._lock:
@@ -720,77 +925,77 @@ class Run:
                 self._calls.discard(call)
             elif call.state in (State.ADDING, State.WAITING):
                 # An operator may replay a child between the end of the wait and the read, which reopens the gather.
-                if call.children.is_open() or (self._gate.is_cancel_due and call.children.have_cancelled()):
+                if children.is_open() and not self._undos.have_children_ended:
                     self._calls.move(call, State.WAITING)
-                elif entry := call.children.entry():
-                    self._queue(call, entry)
+                elif self._job._is_cancelling and not children.have_succeeded():
+                    self._park(call)
                 else:
-                    self._calls.resolve(call, call.children.unrecorded_outcome())
+                    self._queue(call, children.entry())
 
     async def _poll(self, waits: list[Call]) -> None:
         self._sent = (waits, self._activity.changes, time.monotonic())
-        try:
-            seen = max((call.seen for call in waits), default=0)
-            if any(call.wait and call.wait["for"] == "message" for call in waits):
-                # The server binds a message only if the handler has seen every step.
-                seen = max(self._turns.seen, self.history.passed_sequence)
+        seen = max((call.seen for call in waits), default=0)
+        if any(call.takes_message for call in waits):  # The server binds a message only if the handler has seen every step.
+            seen = max(self._turns.seen, self.history.passed_sequence)
 
-            fields = {"any": [call.wait for call in waits], "seen": seen, "stay": True}
-            over = set((await self._server.call("wait", fields))["over"])
-            await self._read_outcomes([call for call in waits if call.name in over])
-        except Exception as error:
-            self.stop(error)
+        fields = {"any": [call.wait for call in waits], "seen": seen, "stay": True, **self._knowledge()}
+        over = set((await self._server.call("wait", fields))["over"])
+        if ended := [call for call in waits if call.name in over]:
+            self._sent = ([call for call in waits if call.name not in over], 0, 0)
+            await self._server.read_news()
+            for call in ended:
+                await self._read_outcome(call)
 
-    async def _wait_for_one(self, call: Call) -> None:
-        fields = {**(call.wait or {}), "seen": call.seen}
-        try:
-            if (await self._server.call("wait", fields))["state"] == "running":
-                await self._read_outcomes([call])
-            else:
-                self._job._suspend()
-                self.stop(Suspended())
-        except Exception as error:
-            self._fail(call, error)
-
-    async def _read_outcomes(self, calls: list[Call]) -> None:
-        if not calls:
+    async def _read_outcome(self, call: Call) -> None:
+        if call.is_step:
+            with self._lock:
+                self._calls.end_backoff(call)
+        elif _awaits_children(call):
+            with self._lock:
+                self._calls.discard(call)
+                self._undos.have_children_ended = True
+                gathers = [each for each in self._calls.having(State.WAITING) if each.children]
+            if not self._rollback:
+                await self._server.read(type="child")
+            for gather in gathers:
+                await self._conclude(gather)
+        elif call.outcome_in(self.history):
             return
-        self._sent = ([call for call in self._sent[0] if call not in calls], 0, 0)
-        await self._server.read_news()
-
-        for call in calls:
-            if call.is_step:
-                with self._lock:
-                    self._calls.end_backoff(call)
-                continue
-
+        elif call.children:
+            await call.children.read(self._server)
+            await self._conclude(call)
+        else:
             wait = call.wait or {}
             type = "signal" if wait["for"] == "signal" else "timer"
             name = wait.get("of", call.name)
-            if not call.outcome_in(self.history) and not call.children:
-                await self._server.read(type=type, prefix=name)
-
-            if call.outcome_in(self.history):
-                continue
-            if not call.children:
+            await self._server.read(type=type, prefix=name)
+            if not call.outcome_in(self.history):
                 raise lost(type, name)
-            await call.children.read(self._server)
-            await self._conclude(call)
 
     async def _end_suspended(self) -> None:
-        suspension = self._suspension
-        assert suspension
-        self.patience = suspension.patience if self._job._patient_runs < PATIENT_RUNS_MAX else None
-
-        if self.patience is None:
-            fields: dict[str, Any] = {"any": suspension.waits} if self._rules.waits_as_set else suspension.waits[0]
-            if suspension.has_seen_cancel:
-                fields["cancelling"] = True
-            if (await self._server.call("wait", {**fields, "seen": suspension.seen}))["state"] == "running":
-                self.patience = self._job._patience
-            else:
-                self._job._suspend()
+        assert self._suspension
+        if (await self._server.call("wait", self._suspension))["state"] == "running":
+            self.must_rerun = True
+        else:
+            self._job._suspend()
 
         with self._lock:
             if not self._is_closed:
                 self._close()
+
+    async def _give_up(self) -> None:
+        """Has the worker abandon a handler that does not end, and report the run's outcome."""
+        error = self._stop if isinstance(self._stop, Permanent) else self._stuck()
+        code = "cancelled" if self._stop is _CANCELLED else error.code
+        await self._server.call("give_up", {"code": code, "message": str(error)})
+        with self._lock:
+            self._abort(error)
+            self._interrupt()
+
+
+def _awaits_children(call: Call) -> bool:
+    return call.wait is not None and call.wait["for"] == "cancelled_children"
+
+
+def _rolled_back(call: Call) -> BaseException:
+    return blame(Permanent("rolled_back", "a rollback has overtaken the call"), Blame(call.name, "rolled_back"))

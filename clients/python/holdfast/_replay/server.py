@@ -105,12 +105,12 @@ class Server:
         return [history.require("step", entry["name"]) for entry in entries]
 
     def record_now(self, entry: dict[str, Any]) -> Part | None:
-        """Tries to record a workflow's step from the calling thread. Returns None unless the step is stored and nothing else has happened.
+        """Tries to record a step from the calling thread. Returns None unless the step is stored and nothing else has happened.
 
         After None, `record` repeats the request, which adds nothing twice, and handles the error, the cancel or the other new parts.
         """
         job = self._job
-        if not (job._add_parts_now and job._rules.works_by_step):
+        if not job._add_parts_now or job._is_cancelling:
             return None
 
         answer = job._add_parts_now({"parts": [entry], "restart_timeout": True})
@@ -128,10 +128,6 @@ class Server:
     async def add_children(self, entries: list[dict[str, Any]]) -> None:
         """Submits children. Raises `NoRoom`, or `Snooze` at any other limit, because earlier children may need this job's slot."""
         await self._add(entries, 0 if len(entries) > 1 else _RATE_SECONDS, 0)
-
-    async def report(self, **fields: Any) -> None:
-        """Reports what adds no part: the retries of steps, gathers whose children are cancelled, or a changed path."""
-        await self.call("parts", fields)
 
     async def announce(self, beginning: dict[str, int | None]) -> None:
         """Sends a heartbeat with the running steps, and with those that are `beginning`, each with its own timeout."""
@@ -159,10 +155,8 @@ class Server:
                 await asyncio.sleep(min(pause, room_seconds - seconds) if error._has_no_room else pause)
             tries += 1
 
-        if answer.get("cancel"):
-            job._stop("cancelled")
-        if answer.get("cancelling"):
-            job._note_cancelling()
+        if answer.get("cancel") or answer.get("cancelling"):
+            job._note_cancel()
         return answer
 
     def _raise_unless_repeated(self, error: HoldfastError, is_past_rate: bool, is_past_room: bool) -> None:
@@ -184,10 +178,8 @@ class Server:
             raise Snooze(max(error.retry_after, 1)) from error
 
     async def _add(self, entries: list[dict[str, Any]], rate_seconds: float, room_seconds: float) -> list[Part]:
-        job = self._job
-        fields: dict[str, Any] = {"parts": entries, "restart_timeout": True} if job._rules.works_by_step else {"parts": entries}
-        unwanted = [entry["name"] for entry in entries if entry.get("gather") and entry.get("failed") in ("abandoned", "cancelled")]
-        if unwanted and job._rules.keeps_step_states:
+        fields: dict[str, Any] = {"parts": entries, "restart_timeout": True}
+        if unwanted := [entry["name"] for entry in entries if entry.get("gather") and entry.get("failed") == "abandoned"]:
             fields["cancel_children"] = unwanted
 
         parts: list[Part] = (await self.call("parts", fields, rate_seconds, room_seconds))["parts"]

@@ -1,4 +1,4 @@
-"""The unfinished steps of a delivery: their attempts, their checkpoints, and which of them are running."""
+"""The unfinished steps of a delivery: their attempts, checkpoints and marks, and which of them are running."""
 
 import math
 import threading
@@ -17,19 +17,21 @@ _ANNOUNCED_MAX = 100
 @dataclass
 class StepState:
     attempts: int = 0  # Number of failed attempts.
-    is_due: bool = True  # False during a backoff.
     checkpoint: str | None = None
     is_interrupted: bool = False  # Whether a crash or a timeout has ended the job's last attempt in this step.
+
+    @property
+    def has_begun(self) -> bool:
+        return bool(self.attempts or self.is_interrupted or self.checkpoint)
 
 
 class StepStates:
     """The states that all runs of a delivery share."""
 
-    def __init__(self, claimed: list[dict[str, Any]]):
-        self._states = {
-            each["name"]: StepState(each["attempts"], each.get("due") is not False, each.get("checkpoint"), bool(each.get("interrupted")))
-            for each in claimed
-        }
+    def __init__(self, claim: dict[str, Any]):
+        self._states = {each["name"]: StepState(each["attempts"], each.get("checkpoint"), bool(each.get("interrupted")))
+                        for each in claim.get("steps") or ()}
+        self.marks: set[str] = set(claim.get("undos") or ())  # The steps that the server has marked as having an undo.
         self._lock = threading.Lock()
         self._deadlines: dict[str, float | None] = {}  # The running steps, each with the end of its own timeout.
         # Called with the result of `announcement` whenever a step begins or ends.

@@ -1,16 +1,18 @@
 """The durable steps of a job. Each delivery runs the handler from the start, and reuses recorded parts instead of redoing them."""
 
+import contextvars
+import inspect
+import itertools
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from functools import partial
-from itertools import islice
-from typing import Any, TypeVar, cast, overload
+from typing import Any, NamedTuple, TypedDict, TypeVar, Unpack, cast, overload
 
 from .._client import job_rules
 from .._client.submission import Backoff, NewJob
 from .._client.wire.transport import run_now
-from .._values.endings import Cancelled, Permanent, WaitTimedOut
-from .._values.failures import Blame, blame, rebuild
+from .._values.endings import Permanent, Unsupported, WaitTimedOut
+from .._values.failures import rebuild
 from .._values.options import Duration, normalize, whole_seconds
 from .._values.recorded import BASIC, MARK, Annotation, Reading, Unfaithful, copy_of, read, record, unchanged
 from .._values.references import JobReference
@@ -18,18 +20,36 @@ from .._values.signature import has_plain_result, return_annotation
 from . import transactions
 from .call import Call
 from .children import Children
-from .delivery import Delivery, reading_of
-from .history import CHILDREN_MAX, Part, is_cancelled, output_of
+from .delivery import Delivery, key_of, reading_of
+from .history import CHILDREN_MAX, Part, output_of
 from .mode import ASYNC, BLOCKING, Mode
 from .run import Run
 from .step.attempts import Attempts, Code
+from .step.closures import LateVariable, frozen
 
 log = logging.getLogger("holdfast")
 
 T = TypeVar("T")
 
 WAIT_SECONDS_MAX = 400 * 86_400
+SELECT_NAMES_MAX = 100
 _NO_DEFAULT: Any = object()
+
+
+class StepOptions(TypedDict, total=False):
+    """The options of `steps.run`."""
+
+    undo: Callable[[str, Any], object] | None
+    max_attempts: int | None
+    backoff: Backoff | None
+    timeout_seconds: Duration | None
+
+
+class Selected(NamedTuple):
+    """The event that `steps.select` returns: the name of its channel or signal, and its value."""
+
+    name: str
+    value: Any
 
 
 class _Raise(Exception):
@@ -44,49 +64,62 @@ class Steps:
         self._run = Run(job)
         self._read_signals: set[str] = set()
         self._channels: set[str] = set()  # The channels whose names have passed the check.
-        self._errors: dict[str, BaseException] = {}  # Errors that a task's steps have raised to the handler, by step name.
+        self._rollbacks = itertools.count()
 
-    def run(self, name: str, function: Callable[[str], T], *, max_attempts: int | None = None, backoff: Backoff | None = None,
-            timeout_seconds: Duration | None = None, shield: bool = False) -> T:
+    def run(self, name: str, function: Callable[[str], T], **options: Unpack[StepOptions]) -> T:
         """Returns the step's recorded result. Without a record, first calls `function` with an idempotency key and records the result.
 
-        The function may run more than once. The result always comes from the record, even the first time. In a workflow, the result keeps
-        its type, and a permanent failure or the failure of the last attempt is recorded too. In a task, the result is stored as JSON, and
-        restored using the function's return annotation.
+        The function may run more than once. The result always comes from the record, even the first time, and keeps its type. A permanent
+        failure or the failure of the last attempt is recorded too.
 
-        The options are for workflows. `max_attempts`, `backoff` and `timeout_seconds` default to the job's. With `timeout_seconds`, the
-        function runs on another thread. With `shield`, a cancel under `cleanup` does not interrupt the step. The step then
-        also outlasts the cancellation of its task, and the end of the handler.
+        `undo(key, result)` runs after a cancel or a `rollback`, with its own key. Its `result` is None if the step has run out of
+        attempts. `max_attempts`, `backoff` and `timeout_seconds` default to the job's, and apply to the undo too. With `timeout_seconds`,
+        the function runs on another thread.
         """
-        has_options = shield or max_attempts is not None or backoff is not None or timeout_seconds is not None
-        if not has_options and has_plain_result(function) and (part := self._replay("step", name)):
+        if not options and has_plain_result(function) and (part := self._replay("step", name)):
             return cast(T, copy_of(part.get("output")))
 
-        limits = {"max_attempts": max_attempts, "backoff": backoff, "timeout_seconds": timeout_seconds} if has_options else {}
-        result: T = run_now(self._call(BLOCKING, name, self._step, function, limits, shield))
+        result: T = run_now(self._call(BLOCKING, name, self._step, function, _with_frozen_undo(options)))
         return result
 
     @overload
-    async def run_async(self, name: str, function: Callable[[str], Awaitable[T]], *, max_attempts: int | None = None,
-                        backoff: Backoff | None = None, timeout_seconds: Duration | None = None, shield: bool = False) -> T: ...
+    def run_async(self, name: str, function: Callable[[str], Awaitable[T]], **options: Unpack[StepOptions]) -> Coroutine[Any, Any, T]: ...
 
     @overload
-    async def run_async(self, name: str, function: Callable[[str], T], *, max_attempts: int | None = None,
-                        backoff: Backoff | None = None, timeout_seconds: Duration | None = None, shield: bool = False) -> T: ...
+    def run_async(self, name: str, function: Callable[[str], T], **options: Unpack[StepOptions]) -> Coroutine[Any, Any, T]: ...
 
-    async def run_async(self, name: str, function: Callable[[str], Any], *, max_attempts: int | None = None,
-                        backoff: Backoff | None = None, timeout_seconds: Duration | None = None, shield: bool = False) -> Any:
-        """Works like `run`, for an async handler. The function may be async, and its timeout cancels it."""
-        limits = {"max_attempts": max_attempts, "backoff": backoff, "timeout_seconds": timeout_seconds}
-        return await self._call(ASYNC, name, self._step, function, limits, shield)
+    @inspect.markcoroutinefunction  # The body of a coroutine function would see the undo's variables only once it is awaited.
+    def run_async(self, name: str, function: Callable[[str], Any], **options: Unpack[StepOptions]) -> Coroutine[Any, Any, Any]:
+        """Works like `run`, for an async handler. The function and its undo may be async, and their timeout cancels them."""
+        return self._call(ASYNC, name, self._step, function, _with_frozen_undo(options))
+
+    def key(self, name: str) -> str:
+        """Returns the idempotency key of the step `name`, as an undo needs it to look up what its step has done."""
+        try:
+            self._check(name)
+        except Exception as error:
+            self._run.reject(error)
+            raise
+        return key_of(self._job, name)
+
+    def rollback(self) -> None:
+        """Lets the begun steps finish, cancels the children that have not ended, and runs the due undos, the newest first.
+
+        The pending calls of other branches then raise `Permanent("rolled_back")`.
+        """
+        run_now(self._call(BLOCKING, f"rollback:{next(self._rollbacks)}", self._rollback))
+
+    async def rollback_async(self) -> None:
+        """Works like `rollback`, for an async handler."""
+        await self._call(ASYNC, f"rollback:{next(self._rollbacks)}", self._rollback)
 
     def gather(self, name: str, jobs: Iterable[NewJob], *, allow_failures: bool = False, seconds: Duration | None = None,
                cancel: bool = False) -> list[Any]:
         """Adds the jobs as the children `NAME.0`, `NAME.1` and so on, waits for them, and returns their outputs in order.
 
         Raises `Permanent("child_failed")` if a child has failed. With `allow_failures`, the list has a `JobFailed` at that child's index
-        instead. Raises `WaitTimedOut` after `seconds`, and the children keep running. With `cancel`, a workflow cancels the open
-        children then, and also when its handler ends.
+        instead. Raises `WaitTimedOut` after `seconds`, and the children keep running. With `cancel`, the open children are
+        cancelled then, and also when the handler ends.
         """
         return list(run_now(self._call(BLOCKING, name, self._gather, _listed(jobs), allow_failures, seconds, cancel)))
 
@@ -128,6 +161,21 @@ class Steps:
         """Works like `receive`, for an async handler."""
         return await self._call(ASYNC, name, self._receive, of, seconds, default)
 
+    def select(self, name: str, *, channels: Iterable[str] = (), signals: Iterable[str] = (),
+               seconds: Duration | None = None) -> Selected | None:
+        """Returns the unread message or signal that the server accepted first, or None after `seconds`.
+
+        The other events stay unread. A signal is returned once in a round.
+        """
+        selected: Selected | None = run_now(self._call(BLOCKING, name, self._select, channels, signals, seconds))
+        return selected
+
+    async def select_async(self, name: str, *, channels: Iterable[str] = (), signals: Iterable[str] = (),
+                           seconds: Duration | None = None) -> Selected | None:
+        """Works like `select`, for an async handler."""
+        selected: Selected | None = await self._call(ASYNC, name, self._select, channels, signals, seconds)
+        return selected
+
     def _replay(self, type: str, name: str) -> Part | None:
         """Returns the recorded part, if its output is plain JSON and can be delivered at once. Never fails: `_call` reports the errors.
 
@@ -143,16 +191,19 @@ class Steps:
         call = Call(mode, name if isinstance(name, str) else "")
         call.is_own = perform == self._own_step
         call.is_step = call.is_own or perform == self._step
+        call.is_in_the_way = bool(call.blocked_loop) or (call.is_own and transactions.may_surround())
         self._job._refuse_in_step(name)
         try:
             self._check(name)
-            if not call.is_own:  # A rollback does not undo a client call.
-                transactions.refuse_surrounding(self._job, name, not call.is_step)
+            if not call.is_own:  # A database's rollback does not undo a client call.
+                transactions.refuse_surrounding(self._job, name)
             return await perform(call, *arguments)
         except _Raise as carrier:
             error: BaseException = carrier.args[0]
         except Exception as refusal:
-            await self._run.refuse(call, refusal)
+            if refusal is not call.error:
+                self._run.fail(call, refusal)
+                await self._run.turn(call)
             raise
         finally:
             self._run.leave(call)
@@ -164,25 +215,39 @@ class Steps:
             raise Permanent("invalid", "a message that was not submitted as a job cannot have steps")
         if job.queue.endswith(".fifo"):
             raise Permanent("invalid", "a job in a FIFO queue cannot have steps, because a wait would block its group")
+        if not job._is_workflow:
+            raise Unsupported(f"the handler has the step or wait {name}, which needs a workflow (try: register it with worker.workflow)")
         _checked_name(name, "a step")
 
-    def _require_workflow(self, call: Call, option: str) -> None:
-        if not self._job._rules.keeps_step_states:
-            raise Permanent("invalid", f"{call.name} has the option {option}, which only a workflow has (try: use worker.workflow)")
-
-    async def _step(self, call: Call, function: Callable[[str], Any], limits: dict[str, Any], shield: bool) -> Any:
-        if limits := {name: value for name, value in limits.items() if value is not None}:
-            self._require_workflow(call, min(limits))
-            limits = _checked_limits(call.name, limits)
-        if shield:
-            self._require_workflow(call, "shield")
-        call.has_shield = call.is_shielded = shield
+    async def _step(self, call: Call, function: Callable[[str], Any], options: dict[str, Any]) -> Any:
+        undo = options.pop("undo", None)
+        limits = _checked_limits(call.name, options) if options else {}
         call.timeout_seconds = limits.pop("timeout_seconds", None)
 
         annotation = return_annotation(function)
-        convert = partial(record, annotation=annotation, names_classes=True) if self._job._rules.keeps_types else None
-        await self._finish_step(call, Code(function, convert, **limits))
+        code = Code(function, partial(record, annotation=annotation, names_classes=True), **limits)
+        if undo is not None:
+            call.undo = partial(self._undo, call, code, annotation, _checked_undo(call.name, undo), contextvars.copy_context())
+        await self._finish_step(call, code)
         return _value_of(call.part, annotation, reading_of(self._job))
+
+    def _undo(self, step: Call, code: Code, annotation: Annotation, undo: Callable[..., Any], context: contextvars.Context) -> Call:
+        """Returns the call that undoes a recorded step."""
+        part = self._run.history.require("step", step.name)
+
+        def function(key: str) -> Any:
+            return undo(key, None if part["state"] == "failed" else _value_of(part, annotation, reading_of(self._job)))
+
+        call = Call(ASYNC if step.blocked_loop else step.mode, f"undo:{step.name}", step.actor)
+        call.is_step = True
+        call.timeout_seconds = step.timeout_seconds
+        attempts = Attempts(self._job, self._run, call, code._replace(function=function, convert=lambda _: None, undoes=step.name))
+        call.start = partial(attempts.start, context)
+        return call
+
+    async def _rollback(self, call: Call) -> None:
+        call.is_rollback = call.must_finish = True
+        await self._wait_for(call)
 
     async def _own_step(self, call: Call, function: Callable[[str], Any]) -> Any:
         await self._finish_step(call, Code(function, _record_response))
@@ -191,32 +256,20 @@ class Steps:
     async def _finish_step(self, call: Call, code: Code) -> None:
         """Returns once `call.part` has the step's result, or raises the step's failure."""
         attempts = Attempts(self._job, self._run, call, code)
-        try:
-            await attempts.finish()
-        except BaseException as error:
-            if error is attempts.error and not self._job._rules.records_failures:
-                self._errors[call.name] = error
-            raise
+        if call.undo and call.mode.is_async:
+            call.start = partial(attempts.start, contextvars.copy_context())
+        await attempts.finish()
 
         if call.part["state"] == "failed":
-            _raise_if_cancelled(call)
-            failure = rebuild(call.name, call.part.get("output"), self._run.stop)
+            failure = rebuild(call.name, call.part.get("output"), self._run.reject)
             # Reuse only the original's traceback. Setting `__cause__` would expose an exception that later runs do not
             # have.
             raise _Raise(failure.with_traceback(attempts.error.__traceback__ if attempts.error else None))
-
-    def _blame(self, error: BaseException) -> None:
-        """Attaches the step's name to an error that has ended a task's handler. Until then, the handler sees the error unchanged."""
-        for name, raised in list(self._errors.items()):
-            if raised is error:
-                blame(error, Blame(name, keeps_message=True))
 
     async def _gather(self, call: Call, jobs: list[NewJob], allow_failures: bool, seconds: Duration | None, cancel: bool) -> list[Any]:
         job = self._job
         run = self._run
         name = call.name
-        if cancel:
-            self._require_workflow(call, "cancel")
         call.cancels_children = cancel
         call.wait = _wait(name, "gather", seconds)
         call.children = Children(job, run.history, name, jobs, allow_failures)
@@ -227,7 +280,6 @@ class Steps:
             run.submit(call, None)
             await run.turn(call)
 
-        _raise_if_cancelled(call)
         if call.part["type"] == "timer":
             raise _Raise(WaitTimedOut(f"the children of {name} did not end in time"))
         if isinstance(results := call.children.results(call.part), Permanent):
@@ -271,14 +323,57 @@ class Steps:
             raise _Raise(WaitTimedOut(f"the message {call.name} did not arrive in time"))
         return default
 
+    async def _select(self, call: Call, channels: Iterable[str], signals: Iterable[str], seconds: Duration | None) -> Selected | None:
+        if isinstance(channels, str) or isinstance(signals, str):
+            raise Permanent("invalid", f"the channels and signals of the select {call.name} must be lists of names, not text")
+        channels = [_checked_name(each, "a channel") for each in channels]
+        signals = [_checked_name(each, "a signal") for each in signals]
+        names = [*channels, *signals]
+        if not 1 <= len(names) <= SELECT_NAMES_MAX or len(set(names)) < len(names):
+            raise Permanent("invalid", f"the select {call.name} takes 1 to {SELECT_NAMES_MAX} different channels and signals, not {names}")
+
+        call.wait = {**_wait(call.name, "select", seconds), "channels": channels, "signals": signals}
+        await self._wait_for(call)
+
+        if call.part["type"] != "message":
+            return None
+        if signal := call.part.get("signal"):
+            return Selected(signal, _value_of(self._run.history.require("signal", signal), unchanged, BASIC))
+        return Selected(call.part.get("channel", ""), _value_of(call.part, unchanged, BASIC))
+
     async def _wait_for(self, call: Call) -> None:
         self._run.ask(call)
         await self._run.turn(call)
-        _raise_if_cancelled(call)
+
+
+def _with_frozen_undo(options: StepOptions) -> dict[str, Any]:
+    """Returns the options with a copy of the undo that keeps its variables' values, or with the error that prevents such a copy."""
+    if not (undo := options.get("undo")):
+        return dict(options)
+    try:
+        return {**options, "undo": frozen(undo)}
+    except LateVariable as error:
+        return {**options, "undo": error}
+
+
+def _checked_undo(name: str, undo: object) -> Callable[..., Any]:
+    if isinstance(undo, LateVariable):
+        problem = f"the undo of the step {name} uses the variable {undo}, which its loop assigns after the step is called"
+        raise Permanent("invalid", f"{problem} (try: use the undo's second argument, which is the step's result)")
+    if not job_rules.is_part_name(f"undo:{name}"):
+        raise Permanent("invalid", f"the name of a step with an undo has up to 123 characters, not {len(name)}")
+
+    try:
+        inspect.signature(cast(Callable[..., Any], undo), follow_wrapped=False).bind("key", "result")
+    except TypeError as error:
+        raise Permanent("invalid", f"the undo of the step {name} must be a function of a key and a result: {error}") from error
+    except ValueError:  # Some built-in functions have no signature.
+        pass
+    return cast(Callable[..., Any], undo)
 
 
 def _listed(jobs: Iterable[NewJob]) -> list[NewJob]:
-    return list(islice(jobs, CHILDREN_MAX + 1))  # One extra item detects an excess, even in an infinite iterable.
+    return list(itertools.islice(jobs, CHILDREN_MAX + 1))  # One extra item detects an excess, even in an infinite iterable.
 
 
 def _checked_name(name: str, subject: str) -> str:
@@ -288,17 +383,14 @@ def _checked_name(name: str, subject: str) -> str:
 
 
 def _checked_limits(name: str, limits: dict[str, Any]) -> dict[str, Any]:
+    if unknown := limits.keys() - StepOptions.__optional_keys__:
+        raise Permanent("invalid", f"the step {name} has no option {min(unknown)}; it takes {', '.join(StepOptions.__annotations__)}")
     try:
-        limits = normalize(limits)
+        limits = normalize({option: value for option, value in limits.items() if value is not None})
         job_rules.check_options(limits)
     except (TypeError, ValueError) as error:
         raise Permanent("invalid", f"the step {name}: {error}") from error
     return limits
-
-
-def _raise_if_cancelled(call: Call) -> None:
-    if is_cancelled(call.part):
-        raise _Raise(blame(Cancelled("the job was cancelled"), Blame(call.name, "cancelled")))
 
 
 def _record_response(response: Any) -> Any:

@@ -14,6 +14,7 @@ from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from .._client.drivers import is_django_loaded
+from .._values import lazy_imports
 from .._values.endings import Permanent
 from .delivery import Delivery, _current, _stepping, current_actor
 from .mode import Mode
@@ -44,11 +45,11 @@ def may_surround() -> bool:
     return bool(_transactions) or (is_django_loaded() and any(map(_atomic_blocks, _django_connections())))
 
 
-def refuse_surrounding(job: Delivery, name: str, is_wait: bool) -> None:
+def refuse_surrounding(job: Delivery, name: str) -> None:
     """Rejects a step or wait inside a transaction. Every wait or crash would roll back the writes of a step that stays recorded."""
     if is_django_loaded() and (alias := next((each.alias for each in _django_connections() if _atomic_blocks(each)), None)):
         raise Permanent("step_in_transaction", f"{name} is inside a transaction on database {alias} (try: use atomic() in the step)")
-    if _transactions and (is_wait or job._rules.checks_each_transaction):
+    if _transactions:
         for holder, transaction in _transactions_of(job, job._root):
             if transaction.is_explicit or transaction.writers or _has_changes(holder):
                 raise Permanent("step_in_transaction", f"{name} is inside a transaction of SQLAlchemy (try: begin and commit it in a step)")
@@ -57,13 +58,15 @@ def refuse_surrounding(job: Delivery, name: str, is_wait: bool) -> None:
 async def refuse_left_open(job: Delivery, mode: Mode, step: str) -> None:
     """Rejects a step that has left a transaction open. Rolls back a Django transaction, because other jobs may reuse the thread."""
     await refuse_left_open_in_django(job, mode, {}, rolls_back=True)
-    if _transactions and job._rules.checks_each_transaction:
+    if _transactions:
         if any(step in transaction.writers or _has_changes(holder) for holder, transaction in _transactions_of(job, None, step)):
             raise _left_open("of SQLAlchemy")
 
 
 async def begin_attempt(job: Delivery, mode: Mode) -> dict[str, int]:
     """Starts tracking transactions. Returns the depths of the Django transactions that are already open, such as those of middleware."""
+    if job._is_workflow and "sqlalchemy" not in sys.modules:
+        lazy_imports.complete("sqlalchemy")  # The listeners must exist before the handler's first transaction begins.
     if hasattr(sys.modules.get("sqlalchemy"), "__version__"):
         with _lock:
             _listen()

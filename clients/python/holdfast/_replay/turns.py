@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import sys
 import time
 from collections.abc import Callable
 
@@ -10,37 +11,8 @@ from .branches.neighbours import Neighbours
 from .call import WORKING, Call, State
 from .calls import Calls
 from .delivery import Actor, Delivery
-from .history import History, Part, order_of, seconds_between
-
-# Maximum total time for which one run holds outcomes back, per reason. The limit is needed because a deploy may have
-# removed the step that the outcomes wait for.
-HOLD_SECONDS = 1
-# Maximum time for which a suspension or a cancel is delayed while the handler is in I/O or on its own timer.
-BUSY_SECONDS = 5
-# Maximum time for which a job keeps its slot while a branch is queued for a limiter. The other jobs may in turn be
-# waiting for a limiter that this job holds.
-QUEUED_SECONDS = 10
-_REACTION_SECONDS = 0.25
-_POLL_SECONDS_MIN = 0.001
-_POLL_SECONDS_MAX = 0.25
-
-
-class Allowance:
-    """A time budget that a run may spend in total on one kind of delay."""
-
-    def __init__(self) -> None:
-        self._left: float = HOLD_SECONDS
-        self._since: float | None = None
-
-    def spend(self) -> bool:
-        """Starts the clock if it is paused. Returns false once the budget is used up."""
-        self._since = self._since or time.monotonic()
-        return time.monotonic() - self._since < self._left
-
-    def pause(self) -> None:
-        if self._since:
-            self._left = self._left - (time.monotonic() - self._since)
-            self._since = None
+from .history import History, Order, Part, order_of, seconds_between
+from .thresholds import BUSY_SECONDS, QUIET_SECONDS
 
 
 class Turns:
@@ -57,9 +29,7 @@ class Turns:
         self._handed_at = 0.0
         self._changes = -1
         self._changed_at = 0.0
-        self._for_unasked = Allowance()
-        self._for_io = Allowance()
-        self._for_skipped = Allowance()
+        self._is_reacting = False  # Whether the handler has yet to be found quiet after the latest outcome.
         # Each of these holds until `Activity.changes` differs from its first member.
         self._busy: tuple[int, set[Actor] | None] = (-1, None)
         self._neighbours: tuple[int, Neighbours | None] = (-1, None)
@@ -74,7 +44,7 @@ class Turns:
         """Returns whether a stalled job cannot keep its slot, and has to come back later."""
         if not self.is_stalled:
             return False
-        return self._job._is_stopping() or self.seconds_unchanged() > self.busy_seconds(QUEUED_SECONDS)
+        return self._job._is_stopping() or self.seconds_unchanged() > self._limited(BUSY_SECONDS)
 
     def begin_check(self) -> None:
         """Discards the result of `busy`, which all decisions of one check of the run share."""
@@ -88,39 +58,27 @@ class Turns:
     def may_hand_over(self, call: Call) -> bool:
         if self.is_next(call.part):
             return True
-        if not self.is_quiet():
+        if not self.is_quiet() or (self._history.expects(order := order_of(call.part)) and not self.may_pass_expected(order)):
             return False
+        return not self._is_last_in_io(call.part)
 
-        if self._history.expects(order_of(call.part)):
-            if self.awaits_neighbours(counts_threads=False):
-                self._for_unasked.pause()
-                return False
-            if self._for_unasked.spend() and (self._activity.is_concurrent or self.busy() != set()):
-                self.look_again()
-                return False
-            self._history.skip(order_of(call.part))
-
-        self._for_unasked.pause()
-        return not self._may_reach_skipped(call.part) and not self._is_last_in_io(call.part)
+    def may_pass_expected(self, before: Order | None = None) -> bool:
+        """Returns whether the run may go on without the recorded parts that precede `before`, which a deploy may have removed."""
+        if not self.is_at_rest(counts_threads=False):
+            return False
+        if self.busy():  # The busy branches have had their time, and must not get it again at each call.
+            self._history.skip(before)
+        return True
 
     def hand_over(self, call: Call) -> None:
         self.seen = max(self.seen, call.part.get("sequence") or 0)
         self.count = self.count + 1
         self._last = (call.actor, call.part)
         self._handed_at = time.monotonic()
-        self._for_io.pause()
-        self._for_skipped.pause()
+        self._is_reacting = True
         self._history.pass_by(call.name)
         self._activity.disturb()
         self._calls.release(call, State.RELEASED)
-
-    def hand_over_ready(self, has_ended: bool) -> bool:
-        """Delivers the ready outcomes in order, and returns whether none is left. After the handler's end, none is held back."""
-        while call := self._calls.first_ready():
-            if not (has_ended or self.may_hand_over(call)):
-                return False
-            self.hand_over(call)
-        return True
 
     def hand_over_next(self, actor: Actor, type: str, name: str) -> Part | None:
         """Delivers the next recorded outcome to a handler without branches, if that outcome is a success with this type and name."""
@@ -132,17 +90,20 @@ class Turns:
         self.count += 1
         self._last = (actor, part)
         self._handed_at = time.monotonic()
+        self._is_reacting = True
         return part
 
     def may_have_caused(self, call: Call) -> bool:
         """Returns whether the handler may have cancelled this call in reaction to an outcome."""
-        return call.turn != self.count and time.monotonic() - self._handed_at < _REACTION_SECONDS
+        return call.turn != self.count and (self._is_reacting or time.monotonic() - self._handed_at < QUIET_SECONDS)
 
     def is_quiet(self) -> bool:
         """Returns whether the handler has finished reacting to all delivered outcomes."""
         if self._calls.count(State.RELEASED):
             return False
-        if not (is_quiet := self._activity.is_quiet(self._calls.actors, self._calls.blocked_loops)):
+        if is_quiet := self._activity.is_quiet(self._calls.actors, self._calls.blocked_loops):
+            self._is_reacting = False
+        else:
             self.look_again()
         return is_quiet
 
@@ -156,15 +117,11 @@ class Turns:
             self.look_again()
         return self._busy[1]
 
-    def busy_seconds(self, limit: float = BUSY_SECONDS) -> float:
-        """Returns the time that busy branches get, which must leave enough of the job's timeout."""
-        return min(limit, (self._job.timeout_seconds or math.inf) / 3)
-
-    def is_at_rest(self, limit: float = BUSY_SECONDS) -> bool:
+    def is_at_rest(self, limit: float = BUSY_SECONDS, counts_threads: bool = True) -> bool:
         """Returns whether no branch can continue by itself, or the busy branches have had up to `limit` seconds."""
-        if not self.is_quiet() or (busy := self.busy()) is None or self.awaits_neighbours():
+        if not self.is_quiet() or (busy := self.busy()) is None or self.awaits_neighbours(counts_threads):
             return False
-        return not busy or self.seconds_unchanged() >= self.busy_seconds(limit)
+        return not busy or self.seconds_unchanged() >= self._limited(limit)
 
     def awaits_neighbours(self, counts_threads: bool = True) -> bool:
         """Returns whether a branch may be queued for a limiter that another job of this process holds.
@@ -176,7 +133,7 @@ class Turns:
             self._neighbours = (changes, Neighbours(self._job))
 
         neighbours = self._neighbours[1]
-        if not (self._job._rules.waits_as_set and neighbours and neighbours.are_working()):
+        if not (neighbours and neighbours.are_working()):
             return False
         if (busy := self.busy()) is None:
             return True
@@ -196,22 +153,12 @@ class Turns:
         return time.monotonic() - self._changed_at
 
     def look_again(self) -> None:
-        self._look_later(min(max(self.seconds_unchanged() / 4, _POLL_SECONDS_MIN), _POLL_SECONDS_MAX))
+        """Schedules another check, the later the longer nothing has changed."""
+        self._look_later(min(self.seconds_unchanged() / 4 + sys.getswitchinterval() / 4, QUIET_SECONDS))
 
-    def _may_reach_skipped(self, part: Part) -> bool:
-        """Returns whether to hold `part` back, because a busy branch may be about to reach an earlier part that was skipped."""
-        if not (self._activity.is_concurrent and self._history.may_reach(order_of(part))):
-            return False
-        if self.awaits_neighbours(counts_threads=False):
-            return True
-        if self.busy() == set():
-            return False
-        if self._for_skipped.spend():
-            return True
-
-        self._history.forget_skipped(order_of(part))
-        self._for_skipped = Allowance()
-        return False
+    def _limited(self, seconds: float) -> float:
+        """Returns the time that busy branches get, which must leave enough of the job's timeout."""
+        return min(seconds, (self._job.timeout_seconds or math.inf) / 3)
 
     def _is_last_in_io(self, part: Part) -> bool:
         """Returns whether to hold `part` back in a replay, because the branch that received the last outcome is still in I/O.
@@ -222,10 +169,11 @@ class Turns:
             return False
 
         actor, last = self._last
-        if time.monotonic() - self._handed_at >= seconds_between(last, part) or actor in self._calls.actors:
+        seconds = min(seconds_between(last, part), self._limited(BUSY_SECONDS))
+        if time.monotonic() - self._handed_at >= seconds or actor in self._calls.actors:
             return False
         if isinstance(actor, asyncio.Task) and actor.done():
             return False
 
         busy = self.busy()
-        return (busy is None or actor in busy) and self._for_io.spend()
+        return busy is None or actor in busy

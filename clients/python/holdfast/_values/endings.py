@@ -20,13 +20,6 @@ class WaitTimedOut(Permanent):
         super().__init__("wait_timed_out", message)
 
 
-class StepInterrupted(Permanent):
-    """Raised under `cleanup` for a step whose last attempt timed out or crashed its worker. The step may have had its effect."""
-
-    def __init__(self, message: str = ""):
-        super().__init__("step_interrupted", message)
-
-
 class RetryAfter(Exception):
     """Fails this attempt, and sets the delay before the next attempt, up to 7 days."""
 
@@ -47,18 +40,14 @@ class Unsupported(Exception):
 
 
 class Stopped(BaseException):
-    """Raised when the job times out, is cancelled or loses its lease, or the worker shuts down. Not caught by `except Exception`."""
+    """Raised when a job times out or loses its lease, a task is cancelled, or the worker shuts down. Not caught by `except Exception`."""
 
 
 class Suspended(BaseException):
-    """Raised to suspend a waiting job, which later reruns from the start.
+    """Raised to leave a workflow's handler: at a wait, after which it reruns from the start, and at a cancel or a continuation.
 
     Not caught by `except Exception`, and catching it has no effect.
     """
-
-
-class Cancelled(BaseException):
-    """Raised under `cleanup` by the pending calls of a cancelled job. Later calls work as usual. Not caught by `except Exception`."""
 
 
 class StepFailed(Exception):

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from . import legacy
 from .classes import imported_class, name_of
-from .endings import Cancelled, Permanent, RetryAfter, Snooze, StepFailed, StepInterrupted, Unsupported
+from .endings import Permanent, RetryAfter, Snooze, StepFailed, Unsupported
 from .output import word
 from .plain import encode
 from .recorded import Unfaithful, copy_of, read
@@ -25,7 +25,7 @@ class Blame(NamedTuple):
     step: str
     code: str | None = None
     details: dict[str, str] | None = None
-    keeps_message: bool = False  # Whether to report the message without the step's name as a prefix, as a task does.
+    keeps_message: bool = False  # Whether the message names the step already, and needs no prefix.
 
 
 def blame(error: BaseException, cause: Blame | None) -> BaseException:
@@ -48,7 +48,7 @@ def is_final(error: BaseException, is_last_attempt: bool = False) -> bool:
     """Returns whether the error ends its job. A recorded failure does, because another attempt would only raise it again."""
     if is_last_attempt and isinstance(error, Exception) and not isinstance(error, (Snooze, Unsupported)):
         return True
-    return all(isinstance(leaf, (Permanent, Cancelled)) or ((cause := blame_of(leaf)) and cause.code) for leaf in leaves_of(error))
+    return all(isinstance(leaf, Permanent) or ((cause := blame_of(leaf)) and cause.code) for leaf in leaves_of(error))
 
 
 def code_of(error: Exception) -> str:
@@ -124,8 +124,6 @@ def rebuild(step: str, document: Any, stop: Callable[[BaseException], None] | No
                 error = _instance(loaded[name], arguments, fields, message, reader, bool(stand_ins))
                 break
 
-    if error is None and code == "step_interrupted":
-        error = StepInterrupted(message)
     if error is None:
         error = (Permanent if document.get("permanent") else StepFailed)(code, message)
         vars(error).update({**fields, **vars(error)})

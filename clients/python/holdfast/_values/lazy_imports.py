@@ -40,6 +40,12 @@ def lookup(module: str, qualname: str) -> object:
     return found
 
 
+def complete(package: str) -> None:
+    """Imports the package if the program has declared a lazy import of it, or of anything in it."""
+    if any(_package_of(name) == package for name in tuple(sys.lazy_modules)):
+        _attempt(partial(import_module, package))
+
+
 def _is_missing(module: str, qualname: str) -> bool:
     """Returns whether the module is not loaded, or is still being executed by another thread and has not defined the name yet."""
     if (loaded := sys.modules.get(module)) is None:
@@ -103,12 +109,13 @@ def _application_namespaces() -> dict[str, dict[str, Any]]:
     for name, module in sys.modules.copy().items():
         if issubclass(type(module), ModuleType):
             namespace = object.__getattribute__(module, "__dict__")  # `vars` would execute a module of `importlib.util.LazyLoader`.
-            if _is_application(name, namespace):
+            if is_application(name, namespace):
                 namespaces[name] = namespace.copy()
     return namespaces
 
 
-def _is_application(module: str, namespace: dict[str, Any]) -> bool:
+def is_application(module: str, namespace: dict[str, Any]) -> bool:
+    """Returns whether the module with these globals belongs to the application, and not to a library."""
     package = _package_of(module)
     if package == _LIBRARY or package in sys.stdlib_module_names:
         return False

@@ -1,4 +1,4 @@
-"""The forms in which earlier releases recorded gathers, and named this library's exceptions. Stored jobs still have them."""
+"""The forms in which earlier releases recorded gathers and cancels, and named this library's exceptions. Stored jobs still have them."""
 
 import string
 from collections.abc import Container, Iterable, Mapping
@@ -7,8 +7,8 @@ from typing import Any
 # The module under which releases up to 0.4.0 exported each exception.
 _MODULES = {
     **dict.fromkeys(("BatchError", "HoldfastError", "JobFailed"), "holdfast.errors"),
-    **dict.fromkeys(("Permanent", "RetryAfter", "Snooze", "StepFailed", "StepInterrupted", "Unsupported", "WaitTimedOut"), "holdfast.job"),
-    **dict.fromkeys(("Cancelled", "Stopped", "Suspended"), "holdfast.job"),
+    **dict.fromkeys(("Permanent", "RetryAfter", "Snooze", "StepFailed", "Unsupported", "WaitTimedOut"), "holdfast.job"),
+    **dict.fromkeys(("Stopped", "Suspended"), "holdfast.job"),
 }
 # The symbols with which version 0.2.0 referred to the entries of a list of errors.
 _SYMBOLS = string.digits + string.ascii_letters
@@ -50,3 +50,16 @@ def is_finished_gather(children: Iterable[Mapping[str, Any] | None], steps_and_t
 
 def _by_symbols(symbols: str, errors: list[tuple[Any, Any]]) -> dict[int, tuple[Any, Any]]:
     return {place: errors[_SYMBOLS.index(symbol)] for place, symbol in enumerate(symbols) if symbol != "."}
+
+
+def is_cleanup_begun(step: Mapping[str, Any]) -> bool:
+    """Returns whether version 0.4.0 recorded the step to raise a cancel in the handler. A step's own error has its own class."""
+    if step["state"] != "failed" or (step.get("error") or {}).get("code") != "cancelled":
+        return False
+    classes = (step.get("output") or {}).get("classes")
+    return not classes or classes[0] in ("Cancelled", "holdfast.job:Cancelled")
+
+
+def is_interrupted(step: Mapping[str, Any]) -> bool:
+    """Returns whether version 0.4.0 recorded a crash or a timeout as the step's failure. That failure passes for a permanent one."""
+    return bool((step.get("error") or {}).get("code") == "step_interrupted")

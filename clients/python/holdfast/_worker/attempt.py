@@ -16,7 +16,6 @@ from .._client.errors import HoldfastError
 from .._client.refused_field import refused_field
 from .._client.wire.sts import NoSession
 from .._replay.job import Job
-from .._replay.rules import TASK
 from .._values.endings import Stopped
 from .breaker import Breaker
 from .handlers.child import Child
@@ -50,7 +49,7 @@ class Attempt:
 
         self._handler = engine.handler_of(self.job)
         if self._handler:
-            self.job._rules = self._handler.rules
+            self.job._is_workflow = self._handler.is_workflow
         self._has_step_failed = False
         self._limit: dict[str, int] = {}
         self.timeout: Timeout | None = None
@@ -60,7 +59,7 @@ class Attempt:
         # wins, and the lock is never released.
         self._decision = threading.Lock()
         self._wait_timer: asyncio.TimerHandle | None = None
-        self._unwinding: asyncio.TimerHandle | None = None
+        self._given_up: Outcome | None = None  # The report for a workflow whose handler does not end.
         self._child: Child | BaseException | None = None
         self._slots: list[tuple[Slots, int]] = []
         self._interruptible: asyncio.Task[Any] | None = None
@@ -90,16 +89,17 @@ class Attempt:
                 self._engine.reporting -= 1
         finally:
             self._lease.release()
-            if self._unwinding:
-                self._unwinding.cancel()
             self._engine.forget(self)
 
     def halt(self, reason: str) -> None:
         """Stops the handler. Only a cancellation waits for the handler to end, because the job may still succeed."""
-        if reason == "cancelling":
-            self.job._note_cancelling()
-            if self.job._reason != "cancelled":  # The handler goes on, to clean up.
+        if reason in ("cancelled", "cancelling"):
+            job = self.job
+            # A workflow's run ends by itself, after its undos.
+            if job._is_workflow and (self._is_dispatched or job._claim.get("parts") or job._claim.get("undos")):
+                job._note_cancel()
                 return
+            job._is_cancelling |= reason == "cancelling"
             reason = "cancelled"
 
         if self._is_dispatched and not self._is_handler_running:
@@ -114,7 +114,7 @@ class Attempt:
         self.job._stop(reason)
 
         if self._cancel_handler:
-            self.job._after_steps(self._cancel_handler)
+            self._cancel_handler()
             self._cancel_handler = None
         if self._interruptible and not (reason == "cancelled" and self._is_dispatched):
             self._interruptible.cancel()
@@ -140,12 +140,11 @@ class Attempt:
         """Runs the job if possible, frees its slot, and returns the outcome to report, if any."""
         job = self.job
         handler = self._handler
-        if job._claim["cancel"]:
+        if job._claim["cancel"] and not job._is_workflow:
             return failure("transient", "cancelled")
         if not handler:
             return failure("unsupported", "unsupported", "this worker has no handler for the kind and version")
-        if job._is_cancelling:
-            job._note_cancelling()
+        self._lease.note_cancel(job._claim)
         if job._reason:
             return self._halted()
 
@@ -197,7 +196,7 @@ class Attempt:
         try:
             # Confirm the lease, because the claim's response may have been delayed until another worker took the job.
             # The heartbeat also proves to the server that the response arrived.
-            await self._lease.step("heartbeat", {"cleanup": True} if self._declares_cleanup else {})
+            await self._lease.step("heartbeat", {})
         except HoldfastError as error:
             if not job._reason:
                 return failure("transient", "report_refused", error)
@@ -275,11 +274,6 @@ class Attempt:
         self._wait_timer = None if seconds is None else self._loop.call_later(seconds, self.halt_unless_begun, "crowded")
 
     @property
-    def _declares_cleanup(self) -> bool:
-        job = self.job
-        return job._rules.cleans_up and "digest" in job._claim and not job.queue.endswith(".fifo")
-
-    @property
     def _counts_snoozes(self) -> bool:
         """Whether a snooze counts towards a limit, as it does towards the receive count of a plain message."""
         return self.job.kind is None
@@ -305,6 +299,8 @@ class Attempt:
         reason = self.job._reason
         if self.job._is_suspended:
             return None
+        if self._given_up:
+            return self._given_up
         if reason == "timeout":
             names = self.job._interrupted_steps()
             listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
@@ -356,7 +352,7 @@ class Attempt:
             await self._report(failure("permanent", "report_refused", error), may_replace=False)
 
     def _log_failure(self, code: str, failure_class: str) -> None:
-        """Logs a failure without its message, which may quote the payload. A finished cleanup is only reported as a failure."""
+        """Logs a failure without its message, which may quote the payload. A workflow's cancel is only reported as a failure."""
         if self.job._is_cancelling and (code, failure_class) == ("cancelled", "permanent"):
             log.info("job %s cancelled", self.job._label)
         else:
@@ -391,8 +387,10 @@ class Attempt:
         return PartCalls(self._engine, self.job, self._lease, self.halt)
 
     async def _call_about_parts(self, verb: str, fields: dict[str, Any]) -> dict[str, Any]:
-        if self._handler and self._handler.is_task and self._handler.rules is TASK:
-            self._engine.advise(self.job.kind)
+        if verb == "give_up":
+            self._given_up = failure("permanent", fields["code"], fields["message"])
+            self._loop.call_soon(self.halt, "stuck")
+            return {}
 
         sent_at = self._loop.time()
         answer = await self._part_calls.call(verb, fields)
@@ -402,9 +400,6 @@ class Attempt:
         for retry in fields.get("retries", ()):
             self._note_retry(retry)
         self._lease.note_cancel(answer)
-        if verb == "wait" and self.job._is_suspended and self._is_handler_running:
-            # A handler that swallows `Suspended` must not hold its slot forever.
-            self._unwinding = self._loop.call_later(self._engine.settings.lease_seconds, self.halt, "its wait began")
         return answer
 
     def _add_parts_now(self, fields: dict[str, Any]) -> dict[str, Any] | None:

@@ -14,7 +14,7 @@ from .._values.plain import encode
 from .lease import Lease
 from .shared import Shared
 
-VERBS = ("parts", "list_parts", "wait", "keep", "announce")
+VERBS = ("parts", "list_parts", "wait", "keep", "announce", "give_up")
 
 
 class PartCalls:
@@ -65,7 +65,8 @@ class PartCalls:
         except HoldfastError as error:
             if error.code != "not_found" or not self._engine.settings.create_queues:
                 raise
-            await self._engine.create_queues({part["job"]["queue"] for part in fields["parts"] if "job" in part} - {self._job.queue})
+            queues = {part["job"]["queue"] for part in fields.get("parts", ()) if "job" in part}
+            await self._engine.create_queues(queues - {self._job.queue})
             answer = await self._post("/parts", fields, "parts")
         return answer
 

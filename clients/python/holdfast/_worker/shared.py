@@ -47,7 +47,6 @@ class Settings:
     health: str | None
     middleware: list[Callable[[Job], Any]]
     handlers: list[Handler]
-    advised_kinds: set[str | None]
     until_empty: bool = False
 
 
@@ -114,12 +113,6 @@ class Shared:
         if breaker.is_open != (kind in self._open_kinds):
             self._open_kinds ^= {kind}
             self.pacing = Pacing()
-
-    def advise(self, kind: str | None) -> None:
-        """Logs a recommendation to use `worker.workflow`, once per kind of task that uses steps."""
-        if kind not in self.settings.advised_kinds:
-            self.settings.advised_kinds.add(kind)
-            log.warning("the task %s has steps, for which worker.workflow is the safe form: it also records their failures", kind)
 
     def wake(self) -> None:
         self._changed.set()

@@ -47,9 +47,9 @@ class Task[**P, R]:
         self._options: JobOptions = {}
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        # Under `run_twice`, the first call of a workflow switches the job to the workflow rules.
-        if (job := _current.get(None)) and job._claim.get("rehearsal") and not job._steps and self._handler.rules.records_failures:
-            job._rules = self._handler.rules
+        # Under `run_twice`, the first call of a workflow makes the job a workflow.
+        if (job := _current.get(None)) and job._claim.get("rehearsal") and not job._steps and self._handler.is_workflow:
+            job._is_workflow = True
             job._make_handle = self._blocking._make_handle
             job.max_attempts = self._handler.max_attempts or job.max_attempts
         return self.function(*args, **kwargs)

@@ -17,7 +17,6 @@ from .._client.client import Client
 from .._client.middleware import as_context_manager
 from .._client.submission import Backoff
 from .._replay.job import Job, is_async
-from .._replay.rules import TASK, WORKFLOW, Rules
 from .._values import lazy_imports
 from .._values.options import Duration, count, normalize, seconds, whole_seconds
 from .._values.output import word
@@ -72,7 +71,6 @@ class Worker:
             "processes": processes or os.cpu_count() or 1,
             "max_abandoned": max_abandoned,
             "health": health,
-            "advised_kinds": set(),
         }
 
         # Remember the calling module. A child process imports it first, because the module may set up the application.
@@ -122,7 +120,7 @@ class Worker:
 
         `kind` defaults to the function's name, and `queue` to the worker's first queue. The other options are the same as for `on`.
         """
-        return self._declare(TASK, function, kind, queue, max_attempts, timeout_seconds, backoff, output, process)
+        return self._declare(False, function, kind, queue, max_attempts, timeout_seconds, backoff, output, process)
 
     @overload
     def workflow(self, function: Callable[P, R], /) -> Task[P, R]: ...
@@ -130,25 +128,23 @@ class Worker:
     @overload
     def workflow(self, /, *, kind: str | None = None, queue: str | None = None, max_attempts: int | None = None,
                  timeout_seconds: Duration | None = None, backoff: Backoff | None = None, output: bool = False,
-                 process: bool = False, payload_version: int = 1, strict: bool = False,
-                 cleanup: bool = False) -> Callable[[Callable[P, R]], Task[P, R]]: ...
+                 process: bool = False, payload_version: int = 1) -> Callable[[Callable[P, R]], Task[P, R]]: ...
 
     def workflow(self, function: Callable[..., Any] | None = None, /, *, kind: str | None = None, queue: str | None = None,
                  max_attempts: int | None = None, timeout_seconds: Duration | None = None, backoff: Backoff | None = None,
-                 output: bool = False, process: bool = False, payload_version: int = 1, strict: bool = False, cleanup: bool = False) -> Any:
+                 output: bool = False, process: bool = False, payload_version: int = 1) -> Any:
         """Works like `task`, for a function with steps. The result is one that the function could return in a process that never crashes.
 
         Step failures are recorded, results keep their types, and waits may run concurrently. `timeout_seconds` and `max_attempts` apply to
         each step.
 
-        The workflow submits and runs only jobs of its `payload_version`. With `strict`, a run stops before it leaves its recorded path.
-        With `cleanup`, a cancel raises `Cancelled` in the handler, and a step that never finishes raises `StepInterrupted`.
+        The workflow submits and runs only jobs of its `payload_version`. A run stops before it leaves its recorded path. A cancel lets no
+        new work begin, and runs the undos of the steps.
         """
         version = count(payload_version, "payload_version")
         job_rules.check_options({"payload_version": version})
 
-        rules = WORKFLOW._replace(is_strict=strict, cleans_up=cleanup)
-        return self._declare(rules, function, kind, queue, max_attempts, timeout_seconds, backoff, output, process, version)
+        return self._declare(True, function, kind, queue, max_attempts, timeout_seconds, backoff, output, process, version)
 
     def use(self, middleware: H) -> H:
         """Adds middleware around each attempt: a function that takes the `Job` and yields once. The first one added is outermost."""
@@ -218,8 +214,9 @@ class Worker:
         finally:
             self._is_stopped = False  # Allow another `with` block to restart the worker.
 
-    def _declare(self, rules: Rules, function: Callable[..., Any] | None, kind: str | None, queue: str | None, max_attempts: int | None,
-                 timeout_seconds: Duration | None, backoff: Backoff | None, output: bool, process: bool, version: int = 1) -> Any:
+    def _declare(self, is_workflow: bool, function: Callable[..., Any] | None, kind: str | None, queue: str | None,
+                 max_attempts: int | None, timeout_seconds: Duration | None, backoff: Backoff | None, output: bool, process: bool,
+                 version: int = 1) -> Any:
         def register(function: Callable[P, R]) -> Task[P, R]:
             _refuse_generator(function)
             lazy_imports.register_handler(function)
@@ -232,8 +229,8 @@ class Worker:
             limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
             call = TaskHandler(function, task._blocking._make_handle)
             check = task._signature.check
-            task._handler = Handler(task.kind, call, is_async(function), (version,), check, output, process, **limits, rules=rules,
-                                    is_task=True)
+            task._handler = Handler(task.kind, call, is_async(function), (version,), check, output, process, **limits,
+                                    is_workflow=is_workflow)
             self._routes.add(task._handler)
             self._task_queues.append(task.queue)
             return task

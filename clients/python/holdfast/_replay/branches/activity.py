@@ -13,22 +13,17 @@ import time
 from collections.abc import Callable, Container
 from contextlib import suppress
 from contextvars import Context
+from itertools import islice
+from traceback import walk_stack
 from types import FrameType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
-from ..delivery import Actor, Delivery, _current
+from ..._values.lazy_imports import is_application
+from ..delivery import Actor, Delivery, _current, _stepping
+from ..thresholds import QUIET_SECONDS, QUIET_TURNS
 from .limiters import coroutines_of, has_queued_task, is_entering_block
 
-# Time after which a running thread is assumed to be in I/O.
-_QUIET_SECONDS = 0.1
-# Maximum number of loop iterations per probe: enough for an outcome to pass through several nested `gather` and `wait`
-# calls.
-_TURNS_MAX = 32
-# Number of remaining iterations at which a probe takes an extra sample, because a task that is about to wake appears to
-# be waiting for an iteration or two.
-_EXTRA_SAMPLE_TURNS = 4
-_WAITING_MODULES = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
 _POOL_MODULE = "concurrent.futures.thread"
 
 # The job for which each thread last called the library.
@@ -51,15 +46,18 @@ class Activity:
         self.changes = 0
         # Whether the last call of `busy` has found a task, or a thread, that may be waiting for another job's limiter.
         self.has_queued_task = self.has_queued_thread = False
+        # Whether it has found the handler or a branch under a timeout that a suspension would lose.
+        self.has_timer = False
         self._actors: set[Actor] = {job._root} if job._root else set()
         self._loops = {job._root.get_loop()} if isinstance(job._root, asyncio.Task) else set()
         self._earlier_threads = job._earlier_threads or threading.enumerate()
         self._running_since: float | None = None
-        self._in_io: dict[threading.Thread, object] = {}  # Code position of each running thread when `_QUIET_SECONDS` elapsed.
+        self._in_io: dict[threading.Thread, object] = {}  # Code position of each running thread when `QUIET_SECONDS` elapsed.
         self._probing: set[asyncio.AbstractEventLoop] = set()
         self._quiet: set[asyncio.AbstractEventLoop] = set()
         self._busy_tasks: dict[asyncio.AbstractEventLoop, set[Actor]] = {}
         self._queued_loops: set[asyncio.AbstractEventLoop] = set()
+        self._timed_loops: set[asyncio.AbstractEventLoop] = set()
 
     def add(self, actor: Actor) -> bool:
         """Notes a call of the actor, and returns whether the call is the first of a branch."""
@@ -74,6 +72,10 @@ class Activity:
         if isinstance(actor, threading.Thread) and actor is not self._job._root:
             _owners[actor] = ref(self._job)
         return is_new
+
+    def own_actors(self) -> set[Actor]:
+        """Returns the threads and tasks that have made calls, without the threads of pools, which may work for other code by now."""
+        return {actor for actor in self._actors if not _is_pooled(actor)}
 
     def disturb(self) -> None:
         """Invalidates earlier observations, because the handler has received an outcome or has acted."""
@@ -98,7 +100,7 @@ class Activity:
             return True
 
         self._running_since = self._running_since or time.monotonic()
-        if time.monotonic() - self._running_since < _QUIET_SECONDS:
+        if time.monotonic() - self._running_since < QUIET_SECONDS:
             return False
         self._in_io = running
         return True
@@ -114,6 +116,7 @@ class Activity:
         threads = self._threads(inside)
         self.has_queued_task = not self._queued_loops.isdisjoint(loops)
         self.has_queued_thread = any(_is_queued(*each) for each in threads.values())
+        self.has_timer = not self._timed_loops.isdisjoint(loops) or any(state == "deadline" for state, _ in threads.values())
         return tasks.union(thread for thread, (state, _) in threads.items() if state not in ("blocked", "queued"))
 
     def _live_loops(self, blocked: Container[asyncio.AbstractEventLoop]) -> list[asyncio.AbstractEventLoop]:
@@ -123,13 +126,14 @@ class Activity:
         if loop not in self._probing:
             self._probing.add(loop)
             with suppress(RuntimeError):  # The application has closed its loop.
-                loop.call_soon_threadsafe(self._turn, loop, self.changes, _TURNS_MAX, set() if is_deep else None)
+                loop.call_soon_threadsafe(self._turn, loop, self.changes, QUIET_TURNS, set() if is_deep else None)
 
     def _turn(self, loop: asyncio.AbstractEventLoop, changes: int, turns: int, busy: set[Actor] | None) -> None:
         """Runs once per iteration of the handler's event loop, until no other callback is ready or `turns` runs out."""
         is_last = not turns or not getattr(loop, "_ready", True)
         tasks = []
-        if busy is not None and (is_last or turns == _EXTRA_SAMPLE_TURNS):
+        # A task that is about to wake appears to be waiting for an iteration or two, so one sample is not enough.
+        if busy is not None and (is_last or turns == QUIET_TURNS):
             tasks = [task for task in asyncio.all_tasks(loop) if self._owns(task)]
             busy.update(task for task in tasks if not is_waiting(task))
 
@@ -146,11 +150,16 @@ class Activity:
                     self._queued_loops.discard(loop)
                     if has_queued_task(tasks):
                         self._queued_loops.add(loop)
+                    self._timed_loops.discard(loop)
+                    if _has_timer(loop, self._actors.intersection(tasks)):
+                        self._timed_loops.add(loop)
             self._on_change()
 
     def _owns(self, task: asyncio.Task[Any]) -> bool:
         if task is self._job._root:
             return not self._job._has_ended
+        if task.get_context().get(_stepping):
+            return False
         # If a blocking handler has started an event loop, all tasks on that loop belong to the handler.
         return task in self._actors or job_of(task) is self._job or isinstance(self._job._root, threading.Thread)
 
@@ -171,17 +180,20 @@ class Activity:
             return True
         if thread.name.startswith("holdfast-") or (owner and not owner._has_ended):
             return False
-        is_pooled = getattr(getattr(thread, "_target", None), "__module__", None) == _POOL_MODULE
         if self._has_threads:
-            return is_pooled or thread not in self._earlier_threads
-        return is_pooled and isinstance(self._job._root, threading.Thread) and thread not in self._earlier_threads
+            return _is_pooled(thread) or thread not in self._earlier_threads
+        return _is_pooled(thread) and isinstance(self._job._root, threading.Thread) and thread not in self._earlier_threads
+
+
+def _is_pooled(actor: Actor) -> bool:
+    return getattr(getattr(actor, "_target", None), "__module__", None) == _POOL_MODULE
 
 
 def _state_of(frame: FrameType | None, frames: Container[int]) -> tuple[str, object]:
     """Returns a thread's state and code position.
 
     The state is `blocked` if only another thread can wake the thread, `queued` if that takes the release of a semaphore, `timed` if a
-    timeout can wake the thread too, and `running` otherwise.
+    timeout can wake the thread too, `deadline` if that is the timeout of a future, and `running` otherwise.
     """
     if frame is None:  # The thread is starting or ending.
         return "running", None
@@ -194,8 +206,11 @@ def _state_of(frame: FrameType | None, frames: Container[int]) -> tuple[str, obj
         subject = names.get("self")
         if function == "wait" and isinstance(subject, threading.Condition):  # `notify` removes the waiter before its thread runs.
             if names.get("waiter") in getattr(subject, "_waiters", ()):
-                is_acquiring = frame.f_back is not None and frame.f_back.f_code.co_name == "acquire"
-                state = "timed" if names.get("timeout") is not None else "queued" if is_acquiring else "blocked"
+                callers = [each for each, _ in islice(walk_stack(frame), 1, 3)]
+                if names.get("timeout") is None:
+                    state = "queued" if callers and callers[0].f_code.co_name == "acquire" else "blocked"
+                else:
+                    state = "deadline" if any(each.f_globals.get("__name__") == "concurrent.futures._base" for each in callers) else "timed"
         elif function in ("join", "_wait_for_tstate_lock") and isinstance(subject, threading.Thread):
             if subject.ident in frames:
                 state = "blocked" if names.get("timeout") in (None, -1) else "timed"
@@ -219,10 +234,38 @@ def is_waiting(task: asyncio.Task[Any]) -> bool:
         return True
 
     frames = [coroutine.cr_frame for coroutine in coroutines_of(task)]
-    return bool(frames and frames[-1].f_globals.get("__name__") in _WAITING_MODULES and frames[-1].f_code.co_name != "sleep")
+    if not frames:
+        return False
+
+    module = frames[-1].f_globals.get("__name__", "")
+    function = frames[-1].f_code.co_name
+    if module in ("asyncio.tasks", "asyncio.taskgroups"):
+        return bool(function != "sleep")
+    if (module, function) in (("asyncio.locks", "acquire"), ("anyio._backends._asyncio", "__aexit__")):
+        return True
+
+    # Libraries wait for I/O in events, queues and plain futures too. The future of an executor has a further callback.
+    if module in ("asyncio.locks", "asyncio.queues"):
+        frames = [frame for frame in frames if frame.f_globals.get("__name__", "").partition(".")[0] not in ("asyncio", "anyio")]
+    elif len(getattr(waiter, "_callbacks", None) or ()) != 1:
+        return False
+    return not frames or is_application(frames[-1].f_globals.get("__name__", ""), frames[-1].f_globals)
+
+
+def _has_timer(loop: asyncio.AbstractEventLoop, tasks: set[Actor]) -> bool:
+    """Returns whether one of the tasks is under the timeout of `asyncio.wait`, `wait_for` or `timeout`."""
+    waiters = {getattr(task, "_fut_waiter", None) for task in tasks}
+    for timer in getattr(loop, "_scheduled", ()):
+        owner = getattr(timer._callback, "__self__", None)
+        if isinstance(owner, asyncio.Timeout) and vars(owner)["_task"] in tasks:
+            return True
+        if getattr(timer._callback, "__name__", None) == "_release_waiter" and timer._args[0] in waiters:
+            return True
+    return False
 
 
 def _retrieve_stop(task: asyncio.Task[Any]) -> None:
-    """Retrieves the exception of a task that was unwound at the end of its run, so that asyncio does not log the exception."""
-    if not isinstance(getattr(task, "_exception", None), (Exception, type(None))):
+    """Retrieves the exception of a task that the engine has ended, so that asyncio does not log the exception."""
+    error = getattr(task, "_exception", None)
+    if error and (not isinstance(error, Exception) or getattr(error, "code", None) == "rolled_back"):
         task.exception()

@@ -6,9 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from ..delivery import Delivery
-
-# Time after which a limiter that a job has released must have reached its next holder.
-_HANDOVER_SECONDS = 0.5
+from ..thresholds import QUIET_SECONDS
 
 _running: set[Delivery] = set()
 
@@ -33,4 +31,4 @@ class Neighbours:
     def are_working(self) -> bool:
         if any(other in _running and not other._is_stalled() for other in self._others):
             self._worked_at = time.monotonic()
-        return time.monotonic() - self._worked_at < _HANDOVER_SECONDS
+        return time.monotonic() - self._worked_at < QUIET_SECONDS  # A released limiter takes a moment to reach its next holder.

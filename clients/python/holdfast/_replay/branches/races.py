@@ -7,10 +7,8 @@ from functools import partial
 from typing import Any
 
 from ..delivery import Actor
+from ..thresholds import QUIET_TURNS
 from .activity import is_waiting
-
-# Number of loop iterations after an outcome within which the end of a task is a reaction to the outcome.
-_REACTION_TURNS = 64
 
 
 class Races:
@@ -34,7 +32,7 @@ class Races:
         """Notes that a call has returned. Must be called by the actor."""
         if self._open and isinstance(actor, asyncio.Task) and not actor.get_loop().is_closed():
             self._reactions += 1
-            self._count_down(actor.get_loop(), _REACTION_TURNS)
+            self._count_down(actor.get_loop(), QUIET_TURNS)
 
     def _count_down(self, loop: asyncio.AbstractEventLoop, turns: int) -> None:
         if turns:

@@ -4,23 +4,15 @@ import hashlib
 import itertools
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from contextvars import ContextVar
 from typing import Any
 
 from ..._client import job_rules
 from ..._client.submission import NewJob
 from ..._client.wire.transport import run_now
 from ..delivery import Delivery, _stepping, key_of
-from ..history import OTHER_PARTS_MAX
 from ..mode import ASYNC, BLOCKING, Mode
 
-# Maximum number of client calls that a run records. Further calls leave the job's parts to its steps, and rely on their
-# derived ids.
-RECORDED_MAX = OTHER_PARTS_MAX // 2
 _HASH_DIGITS = 16
-
-# True while an unrecorded call is being made, so that the calls of its middleware are not recorded either.
-_is_sending = ContextVar("holdfast_is_sending", default=False)
 
 
 class OwnCalls:
@@ -31,18 +23,16 @@ class OwnCalls:
         self._run_step = run_step
         self._lock = threading.Lock()
         self._counters: dict[str, Iterator[int]] = {}
-        self._recorded: set[str] = set()
 
     def is_recording(self) -> bool:
         job = self._job
         can_have_steps = "digest" in job._claim and not job.queue.endswith(".fifo")
-        return can_have_steps and job._rules.keeps_step_states and not _stepping.get() and not _is_sending.get()
+        # No run follows a handler that has returned, so the calls of its remaining branches need no record.
+        return can_have_steps and job._is_workflow and not _stepping.get() and not job._has_succeeded
 
     def next_name(self, verb: str, subject: str | None) -> str:
         prefix = verb if subject is None else f"{verb}:{subject}"
-        with self._lock:
-            number = next(self._counters.setdefault(prefix, itertools.count()))
-
+        number = self._next_number(prefix)
         name = f"{prefix}:{number}"
         return name if subject != "" and job_rules.is_part_name(name) else f"{verb}:{_hash(str(subject))}:{number}"
 
@@ -50,28 +40,22 @@ class OwnCalls:
         return key_of(self._job, name)
 
     def identify(self, queue: str, job: NewJob) -> NewJob:
-        name = "submit:" + _hash(f"{queue}/{job.id}") if job._has_own_id else self.next_name("submit", job.kind)
+        if job._has_own_id:
+            name = "submit:" + _hash(f"{queue}/{job.id}")
+            name += f":{number}" if (number := self._next_number(name)) else ""
+        else:
+            name = self.next_name("submit", job.kind)
+
         identified = job._with_id(job.id if job._has_own_id else self.key(name))
         identified._step = name
         return identified
 
     async def call(self, name: str, is_async: bool, send: Callable[[], Awaitable[Any]]) -> Any:
-        job = self._job
-        # A repeated submission with the same id changes nothing, so the first one's record is enough.
+        return await self._run_step(ASYNC if is_async else BLOCKING, name, lambda key: send() if is_async else run_now(_sent(send)))
+
+    def _next_number(self, prefix: str) -> int:
         with self._lock:
-            is_recorded = name not in self._recorded and len(self._recorded) < RECORDED_MAX
-            if is_recorded:
-                self._recorded.add(name)
-
-        if is_recorded and not (job._has_ended and not job._is_suspended):
-            return await self._run_step(ASYNC if is_async else BLOCKING, name, lambda key: send() if is_async else run_now(_sent(send)))
-
-        job.check()
-        token = _is_sending.set(True)
-        try:
-            return await send()
-        finally:
-            _is_sending.reset(token)
+            return next(self._counters.setdefault(prefix, itertools.count()))
 
 
 async def _sent(send: Callable[[], Awaitable[Any]]) -> Any:

@@ -20,8 +20,6 @@ from ..._client import tracing as _tracing
 from ..._client.errors import HoldfastError
 from ..._client.submission import NewJob
 from ..._client.wire.transport import run_now
-from ..._replay import call
-from ..._replay.delivery import is_last_attempt
 from ..._replay.job import Job
 from ..._replay.mode import BLOCKING
 from ..._replay.runs import deliver, output_of
@@ -78,20 +76,16 @@ class Child:
         """Runs a handler in the child, and returns its output or re-raises its error. Kills the child if the job is stopped."""
         claim = {**job._claim, "payload": job.payload, "timeout_seconds": job.timeout_seconds, "max_attempts": job.max_attempts}
         claim["cancelling"] = job._is_cancelling
-        work = pickle.dumps((function, claim, job._lease_seconds, job._rules, has_output, trace))
-        has_steps = knows_of_cancel = knows_of_cleanup = False
+        work = pickle.dumps((function, claim, job._lease_seconds, job._is_workflow, has_output, trace))
+        knows_of_cancel = False
 
         def check() -> None:
-            nonlocal knows_of_cancel, knows_of_cleanup
-            if job._is_cancelling and not knows_of_cleanup:
-                knows_of_cleanup = True
-                self._stopping.send((claim["lease"], True))
-            if job._reason == "cancelled" and has_steps:  # The child reports when its running steps are recorded.
-                if not knows_of_cancel:
-                    knows_of_cancel = True
-                    self._stopping.send((claim["lease"], False))
-            elif job._reason:  # A suspended handler unwinds in its child, which then takes the next job.
+            nonlocal knows_of_cancel
+            if job._reason:  # A suspended handler unwinds in its child, which then takes the next job.
                 job.check()
+            if job._is_cancelling and not knows_of_cancel:
+                knows_of_cancel = True
+                self._stopping.send(claim["lease"])
             if job.stopping and not self._knows_of_stop:
                 self._knows_of_stop = True
                 self._stopping.send(None)
@@ -99,13 +93,11 @@ class Child:
         job.check()
 
         running: list[str] = []
-        with _blaming_steps(job, running), self._killed_on_error():
+        with _blaming_steps(running), self._killed_on_error():
             self._pipe.send_bytes(work)
-            while (message := self._receive(check))[0] in ("tell", "progress", "steps", "running"):
+            while (message := self._receive(check))[0] in ("tell", "progress", "running"):
                 if message[0] == "tell":
                     self._pipe.send(_answer(job, message[1], message[2]))
-                elif message[0] == "steps":
-                    has_steps = message[1]
                 elif message[0] == "running":
                     running[:] = message[1]["steps"]
                     if job._states.on_change:
@@ -153,18 +145,13 @@ class Child:
 
 
 @contextmanager
-def _blaming_steps(job: Job, running: list[str]) -> Iterator[None]:
-    """Names the steps that were `running` when the child died. After the last attempt, records them for a workflow's cleanup."""
+def _blaming_steps(running: list[str]) -> Iterator[None]:
+    """Names the steps that were `running` when the child died."""
     try:
         yield
     except ProcessDied as error:
         if not running:
             raise
-
-        # A new record resets the job's attempts, so the job is delivered again.
-        if job._rules.cleans_up and is_last_attempt(job):
-            with suppress(HoldfastError):
-                job._tell("parts", parts=[{"name": name, **call.ending("step_interrupted")} for name in running])
         raise ProcessDied(f"{'steps' if len(running) > 1 else 'step'} {', '.join(running[:_NAMED_STEPS_MAX])}: {error}") from None
 
 
@@ -212,11 +199,11 @@ def _serve(pipe: Connection, stopping: Connection, load_application: Callable[[]
 
 
 class _NoticeListener:
-    """A listener for the parent's notices: None for a shutdown, or the lease of a cancelled job and whether the job may clean up."""
+    """A listener for the parent's notices: None for a shutdown, or the lease of a cancelled workflow."""
 
     def __init__(self, pipe: Connection):
         self.stopping = threading.Event()
-        self.on_cancel: Callable[[str, bool], None] = lambda lease, cleans_up: None
+        self.on_cancel: Callable[[str], None] = lambda lease: None
         threading.Thread(target=self._listen, args=(pipe,), name="holdfast-news", daemon=True).start()
 
     def _listen(self, pipe: Connection) -> None:
@@ -225,7 +212,7 @@ class _NoticeListener:
                 if (notice := pipe.recv()) is None:
                     self.stopping.set()
                 else:
-                    self.on_cancel(*notice)
+                    self.on_cancel(notice)
 
 
 def _end_with_parent() -> None:
@@ -268,22 +255,18 @@ def _run(pipe: Connection, news: _NoticeListener, work: bytes) -> list[Any]:
     async def prepare(jobs: list[tuple[str, NewJob]]) -> list[dict[str, Any]]:
         return list(tell("prepare", jobs=jobs)["jobs"])
 
-    def cancel(lease: str, cleans_up: bool) -> None:
-        if lease == claim["lease"] and cleans_up:
-            job._note_cancelling()
-        elif lease == claim["lease"]:
-            job._stop("cancelled")
-            job._after_steps(partial(notify, "steps", False))
+    def cancel(lease: str) -> None:
+        if lease == claim["lease"] and is_workflow:
+            job._note_cancel()
 
     try:
-        function, claim, lease_seconds, rules, has_output, trace = pickle.loads(work)
+        function, claim, lease_seconds, is_workflow, has_output, trace = pickle.loads(work)
         job = Job(claim, tell, lease_seconds)
         job._on_progress = partial(notify, "progress")
-        job._on_steps = partial(notify, "steps", True)
         job._states.on_change = partial(notify, "running")
         job._is_stopping = news.stopping.is_set
         job._prepare = prepare
-        job._rules = rules
+        job._is_workflow = is_workflow
         news.on_cancel = cancel
 
         tracing = _tracing.installed() if trace else None

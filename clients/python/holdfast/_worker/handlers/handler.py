@@ -16,9 +16,8 @@ from ..._client.submission import Backoff, NewJob, Submission
 from ..._replay.delivery import _current, key_of
 from ..._replay.job import Job
 from ..._replay.mode import ASYNC, BLOCKING
-from ..._replay.rules import TASK, Rules
 from ..._replay.runs import deliver, output_of
-from ..._values.endings import Cancelled, Permanent, RetryAfter, Snooze, Suspended, Unsupported
+from ..._values.endings import Permanent, RetryAfter, Snooze, Stopped, Suspended, Unsupported
 from ..._values.plain import encode
 from ..._values.stack import frames_of
 from . import django as _django
@@ -51,8 +50,7 @@ class Handler:
     max_attempts: int | None
     timeout_seconds: int | None
     backoff: Backoff | None
-    rules: Rules = TASK
-    is_task: bool = False
+    is_workflow: bool = False
 
     def __post_init__(self) -> None:
         # Validate at registration, because the server would see these settings only once a job is running.
@@ -114,13 +112,15 @@ class Invoker:
                 await _middleware.enter(stack, self.middleware, job)
                 fields = await self._call(handler, job, child)
             return Outcome("succeed", fields)
-        except (Cancelled, Permanent, RetryAfter, Snooze, Unsupported) as error:
+        except (Permanent, RetryAfter, Snooze, Unsupported) as error:
             return _outcome.of_error(error)
         except ProcessDied as error:
             return _outcome.failure("transient", "process_died", error)
         except BaseException as error:
             if job._reason or job._is_suspended:
                 return None
+            if isinstance(error, Stopped) and error.args == ("cancelled",) and job._is_cancelling:
+                return _outcome.failure("permanent", "cancelled")
             log.warning("job %s raised at:\n%s", job._label, frames_of(error).rstrip())
             return _outcome.of_error(error)
 
@@ -197,7 +197,7 @@ def _identify(job: Job, entries: list[dict[str, Any]]) -> dict[str, Any]:
     fields: dict[str, Any] = {}
     for number, ((_, given), entry) in enumerate(zip(job._follow_ups, entries, strict=False)):
         is_own = (entry["queue"], entry["id"]) == (job.queue, job.id)
-        if not job._rules.passes_on_identity:
+        if not job._is_workflow:
             if is_own:
                 log.warning("job %s: a follow-up with its own id adds no job (try: declare it with worker.workflow)", job._label)
         elif "digest" in job._claim and (is_own or (not given._has_own_id and entry["id"] == given.id)):

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from ..._client.job_rules import is_part_name
 from ..._replay.step.backoff import DELAY_SECONDS_MAX as DELAY_SECONDS_MAX
-from ..._values.endings import Cancelled, Permanent, RetryAfter, Snooze, Unsupported
+from ..._values.endings import Permanent, RetryAfter, Snooze, Unsupported
 from ..._values.failures import blame_of
 from ..._values.output import word
 from ..._values.stack import details_of, message_of
@@ -46,8 +46,6 @@ def of_error(error: BaseException) -> Outcome:
 def _of_class(error: BaseException) -> Outcome:
     if isinstance(error, Permanent):
         return failure("permanent", getattr(error, "code", type(error).__name__), error)
-    if isinstance(error, Cancelled):
-        return failure("permanent", "cancelled", error)
     if isinstance(error, Unsupported):
         return failure("unsupported", "unsupported", error)
     if not isinstance(error, (RetryAfter, Snooze)):
