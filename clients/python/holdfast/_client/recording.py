@@ -3,10 +3,12 @@
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, partial, wraps
 from typing import Any, Protocol
 
+from .._values.endings import Stopped, Suspended
 from .submission import NewJob
 
 
@@ -53,7 +55,7 @@ def follow_threads() -> None:
     @wraps(start)
     def start_with_recorder(thread: threading.Thread) -> None:
         if found := current():
-            vars(thread)["run"] = partial(_with_recorder, found, thread.run)
+            vars(thread)["run"] = partial(_run_branch, found, thread.run)
         start(thread)
 
     @wraps(submit)
@@ -66,6 +68,11 @@ def follow_threads() -> None:
 
     threading.Thread.start = start_with_recorder  # type: ignore[method-assign, assignment]
     ThreadPoolExecutor.submit = submit_with_recorder  # type: ignore[method-assign, assignment]
+
+
+def _run_branch(given: Recorder, run: Callable[[], None]) -> None:
+    with suppress(Suspended, Stopped):  # Python would print a traceback whenever the handler is left.
+        _with_recorder(given, run)
 
 
 def _with_recorder(given: Recorder | None, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:

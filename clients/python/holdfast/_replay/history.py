@@ -113,13 +113,13 @@ class History:
 
     def note_loaded(self) -> None:
         """Marks the known parts as those of earlier runs."""
+        if self._has_changeable_part and any(map(legacy.is_cleanup_begun, self._known["step"].values())):
+            raise Permanent("diverged", "the job has begun its cleanup under version 0.4.0 (try: finish it with that version's library)")
+
         self.replayed = self.sequence
         self.path = sorted((order[0], name) for order, name in self._outcomes)
         self.rollbacks = [name for name in self._known["step"] if name.startswith(ROLLBACK) and _ROLLBACK_CALL.fullmatch(name)]
         self.is_loaded = True
-
-        if self._has_changeable_part and any(map(legacy.is_cleanup_begun, self._known["step"].values())):
-            raise Permanent("diverged", "the job has begun its cleanup under version 0.4.0 (try: finish it with that version's library)")
 
     def pass_by(self, name: str) -> None:
         """Marks that the handler has received the outcome of `name`, or no longer wants it."""

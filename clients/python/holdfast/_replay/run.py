@@ -535,9 +535,9 @@ class Run:
             problem = f"{pair[0].name} waits for a message while {pair[1].name} is pending too, so events could be lost or reordered"
             advice = "(try: wait for all of them in one select, with seconds for a timeout)"
             self.reject(blame(Permanent("concurrent_receive", f"{problem} {advice}"), Blame(pair[0].name, keeps_message=True)))
-            for call in pair:
-                if call.state not in WORKING:
-                    self._park(call)
+            for wait in pair:
+                if wait.state not in WORKING:
+                    self._park(wait)
 
         while call := self._calls.first_ready():
             if not (self._ended or self._turns.may_hand_over(call)):
@@ -632,8 +632,8 @@ class Run:
             self._end_rollback(rollback, done)
         elif missing:
             self.stop(missing)
-        elif call := undos.next_call(rollback):
-            self._calls.add(call)
+        elif following := undos.next_call(rollback):
+            self._calls.add(following)
         else:
             self.stop(_CANCELLED)
         return True

@@ -63,7 +63,7 @@ async def _run_once(job: Job, mode: Mode, handler: Callable[[Job], Any]) -> Any:
 
     job._is_in_handler = True
     try:
-        if job._is_cancelling:
+        if job._is_workflow and job._is_cancelling:
             job._note_cancel()
         value = await handler(job) if mode.is_async else invoke(handler, job)
     except KeyboardInterrupt:
@@ -92,8 +92,8 @@ async def _run_once(job: Job, mode: Mode, handler: Callable[[Job], Any]) -> Any:
 async def _finish(job: Job, mode: Mode, error: BaseException | None) -> bool:
     """Finishes the run, and returns whether the handler must run again. Raises if the run's outcome overrides the handler's."""
     job._is_in_handler = False
-    may_diverge = job._is_workflow and error is None and (job._claim.get("parts") or job._claim.get("woken_by"))
-    if not (job._steps or may_diverge):
+    may_diverge = error is None and (job._claim.get("parts") or job._claim.get("woken_by"))
+    if not (job._steps or (job._is_workflow and (may_diverge or job._is_cancelling))):
         return False
 
     while isinstance(job._root, asyncio.Task) and job._is_left and not job._reason and job._root.uncancel():

@@ -6,7 +6,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from holdfast import Job, NewJob, Permanent, RetryAfter, Snooze
+from holdfast import Job, NewJob, Permanent, RetryAfter, Snooze, current_job
 from opentelemetry import trace
 
 
@@ -44,11 +44,18 @@ def act(job: Job) -> object:
     return os.getpid()
 
 
-def workflow(job: Job) -> object:
+def workflow(log: str) -> object:
+    job = current_job()
     first = job.steps.run("pid", lambda key: os.getpid())
     try:
         job.progress(1, 2)
         return [first, os.getpid(), job.steps.gather("all", [NewJob("metadata")])]
     finally:
-        with open(job.payload, "a") as file:
+        with open(log, "a") as file:
             file.write("unwound\n")
+
+
+def saga(log: str) -> None:
+    steps = current_job().steps
+    steps.run("charge", lambda key: os.getpid(), undo=lambda key, pid: Path(log).write_text(str(pid == os.getpid())))
+    steps.signal("never")

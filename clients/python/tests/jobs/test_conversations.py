@@ -1,11 +1,12 @@
-"""Versions, recorded client calls, step options, messages and cleanup, as far as they are particular to Python."""
+"""Versions, recorded client calls, step options, messages and cancels, as far as they are particular to Python."""
 
 import asyncio
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import pytest
-from holdfast import Cancelled, JobHandle, NewJob, Permanent, StepInterrupted, Stopped, Worker, current_job, run_twice
+from holdfast import JobHandle, NewJob, Permanent, Stopped, Unsupported, Worker, current_job, run_twice
 from waiting import LIMIT, until, until_state
 
 
@@ -61,6 +62,23 @@ def test_the_submissions_of_a_handler_take_effect_once(client):
     run_through_sleeps(client, worker, welcome.submit())
     assert sorted(sent) == ["ada", "bo", "cy", "di"]
     assert handles == [handles[0]] * 3
+
+
+def test_a_shared_pool_records_only_the_submissions_of_the_handler(client):
+    worker, sent, pool = Worker(client, "q"), [], ThreadPoolExecutor(1)
+    mail = mail_task(worker, sent)
+
+    @worker.workflow
+    def welcome():
+        pool.submit(mail.submit, "ada").result()
+        current_job().steps.run("inside", lambda key: pool.submit(mail.submit, "bo").result())
+        current_job().steps.sleep("rest", 3600)
+
+    job = welcome.submit()
+    with pool:
+        run_through_sleeps(client, worker, job)
+    assert sorted(sent) == ["ada", "bo"]
+    assert {part["name"] for part in job.parts()} == {"submit:mail:0", "inside", "rest"}
 
 
 def test_a_blocking_submission_works_beside_the_other_branches_of_an_async_handler(client):
@@ -167,15 +185,21 @@ def test_an_invalid_option_of_a_step_is_rejected_before_its_code_runs(options):
     assert raised.value.code == "invalid"
 
 
-def test_a_task_cannot_give_a_step_options():
-    with pytest.raises(Permanent, match="worker.workflow"):
-        run_twice(lambda job: job.steps.run("charge", pytest.fail, max_attempts=2))
+def test_a_rehearsal_of_a_task_has_no_steps():
+    with pytest.raises(Unsupported, match="worker.workflow"):
+        run_twice(lambda job: job.steps.run("charge", pytest.fail))
+
+
+@pytest.mark.parametrize("option", ["strict", "cleanup"])
+def test_an_unknown_option_of_a_workflow_fails_at_its_registration(client, option):
+    with pytest.raises(TypeError, match=option):
+        Worker(client, "q").workflow(**{option: False})
 
 
 def test_the_code_of_a_step_that_has_timed_out_is_told_to_stop(client):
     worker, stopped = Worker(client, "q"), threading.Event()
 
-    @worker.workflow(output=True, cleanup=True)
+    @worker.workflow(output=True)
     def order():
         def ship(key):
             try:
@@ -185,7 +209,7 @@ def test_the_code_of_a_step_that_has_timed_out_is_told_to_stop(client):
 
         try:
             current_job().steps.run("ship", ship, timeout_seconds=1, max_attempts=1)
-        except StepInterrupted:
+        except TimeoutError:
             return current_job().steps.run("refund", lambda key: Decimal(20), timeout_seconds=60)
 
     job = order.submit()
@@ -197,7 +221,7 @@ def test_the_code_of_a_step_that_has_timed_out_is_told_to_stop(client):
 def test_a_cancel_reaches_a_running_handler_through_its_heartbeat(client):
     worker, events = Worker(client, "q", lease_seconds=1), []
 
-    @worker.workflow(cleanup=True)
+    @worker.workflow
     async def order():
         steps = current_job().steps
 
@@ -206,12 +230,8 @@ def test_a_cancel_reaches_a_running_handler_through_its_heartbeat(client):
             while not current_job()._is_cancelling:
                 await asyncio.sleep(0.01)
 
-        try:
-            await steps.run_async("pack", pack)
-            await asyncio.gather(steps.run_async("ship", events.append), steps.receive_async("reply"))
-        except Cancelled:
-            await steps.run_async("refund", lambda key: events.append("refund"))
-            raise
+        await steps.run_async("pack", pack, undo=lambda key, result: events.append("refund"))
+        await asyncio.gather(steps.run_async("ship", events.append), steps.receive_async("reply"))
 
     with worker:
         job = order.submit()

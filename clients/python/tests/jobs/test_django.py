@@ -8,6 +8,7 @@ import importlib
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -21,7 +22,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection, connections, transaction
 from django.utils import timezone
-from holdfast import Cancelled, Client, HoldfastError, JobFailed, Permanent, Worker, current_job, enqueue, outbox, run_twice
+from holdfast import Client, HoldfastError, JobFailed, Permanent, Worker, current_job, enqueue, outbox, run_twice
 from waiting import LIMIT, until
 
 SITE = Path(__file__).with_name("django_site")
@@ -271,9 +272,9 @@ def test_a_transaction_may_be_inside_a_step_but_not_around_one():
     def handler(job):
         return job.steps.run("count", count)
 
-    assert run_twice(handler) == 1
+    assert run_twice(handler, workflow=True) == 1
     with pytest.raises(Permanent) as raised:
-        run_twice(transaction.atomic(handler))
+        run_twice(transaction.atomic(handler), workflow=True)
     assert raised.value.code == "step_in_transaction"
 
 
@@ -334,7 +335,7 @@ def test_a_workflow_whose_guard_reads_what_its_step_wrote_has_diverged(client):
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-def test_a_workflow_receives_messages_and_cleans_up_with_the_orm(client, is_async):
+def test_a_workflow_receives_messages_and_undoes_a_step_with_the_orm(client, is_async):
     worker, table = Worker(client, "q"), f"ledger_{int(is_async)}"
     connection.cursor().execute(f"create table {table} (id serial, entry text)")
 
@@ -342,31 +343,65 @@ def test_a_workflow_receives_messages_and_cleans_up_with_the_orm(client, is_asyn
         with transaction.atomic():
             connection.cursor().execute(f"insert into {table} (entry) values (%s)", [entry])
 
+    def refund(key, result):
+        book("refund", key)
+
     def order():
         steps = current_job().steps
-        try:
-            steps.run("charge", partial(book, steps.receive("item")), timeout_seconds=60)
-            steps.receive("shipped")
-        except Cancelled:
-            steps.run("refund", partial(book, "refund"), shield=True)
-            raise
+        steps.run("charge", partial(book, steps.receive("item")), undo=refund, timeout_seconds=60)
+        steps.receive("shipped")
 
     async def order_async():
         steps = current_job().steps
-        try:
-            await steps.run_async("charge", partial(sync_to_async(book), await steps.receive_async("item")), timeout_seconds=60)
-            await steps.receive_async("shipped")
-        except Cancelled:
-            await steps.run_async("refund", partial(sync_to_async(book), "refund"), shield=True)
-            raise
+        charge = partial(sync_to_async(book), await steps.receive_async("item"))
+        await steps.run_async("charge", charge, undo=sync_to_async(refund), timeout_seconds=60)
+        await steps.receive_async("shipped")
 
-    job = worker.workflow(cleanup=True)(order_async if is_async else order).submit().send("item", "book")
+    job = worker.workflow(order_async if is_async else order).submit().send("item", "book")
     worker.drain()
     job.cancel()
     worker.drain()
 
     assert job.refresh()["state"] == "cancelled"
     assert connection.cursor().execute(f"select entry from {table} order by id").fetchall() == [("book",), ("refund",)]
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_an_undo_may_leave_no_transaction_open(client, in_thread):
+    worker, opened = Worker(client, "q"), []
+
+    def leave_open(key, result):
+        transaction.atomic().__enter__()
+        opened.append(connection.connection)
+
+    @worker.workflow
+    def order():
+        steps = current_job().steps
+        charge = partial(steps.run, "charge", str, undo=leave_open)
+        with ThreadPoolExecutor() as threads:
+            threads.submit(charge).result() if in_thread else charge()
+        steps.rollback()
+
+    job = order.submit()
+    worker.drain()
+    assert (job.refresh()["error"]["code"], job["undos"]) == ("open_transaction", ["charge"])
+    assert [bool(each.closed) for each in opened] == [True]
+
+
+def test_an_undo_does_not_run_in_the_transaction_around_a_submission_that_the_cancel_has_stopped(client):
+    worker, depths = Worker(client, "q"), []
+    mail = worker.task(kind="mail")(lambda: None)
+
+    @worker.workflow
+    def order():
+        job = current_job()
+        job.steps.run("charge", lambda key: client.cancel("q", job.id), undo=lambda key, result: depths.append(connection.in_atomic_block))
+        with transaction.atomic():
+            mail.submit()
+
+    job = order.submit()
+    worker.drain()
+    assert (job.refresh()["state"], depths) == ("cancelled", [False])
 
 
 def test_a_step_with_a_timeout_may_leave_no_transaction_and_leaves_no_connection(client):

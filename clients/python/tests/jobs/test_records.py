@@ -601,11 +601,10 @@ def with_unflushed_changes(engine, steps):
         steps.signal("rest")
 
 
-@pytest.mark.parametrize("workflow", [False, True])
 @pytest.mark.parametrize("transfer", [in_a_session, in_a_connection, with_unflushed_changes])
-def test_a_wait_inside_a_transaction_of_sqlalchemy_is_refused(engine, transfer, workflow):
+def test_a_wait_inside_a_transaction_of_sqlalchemy_is_refused(engine, transfer):
     with pytest.raises(Permanent, match="rest is inside a transaction") as raised:
-        run_twice(lambda job: transfer(engine, job.steps), workflow=workflow)
+        run_twice(lambda job: transfer(engine, job.steps), workflow=True)
     assert raised.value.code == "step_in_transaction"
 
 
@@ -643,3 +642,22 @@ def test_a_session_may_read_around_steps_that_commit_their_writes(engine):
     with pytest.raises(Permanent, match="step debit: a transaction of SQLAlchemy was left open"):
         run_twice(transfer, {"commits": False})
     assert run_twice(transfer, {"commits": True}) == 90
+
+
+LAZY_SQLALCHEMY = """
+lazy import sqlalchemy
+from holdfast import run_twice
+
+def handler(job):
+    with sqlalchemy.create_engine("sqlite://").begin() as connection:
+        connection.execute(sqlalchemy.text("create table orders (id int)"))
+        job.steps.run("charge", lambda key: print("charged"))
+
+run_twice(handler, workflow=True)
+"""
+
+
+def test_a_transaction_is_noticed_although_sqlalchemy_is_imported_lazily():
+    result = subprocess.run([sys.executable, "-c", LAZY_SQLALCHEMY], capture_output=True, text=True, timeout=LIMIT)
+    assert "inside a transaction of SQLAlchemy" in result.stderr
+    assert result.stdout == ""

@@ -2,16 +2,15 @@
 
 import asyncio
 import gc
-import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from contextlib import suppress
 from decimal import Decimal
 
 import pytest
-from holdfast import Client, Permanent, Stopped, Worker, current_job, run_twice
+from holdfast import Client, Permanent, Worker, current_job, run_twice
 from holdfast._replay import run
-from waiting import LIMIT, events, until
+from waiting import events, until
 
 
 def decline(key):
@@ -121,7 +120,7 @@ def test_a_step_that_timed_out_does_so_in_every_run(client, monkeypatch):
     job.signal("first")
     worker.drain()
     assert (job.refresh()["waiting_for"]["name"], len(runs)) == ("second", 1)
-    monkeypatch.setattr(run, "ABANDON_SECONDS", 0)
+    monkeypatch.setattr(run, "STUCK_SECONDS", 0)
     job.signal("second")
     worker.drain()
     assert job.refresh()["error"]["code"] == "diverged" and "the step quote" in job["error"]["message"]
@@ -222,8 +221,7 @@ def test_a_cancellation_lets_an_async_step_finish_and_then_cancels_the_handler(c
 
         async def charge(key):
             await asyncio.to_thread(client.cancel, "q", job.id)
-            with pytest.raises(Stopped):
-                await job.checkpoint_async("learns of the cancellation")
+            await job.checkpoint_async("learns of the cancellation")
             await asyncio.sleep(0.05)
             seen.append("charged")
 
@@ -235,12 +233,11 @@ def test_a_cancellation_lets_an_async_step_finish_and_then_cancels_the_handler(c
     assert (job.refresh()["state"], seen, [part["name"] for part in job.parts()]) == ("cancelled", ["charged"], ["charge"])
 
 
-@pytest.mark.parametrize("is_visible", [True, False])
-def test_a_loser_does_not_suspend_a_main_line_that_is_in_io(client, is_visible):
-    worker, runs, answered = Worker(client, "q"), [], threading.Event()
-    # The library cannot tell what this older thread is doing for the handler.
-    asked = threading.Event()
-    threading.Thread(target=lambda: asked.wait(LIMIT) and time.sleep(0.5) or answered.set(), daemon=True).start()
+@pytest.mark.parametrize("is_slow", [False, True])
+def test_a_loser_does_not_suspend_a_main_line_that_is_in_io(client, monkeypatch, is_slow):
+    worker, runs = Worker(client, "q"), []
+    if is_slow:
+        monkeypatch.setattr(run, "BUSY_SECONDS", 0)
 
     @worker.workflow(output=True)
     def race():
@@ -248,14 +245,13 @@ def test_a_loser_does_not_suspend_a_main_line_that_is_in_io(client, is_visible):
         runs.append(steps)
         wait([threads.submit(steps.signal, "never"), threads.submit(steps.run, "first", str)], return_when=FIRST_COMPLETED)
         threads.shutdown(wait=False)
-        asked.set()
-        time.sleep(0.3) if is_visible else answered.wait()
+        time.sleep(0.5)
         return steps.run("second", lambda key: "done")
 
     job = race.submit()
     worker.drain()
     assert (job.result(0), events(job).count("delivered")) == ("done", 1)
-    assert len(runs) == 1 or not is_visible
+    assert len(runs) == 1 or is_slow
 
 
 def test_a_loop_that_catches_an_error_of_the_library_ends():
@@ -279,13 +275,13 @@ def test_a_blocking_call_may_not_hold_up_another_on_its_loop():
         run_twice(handler, workflow=True)
 
 
-def test_a_task_is_advised_once_and_a_handle_returns_a_workflows_types(client, caplog):
+def test_a_handle_returns_a_workflows_types(client):
     worker = Worker(client, "q")
 
+    @worker.workflow(output=True)
     def price():
         return current_job().steps.run("price", lambda key: Decimal(20)) * 3
 
-    jobs = [each.submit() for each in [worker.task(kind="older", output=True)(price)] * 2 + [worker.workflow(output=True)(price)]]
+    job = price.submit()
     worker.drain()
-    assert [job.result(0) for job in jobs] == ["202020", "202020", Decimal(60)]
-    assert ["task older" in message and "worker.workflow" in message for message in caplog.messages] == [True]
+    assert job.result(0) == Decimal(60)

@@ -136,7 +136,7 @@ def test_a_signal_that_differs_from_its_json_is_rejected(value, name):
 
 def test_a_signal_of_json_arrives_unchanged():
     value = {"a": [None, True, 1, 1.0, -0.0, 2**70, "é", {}]}
-    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value})) == repr(value)
+    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value}, workflow=True)) == repr(value)
 
 
 def test_a_value_is_rejected_inside_a_container_that_is_accepted():
@@ -158,7 +158,7 @@ class Markup(str):
     ({Status.PAID: Status.PAID}, {"paid": "paid"}),
 ], ids=repr)
 def test_a_signal_that_equals_its_json_or_only_changes_its_container_arrives(value, expected):
-    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value})) == repr(expected)
+    assert repr(run_twice(lambda job: job.steps.signal("paid"), signals={"paid": value}, workflow=True)) == repr(expected)
 
 
 @pytest.fixture(params=[False, True], ids=["blocking", "async"])

@@ -8,6 +8,7 @@ import in_child
 import pytest
 from front import error
 from holdfast import AsyncClient, Client, HoldfastError, NewJob, Suspended, WaitTimedOut, Worker, current_job
+from holdfast._replay import run
 from waiting import LIMIT, events, until, until_state
 
 
@@ -23,7 +24,7 @@ def test_draining_and_the_clock_take_a_workflow_to_its_end(client, account):
         assert current_job().parent == {"queue": "q", "id": "may"}
         return date(2020, 5, number)
 
-    @worker.task(output=True)
+    @worker.workflow(output=True)
     def month() -> int:
         steps = current_job().steps
         days = steps.gather("days", map(day.new_job, (3, 1, 2)))
@@ -42,15 +43,16 @@ def test_draining_and_the_clock_take_a_workflow_to_its_end(client, account):
         worker.drain()
     assert job.result(0) == 2
     assert [part["name"] for part in job.parts()] == ["days", "days.0", "days.1", "days.2", "never", "pick", "rest"]
-    assert [part["output"] for part in client.parts("q", "may", output=True, type="child", prefix="days.1")] == ["2020-05-01"]
+    assert [part["output"]["value"] for part in client.parts("q", "may", output=True, type="child", prefix="days.1")] == ["2020-05-01"]
 
 
 def test_a_fresh_replay_runs_steps_and_children_again(client):
     worker, runs = Worker(client, "q"), []
     worker.on("child")(lambda job: runs.append("child"))
 
-    @worker.on("parent", max_attempts=1)
-    def parent(job):
+    @worker.workflow(max_attempts=1)
+    def parent():
+        job = current_job()
         job.steps.run("step", lambda key: runs.append("step"))
         job.steps.gather("all", [NewJob("child")])
         raise KeyError
@@ -74,7 +76,10 @@ def test_gather_sends_each_child_once_and_notices_another_payload(client, front)
     client.create_queue("idle")
     worker = Worker(Client(front.url), "q")
     payloads = [*range(1050), *["x" * 200_000] * 6]
-    worker.on("parent", max_attempts=1)(lambda job: job.steps.gather("all", [NewJob("k", each).in_queue("idle") for each in payloads]))
+
+    @worker.workflow(max_attempts=1)
+    def parent():
+        current_job().steps.gather("all", [NewJob("k", each).in_queue("idle") for each in payloads])
 
     def fail_the_third_call_and_the_wait(path, body, ask):
         is_third = path.endswith("/parts") and len(posted(front, "parts")) == 3
@@ -99,8 +104,9 @@ def test_gather_sends_each_child_once_and_notices_another_payload(client, front)
 def test_a_refused_or_unanswered_call_is_repeated_without_its_code(client, front):
     worker, runs = Worker(Client(front.url), "q"), []
 
-    @worker.on("k", output=True)
-    def handler(job):
+    @worker.workflow(kind="k", output=True)
+    def handler():
+        job = current_job()
         value = job.steps.run("step", lambda key: runs.append(key) or len(runs))
         job.steps.signal("go")
         return value
@@ -124,7 +130,7 @@ def test_a_refused_or_unanswered_call_is_repeated_without_its_code(client, front
 
 def test_a_parent_makes_way_for_its_children_at_a_quota(client, front):
     worker = Worker(Client(front.url), "q", lease_seconds=2)
-    worker.on("parent")(lambda job: job.steps.gather("all", [NewJob("k")]))
+    worker.workflow(kind="parent")(lambda: current_job().steps.gather("all", [NewJob("k")]))
     front.rule = lambda path, *_: error(429, "quota_exceeded", "full") if path.endswith("/parts") else None
     job = client.submit("q", "a", "parent")
     with worker:
@@ -137,15 +143,15 @@ def test_a_parent_makes_way_for_its_children_at_a_quota(client, front):
 def test_nothing_follows_a_wait_whose_answer_a_heartbeat_overtakes(client, front, caplog, is_async):
     worker, seen, refused = Worker(Client(front.url), "q", lease_seconds=3), [], threading.Event()
 
-    def plain(job):
+    def plain():
         try:
-            job.steps.sleep("nap", 3600)
+            current_job().steps.sleep("nap", 3600)
         except Suspended:
             raise KeyError from None
 
-    async def on_loop(job):
+    async def on_loop():
         try:
-            await job.steps.sleep_async("nap", 3600)
+            await current_job().steps.sleep_async("nap", 3600)
         except Suspended:
             return
 
@@ -161,39 +167,40 @@ def test_nothing_follows_a_wait_whose_answer_a_heartbeat_overtakes(client, front
         answer = ask()
         if path.endswith("/heartbeat") and answer[0] == 409:
             refused.set()
-        if path.endswith("/wait"):
+        if path.endswith("/wait") and not body.get("stay"):
             assert refused.wait(LIMIT)
         return answer
 
     front.rule = rule
-    worker.on("k")(on_loop if is_async else plain)
+    worker.workflow(kind="k")(on_loop if is_async else plain)
     job = client.submit("q", "a", "k")
     worker.drain()
     assert (seen, job.refresh()["state"], caplog.messages) == ([Suspended], "waiting", [])
     assert not any(posted(front, verb) for verb in ("succeed", "fail", "snooze"))
 
 
-def test_a_handler_that_goes_on_after_its_wait_loses_its_slot(client, start):
+def test_a_handler_that_goes_on_after_its_wait_loses_its_slot(client, start, monkeypatch):
+    monkeypatch.setattr(run, "STUCK_SECONDS", 0.2)
     worker, release = Worker(client, "q", lease_seconds=2), threading.Event()
     worker.on("next")(lambda job: None)
 
-    @worker.on("stubborn")
-    def stubborn(job):
+    @worker.workflow
+    def stubborn():
         try:
-            job.steps.signal("never")
+            current_job().steps.signal("never")
         except Suspended:
             release.wait(LIMIT)
 
     job = client.submit("q", kind="stubborn")
     start(worker)
-    until_state(job, "waiting")
+    assert until_state(job, "quarantined")["error"]["code"] == "stuck_handler"
     assert client.submit("q", kind="next").wait(LIMIT / 2)["state"] == "succeeded"
     release.set()
 
 
 def test_a_child_process_unwinds_and_stays(client, tmp_path):
     worker = Worker(client, "q")
-    worker.on("parent", process=True, output=True)(in_child.workflow)
+    worker.workflow(kind="parent", process=True, output=True)(in_child.workflow)
     worker.on("metadata", output=True)(lambda job: job.metadata["via"])
 
     @client.use
@@ -201,16 +208,25 @@ def test_a_child_process_unwinds_and_stays(client, tmp_path):
         submission.metadata["via"] = "middleware"
         yield
 
-    job = client.submit("q", kind="parent", payload=str(tmp_path / "log"))
+    job = client.submit("q", kind="parent", payload={"log": str(tmp_path / "log")})
     worker.drain()
     first, second, outputs = job.result(0)
     assert (first, outputs, (tmp_path / "log").read_text()) == (second, ["middleware"], "unwound\n" * 2)
 
 
+def test_an_undo_runs_in_the_child_process(client, tmp_path):
+    worker = Worker(client, "q")
+    job = worker.workflow(process=True)(in_child.saga).submit(str(tmp_path / "log"))
+    with worker:
+        until_state(job, "waiting").cancel()
+        until_state(job, "cancelled")
+    assert (tmp_path / "log").read_text() == "True"
+
+
 def test_a_child_needs_its_queue(client):
     for create_queues, state in ((False, "quarantined"), (True, "waiting")):
         worker = Worker(client, "q", create_queues=create_queues)
-        worker.on("k")(lambda job: job.steps.gather("all", [NewJob("k").in_queue("new")]))
+        worker.workflow(kind="k")(lambda: current_job().steps.gather("all", [NewJob("k").in_queue("new")]))
         job = client.submit("q", kind="k")
         worker.drain()
         assert job.refresh()["state"] == state
@@ -220,7 +236,7 @@ def test_a_child_needs_its_queue(client):
 def test_steps_are_refused_before_their_code_where_they_cannot_work(client):
     client.create_queue("q.fifo")
     worker, runs = Worker(client, "q.fifo"), []
-    worker.on("k")(lambda job: job.steps.run("step", runs.append))
+    worker.workflow(kind="k")(lambda: current_job().steps.run("step", runs.append))
     ordered = client.submit("q.fifo", kind="k", group="g")
     worker.drain()
     assert ordered.refresh()["error"]["code"] == "invalid" and "FIFO" in ordered["error"]["message"]

@@ -10,22 +10,29 @@ from typing import Any
 
 from ..._values.endings import Suspended
 from ..delivery import Actor, Delivery
+from .activity import job_of
 
 
 def interrupt(job: Delivery, actors: Iterable[Actor]) -> None:
     """Cancels the tasks, and raises `Suspended` in the threads that wait for an event, a queue or a future."""
     frames = sys._current_frames()
     for actor in actors:
-        if isinstance(actor, threading.Thread):
-            _wake(actor, frames)
-        else:
+        if isinstance(actor, asyncio.Task):
             with suppress(RuntimeError):  # The application has closed its loop.
                 actor.get_loop().call_soon_threadsafe(_cancel, job, actor)
+        elif actor is not job._root or job._is_in_handler:
+            _wake(actor, frames)
 
 
 def _cancel(job: Delivery, task: asyncio.Task[Any]) -> None:
-    if task is not job._root or job._is_in_handler:  # The handler's task goes on to report the outcome.
+    if task is not job._root:
         task.cancel()
+    elif job._is_in_handler:  # Otherwise the task is reporting the outcome.
+        task.cancel()
+        # The handler's idle tasks may serve other jobs too, so they are not cancelled. The garbage collector takes those that do not.
+        for other in asyncio.all_tasks():
+            if job_of(other) is job:
+                other._log_destroy_pending = False  # type: ignore[attr-defined]
 
 
 def _wake(thread: threading.Thread, frames: dict[int, FrameType]) -> None:
