@@ -125,14 +125,18 @@ export interface JobRecord {
   /** The number of the job's children in each state. */
   children?: Record<JobRecord["state"], number>;
   /** The wait that is due first. */
-  waiting_for?: { for: "time" | "signal" | "message" | "children" | "retry" | "room"; name: string; of?: string; since: string; until: string };
+  waiting_for?: { for: "time" | "signal" | "message" | "select" | "children" | "cancelled_children" | "retry" | "room"; name: string; of?: string; since: string; until: string };
   /** All of the job's waits. */
   waits?: NonNullable<JobRecord["waiting_for"]>[];
   parent?: { queue: string; id: string };
   /** The number of messages in the job's inbox that no `receive` has taken. */
   unread?: number;
-  /** Whether the job was cancelled, and goes on for its cleanup. */
+  /** Whether the job was cancelled, and goes on for its undos. */
   cancelling?: boolean;
+  /** The steps whose undos are due. */
+  undos?: string[];
+  /** The steps whose undos a forced cancel or a discard has skipped. */
+  skipped_undos?: string[];
   [field: string]: unknown;
 }
 
@@ -150,6 +154,10 @@ export interface PartRecord {
   output_bytes?: number;
   /** Only present if the request set `output`. */
   output?: unknown;
+  /** The channel of the message that has won a select. */
+  channel?: string;
+  /** The signal that has won a select. */
+  signal?: string;
   /** The queue of a child, unless that queue was purged or deleted. */
   queue?: string;
   id?: string;
@@ -196,6 +204,8 @@ export class JobHandle<Output = unknown> {
   readonly parent?: JobRecord["parent"];
   readonly unread?: number;
   readonly cancelling?: boolean;
+  readonly undos?: string[];
+  readonly skipped_undos?: string[];
   /** Only after `result()`, or `get` with `output`. */
   readonly output?: Output;
   readonly [field: string]: unknown;
@@ -299,13 +309,13 @@ export class Client {
   job(queue: string, id: string, options?: GetOptions): Promise<JobRecord>;
   /** Returns a job with its timeline, as a handle. */
   get<Output = unknown>(queue: string, id: string, options?: GetOptions): Promise<JobHandle<Output>>;
-  /** Cancels a job. A running job ends when its handler stops, and a workflow with `cleanup` after its cleanup. `force` ends either at once. */
+  /** Cancels a job. A running job ends when its handler stops, and a workflow after its undos. `force` ends either at once. */
   cancel(queue: string, id: string, options?: { force?: boolean }): Promise<JobHandle>;
   /**
    * Returns a quarantined job to its queue. With a new payload, a cancelled or discarded job can run again too. A workflow keeps its parts,
-   * unless `fresh` is set, or the payload changes without `keepSteps`.
+   * unless `fresh` is set, or the payload changes without `keepSteps`. `acceptPath` lets a workflow that has `diverged` take its new path.
    */
-  replay(queue: string, id: string, options?: { payload?: unknown; payloadVersion?: number; group?: string; fresh?: boolean; keepSteps?: boolean }): Promise<JobHandle>;
+  replay(queue: string, id: string, options?: { payload?: unknown; payloadVersion?: number; group?: string; fresh?: boolean; keepSteps?: boolean; acceptPath?: boolean }): Promise<JobHandle>;
   /** Makes a delayed or waiting job due now. A workflow's wait ends as timed out. */
   run(queue: string, id: string): Promise<JobHandle>;
   discard(queue: string, id: string, options?: { code?: string }): Promise<JobHandle>;
@@ -416,9 +426,6 @@ export interface WaitOptions {
 export interface GatherOptions extends WaitOptions {
   /** Returns a `ChildError` in place of each failed child's output. The error stays even if the child is replayed. Default: false. */
   allowFailures?: boolean;
-}
-
-export interface WorkflowGatherOptions extends GatherOptions {
   /** Cancels the open children at the timeout, or when the handler ends first. Default: false. */
   cancel?: boolean;
   /** Aborting the signal rejects the call with the signal's reason, and cancels the open children. */
@@ -430,46 +437,67 @@ export interface ReceiveOptions<Value = unknown> extends WaitOptions {
   of?: string;
   /** The result after the timeout. */
   default?: Value;
+  /** Aborting the signal rejects the call with the signal's reason. For a timeout, use `seconds`: `AbortSignal.timeout` is rejected. */
+  signal?: AbortSignal;
 }
 
-export interface StepOptions {
+/** The events that a select waits for: 1 to 100 different names in all. */
+export interface SelectOptions<Name extends string = string> extends WaitOptions {
+  channels?: readonly Name[];
+  signals?: readonly Name[];
+}
+
+/** The event that has won a select. */
+export interface Selected<Name extends string = string, Value = unknown> {
+  /** The channel or the signal. */
+  name: Name;
+  value: Value;
+}
+
+export interface StepOptions<Result = unknown> {
   /** Default: the job's. */
   maxAttempts?: number;
   /** Default: the job's. */
   backoff?: Backoff;
   /** The time limit of one attempt of the step, which then aborts the step's `job.signal`. Default: the job's timeout applies. */
   timeoutSeconds?: Seconds;
-  /** Lets the step begin and retry although the job is cancelling, as a refund should. Default: false. */
-  shield?: boolean;
-  /** Aborting the signal rejects the call with the signal's reason, and aborts the step's `job.signal`. No further attempt begins. */
+  /**
+   * Compensates the step after a cancel or `steps.rollback`, as a recorded step with this step's options. `key` is the undo's own idempotency
+   * key. `result` is undefined if the step ran out of attempts. Once a step with an undo has begun, it goes on to its outcome.
+   */
+  undo?(key: string, result: Result | undefined): unknown;
+  /** Aborting the signal rejects the call with the signal's reason. A step without an undo also has its `job.signal` aborted, and is not retried. */
   signal?: AbortSignal;
 }
 
-/** The result type of a step or a child after it is stored as JSON and read back. */
-export type Stored<T> = unknown extends T ? T : T extends void ? null : Received<T>;
+/** The type that a parent's `gather` returns for a child whose handler returns `T`. */
+type Gathered<T> = unknown extends T ? T : T extends void ? null : T;
 
-type OutputOf<Child> = Child extends { "~types"?: { output: infer Output } } ? ("~types" extends keyof Child ? Stored<Output> : unknown) : unknown;
+type ReturnedBy<Child> = "~types" extends keyof Child ? (Child extends { "~types"?: { returned: infer Value } } ? Gathered<Value> : unknown) : unknown;
 
 /**
- * The durable calls in a handler of `worker.task` or `worker.on`. Each delivery runs the handler from its first line, and a call that an
- * earlier run completed returns its recorded result. Calls are matched by name. A name has 1 to 128 letters, digits and characters of
- * `._-@+:=`, and may be used once per run.
+ * The durable calls in a handler of `worker.workflow`. Each delivery runs the handler from its first line. Results, failures and their order are
+ * recorded, so `try`, `Promise.race` and the like take the same path in every run. Calls are matched by name. A name has 1 to 128 letters,
+ * digits and characters of `._-@+:=`, and may be used once per run.
  *
- * `gather`, `sleep`, `signal` and `receive` wait without occupying a worker: they let running steps finish, and then reject with `Suspended`. Multiple
- * waits happen one after the other.
+ * A job that only waits occupies no worker: its pending calls reject with `Suspended`. After a cancel, no new call begins.
  */
 export interface Steps {
   /**
-   * Runs `code` unless its result is recorded, and returns the recorded JSON, of up to 1 MiB. The code runs at least once: pass `key` to other
-   * services as an idempotency key. Steps may run in parallel, but not inside each other.
+   * Runs `code` unless its outcome is recorded. The code runs at least once: pass `key` to other services as an idempotency key.
+   * The result may hold JSON, `undefined`, bigints, `Date`, `Map`, `Set`, `URL`, `Uint8Array`,
+   * `Buffer`, Temporal values and `JobHandle`; anything else is an `invalid_output`. A failed step is retried while other branches go on.
+   * Only a permanent error, or the error of the last attempt, is thrown. Inside `code`, the job's `attempt`, `signal` and checkpoint are
+   * the step's own.
    */
-  run<Result>(name: string, code: (key: string) => Result): Promise<Stored<Awaited<Result>>>;
+  run<Result>(name: string, code: (key: string) => Result, options?: StepOptions<Awaited<Result>>): Promise<Awaited<Result>>;
+  /** Returns the idempotency key of the step with this name. */
+  key(name: string): string;
   /**
-   * Adds the jobs as the children `NAME.0`, `NAME.1` and so on, up to 10,000, and returns their outputs in order. Rejects with `Permanent`:
-   * `child_failed` or `wait_timed_out`.
+   * Lets begun steps finish, cancels the unfinished children, and runs the due undos in reverse order. Other pending calls then reject with
+   * `Permanent`: `rolled_back`.
    */
-  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options?: GatherOptions & { allowFailures?: false }): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> }>;
-  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options: GatherOptions): Promise<{ -readonly [At in keyof Jobs]: OutputOf<Jobs[At]> | ChildError }>;
+  rollback(): Promise<void>;
   /** Waits for up to 400 days. */
   sleep(name: string, seconds: Seconds): Promise<void>;
   /**
@@ -479,33 +507,20 @@ export interface Steps {
   signal<Value = unknown>(name: string, options?: WaitOptions & { default?: Value; of?: string }): Promise<Value>;
   /**
    * Takes the next message of a channel from the job's inbox, without checking its type. After the timeout, returns `default`, or rejects
-   * with `Permanent`: `wait_timed_out`.
+   * with `Permanent`: `wait_timed_out`. No other wait may be pending beside it: use `select`.
    */
   receive<Value = unknown>(name: string, options?: ReceiveOptions<Value>): Promise<Value>;
-}
-
-/** The type that a parent's `gather` returns for a child whose handler returns `T`. */
-type Gathered<T> = unknown extends T ? T : T extends void ? null : T;
-
-type ReturnedBy<Child> = "~types" extends keyof Child ? (Child extends { "~types"?: { returned: infer Value } } ? Gathered<Value> : unknown) : unknown;
-
-/**
- * The calls in a handler of `worker.workflow`. Results, failures and their order are recorded, so `try`, `Promise.race` and the like take the
- * same path in every run. The job waits for all its waits at once, and drops them when the handler ends.
- */
-export interface WorkflowSteps extends Pick<Steps, "sleep" | "signal"> {
   /**
-   * Runs `code` unless its outcome is recorded. The result may hold JSON, `undefined`, bigints, `Date`, `Map`, `Set`, `URL`, `Uint8Array`,
-   * `Buffer`, Temporal values and `JobHandle`; anything else is an `invalid_output`. A failed step is retried while other branches go on.
-   * Only a permanent error, or the error of the last attempt, is thrown. Inside `code`, the job's `attempt`, `signal` and checkpoint are
-   * the step's own.
+   * Returns the message or signal that the server accepted first, or null after the timeout. Other events stay unread, and a signal wins
+   * once in a round. No other wait may be pending beside it.
    */
-  run<Result>(name: string, code: (key: string) => Result, options?: StepOptions): Promise<Awaited<Result>>;
-  /** Takes the next message of a channel. A receive that has lost a race still takes one, unless its `signal` is aborted. */
-  receive<Value = unknown>(name: string, options?: ReceiveOptions<Value> & { signal?: AbortSignal }): Promise<Value>;
-  /** Adds the jobs as children, and returns their handlers' results in order. Rejects with `Permanent`: `child_failed` or `wait_timed_out`. */
-  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options?: WorkflowGatherOptions & { allowFailures?: false }): Promise<{ -readonly [At in keyof Jobs]: ReturnedBy<Jobs[At]> }>;
-  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options: WorkflowGatherOptions): Promise<{ -readonly [At in keyof Jobs]: ReturnedBy<Jobs[At]> | ChildError }>;
+  select<Value = unknown, const Name extends string = string>(name: string, options: SelectOptions<Name>): Promise<Selected<Name, Value> | null>;
+  /**
+   * Adds the jobs as the children `NAME.0`, `NAME.1` and so on, up to 10,000, and returns their handlers' results in order. Rejects with
+   * `Permanent`: `child_failed` or `wait_timed_out`.
+   */
+  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options?: GatherOptions & { allowFailures?: false }): Promise<{ -readonly [At in keyof Jobs]: ReturnedBy<Jobs[At]> }>;
+  gather<Jobs extends readonly FollowUp[] | []>(name: string, jobs: Jobs, options: GatherOptions): Promise<{ -readonly [At in keyof Jobs]: ReturnedBy<Jobs[At]> | ChildError }>;
 }
 
 /** The entry for a failed child in the result of a gather. */
@@ -540,12 +555,10 @@ export interface Job<Payload = unknown> {
   /** The job's timeout, else the handler's. */
   readonly timeoutSeconds: number | null;
   readonly lastCheckpoint: string | null;
-  /** Aborted with `Stopped` when the handler should stop. Stop by throwing: returning means success. */
+  /** Aborted with `Stopped` when the handler should stop. Stop by throwing: returning means success. A cancel does not abort a workflow's. */
   readonly signal: AbortSignal;
   /** True after SIGTERM, Ctrl-C or `worker.stop()`. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
   readonly stopping: boolean;
-  /** Durable steps, children, sleeps and signals. */
-  readonly steps: Steps;
   /** Produces the job's result unless an earlier attempt did, and returns its key. */
   effect(key: string, steps: Effect): Promise<string>;
   /** Saves up to 1 KiB of progress. The next attempt gets it as `lastCheckpoint`. */
@@ -557,10 +570,13 @@ export interface Job<Payload = unknown> {
 }
 
 /** The job passed to a handler of `worker.workflow`. A follow-up with this job's id continues the job, with new parts and keys. */
-export interface WorkflowJob<Payload = unknown> extends Omit<Job<Payload>, "steps"> {
-  readonly steps: WorkflowSteps;
-  /** Continues the job with this payload once the handler returns. The job keeps its group, unique key, metadata and other options. */
-  continueWith(payload: Payload, options?: SubmitOptions): void;
+export interface WorkflowJob<Payload = unknown> extends Job<Payload> {
+  readonly steps: Steps;
+  /**
+   * Leaves the handler with `Suspended`, and continues the job with this payload. No later call begins. The job keeps its group, unique key,
+   * metadata and other options.
+   */
+  continueWith(payload: Payload, options?: SubmitOptions): never;
 }
 
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
@@ -584,15 +600,6 @@ export interface TaskOptions<Payload = unknown> extends HandlerOptions, Omit<Sub
   queue?: string;
   decode?(payload: unknown): Payload | Promise<Payload>;
 }
-
-export interface WorkflowRules {
-  /** Quarantines the job as `diverged` before it begins a new part in front of recorded ones, or acts on a race that I/O has decided. */
-  strict?: boolean;
-  /** Lets the handler compensate: a cancel rejects its pending calls with `Cancelled`, and a step that never finishes with `StepInterrupted`. */
-  cleanup?: boolean;
-}
-
-export interface WorkflowOptions<Payload = unknown> extends TaskOptions<Payload>, WorkflowRules {}
 
 type Decoding<Payload> = TaskOptions<Payload> & { decode(payload: unknown): Payload | Promise<Payload> };
 
@@ -670,13 +677,13 @@ export class Worker {
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Received<Awaited<Output>>, Awaited<Output>>;
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
-  /** Adds a handler like `task`, but under the replay rules of `WorkflowSteps`. The output keeps its types, as a step's result does. */
-  workflow<Payload, Output>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output: true }): Task<Payload, Awaited<Output>, Awaited<Output>>;
-  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
-  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & WorkflowRules): Task<Payload, unknown, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Awaited<Output>, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options?: WorkflowOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
-  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: WorkflowOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
+  /** Adds a handler like `task`, which gets `job.steps`. The output keeps its types, as a step's result does. Throws for an unknown option. */
+  workflow<Payload, Output>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Awaited<Output>, Awaited<Output>>;
+  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
+  workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload>): Task<Payload, unknown, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Awaited<Output>, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
+  workflow<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
   use(middleware: AttemptMiddleware): this;
   /** Runs jobs until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is rejected. May be called again afterwards. */
   run(options?: RunOptions): Promise<void>;
@@ -713,28 +720,16 @@ export class Suspended extends Snooze {
 export class Unsupported extends Error {}
 
 export class Stopped extends Error {
-  message: "lease_lost" | "cancelled" | "shutdown" | "timeout";
-}
-
-/** Rejects the pending calls of a workflow with `cleanup` after a cancel. Later calls work as usual, and the job ends as `cancelled`. */
-export class Cancelled extends Stopped {
-  private constructor();
-  message: "cancelled";
-  code: "cancelled";
-}
-
-/** The failure of a step whose last attempt has crashed or timed out, in a workflow with `cleanup`. The step may have had its effect. */
-export class StepInterrupted extends Permanent {
-  private constructor();
+  message: "lease_lost" | "cancelled" | "shutdown" | "timeout" | "unsupported";
 }
 
 /** Test doubles for a workflow's signals, messages and children in `runTwice`. */
 export interface WorkflowStandIns {
   /** The values of the signals that arrive, by name. Waits for other signals time out. */
   signals?: Record<string, unknown>;
-  /** The messages that arrive, in order, by channel. Further receives time out. */
+  /** The messages that arrive, in order, by channel. Further receives time out. A select gets the messages before the signals. */
   messages?: Record<string, readonly unknown[]>;
-  /** The name of the wait, or of the step in its backoff, at which the job is cancelled. */
+  /** The name of the wait, or of the step in its backoff, at which the job is cancelled. Its undos then run. */
   cancelAt?: string;
   /** Handlers for children, by kind. Other children run in the handlers of their tasks. A child fails by throwing `Permanent`. */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Each kind has a payload type of its own.
@@ -746,13 +741,13 @@ export interface WorkflowStandIns {
  * worker also dies after each step's code has run but before the step is recorded. Sleeps end at once, and children run in the same way.
  */
 export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number; workflow?: false } & WorkflowStandIns): Promise<void>;
-/** Runs a handler twice under the rules of `worker.workflow`. A step that throws is retried without a real delay, up to its last attempt. */
-export function runTwice<Payload>(handler: (job: WorkflowJob<Payload>) => unknown, payload: Payload, options: { id?: string; payloadVersion?: number; workflow: true } & WorkflowRules & WorkflowStandIns): Promise<void>;
-/** Runs the handler of a task from `worker.task` or `worker.workflow` twice, under that task's rules. */
+/** Runs a handler twice as a workflow. A step that throws is retried without a real delay, up to its last attempt. */
+export function runTwice<Payload>(handler: (job: WorkflowJob<Payload>) => unknown, payload: Payload, options: { id?: string; payloadVersion?: number; workflow: true } & WorkflowStandIns): Promise<void>;
+/** Runs the handler of a task from `worker.task` or `worker.workflow` twice. */
 export function runTwice<Payload>(handler: Task<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
 
 /**
  * For tests, without a server: builds a job's first attempt, to call a handler or middleware with. `members` replace the job's fields and
  * methods. Steps and effects run once, and a wait rejects with `Suspended`.
  */
-export function testJob<Payload>(payload: Payload, members?: Partial<Omit<Job<Payload>, "payload">>): Job<Payload>;
+export function testJob<Payload>(payload: Payload, members?: Partial<Omit<WorkflowJob<Payload>, "payload">>): WorkflowJob<Payload>;

@@ -61,13 +61,9 @@ const handle = (job) => work(job.payload, job);
 
 worker.task("work", work, options);
 worker.task("mail", mail, options);
-worker.task("quiet", flow, { ...options, output: false });
-if (!settings.workflows.includes("flow")) worker.task("flow", flow, options);
-const workflowOptions = ["strict", "cleanup"];
-for (const kind of new Set([...settings.workflows, ...workflowOptions])) {
-  const flags = Object.fromEntries(workflowOptions.filter((option) => kind.includes(option)).map((option) => [option, true]));
-  worker.workflow(kind, flow, { ...options, ...flags });
-}
+worker.task("plain", flow, options);
+worker.workflow("quiet", flow, { ...options, output: false });
+for (const kind of new Set(["flow", ...settings.workflows])) worker.workflow(kind, flow, options);
 worker.on("other", handle, options);
 const elsewhere = worker.task("remote", work, { ...options, queue: "elsewhere" });
 if (settings.release === 2) {

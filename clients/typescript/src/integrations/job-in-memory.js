@@ -4,9 +4,8 @@ import { createHash } from "node:crypto";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { taskOf } from "../client/fields.js";
 import { HoldfastError } from "../client/http.js";
-import { OTHER_PARTS_MAX } from "../replay/parts.js";
-import { TASK_RULES } from "../replay/rules.js";
-import { Cancelled, Permanent, Snooze, Unsupported } from "../values/errors.js";
+import { OTHER_PARTS_MAX, UNDO_PREFIX } from "../replay/parts.js";
+import { Permanent, Snooze, Unsupported } from "../values/errors.js";
 import { checkSentValue } from "../values/json.js";
 import { Attempt } from "../worker/job.js";
 
@@ -15,11 +14,11 @@ import { Attempt } from "../worker/job.js";
 /** @typedef {import("../replay/parts.js").Wait} Wait */
 /** @typedef {import("../index.js").WorkflowStandIns} StandIns */
 /** @typedef {{ name: string, job: Record<string, any> }} Child */
-/** @typedef {import("../index.js").Handler<any> & { handling?: import("../replay/link.js").Handling }} Handler A task's handler carries its own rules. */
+/** @typedef {import("../index.js").Handler<any> & { handling?: import("../replay/link.js").Handling }} Handler The handler of a task or a workflow carries its settings. */
 
 const ATTEMPTS_MAX = 10;
-/** Limit on the runs of one job. Each step costs its attempts and one crash, and each wait costs one run. */
-const RUNS_MAX = (ATTEMPTS_MAX + 2) * OTHER_PARTS_MAX + 2;
+/** Limit on the runs of one job. Each step and its undo cost their attempts and one crash, and each wait costs one run. */
+const RUNS_MAX = 2 * (ATTEMPTS_MAX + 2) * OTHER_PARTS_MAX + 2;
 /** Makes `inspect` show all of a payload, which in a test need not be JSON. */
 const WHOLE = { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true };
 
@@ -43,6 +42,10 @@ export class JobInMemory {
   #waits = new Map();
   /** @type {Map<string, import("../replay/link.js").StepState & { retryAt?: number }>} The unfinished steps, by name. */
   #steps = new Map();
+  /** @type {Set<string>} The steps whose undos are due. */
+  #marks = new Set();
+  /** @type {Set<string>} The signals that have won a select. */
+  #selected = new Set();
   /** @type {Map<string, unknown[]>} The unread messages, by channel. */
   #inbox;
   /** The simulated time, which waits advance. */
@@ -64,10 +67,10 @@ export class JobInMemory {
     this.#inbox = new Map(Object.entries(standIns.messages ?? {}).map(([channel, values]) => [channel, [...values]]));
   }
 
-  /** Starts the next attempt, and returns the `job` that its handler gets. */
+  /** Starts the next attempt of a workflow, and returns the `job` that its handler gets. */
   startAttempt() {
     this.#claim.attempt++;
-    return new Attempt(this.#nextClaim(), this).job;
+    return new Attempt(this.#nextClaim(), this, { isWorkflow: true }).job;
   }
 
   /**
@@ -84,30 +87,32 @@ export class JobInMemory {
       const attempt = new Attempt(this.#nextClaim(), this, handler.handling ?? handling);
 
       try {
-        const output = await this.#deliver(attempt, handler);
-        if (!attempt.suspended && ++successes === 2) return this.#claim.cancelling ? undefined : { attempt, output };
+        const ending = await this.#deliver(attempt, handler);
+        if (ending && ++successes === 2) return { attempt, ...ending };
+        if (ending) continue;
       } catch (error) {
-        if (error instanceof Cancelled && ++successes === 2) return undefined;
-        if (error instanceof Cancelled) continue;
+        const isCancelled = attempt.isCancelled && error instanceof Permanent && error.code === "cancelled";
+        if (isCancelled && ++successes === 2) return undefined;
+        if (isCancelled) continue;
 
         const cause = attempt.causeOf(error);
         const isRetried = cause && cause.code === undefined && ![Permanent, Snooze, Unsupported].some((known) => error instanceof known);
         this.#code = cause?.code;
-        if (!attempt.isOver && !(isRetried && ++this.#claim.failures < Number(this.#claim.max_attempts))) throw error;
+        if (attempt.misuse) throw attempt.misuse;
+        if (attempt.isOver || (isRetried && ++this.#claim.failures < Number(this.#claim.max_attempts))) continue;
+        throw error;
       }
 
-      if (!attempt.suspended) continue;
       if (!this.#isCancelledNow) await this.#endWait();
-      else if (this.#claim.cleanup) this.#cancel();
+      else if (this.#marks.size > 0) this.#cancel();
       else return undefined;
     }
     throw new Error(`the workflow has not ended after ${RUNS_MAX} runs (try: give its steps the same names in every run)`);
   }
 
   /** @type {Link["tell"]} */
-  async tell(_, step, /** @type {any} */ { key, checkpoint, checkpoint_step, cleanup }) {
+  async tell(_, step, /** @type {any} */ { key, checkpoint, checkpoint_step }) {
     if (step === "result") this.#claim.result = { key, state: "reserved" };
-    if (cleanup) this.#claim.cleanup = true;
 
     if (checkpoint_step) this.#stateOf(checkpoint_step).checkpoint = checkpoint;
     else this.#claim.checkpoint = checkpoint ?? this.#claim.checkpoint;
@@ -116,9 +121,8 @@ export class JobInMemory {
 
   /** @type {Link["call"]} */
   async call(_, call, /** @type {any} */ fields) {
-    if (call === "parts") return structuredClone({ parts: this.#report(fields) });
-    if (call === "show") return { waits: [...this.#waits.values()] };
-    if (call !== "read") return this.#setWaits(fields.any ?? [fields], call === "stay");
+    if (call === "parts") return structuredClone(this.#report(fields));
+    if (call !== "read") return this.#setWaits(fields.any, call === "stay");
 
     const { type, prefix = "", since } = fields.query;
     /** @type {(part: Part) => boolean} */
@@ -136,25 +140,27 @@ export class JobInMemory {
   async createQueues() {}
 
   /**
+   * Returns the handler's output, or undefined if the job waits.
    * @param {Attempt} attempt
    * @param {Handler} handler
    */
   async #deliver(attempt, handler) {
-    while (!attempt.suspended) {
+    for (;;) {
       try {
-        return await attempt.run(handler);
+        const output = await attempt.run(handler);
+        attempt.throwIfStopped();
+        return { output };
       } catch (error) {
         if (!attempt.isLeaving) throw error;
-        await attempt.leave();
+        if (await attempt.leave()) return undefined;
       }
     }
-    return undefined;
   }
 
   #nextClaim() {
-    const steps = Array.from(this.#steps.values(), (state) => ({ ...state, due: this.#isRetryDue(state.name) }));
+    const steps = structuredClone([...this.#steps.values()]);
     const counts = { parts: this.#parts.size, children: { succeeded: this.#children.size } };
-    return { ...structuredClone(this.#claim), ...counts, steps, wait_names: [...this.#waits.keys()] };
+    return { ...structuredClone(this.#claim), ...counts, steps, undos: [...this.#marks], wait_names: [...this.#waits.keys()] };
   }
 
   /** @param {string} name */
@@ -174,7 +180,9 @@ export class JobInMemory {
    * @param {boolean} stays
    */
   #setWaits(waits, stays) {
-    const over = waits.filter((wait) => wait.for === "retry" && this.#isRetryDue(wait.name)).map(({ name }) => name);
+    if (waits.some((wait) => wait.for === "cancelled_children")) this.#cancelChildren("");
+
+    const over = waits.filter((wait) => wait.for === "cancelled_children" || (wait.for === "retry" && this.#isRetryDue(wait.name))).map(({ name }) => name);
     const before = this.#waits;
 
     this.#waits = new Map();
@@ -192,6 +200,7 @@ export class JobInMemory {
 
   #cancel() {
     Object.assign(this.#claim, { attempt: 0, failures: 0, woken_by: undefined, cancelling: true });
+    this.#waits.clear();
     this.#cancelChildren("");
   }
 
@@ -202,23 +211,37 @@ export class JobInMemory {
     }
   }
 
+  /**
+   * Returns the event that ends a wait. All messages arrive before the signals.
+   * @param {Wait} wait
+   * @returns {{ channel: string } | { signal: string } | undefined}
+   */
+  #eventFor({ name, for: what, of = name, channels = what === "message" ? [of] : [], signals = what === "signal" ? [of] : [] }) {
+    const channel = [...this.#inbox.keys()].find((each) => channels.includes(each) && this.#inbox.get(each)?.length);
+    if (channel !== undefined) return { channel };
+
+    const signal = Object.keys(this.#standIns.signals ?? {}).find((each) => signals.includes(each) && !(what === "select" && this.#selected.has(each)));
+    return signal === undefined ? undefined : { signal };
+  }
+
   /** Ends one wait: a wait whose signal or message arrives, else a gather, else the wait with the earliest timeout. */
   async #endWait() {
-    const { signals = {} } = this.#standIns;
-    /** @type {(wait: Wait) => unknown} */
-    const isAnswered = ({ name, for: what, of = name }) => (what === "signal" ? Object.hasOwn(signals, of) : what === "message" && this.#inbox.get(of)?.length);
-
     const waits = [...this.#waits.values()];
-    const answered = waits.find(isAnswered);
+    const answered = waits.find((wait) => this.#eventFor(wait));
+    const event = answered && this.#eventFor(answered);
     const { name, for: what, of, until } = answered ?? waits.find((wait) => wait.for === "gather") ?? waits.reduce((first, wait) => (wait.until < first.until ? wait : first));
 
     this.#waits.delete(name);
     Object.assign(this.#claim, { attempt: 0, failures: 0, woken_by: name });
 
-    if (answered && what === "message") {
-      this.#store("message", name, "succeeded", { output: toJson(this.#inbox.get(of ?? name)?.shift()) });
-    } else if (answered) {
-      this.#store("signal", of ?? name, "succeeded", { output: toJson(signals[of ?? name]) });
+    if (event && "channel" in event) {
+      this.#store("message", name, "succeeded", { ...event, output: toJson(this.#inbox.get(event.channel)?.shift()) });
+    } else if (event) {
+      if (!this.#parts.has(`signal ${event.signal}`)) this.#store("signal", event.signal, "succeeded", { output: toJson(this.#standIns.signals?.[event.signal]) });
+      if (what !== "select") return;
+
+      this.#selected.add(event.signal);
+      this.#store("message", name, "succeeded", event);
     } else if (what === "gather") {
       for (const child of this.#children.values()) if (this.#parts.get(`child ${child.name}`)?.state === "queued") await this.#runChild(child);
     } else {
@@ -239,7 +262,7 @@ export class JobInMemory {
     const inMemory = new JobInMemory({ ...job, ...place, parent }, { ...this.#standIns, cancelAt: undefined });
 
     try {
-      const ended = await inMemory.run(handler, { rules: TASK_RULES, output: true });
+      const ended = await inMemory.run(handler, { output: true });
       this.#store("child", name, "succeeded", { ...place, output: ended?.attempt.toOutput(ended.output) });
     } catch (error) {
       const code = error instanceof Permanent ? error.code : inMemory.#code;
@@ -248,12 +271,13 @@ export class JobInMemory {
     }
   }
 
-  /** @param {{ parts?: any[], retries?: { name: string, attempt: number, seconds: number }[], cancel_children?: string[] }} fields */
-  #report({ parts = [], retries = [], cancel_children = [] }) {
+  /** @param {{ parts?: any[], retries?: { name: string, attempt: number, seconds: number }[], cancel_children?: string[], mark?: string[] }} fields */
+  #report({ parts = [], retries = [], cancel_children = [], mark = [] }) {
+    for (const name of mark) this.#marks.add(name);
     const stored = this.#add(parts);
     for (const { name, attempt, seconds } of retries) Object.assign(this.#stateOf(name), { attempts: attempt, retryAt: this.#seconds + seconds });
     for (const gather of cancel_children) this.#cancelChildren(`${gather}.`);
-    return stored;
+    return { parts: stored, marked: mark };
   }
 
   /** @param {(import("../replay/parts.js").NewStep | Child)[]} parts */
@@ -266,6 +290,8 @@ export class JobInMemory {
       if ("job" in part) return this.#addChild(part);
       Object.assign(this.#claim, { attempt: 1, failures: 0 });
       this.#steps.delete(part.name);
+      if (part.permanent) this.#marks.delete(part.name);
+      if (part.name.startsWith(UNDO_PREFIX)) this.#marks.delete(part.name.slice(UNDO_PREFIX.length));
 
       const error = part.failed === undefined ? undefined : { class: /** @type {const} */ ("permanent"), code: part.failed, message: null };
       return this.#store("step", part.name, error ? "failed" : "succeeded", { output: JSON.parse(JSON.stringify(part.output)), error });

@@ -3,11 +3,13 @@
 import { Client } from "../client/client.js";
 import { taskOf, toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
-import { TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
+import { checkOptions } from "../values/rules.js";
 import { JobInMemory } from "./job-in-memory.js";
 
 /** @typedef {import("../index.js").WorkflowStandIns} StandIns */
 /** @typedef {import("./job-in-memory.js").Handler} Handler */
+
+const OPTIONS = ["id", "payloadVersion", "workflow", "signals", "messages", "children", "cancelAt"];
 
 /** @type {import("../values/recorded.js").ToHandle} */
 const toHandle = (job) => handleOf(new Client(), job);
@@ -15,15 +17,17 @@ const toHandle = (job) => handleOf(new Client(), job);
 /**
  * @param {Handler | import("../index.js").Task<any>} subject
  * @param {unknown} payload
- * @param {{ id?: string, payloadVersion?: number, workflow?: boolean, strict?: boolean, cleanup?: boolean } & StandIns} options
+ * @param {{ id?: string, payloadVersion?: number, workflow?: boolean } & StandIns} options
  */
-export async function runTwice(subject, payload, { id = "test-1", payloadVersion, workflow = false, strict, cleanup, ...standIns } = {}) {
+export async function runTwice(subject, payload, options = {}) {
+  checkOptions("runTwice", options, OPTIONS);
+  const { id = "test-1", payloadVersion, workflow = false, ...standIns } = options;
+
   const described = typeof subject === "function" ? undefined : subject.newJob(payload);
   const handler = described ? taskOf(described)?.rehearse : subject;
   if (typeof handler !== "function") throw new TypeError("runTwice needs a handler, or what worker.task or worker.workflow returns");
 
   const defaults = toFields({ maxAttempts: described?.maxAttempts, group: described?.group, metadata: described?.metadata });
   const job = { ...defaults, id, queue: "test", kind: described?.kind ?? "test", payload, payload_version: payloadVersion ?? described?.payloadVersion };
-  const handling = workflow ? { rules: WORKFLOW_RULES, strict, cleanup, toHandle } : { rules: TASK_RULES };
-  await new JobInMemory(job, standIns).run(handler, handling);
+  await new JobInMemory(job, standIns).run(handler, { isWorkflow: workflow, toHandle });
 }

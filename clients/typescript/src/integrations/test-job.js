@@ -5,12 +5,12 @@ import { JobInMemory } from "./job-in-memory.js";
 /**
  * @template Payload
  * @param {Payload} payload Reaches the handler as it is, since it stands for the result of `decode`.
- * @param {Partial<Omit<import("../index.js").Job<Payload>, "payload">>} members
- * @returns {import("../index.js").Job<Payload>}
+ * @param {Partial<Omit<import("../index.js").WorkflowJob<Payload>, "payload">>} members
+ * @returns {import("../index.js").WorkflowJob<Payload>}
  */
 export function testJob(payload, members = {}) {
   const { id = "test-1", queue = "test", kind = "test" } = members;
-  const job = new JobInMemory({ id, queue, kind }, {}).startAttempt();
+  const job = /** @type {import("../index.js").WorkflowJob} */ (new JobInMemory({ id, queue, kind }, {}).startAttempt());
 
   return { ...job, ...members, payload };
 }

@@ -53,7 +53,7 @@ const HOOKS = {
     const { activity, isReaction } = current;
     // A promise with a parent stands for an `await` or a `then`.
     const isCounted = parent !== undefined && !isReaction;
-    const isIo = isCounted && isAwaitedAtOnce;
+    const isIo = isAwaitedAtOnce;
     activity.awaits += Number(isCounted);
     activity.ios += Number(isIo);
 
@@ -121,7 +121,7 @@ function followRequests() {
   if (requests) return;
   const open = (requests = new WeakMap());
   subscribe("undici:request:create", (/** @type {any} */ { request }) => {
-    if (!current || current.isReaction) return;
+    if (!current) return;
     current.activity.ios++;
     open.set(request, { activity: current.activity, isReaction: false, isIo: true });
   });
@@ -159,7 +159,7 @@ function enter(origin, work) {
 export class Activity {
   /** Number of promises that the handler's code awaits, excluding reactions. */
   awaits = 0;
-  /** Number of pending operations that look like I/O. */
+  /** Number of pending operations that look like I/O, including those of reactions. */
   ios = 0;
   /** @type {string[]} The names of the calls whose outcomes the handler has got, in order. */
   outcomes = [];

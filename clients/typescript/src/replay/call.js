@@ -2,6 +2,11 @@
 
 import { noteAwaitOfCall, outsideHandler } from "./activity.js";
 
+/**
+ * A `client` call is a submission or the like, which is recorded as a step. An `undo` call is made by the library, to run or record undos.
+ * @typedef {"step" | "client" | "gather" | "sleep" | "signal" | "receive" | "select" | "rollback" | "undo"} Kind
+ */
+
 const ignore = () => {};
 
 /** A promise that reports when it is awaited, so that a forgotten `await` cannot hide a failure. */
@@ -21,28 +26,18 @@ class WatchedPromise extends Promise {
 }
 
 export class Call {
+  isPending = true;
   isAwaited = false;
-  /** Whether the step's code has started, or the outcome is ready but not yet delivered. Cancelling the job lets such a call finish. */
-  isUnderWay = false;
-  /** Whether the call was made after a workflow's handler had ended. */
+  /** Whether the call was made after the handler had ended. */
   isLate = false;
-  isGather = false;
-  /** @type {(() => Promise<boolean>) | undefined} Returns whether a gather has added a child, once no request can add another. */
-  findChildren;
-  /** Whether the call is a step that records a client call of the handler. */
-  isOwn = false;
   /** Whether the call is a step with a failed attempt. */
   isRetry = false;
-  /** Whether the call is a step with the option `shield`, which gets an outcome before its job ends. */
-  hasShield = false;
-  /** Whether the call is a step that a cancel never interrupts. */
-  isShielded = false;
-  /** Whether the call may begin although the job is cancelling. */
-  outlastsCancel = false;
   /** Whether an earlier delivery has begun the call, without recording an outcome. */
   isResumed = false;
   /** Whether the handler has given up the call. */
   isAborted = false;
+  /** Whether an earlier run has given up the call, so that this run is expected to do so too. */
+  awaitsAbort = false;
   /** Whether the end of the handler gives up the call. */
   endsWithHandler = false;
   /** @type {(() => Promise<import("../index.js").PartRecord | undefined>) | undefined} Records that the handler has given up the call. */
@@ -56,13 +51,13 @@ export class Call {
 
   /**
    * @param {string} name
-   * @param {{ isStep: boolean, earlierFailures: number, seen: number, onAwait(): void }} context `earlierFailures` counts the calls that
-   *   have failed so far, and `seen` is the highest sequence number delivered so far.
+   * @param {Kind} kind
+   * @param {number} seen The highest sequence number delivered so far.
+   * @param {() => void} onAwait
    */
-  constructor(name, { isStep, earlierFailures, seen, onAwait }) {
+  constructor(name, kind, seen, onAwait) {
     this.name = name;
-    this.isStep = isStep;
-    this.earlierFailures = earlierFailures;
+    this.kind = kind;
     this.seen = seen;
     this.promise = new WatchedPromise((/** @type {Call["resolve"]} */ resolve, /** @type {Call["resolve"]} */ reject) => {
       this.resolve = resolve;
@@ -75,9 +70,22 @@ export class Call {
     };
   }
 
+  get isWait() {
+    return this.takesMessage || this.kind === "gather" || this.kind === "sleep" || this.kind === "signal";
+  }
+
+  get takesMessage() {
+    return this.kind === "receive" || this.kind === "select";
+  }
+
+  /** Whether the call is a rollback or part of one. No rollback overtakes such a call. */
+  get isUndoing() {
+    return this.kind === "rollback" || this.kind === "undo";
+  }
+
   /** Whether the handler may not be awaiting the call. The client awaits the calls that it records, so those give no sign. */
   get isUnattended() {
-    return !this.isAwaited || this.isOwn;
+    return !this.isAwaited || this.kind === "client";
   }
 
   /**

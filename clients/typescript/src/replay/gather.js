@@ -9,7 +9,7 @@ import { CHILDREN_MAX, keyOf, outputOf } from "./parts.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
 /** @typedef {import("./gather-record.js").ChildFailure} ChildFailure */
-/** @typedef {{ tracing?: boolean, rules: import("./rules.js").Rules, claim: import("./link.js").Claim }} Parent */
+/** @typedef {{ tracing?: boolean, claim: import("./link.js").Claim }} Parent */
 
 /** Maximum size of one child. A request may have 1 MiB, including the lease. */
 const CHILD_BYTES_MAX = 1024 * 1024 - 512;
@@ -80,13 +80,13 @@ export class Gather {
     return this.#failures().some(Boolean);
   }
 
-  /** The earliest time at which a child was added that has since been cancelled, by the server's clock. */
-  get cancelledSince() {
-    return this.#parts.reduce((first, { state, started }) => (state === "cancelled" ? Math.min(first, Date.parse(started)) : first), Infinity);
+  /** The time at which the first child was added, by the server's clock. */
+  get startedAt() {
+    return Date.parse(this.#parts[0].started);
   }
 
-  /** Returns the time at which the last child ended, by the server's clock. */
-  endedAt() {
+  /** The time at which the last child ended, by the server's clock. */
+  get endedAt() {
     return this.#parts.reduce((last, { ended }) => Math.max(last, Date.parse(ended ?? "") || 0), 0);
   }
 
@@ -173,7 +173,7 @@ export class Gather {
    * @param {Parent} parent
    * @returns {{ name: string, job: Record<string, any> }}
    */
-  #child(name, job, { tracing, rules, claim }) {
+  #child(name, job, { tracing, claim }) {
     checkName(name, (message) => new Permanent("invalid", message));
 
     try {
@@ -183,7 +183,7 @@ export class Gather {
       checkFields({ ...fields, kind: fields.kind ?? "" }, "", "a child");
 
       const hasRandomId = (job.id ?? undefined) === undefined;
-      const identity = { key: rules.passesIdentity && hasRandomId ? keyOf(claim, `child\n${name}`) : undefined, returns: rules.keepsTypes || undefined };
+      const identity = { key: hasRandomId ? keyOf(claim, `child\n${name}`) : undefined, returns: true };
 
       const text = JSON.stringify({ name, job: { ...fields, payload: checkPayload(payload), ...identity }, random_id: hasRandomId || undefined });
       const bytes = Buffer.byteLength(escapeNoncharacters(text));

@@ -5,7 +5,7 @@ const BYTES_MAX = 64 * 1024 * 1024;
 /** Bytes counted for each entry in addition to its JSON, which limits the number of small entries. */
 const ENTRY_BYTES = 1024;
 
-/** @typedef {{ name: string, output: unknown, duration_ms?: number, failed?: string }} Result */
+/** @typedef {{ name: string, output: unknown, duration_ms?: number, failed?: string, permanent?: true }} Result */
 
 /** @template Value */
 export class Kept {

@@ -17,12 +17,15 @@ const BEFORE_SEQUENCES = -1e15;
 export const unsequencedPlaceOf = ({ ended }) => BEFORE_SEQUENCES + Date.parse(ended ?? "");
 
 /**
- * Returns whether a run has continued past a gather without recording the gather.
- * @param {number} endedAt The time at which the gather's last child ended.
- * @param {Part[]} parts
+ * Returns whether a run has continued past a gather without recording the gather, as a task also did after a child's failure. A rollback
+ * may have overtaken the gather instead.
+ * @param {{ startedAt: number, endedAt: number }} gather
+ * @param {Part[]} parts In recorded order.
  */
-export function wasPassedUnrecorded(endedAt, parts) {
-  return parts.some((part) => part.type !== "signal" && Date.parse(part.started) >= endedAt);
+export function wasPassedUnrecorded({ startedAt, endedAt }, parts) {
+  const isRollback = (/** @type {Part} */ { name, started }) => name.startsWith("rollback:") && Date.parse(started) >= startedAt;
+  const next = parts.find((part) => isRollback(part) || (part.type !== "signal" && Date.parse(part.started) >= endedAt));
+  return next !== undefined && !isRollback(next);
 }
 
 /**

@@ -34,7 +34,8 @@
  * @property {import("../index.js").BackoffRecord | null} [backoff]
  * @property {StepState[]} [steps] The job's unfinished steps.
  * @property {string[]} [wait_names] The pending waits, and the wait that woke the job.
- * @property {boolean} [cleanup] Whether the server knows that the handler cleans up after a cancel.
+ * @property {string[]} [undos] The marked steps, whose undos are due.
+ * @property {boolean} [cleanup] Whether version 0.4.0 ran the job with `cleanup`, so that its steps may lack their marks.
  * @property {boolean} [cancelling]
  * @property {number} row The job's row on the board, added by the lease thread.
  */
@@ -44,12 +45,11 @@
  * @typedef {object} StepState
  * @property {string} name
  * @property {number} attempts Number of failed attempts.
- * @property {boolean} [due] False while the backoff runs.
  * @property {string | null} [checkpoint]
  * @property {boolean} [interrupted] Whether a crash or a timeout has ended the job's last attempt in this step.
  */
 
-/** @typedef {"parts" | "wait" | "stay" | "read" | "show"} PartsCall Adds parts, waits, waits and keeps the lease, reads parts, or reads the job. */
+/** @typedef {"parts" | "wait" | "stay" | "read"} PartsCall Adds parts, waits, waits and keeps the lease, or reads parts. */
 
 /**
  * An attempt's interface to the server.
@@ -68,16 +68,13 @@
 /**
  * Settings and state shared by all attempts of one handler.
  * @typedef {object} Handling
- * @property {import("./rules.js").Rules} rules
+ * @property {boolean} [isWorkflow]
  * @property {boolean} [output] Whether the handler's return value is stored.
  * @property {boolean} [bigints]
- * @property {boolean} [strict]
- * @property {boolean} [cleanup]
  * @property {Partial<import("../index.js").BackoffRecord>} [backoff]
  * @property {import("../values/recorded.js").ToHandle} [toHandle]
  * @property {import("./kept.js").Kept<import("./kept.js").Result>} [keptResults] By the step's key.
  * @property {import("./kept.js").Kept<import("../index.js").PartRecord[]>} [keptParts] By the job's queue, id and digest.
- * @property {() => void} [onSteps] Called for each delivery that uses `job.steps`.
  */
 
 /**
@@ -85,22 +82,20 @@
  * @typedef {object} Attempt
  * @property {Claim} claim
  * @property {string} label The job's queue and id, for logs.
- * @property {import("./rules.js").Rules} rules
+ * @property {unknown[]} followUps
  * @property {Handling} handling
  * @property {number | null} maxAttempts
  * @property {{ leftMillis(): number, restart(): void, extend(millis: number): void } | undefined} timeout
  * @property {boolean} isStopping Whether the worker is stopping.
  * @property {boolean} isOver
- * @property {boolean} isCancelling Whether the job was cancelled, and goes on for its cleanup.
+ * @property {boolean} isWorking Whether the handler may be about to release a limiter that it shares with other jobs.
+ * @property {boolean} isCancelled
  * @property {AbortSignal} signal
  * @property {(fields?: object) => Promise<void>} renew Sends a heartbeat now.
- * @property {() => void} noteCancelling
  * @property {((lines: string[]) => void) | undefined} onStepFailure Called with the log lines of a step's attempt that will be retried.
  * @property {((running: Promise<unknown>) => void) | undefined} onStepAbandoned Called with the code of a step that has timed out.
  * @property {import("../values/errors.js").Stopped | undefined} stopped
- * @property {import("../values/errors.js").Suspended | undefined} suspended
  * @property {(reason: string) => void} stop
- * @property {(suspended: import("../values/errors.js").Suspended) => void} suspend
  */
 
 export {};

@@ -6,29 +6,45 @@ import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { PAGE_PARTS_MAX, toBatches } from "../client/fields.js";
 import { HoldfastError, backoff } from "../client/http.js";
 import { Permanent, Stopped } from "../values/errors.js";
-import { isGatherRecord, isReceivedSignal, placeOf } from "./order.js";
+import { decode } from "../values/recorded.js";
+import { isReceivedSignal, placeOf } from "./order.js";
 import { unwinding } from "./unwinding.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
-/** @typedef {{ name: string, for: "time" | "signal" | "children" | "gather" | "room" | "retry" | "message", seconds?: number, of?: string, bytes?: number }} Wait */
+/**
+ * @typedef {object} Wait
+ * @property {string} name
+ * @property {"time" | "signal" | "gather" | "room" | "retry" | "message" | "select" | "cancelled_children"} for
+ * @property {number} [seconds]
+ * @property {string} [of]
+ * @property {string[]} [channels]
+ * @property {string[]} [signals]
+ * @property {number} [bytes]
+ */
+/** @typedef {{ any: Wait[], seen: number, stay?: true, cancelling?: true }} WaitRequest */
 /** @typedef {import("./kept.js").Result & { seen?: number, gather?: true }} NewStep */
 /** @typedef {{ step: NewStep, resolve(part: Part): void, reject(error: unknown): void }} Unrecorded */
 /** @typedef {{ name: string, queues: Set<string>, creatableQueues: Set<string> }} Gather */
 
 export const CHILDREN_MAX = 10_000;
 export const OTHER_PARTS_MAX = 1000;
+export const UNDO_PREFIX = "undo:";
+export const CANCEL_RECORD = "rollback:cancel";
 
 const KEY_DIGITS = 32;
 /** Bytes counted for a kept part in addition to its output. */
 const PART_BYTES = 256;
-/** The codes of a gather's record with which its open children are cancelled. */
-const CANCELLING_CODES = ["abandoned", "cancelled"];
 /** Codes of errors that another attempt would get too. */
 const PERMANENT_CODES = ["too_many_parts", "job_conflict", "invalid", "too_large", "not_found", "access_denied"];
 /** Number of failed tries after which a failing call is logged. */
 const QUIET_TRIES = 3;
 /** Time for which storing a result is retried before the job waits for capacity. */
 const RESULT_SECONDS = 2;
+/** The failures that end a call without an error of the application. */
+const ENDINGS = {
+  abandoned: { message: "the handler cancelled the call", permanent: true },
+  interrupted: { message: "its last attempt ended in a crash or a timeout", permanent: false },
+};
 
 /** The account, the memory or the disk is full, so the job has to wait. */
 export class NoRoom extends Error {
@@ -50,6 +66,34 @@ export function outputOf({ type, name, state, output = null }) {
 }
 
 /**
+ * Returns the value that a step or a child has recorded, with its types.
+ * @param {Part} part
+ * @param {unknown} output
+ * @param {import("../values/recorded.js").ToHandle} [toHandle]
+ */
+export function restore({ type, name }, output, toHandle) {
+  try {
+    return decode(output, "result", toHandle);
+  } catch (error) {
+    throw new Permanent("invalid_output", `the ${type} ${name} cannot be read: ${/** @type {Error} */ (error).message} (try: return plain JSON from it)`);
+  }
+}
+
+/** @type {(name: string, code: keyof typeof ENDINGS) => NewStep} */
+export const endingRecord = (name, code) => ({ name, failed: code, output: { code, ...ENDINGS[code] } });
+
+/**
+ * Returns whether a library has recorded a step with this code. A step's own error may have the same code, but has its own class.
+ * @param {Part} part
+ * @param {"cancelled" | "abandoned"} code
+ */
+export function isEndedAs({ state, error, output }, code) {
+  if (state !== "failed" || error?.code !== code) return false;
+  const classes = /** @type {{ classes?: string[] } | undefined} */ (output)?.classes;
+  return !classes || /(^|:)Cancelled$/.test(classes[0]);
+}
+
+/**
  * Returns the idempotency key of a step. All libraries compute the same key.
  * @param {import("./link.js").Claim} claim
  * @param {string} name
@@ -65,8 +109,7 @@ export class Parts {
   receivedSignals = [];
   /** Called after parts have been read or recorded. */
   onChange = () => {};
-  /** Called after the attempt's timeout was restarted. */
-  onRestart = () => {};
+  #onRestart;
   #attempt;
   #link;
   /** @type {Map<string, Part>} The parts other than children, by type and name. None is missing up to `#sequence`. */
@@ -90,9 +133,15 @@ export class Parts {
   /**
    * @param {import("./link.js").Attempt} attempt
    * @param {import("./link.js").Link} link
+   * @param {() => void} onRestart Called after the attempt's timeout was restarted.
    */
-  constructor(attempt, link) {
-    const { parts = 0, children = {} } = attempt.claim;
+  constructor(attempt, link, onRestart) {
+    const { parts = 0, children = {}, undos, wait_names = [] } = attempt.claim;
+    /** The steps whose undos are due. */
+    this.marks = new Set(undos);
+    /** The names of the waits that the server has stored. */
+    this.storedWaits = wait_names;
+    this.#onRestart = onRestart;
     this.#attempt = attempt;
     this.#link = link;
     this.#children = Object.values(children).reduce((sum, count) => sum + count, 0);
@@ -162,12 +211,21 @@ export class Parts {
   }
 
   /**
-   * Reports what adds no part: the retries of steps, gathers whose children are cancelled, or a changed path.
-   * @param {{ retries?: object[], cancel_children?: string[], path_changed?: object }} fields
+   * Reports what adds no part: the retries of steps, or gathers whose children are cancelled.
+   * @param {{ retries?: object[], cancel_children?: string[] }} fields
    */
   async report(fields) {
     await this.#call("parts", fields);
     if (fields.retries) this.#restartTimeout();
+  }
+
+  /**
+   * Marks steps that have an undo. The server leaves out new steps of a cancelled job.
+   * @param {string[]} names
+   */
+  async mark(names) {
+    const { marked } = await this.#call("parts", { mark: names });
+    for (const name of marked) this.marks.add(name);
   }
 
   /**
@@ -227,47 +285,26 @@ export class Parts {
     return parts;
   }
 
-  /** @param {string} name */
-  async hasChild(name) {
-    return this.hasChildren && (await this.read({ type: "child", prefix: name, output: false })).some((child) => child.name === name);
-  }
-
-  /** @returns {Promise<Wait[]>} The job's waits that the server has stored. */
-  async readWaits() {
-    return (await this.#call("show", {})).waits ?? [];
-  }
-
-  /**
-   * Sends a single wait. Returns true if the wait is already over. Otherwise the job now waits, and the lease has ended.
-   * @param {Wait} wait
-   * @param {number} [seen]
-   */
-  waitForOne(wait, seen) {
-    return this.#inTurn(async () => {
-      if ((await this.#call("wait", { ...wait, seen })).state !== "running") return false;
-      await this.#learn(await this.read({ since: String(this.#sequence) }));
-      return true;
-    });
-  }
-
   /**
    * Sends a set of waits. Returns the names of the waits that are over, or undefined if the lease has ended.
-   * @param {{ any: Wait[], seen: number, stay?: true, cancelling?: true }} fields
+   * @param {WaitRequest} fields
    * @returns {Promise<string[] | undefined>}
    */
   waitForAny(fields) {
     return this.#inTurn(async () => {
       const { state, over = [] } = await this.#call(fields.stay ? "stay" : "wait", fields);
       if (state !== "running") return undefined;
+
+      this.storedWaits = fields.any.map(({ name }) => name);
       if (over.length > 0) await this.#learn(await this.read({ since: String(this.#sequence) }));
       return over;
     });
   }
 
-  /** The error that the handler's calls get once the attempt is suspended, stopped or over. */
+  /** The error that the handler's calls get once the attempt is stopped or over. */
   get refusal() {
-    const { suspended, stopped, isOver } = this.#attempt;
-    return suspended || stopped || isOver ? unwinding(suspended ?? stopped ?? new Stopped("lease_lost")) : undefined;
+    const { stopped, isOver } = this.#attempt;
+    return isOver ? unwinding(stopped ?? new Stopped("lease_lost")) : undefined;
   }
 
   /** Interrupts the delays between retries. */
@@ -306,7 +343,10 @@ export class Parts {
 
     this.#known.set(key, part);
     if (isReceivedSignal(part)) this.receivedSignals.push(part);
-    if (!isGatherRecord(part)) this.#others++;
+    if (part.type === "step" && part.name.startsWith(UNDO_PREFIX)) this.marks.delete(part.name.slice(UNDO_PREFIX.length));
+
+    const isGatherRecord = typeof (/** @type {any} */ (part.output)?.digests) === "string";
+    if (!isGatherRecord) this.#others++;
   }
 
   /**
@@ -375,9 +415,10 @@ export class Parts {
     const isFull = (error) => error instanceof HoldfastError && error.noRoom;
     try {
       const steps = batch.map(({ step }) => step);
-      const gathers = steps.filter(({ gather, failed = "" }) => gather && CANCELLING_CODES.includes(failed)).map(({ name }) => name);
+      const gathers = steps.filter(({ gather, failed }) => gather && failed === "abandoned").map(({ name }) => name);
       const parts = await this.#add(steps, (error) => (isFull(error) ? RESULT_SECONDS : Infinity), gathers.length > 0 ? gathers : undefined);
       this.hasProgressed = true;
+      for (const { name, permanent } of steps) if (permanent) this.marks.delete(name);
       await this.#learn(parts);
       for (const [at, { resolve }] of batch.entries()) resolve(parts[at]);
     } catch (error) {
@@ -394,8 +435,7 @@ export class Parts {
    * @returns {Promise<Part[]>}
    */
   async #add(parts, retrySeconds, cancel_children) {
-    const { rules, timeout } = this.#attempt;
-    const restarts = rules.handsOverBetweenSteps && timeout !== undefined;
+    const restarts = this.#attempt.timeout !== undefined;
     const answer = await this.#call("parts", { parts, cancel_children, restart_timeout: restarts || undefined }, retrySeconds);
 
     if (restarts) this.#restartTimeout();
@@ -404,7 +444,7 @@ export class Parts {
 
   #restartTimeout() {
     this.#attempt.timeout?.restart();
-    this.onRestart();
+    this.#onRestart();
   }
 
   /**
@@ -418,12 +458,10 @@ export class Parts {
     let firstFailure;
 
     for (let tries = 0; ; tries++) {
-      // A cancelled job still has its lease, so finished work can still be recorded.
-      if (attempt.isOver || (tries > 0 && attempt.stopped)) throw this.refusal;
+      if (attempt.isOver) throw this.refusal;
       try {
         const answer = await this.#link.call(attempt.claim, call, fields);
-        if (answer.cancel) attempt.stop("cancelled");
-        if (answer.cancelling) attempt.noteCancelling();
+        if (answer.cancel || answer.cancelling) attempt.stop("cancelled");
         return answer;
       } catch (error) {
         if (!(error instanceof HoldfastError)) throw error;
@@ -431,7 +469,7 @@ export class Parts {
         const leftMillis = (firstFailure ??= performance.now()) + retrySeconds(error) * 1000 - performance.now();
         if (leftMillis <= 0) throw error;
         if (tries === QUIET_TRIES) this.#link.log(`job ${attempt.label}: the server does not take a call of its workflow, will retry: ${error.code}`);
-        if (!attempt.stopped) await this.#pause(Math.min(backoff(tries, error), leftMillis));
+        if (!attempt.isOver) await this.#pause(Math.min(backoff(tries, error), leftMillis));
       }
     }
   }

@@ -1,156 +1,86 @@
-// Compares the calls of a delivery with the path that earlier deliveries recorded.
+// Compares the calls of a run with the path that earlier runs recorded.
 
 import { Permanent } from "../values/errors.js";
 import { isReceivedSignal, placeOf } from "./order.js";
-import { isEndedAs } from "./outcomes.js";
-import { isOwnName } from "./own-calls.js";
 
-/** @typedef {import("./call.js").Call} Call */
 /** @typedef {import("../index.js").PartRecord} Part */
 
-const NAMED_STEPS_MAX = 5;
+/** The records and waits that the library adds for undos. The handler requests none of them. */
+const UNDO_NAME = /^(undo:.+|rollback(:cancel|:\d+:done)?)$/;
+const ROLLBACK_NAME = /^rollback:\d+$/;
+
+/** @type {(what: string, advice?: string) => Permanent} */
+export const diverged = (what, advice = "revert the deploy and replay, or replay --accept-path") => new Permanent("diverged", `${what} (try: ${advice})`);
 
 export class Path {
-  #attempt;
-  #link;
-  /** @type {Part[] | undefined} The parts that earlier deliveries have requested, in recorded order. */
-  #recorded;
-  /** @type {string[]} The waits that were pending at the claim, and the wait that woke the job. */
+  /** @type {Set<string>} The names of the calls that the handler has made. */
+  asked = new Set();
+  /** @type {Set<string>} The signals that the handler has waited for. */
+  signals = new Set();
+  #claim;
+  /** @type {Part[]} The parts that earlier runs have requested, in recorded order, from the first one that this run has not requested. */
+  #recorded = [];
+  /** @type {string | undefined} */
+  #lastStep;
   #waits;
-  /**
-   * The new calls that have begun in front of a recorded part. A call that an earlier delivery has begun may just follow a removed step, so it
-   * counts only if the run later requests a part of `inFrontOf`.
-   * @type {{ call: Call, inFrontOf?: string[] }[]}
-   */
-  #added = [];
-  /** @type {{ skipped: string, added: string } | undefined} The change to report if a cancel has come in front of the job's position. */
-  earlyCancel;
-  /** @type {Set<string>} */
-  #warnings = new Set();
 
   /**
-   * @param {import("./link.js").Attempt} attempt
-   * @param {import("./link.js").Link} link
+   * @param {import("./link.js").Claim} claim
+   * @param {string[]} waits The waits that the server has stored.
    */
-  constructor(attempt, link) {
-    const { wait_names: waits = [], woken_by, accepts_divergence } = attempt.claim;
-    this.#attempt = attempt;
-    this.#link = link;
-    this.#waits = [...(woken_by ? [woken_by] : []), ...waits].filter((name) => !isOwnName(name));
-    this.isStrict = Boolean(attempt.handling.strict) && !accepts_divergence;
+  constructor(claim, waits) {
+    this.#claim = claim;
+    this.#waits = [...(claim.woken_by ? [claim.woken_by] : []), ...waits].filter((name) => !UNDO_NAME.test(name));
+  }
+
+  /** The recorded parts that the run has not requested. */
+  get missedParts() {
+    return (this.#recorded = this.#recorded.filter(({ name }) => !this.asked.has(name)));
+  }
+
+  get missedStep() {
+    return this.missedParts.find(({ type }) => type === "step")?.name;
+  }
+
+  get missedWait() {
+    return this.#waits.find((name) => !this.asked.has(name));
   }
 
   /** @param {Part[]} parts */
   expect(parts) {
-    this.#recorded ??= parts.filter((part) => !isReceivedSignal(part) && !isOwnName(part.name));
+    this.#recorded = parts.filter((part) => !isReceivedSignal(part) && !UNDO_NAME.test(part.name));
+    this.#lastStep = this.#recorded.findLast(({ type }) => type === "step")?.name;
+  }
+
+  /** Returns the error for a run that has not reached a recorded rollback. No replay accepts that, because the undone steps would count as done. */
+  checkRollbacks() {
+    const missed = this.missedParts.find(({ name }) => ROLLBACK_NAME.test(name));
+    return missed && diverged(`the handler has not reached ${missed.name}, which an earlier run recorded`, "revert the deploy and replay, or cancel the job and replay --fresh");
   }
 
   /**
-   * Returns a recorded part or a pending wait that a new call is in front of: the run has not requested the part, although the call does
-   * not follow it.
-   * @param {Call} call
-   * @param {Set<string>} asked
+   * Returns the error for a new call that is in front of a recorded part or a stored wait: the run has not requested the part, although the
+   * call does not follow it.
+   * @param {import("./call.js").Call} call
    */
-  aheadOf(call, asked) {
-    if (call.isOwn || this.#waits.includes(call.name)) return undefined;
-    return this.#unasked(call, asked)[0]?.name ?? this.#waits.find((name) => !asked.has(name));
+  checkNew({ name, seen, isResumed }) {
+    if (this.#claim.accepts_divergence || isResumed || this.#waits.includes(name)) return undefined;
+
+    const ahead = this.missedParts.find((part) => placeOf(part) > seen)?.name ?? this.missedWait;
+    return ahead === undefined ? undefined : diverged(`the new part ${name} is in front of ${ahead}, which an earlier run reached`);
   }
 
   /**
-   * Returns whether the run has requested the newest recorded part, and each wait of the last delivery.
-   * @param {Set<string>} asked
+   * Returns the error for a handler that has returned too early.
+   * @param {boolean} hasRecorded Whether the run has added a part.
    */
-  hasReachedAll(asked) {
-    const newest = this.#recorded?.at(-1);
-    return (!newest || asked.has(newest.name)) && this.#waits.every((name) => asked.has(name));
-  }
+  checkReturn(hasRecorded) {
+    const { woken_by, accepts_divergence } = this.#claim;
+    const advice = "read what decides its path in a step; revert the deploy and replay; or replay --accept-path";
+    if (accepts_divergence) return undefined;
 
-  /**
-   * Returns a call at which the job stood, unless the run has requested one: a wait or an unfinished step, or else the newest step.
-   * @param {Set<string>} asked
-   */
-  unreachedPosition(asked) {
-    const stops = this.#stops;
-    const newest = this.#recorded?.findLast((part) => part.type === "step" && !isEndedAs(part, "abandoned"));
-    const names = stops.length === 0 && newest ? [newest.name] : stops;
-    return names.some((name) => asked.has(name)) ? undefined : names.at(0);
-  }
-
-  /**
-   * @param {Call} call
-   * @param {Set<string>} asked
-   */
-  noteAdded(call, asked) {
-    const names = () => [...this.#unasked(call, asked).map(({ name }) => name), ...this.#waits.filter((name) => !asked.has(name))];
-    this.#added.push({ call, inFrontOf: call.isResumed ? names() : undefined });
-  }
-
-  /**
-   * Returns the first added call for which the run has passed over a part. A run that ends early may merely not have reached a part.
-   * @param {Set<string>} asked
-   * @param {"returned" | "waits" | "failed"} ending
-   */
-  changeOf(asked, ending) {
-    if (this.earlyCancel || this.#added.length === 0) return this.earlyCancel;
-    const lastAsked = this.#recorded?.findLast(({ name }) => asked.has(name));
-    const stops = this.#stops;
-    const hasCaughtUp = stops.length > 0 && stops.every((name) => asked.has(name));
-    const reached = ending === "returned" || hasCaughtUp ? Infinity : lastAsked ? placeOf(lastAsked) : -Infinity;
-
-    for (const { call, inFrontOf } of this.#added) {
-      if (inFrontOf && !inFrontOf.some((name) => asked.has(name))) continue;
-
-      const part = this.#unasked(call, asked).find((part) => placeOf(part) < reached);
-      const replacesWait = ending === "returned" || (ending === "waits" && !call.isStep);
-      const skipped = part?.name ?? (replacesWait ? this.#waits.find((name) => !asked.has(name)) : undefined);
-      if (skipped !== undefined) return { skipped, added: call.name };
-    }
-    return undefined;
-  }
-
-  /** @param {{ skipped: string, added: string }} change */
-  noteChange({ skipped, added }) {
-    this.#added = [];
-    this.earlyCancel = undefined;
-    this.warn(`its path has changed: it passed over ${skipped}, and added ${added} (try: keep the names of parts, or use a new payloadVersion)`);
-  }
-
-  /**
-   * Returns the error for a race that ordinary I/O has decided, if the workflow is strict. Otherwise logs a warning.
-   * @param {string[]} steps The calls whose outcomes the handler got during the race.
-   */
-  judgeRace(steps) {
-    const after = steps.length > 0 ? ` after ${steps.slice(-NAMED_STEPS_MAX).join(", ")}` : "";
-    const message = `I/O outside steps decided a race${after}, so a later run may have another winner (try: move the I/O into steps)`;
-    if (this.isStrict) return new Permanent("diverged", message);
-
-    this.warn(message);
-    return undefined;
-  }
-
-  /**
-   * Logs a warning about the handler, once for all runs of the delivery.
-   * @param {string} warning
-   */
-  warn(warning) {
-    if (this.#warnings.has(warning)) return;
-    this.#warnings.add(warning);
-    this.#link.log(`job ${this.#attempt.label}: ${warning}`);
-  }
-
-  /** The waits and unfinished steps at which the last delivery has stopped. They need not have a part in `#recorded`. */
-  get #stops() {
-    return [...this.#waits, ...(this.#attempt.claim.steps ?? []).map(({ name }) => name)];
-  }
-
-  /**
-   * Returns the unrequested parts that were recorded after all outcomes on which a call may depend.
-   * @param {Call} call
-   * @param {Set<string>} asked
-   */
-  #unasked(call, asked) {
-    const recorded = this.#recorded ?? [];
-    const from = recorded.findLastIndex((part) => placeOf(part) <= call.seen) + 1;
-    return recorded.slice(from).filter(({ name }) => !asked.has(name));
+    if (woken_by && this.missedWait === woken_by) return diverged(`the handler returned without reaching the wait ${woken_by}, which woke the job`, advice);
+    if (hasRecorded || this.#lastStep === undefined || this.asked.has(this.#lastStep)) return undefined;
+    return diverged(`the handler returned without reaching the step ${this.#lastStep}, which an earlier run recorded`, advice);
   }
 }

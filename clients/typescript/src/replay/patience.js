@@ -1,68 +1,110 @@
-// Decides how long a job stays for a branch that is blocked outside its steps: in ordinary I/O, or in the queue of a
-// limiter that another job of this process holds.
+// Decides how long a run waits for a branch that is blocked outside its steps: in ordinary I/O, or in the queue of a
+// limiter that another job of this process holds. Node.js does not show what a branch is blocked on, so these are
+// guesses. The engine has no others.
 
-/** @typedef {{ isWorking: boolean }} Neighbour */
+import { clearTimeout, setTimeout } from "node:timers";
+
+/** Time for a branch without a sign of I/O. It covers quick I/O that shows no sign, and is the price of each promise that never settles. */
+export const IDLE_MILLIS = 1000;
+/** Time for a branch with a sign of I/O, if nothing shows that the run needs the branch. It may be a background loop that never ends. */
+export const IO_MILLIS = 10_000;
+/** Time for a branch with a sign of I/O that the run needs, as it does to reach a recorded part. It exceeds common request timeouts. */
+export const CATCH_UP_MILLIS = 30_000;
+/**
+ * Number of calls that are rejected after a handler was left: twice a job's limit of parts. Further calls stay pending, because a loop that
+ * catches every error and retries would block the event loop.
+ */
+export const REJECTED_CALLS_MAX = 2000;
+
+/** Interval at which a running job polls its waits. */
+export const POLL_MILLIS = 1000;
+/** Time before the attempt's timeout at which all waiting ends, so that the job can still be reported. */
+const TIMEOUT_MARGIN_MILLIS = 500;
+
 /** @typedef {{ millis: number, name?: string }} Late A branch that went on after a suspension: how much later, and with which call. */
 
-/** Delay before suspending a handler that shows a sign of I/O. Letting the I/O finish avoids a second run. */
-export const IO_GRACE_MILLIS = 2000;
-
-/** Maximum number of times in a row that a delivery reruns a handler whose late branch gets no further. */
-const RERUNS_MAX = 3;
-/** Extra time that a rerun waits before suspending, on top of twice the time for which the handler was still busy. */
-const RERUN_MARGIN_MILLIS = 1000;
-
-/** @type {Set<Neighbour>} The attempts that the workers of this process are running. */
+/** @type {Set<{ isWorking: boolean }>} The attempts that the workers of this process are running. */
 export const runningAttempts = new Set();
 
-/** The attempts that were running when a branch became blocked. Later ones queue behind the branch, so they do not count. */
-export class Neighbours {
-  #others;
+export class Patience {
+  #attempt;
+  #wake;
+  /** Time at which the handler last made a call or got an outcome. */
+  #activeAt = performance.now();
+  /** @type {{ isWorking: boolean }[] | undefined} The attempts that were running when the handler became blocked. Later ones queue behind it. */
+  #neighbours;
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+  #wakeAt = Infinity;
 
-  /** @param {object} own */
-  constructor(own) {
-    this.#others = [...runningAttempts].filter((attempt) => attempt !== own);
+  /**
+   * @param {import("./link.js").Attempt} attempt
+   * @param {() => void} wake
+   */
+  constructor(attempt, wake) {
+    this.#attempt = attempt;
+    this.#wake = wake;
   }
 
-  get areWorking() {
-    return this.#others.some((attempt) => runningAttempts.has(attempt) && attempt.isWorking);
+  get idleMillis() {
+    return performance.now() - this.#activeAt;
+  }
+
+  /** Whether another job may be about to release a limiter. */
+  get areNeighboursWorking() {
+    this.#neighbours ??= [...runningAttempts].filter((attempt) => attempt !== this.#attempt);
+    return this.#neighbours.some((attempt) => runningAttempts.has(attempt) && attempt.isWorking);
+  }
+
+  /** Whether the job can keep its slot for another poll. */
+  get canStay() {
+    return !this.#attempt.isStopping && this.#leftMillis > 0;
+  }
+
+  restart() {
+    this.#activeAt = performance.now();
+    this.#neighbours = undefined;
+  }
+
+  /**
+   * Returns whether the handler has been inactive for less than `millis`, and then schedules a turn.
+   * @param {number} millis
+   */
+  waitsFor(millis) {
+    const leftMillis = Math.min(millis - this.idleMillis, this.#leftMillis);
+    if (leftMillis > 0) this.wakeIn(Math.min(leftMillis, POLL_MILLIS));
+    return leftMillis > 0;
+  }
+
+  /** @param {number} millis */
+  wakeIn(millis) {
+    const wakeAt = performance.now() + millis;
+    if (wakeAt >= this.#wakeAt) return;
+
+    clearTimeout(this.#timer);
+    this.#wakeAt = wakeAt;
+    this.#timer = setTimeout(() => {
+      this.#wakeAt = Infinity;
+      this.#wake();
+    }, Math.ceil(millis));
+  }
+
+  close() {
+    clearTimeout(this.#timer);
+    this.#wakeAt = -Infinity;
+  }
+
+  get #leftMillis() {
+    return (this.#attempt.timeout?.leftMillis() ?? Infinity) - TIMEOUT_MARGIN_MILLIS;
   }
 }
 
-/** The extra time that the reruns of one delivery get. */
-export class Patience {
-  /** @type {string | undefined} The call that a late branch has made, until a rerun makes it in time. */
-  expected;
-  #millis = 0;
-  #reruns = 0;
-  /** @type {Set<string>} The expected calls that a rerun has made. */
-  #reached = new Set();
-
-  /**
-   * Returns whether a handler that was suspended too early runs again.
-   * @param {Late} late
-   */
-  grant({ millis, name }) {
-    if (this.#reruns++ >= RERUNS_MAX) return false;
-    this.#millis = 2 * millis + RERUN_MARGIN_MILLIS;
-    this.expected = name;
-    return true;
-  }
-
-  /**
-   * Returns the delay before a handler that is only waiting is suspended.
-   * @param {Set<string>} asked The calls that the handler has made.
-   */
-  millisFor(asked) {
-    const { expected } = this;
-    if (expected === undefined || !asked.has(expected)) return this.#millis;
-
-    if (!this.#reached.has(expected)) {
-      this.#reached.add(expected);
-      this.#reruns = 0;
-      this.#millis = Math.min(this.#millis, IO_GRACE_MILLIS);
-    }
-    this.expected = undefined;
-    return this.#millis;
-  }
+/**
+ * Returns how long a handler that only waits must be inactive before it is suspended.
+ * @param {Late | undefined} late The branch for which an earlier run of the delivery was suspended too early.
+ * @param {{ hasReachedLate: boolean, isInIo: boolean }} run
+ */
+export function suspensionDelayMillis(late, { hasReachedLate, isInIo }) {
+  if (late && !hasReachedLate) return 2 * late.millis + IDLE_MILLIS;
+  return late || isInIo ? IDLE_MILLIS : 0;
 }

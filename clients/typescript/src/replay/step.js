@@ -1,17 +1,16 @@
-// One call of `steps.run`: the attempts of its code, up to the record of its result or its last failure.
+// A step or an undo: the attempts of its code, up to the record of its result or its last failure.
 
 import { setMaxListeners } from "node:events";
 import { clearTimeout, setTimeout } from "node:timers";
 import { DELAY_SECONDS_MAX, delaySeconds } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Stopped, Unsupported } from "../values/errors.js";
-import { findLoss } from "../values/json.js";
 import { toStepOutput } from "../values/output.js";
 import { codeOf, toDocument } from "../values/recorded-error.js";
 import { inScope } from "../values/scope.js";
 import { describeError, framesOf, messageOf } from "../values/stack.js";
 import { TIMER_MILLIS_MAX } from "../values/timeout.js";
-import { endingRecord } from "./outcomes.js";
-import { NoRoom, OTHER_PARTS_MAX, keyOf } from "./parts.js";
+import { NoRoom, OTHER_PARTS_MAX, UNDO_PREFIX, endingRecord, keyOf } from "./parts.js";
+import { diverged } from "./path.js";
 
 /** @typedef {import("../index.js").PartRecord} Part */
 /** @typedef {import("./kept.js").Result} Result */
@@ -21,6 +20,7 @@ import { NoRoom, OTHER_PARTS_MAX, keyOf } from "./parts.js";
  * @property {Partial<import("../index.js").BackoffRecord>} [backoff]
  * @property {number} [timeoutSeconds]
  * @property {AbortSignal} [signal]
+ * @property {boolean} [hasUndo]
  * @property {(error: unknown) => boolean} [isPermanent] Recognises further errors that another attempt would get too.
  */
 
@@ -56,27 +56,29 @@ export class Step {
   /** Runs the step until it is recorded, and returns the part. Never resolves if the run ends first. */
   async finish() {
     const [run, call, state] = [this.#run, this.#call, this.#state];
-    const { attempt, parts } = this.#delivery;
 
     for (;;) {
-      const mayHaveBegun = Boolean(state.interrupted) || (attempt.claim.attempt > 1 && !parts.hasProgressed && state.due !== false);
       call.isRetry = state.attempts > 0 && !state.interrupted;
       call.isResumed = call.isRetry || Boolean(state.interrupted || state.checkpoint);
-      call.outlastsCancel = call.isShielded || mayHaveBegun;
 
       // A retry that is due is sent as a wait too, because the server then records the timers that have run out in the meantime.
-      if (call.isRetry && !(mayHaveBegun && run.isCancelDue)) await run.wait(call, { name: call.name, for: "retry" });
+      if (call.isRetry) await run.wait(call, { name: call.name, for: "retry" });
       await run.begin(call);
 
+      if (this.#settings.hasUndo && !this.#isLasting) throw diverged(`the step ${call.name} was undone, and has no record`, "replay the job with fresh");
       // Check the limit first, so that no code runs whose result the server would reject.
-      if (run.unrecorded >= parts.roomForOthers) {
+      if (!this.#isLasting && run.unrecorded >= this.#delivery.parts.roomForOthers) {
         throw new Permanent("too_many_parts", `the step ${call.name} is beyond a job's limit of ${OTHER_PARTS_MAX} steps, sleeps and signals (try: continue in a follow-up)`);
       }
 
       const part = await run.runStep(call, () => this.#attemptAndRecord());
       if (part) return part;
-      call.isUnderWay = false;
     }
+  }
+
+  /** Whether the step goes on to its outcome, whatever becomes of its call. */
+  get #isLasting() {
+    return this.#call.kind === "undo" || this.#run.undos.isMarked(this.#call);
   }
 
   /** @returns {Promise<Part | undefined>} Undefined if the step will be retried. */
@@ -87,12 +89,13 @@ export class Step {
     const { seen } = this.#run;
 
     try {
-      const result = attempt.handling.keptResults?.take(key) ?? (this.#state.interrupted ? endingRecord(this.#call, "step_interrupted") : await this.#attempt(key));
+      const isInterrupted = this.#state.interrupted && this.#call.kind !== "undo";
+      const result = attempt.handling.keptResults?.take(key) ?? (isInterrupted ? endingRecord(name, "interrupted") : await this.#attempt(key));
       if (!result) return undefined;
 
       const part = await parts.record({ ...result, seen }).catch((error) => {
         if (error instanceof NoRoom) attempt.handling.keptResults?.keep(key, result, error.wait.bytes ?? 0);
-        throw error instanceof Permanent && !attempt.rules.recordsFailures ? new Permanent(error.code, `step ${name}: ${error.message}`) : error;
+        throw error;
       });
       this.#run.hasRecorded = true;
       return part;
@@ -106,14 +109,12 @@ export class Step {
    * @returns {Promise<Result | undefined>}
    */
   async #attempt(key) {
-    const { attempt, link, parts, states } = this.#delivery;
+    const { attempt, parts, states } = this.#delivery;
     const { name } = this.#call;
     const { timeoutSeconds } = this.#settings;
 
-    if (attempt.rules.keepsStepState) {
-      states.begin(name, timeoutSeconds);
-      if (timeoutSeconds || attempt.claim.attempt > 1 || parts.isLastAttempt) await states.announce();
-    }
+    states.begin(name, timeoutSeconds);
+    if (timeoutSeconds || attempt.claim.attempt > 1 || parts.isLastAttempt) await states.announce();
 
     const started = performance.now();
     const duration = () => Math.round(performance.now() - started);
@@ -125,11 +126,13 @@ export class Step {
       return failure && { ...failure, duration_ms: duration() };
     }
 
-    const { keepsTypes } = attempt.rules;
-    const output = toStepOutput(value, name, { keepsTypes });
-    const loss = !keepsTypes && findLoss(value ?? null);
-    if (loss) link.log(`job ${attempt.label}: step ${name}: result${loss}, which JSON does not keep as it is`);
-    return { name, output, duration_ms: duration() };
+    try {
+      return { name, output: toStepOutput(value, name), duration_ms: duration() };
+    } catch (error) {
+      // The step has had its effect, so a cancel must get past it to reach the undos.
+      if (attempt.isCancelled && this.#isLasting) return { name, failed: codeOf(error), output: { ...toDocument(error), permanent: false } };
+      throw error;
+    }
   }
 
   /** @param {string} key */
@@ -140,8 +143,7 @@ export class Step {
 
     const controller = timeoutSeconds || signal ? new AbortController() : undefined;
     const unlink = controller && follow(controller, signal ? [attempt.signal, signal] : [attempt.signal]);
-    const own = attempt.rules.keepsStepState ? { attempt: attempts + 1, checkpoint, signal: controller?.signal } : undefined;
-    const step = { name, hasEnded: false, own };
+    const step = { name, hasEnded: false, attempt: attempts + 1, checkpoint, signal: controller?.signal };
 
     try {
       const start = () => inScope({ attempt, run: this.#run, step }, () => this.#code.call(undefined, key));
@@ -191,12 +193,12 @@ export class Step {
   async #failed(error) {
     const { attempt, parts } = this.#delivery;
     const [run, call] = [this.#run, this.#call];
-    if (!attempt.rules.recordsFailures || parts.refusal) throw error;
-    if (call.isAborted && !run.stop) return endingRecord(call, "abandoned");
+    const isAbandoned = () => call.isAborted && !this.#isLasting;
+    if (parts.refusal) throw error;
+    if (isAbandoned() && !run.stop) return endingRecord(call.name, "abandoned");
 
-    // A step gets no attempt after its handler has ended, unless it has a shield. If the handler has never awaited the step, the whole
-    // job is retried instead.
-    const retriesAlone = run.outlastsHandler(call) || !(run.hasEnded && call.isUnattended);
+    // A step gets no attempt after its handler has ended. If the handler has never awaited the step, the whole job is retried instead.
+    const retriesAlone = this.#isLasting || attempt.isCancelled || !(run.ending && call.isUnattended);
     if (this.#isFinal(error, retriesAlone)) return this.#failure(error);
 
     const concernsJob = error instanceof Snooze || error instanceof Unsupported || (error instanceof RetryAfter && !(error.seconds <= DELAY_SECONDS_MAX));
@@ -206,7 +208,7 @@ export class Step {
     }
 
     await this.#reportRetry(error);
-    return call.isAborted ? endingRecord(call, "abandoned") : undefined;
+    return isAbandoned() ? endingRecord(call.name, "abandoned") : undefined;
   }
 
   /**
@@ -219,7 +221,7 @@ export class Step {
     const { maxAttempts = attempt.maxAttempts, isPermanent } = this.#settings;
     const { stop } = this.#run;
 
-    if (error instanceof Permanent || isPermanent?.(error)) return !stop || stop.error !== stop.raised;
+    if (error instanceof Permanent || isPermanent?.(error)) return !stop || stop.raised !== undefined;
     if (stop || error instanceof Snooze || error instanceof Unsupported) return false;
     return retriesAlone ? this.#state.attempts + 1 >= (maxAttempts ?? Infinity) : parts.isLastAttempt;
   }
@@ -229,11 +231,15 @@ export class Step {
    * @returns {Result}
    */
   #failure(error) {
-    const isTimeout = error instanceof TimeoutError;
-    if (isTimeout && this.#delivery.attempt.handling.cleanup) return endingRecord(this.#call, "step_interrupted");
+    const { name, kind } = this.#call;
+    if (kind === "undo") {
+      // The failure of an undo is not recorded, so that a replay runs the undo again.
+      const message = `the undo of ${name.slice(UNDO_PREFIX.length)} has failed (try: fix the cause, and replay): ${messageOf(error)}`;
+      throw Object.assign(new Permanent("undo_failed", message), { cause: error });
+    }
 
-    const output = { ...toDocument(error), ...(isTimeout && { code: error.code }) };
-    return { name: this.#call.name, output, failed: output.code };
+    const output = { ...toDocument(error), ...(error instanceof TimeoutError && { code: error.code }) };
+    return { name, output, failed: output.code, permanent: (output.permanent && this.#isLasting) || undefined };
   }
 
   /** @param {unknown} error */

@@ -36,32 +36,13 @@ export class Snooze extends Error {
 export class Suspended extends Snooze {
   name = "Suspended";
 
-  /** @param {{ name: string, seconds: number }} wait */
-  constructor({ name, seconds }) {
+  /** @param {string} message */
+  constructor(message, seconds = 0) {
     super(seconds);
-    this.message = `the job waits for ${name}`;
+    this.message = message;
   }
 }
 
 export class Stopped extends Error {}
-
-/** Interrupts a call of a workflow with the option `cleanup`, after a cancel. */
-export class Cancelled extends Stopped {
-  name = "Cancelled";
-  code = "cancelled";
-
-  constructor() {
-    super("cancelled");
-  }
-}
-
-export class StepInterrupted extends Permanent {
-  name = "StepInterrupted";
-
-  /** @param {string} [message] */
-  constructor(message) {
-    super("step_interrupted", message);
-  }
-}
 
 export class Unsupported extends Error {}

@@ -92,7 +92,7 @@ function describeConversion(value) {
  * Returns whether an object keeps its data outside its enumerable properties.
  * @param {object} value
  */
-export function hidesItsData(value) {
+function hidesItsData(value) {
   if (isPlain(value) || types.isBoxedPrimitive(value)) return false;
   const isIterable = Symbol.iterator in value || Symbol.asyncIterator in value;
   // Built-in collections have a tag, and streams are async. An application's own iterable may keep its items in a property.

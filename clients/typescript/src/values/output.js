@@ -1,7 +1,7 @@
 // Converts the return value of a handler or a step to the JSON that the server stores.
 
 import { Permanent } from "./errors.js";
-import { escapeNoncharacters, hidesItsData } from "./json.js";
+import { escapeNoncharacters } from "./json.js";
 import { encode } from "./recorded.js";
 
 /**
@@ -17,20 +17,18 @@ const OUTPUT_BYTES_MAX = 1024 * 1024;
  * @param {Format} format
  */
 export function toOutput(value, { keepsTypes }) {
-  const text = keepsTypes ? typedText(value, "the output", "output") : plainText(value, "the output", refuseLoss);
+  const text = keepsTypes ? typedText(value, "the output", "output") : plainText(value, "the output");
   return parseWithin(text, "the output", "invalid_output");
 }
 
 /**
- * Returns a step's result as the server will store it. The handler continues with the stored value, so an object that JSON would empty,
- * such as a `Response`, is rejected too.
+ * Returns a step's result as the server will store it, or throws `Permanent`.
  * @param {unknown} result
  * @param {string} name
- * @param {Format} format
  */
-export function toStepOutput(result, name, { keepsTypes }) {
+export function toStepOutput(result, name) {
   const label = `the result of the step ${name}`;
-  return parseWithin(keepsTypes ? typedText(result, label, "result") : plainText(result ?? null, label, refuseHiddenData), label, "too_large");
+  return parseWithin(typedText(result, label, "result"), label, "too_large");
 }
 
 /**
@@ -49,12 +47,11 @@ function typedText(value, label, root) {
 /**
  * @param {unknown} value
  * @param {string} label
- * @param {typeof refuseLoss} replacer
  */
-function plainText(value, label, replacer) {
+function plainText(value, label) {
   let text;
   try {
-    text = JSON.stringify(value, replacer);
+    text = JSON.stringify(value, refuseLoss);
   } catch (error) {
     throw new Permanent("invalid_output", `${label} is not JSON: ${error}`);
   }
@@ -72,12 +69,6 @@ function parseWithin(text, label, code) {
   const bytes = Buffer.byteLength(escapeNoncharacters(text));
   if (bytes > OUTPUT_BYTES_MAX) throw new Permanent(code, `${label} has ${bytes} bytes; the limit is 1 MiB (try: store it elsewhere, and return its name)`);
   return JSON.parse(text);
-}
-
-/** @type {typeof refuseLoss} */
-function refuseHiddenData(key, value) {
-  if (typeof value !== "object" || value === null || Array.isArray(value) || !hidesItsData(value)) return refuseLoss(key, value);
-  throw new TypeError(`it contains an instance of ${value.constructor?.name || "an iterator"} (try: return its data in a plain object)`);
 }
 
 /**

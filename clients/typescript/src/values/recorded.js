@@ -38,6 +38,7 @@ const READERS = {
   set: (items) => new Set(items),
   frozenset: (items) => new Set(items),
   map: (pairs) => new Map(pairs),
+  frozendict: (entries) => entries,
   tuple: (items) => items,
   uuid: (text) => text,
   job: ({ queue, id }, toHandle) => toHandle?.({ queue, id }) ?? { queue, id },

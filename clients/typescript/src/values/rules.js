@@ -58,6 +58,19 @@ export function checkName(name, toError = (message) => new TypeError(message)) {
 }
 
 /**
+ * Throws for an option that would be ignored, such as a time-out under another name.
+ * @param {string} taker
+ * @param {unknown} options
+ * @param {string[]} known
+ * @param {(message: string) => Error} toError
+ */
+export function checkOptions(taker, options, known, toError = (message) => new TypeError(message)) {
+  if (typeof options !== "object" || options === null) throw toError(`the options of ${taker} must be an object, such as { seconds: 3600 }`);
+  const unknown = Object.keys(options).find((key) => !known.includes(key));
+  if (unknown !== undefined) throw toError(`${taker} has no option ${unknown}; its options are ${known.slice(0, -1).join(", ")} and ${known.at(-1)}`);
+}
+
+/**
  * Throws a TypeError that names the first field that the server would reject.
  * @param {Record<string, any>} fields The fields as in the HTTP API, but with the payload as JSON text.
  */

@@ -7,7 +7,9 @@ import { AsyncLocalStorage } from "node:async_hooks";
  * @typedef {object} StepScope
  * @property {string} name
  * @property {boolean} hasEnded
- * @property {{ attempt: number, checkpoint: string | null, signal?: AbortSignal }} [own] The values that replace the job's inside the step.
+ * @property {number} attempt Replaces the job's value inside the step, as do `checkpoint` and `signal`.
+ * @property {string | null} checkpoint
+ * @property {AbortSignal} [signal]
  */
 
 /**

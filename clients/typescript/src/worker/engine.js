@@ -116,8 +116,7 @@ export class Engine {
       claimed: (claimed) => this.#accept(claimed, host),
       stop: (lease, reason) => {
         const execution = this.#executions.get(lease);
-        if (reason === "cancelling") execution?.attempt.noteCancelling();
-        else if (execution) this.#stopJob(execution, reason);
+        if (execution) this.#stopJob(execution, reason);
       },
       signalled: (signal) => {
         // A program may have removed the worker's listeners, to decide for itself when it stops.
@@ -344,8 +343,8 @@ export class Engine {
   async #report(execution, outcome, mayCreateQueues = true) {
     const { attempt } = execution;
     const { step, fields } = outcome;
-    const hasCleanedUp = attempt.isCancelling && fields.code === "cancelled" && fields.class === "permanent";
-    if (hasCleanedUp) this.#options.log(`job ${attempt.label} cancelled`);
+    const isCancelled = attempt.isCancelled && fields.code === "cancelled" && fields.class === "permanent";
+    if (isCancelled) this.#options.log(`job ${attempt.label} cancelled`);
     // The message may quote the payload, so it is not logged.
     else if (step === "fail") this.#options.log(`job ${attempt.label} failed: ${fields.code} (${fields.class})`);
 

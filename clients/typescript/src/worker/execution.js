@@ -43,8 +43,6 @@ import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessag
 
 /** The server counts a timeout from a moment before the claim arrived, so it may end the lease before the timer here fires. */
 const TIMEOUT_SLACK_MILLIS = 250;
-/** Time for which a suspended handler keeps its slot while unwinding. A handler that swallows `Suspended` must not block its children. */
-const UNWIND_MILLIS = 1000;
 
 export class Execution {
   /** Whether an attempt of a step has failed, so that a wait is no sign of health. */
@@ -113,7 +111,7 @@ export class Execution {
    */
   run() {
     const { attempt, route } = this;
-    if (attempt.claim.cancel) return Promise.resolve(failure("transient", "cancelled"));
+    if (attempt.claim.cancel && !attempt.isWorkflow) return Promise.resolve(failure("transient", "cancelled"));
     if (!route) return Promise.resolve(failure("unsupported", "unsupported", "this worker has no handler for the kind and version"));
 
     return new Promise((resolve, reject) => {
@@ -130,15 +128,14 @@ export class Execution {
       attempt.onStop = (reason) => {
         // A cancelled handler still holds its lease, and may finish.
         if (reason === "cancelled") return;
-        if (reason === "suspended") return this.#unwind();
         if (reason === "lease_lost" && this.#leftMillis < TIMEOUT_SLACK_MILLIS) return attempt.stop("timeout");
-        end(attempt.suspended ? SUSPENDED : this.stopped(reason));
+        end(this.stopped(reason));
         if (reason === "timeout") this.#blame();
-        this.#interrupt?.(attempt.suspended ?? new Stopped(reason));
+        this.#interrupt?.(attempt.misuse ?? new Stopped(reason));
         if (this.#handling) this.#host.abandon(this, this.#lateOutcome(this.#handling, reason));
       };
 
-      if (attempt.rules.keepsStepState) this.#followSteps();
+      if (attempt.isWorkflow) this.#followSteps();
       runningAttempts.add(attempt);
       runAs(this.#host.link.board, this.#owner, () => this.#outcome(route)).then(end, reject);
     });
@@ -149,7 +146,8 @@ export class Execution {
    * @param {string} reason
    */
   stopped(reason) {
-    const { label } = this.attempt;
+    const { label, misuse } = this.attempt;
+    if (misuse) return requested(misuse);
     if (reason === "cancelled") return failure("transient", reason);
     if (reason === "timeout") return failure("transient", reason, timeoutMessage(this.attempt), { backoff: this.route?.backoff });
     this.#host.log(`job ${label} stopped: ${reason}`);
@@ -163,13 +161,6 @@ export class Execution {
       this.#host.stepFailed(this);
     };
     this.attempt.onStepAbandoned = (running) => this.#host.abandon(this, running.then(() => undefined, () => undefined));
-  }
-
-  /** Replaces the timeout, which ended with the lease, by a short limit for the suspended handler to unwind. */
-  #unwind() {
-    clearTimeout(this.#timer);
-    this.#deadline = Infinity;
-    this.#timer = setTimeout(() => this.attempt.stop("lease_lost"), UNWIND_MILLIS);
   }
 
   /** Marks a timed-out handler until it ends, so that the watchdog acts if the handler later blocks the event loop. */
@@ -188,14 +179,12 @@ export class Execution {
     if (attempt.job.timeoutSeconds) this.#startOwnTimeout(attempt.job.timeoutSeconds);
     for (;;) {
       const outcome = await this.#runOnce(route);
-      if (attempt.suspended) return SUSPENDED;
       if (!attempt.isLeaving) return outcome;
       try {
-        await attempt.leave();
+        if (await attempt.leave()) return SUSPENDED;
       } catch (error) {
         return this.#failed(error);
       }
-      if (attempt.suspended) return SUSPENDED;
     }
   }
 
@@ -227,7 +216,7 @@ export class Execution {
       if (!job.timeoutSeconds && route.timeoutSeconds) this.#startHandlerTimeout(route.timeoutSeconds);
       const { middleware, link } = this.#host;
       const output = await through(link.tracing ? [traceAttempt, ...middleware] : middleware, job, () => this.#handle(route));
-      if (attempt.suspended || attempt.isLeaving) return SUSPENDED;
+      if (attempt.isLeaving) return SUSPENDED;
 
       // A handler that blocked the event loop kept the timer from firing.
       if (this.#leftMillis < 0) return this.stopped("timeout");
@@ -237,7 +226,7 @@ export class Execution {
       if (loss) this.#host.log(`job ${attempt.label}: output${loss}, which JSON does not keep as it is`);
       return outcome;
     } catch (error) {
-      return attempt.suspended || attempt.isLeaving ? SUSPENDED : this.#failed(error);
+      return attempt.isLeaving ? SUSPENDED : this.#failed(error);
     }
   }
 
@@ -246,10 +235,6 @@ export class Execution {
    * @returns {Outcome}
    */
   #failed(error) {
-    const { isCancelling, stopped } = this.attempt;
-    // Only a permanent failure ends a job that is cancelling.
-    if (isCancelling && stopped?.message === "cancelled") return failure("permanent", "cancelled");
-
     const outcome = requested(error) ?? this.#thrown(error);
     const cause = this.attempt.causeOf(error);
     return { ...(cause ? causedBy(outcome, cause) : outcome), thrown: error, failedStep: cause?.step };

@@ -4,10 +4,10 @@ import { randomBytes } from "node:crypto";
 import { followUpFields, taskOf } from "../client/fields.js";
 import { HoldfastError } from "../client/http.js";
 import { keyOf } from "../replay/parts.js";
+import { REJECTED_CALLS_MAX } from "../replay/patience.js";
 import { Replay } from "../replay/replay.js";
-import { TASK_RULES } from "../replay/rules.js";
 import { unwinding } from "../replay/unwinding.js";
-import { Permanent, Stopped } from "../values/errors.js";
+import { Permanent, Stopped, Suspended, Unsupported } from "../values/errors.js";
 import { checkPayload } from "../values/json.js";
 import { toOutput } from "../values/output.js";
 import { currentScope } from "../values/scope.js";
@@ -18,6 +18,7 @@ import { cut } from "../values/text.js";
 
 const PROGRESS_TEXT_BYTES_MAX = 256;
 const ATTEMPT = Symbol("attempt");
+const STEPS_CALLS = ["run", "gather", "sleep", "signal", "receive", "select", "rollback"];
 
 /**
  * The descriptor of `job.signal`. An own property survives copying the job. All jobs share these accessors, so that V8 gives them one
@@ -28,7 +29,7 @@ const LAZY_SIGNAL = {
   configurable: true,
   enumerable: true,
   get() {
-    return this[ATTEMPT].step?.own?.signal ?? this[ATTEMPT].signal;
+    return this[ATTEMPT].step?.signal ?? this[ATTEMPT].signal;
   },
   set(value) {
     Object.defineProperty(this, "signal", { value, configurable: true, enumerable: true, writable: true });
@@ -65,10 +66,7 @@ const LAZY_STEPS = {
  */
 function followStep(attempt, job, field, ownField) {
   let value = job[field];
-  const get = () => {
-    const own = attempt.step?.own;
-    return own ? own[ownField] : value;
-  };
+  const get = () => (attempt.step ? attempt.step[ownField] : value);
   const set = (/** @type {unknown} */ other) => void (value = other);
 
   Object.defineProperty(job, field, { get, set, configurable: true, enumerable: true });
@@ -88,23 +86,24 @@ export class Attempt {
   onStop;
   /** @type {Stopped | undefined} The first stop. */
   stopped;
-  /** @type {import("../values/errors.js").Suspended | undefined} Set once a wait has ended the lease. */
-  suspended;
+  /** @type {Unsupported | undefined} Set once a task has called a step. */
+  misuse;
   /** Whether the lease has ended, or the final report has been decided. */
   isOver = false;
-  /** Whether the job was cancelled, and goes on for its cleanup. */
-  isCancelling = false;
+  /** Whether the job is a workflow that was cancelled. Unlike a task, it is not stopped: it finishes its begun steps, and runs its undos. */
+  isCancelled = false;
   /** @type {import("../replay/link.js").Attempt["onStepFailure"]} */
   onStepFailure;
   /** @type {import("../replay/link.js").Attempt["onStepAbandoned"]} */
   onStepAbandoned;
   /** @type {import("../replay/link.js").Attempt["timeout"]} */
   timeout;
-  /** @type {Replay | undefined} Created when a workflow runs, or when a task first uses its steps. */
+  /** @type {Replay | undefined} Only a workflow has one. */
   #replay;
+  #rejectedCalls = 0;
   /** Whether a follow-up continues this job. */
   #continues = false;
-  /** Whether the continuation keeps the options that it does not name. */
+  /** Whether the handler has called `continueWith`, which keeps the options that it does not name. */
   #keepsOptions = false;
   /** @type {AbortController | undefined} Created on first use of the signal, because it costs more than the rest of an attempt. */
   #controller;
@@ -115,20 +114,21 @@ export class Attempt {
    * @param {Link} link
    * @param {import("../replay/link.js").Handling} handling
    */
-  constructor(claim, link, handling = { rules: TASK_RULES }) {
+  constructor(claim, link, handling = {}) {
     this.claim = claim;
     this.handling = handling;
-    this.rules = handling.rules;
+    this.isWorkflow = Boolean(handling.isWorkflow);
     this.label = `${claim.queue}/${claim.id}`;
     this.maxAttempts = claim.max_attempts ?? null;
     this.#link = link;
     this.job = this.#newJob(claim.timeout_seconds ?? null);
-    if (claim.cancelling) this.noteCancelling();
+    if (this.isWorkflow) this.#replay = new Replay(this, link);
+    if (this.isWorkflow && (claim.cancel || claim.cancelling)) this.isCancelled = true;
   }
 
   /** Whether a workflow was unwound for its waits, so that `leave` comes next. */
   get isLeaving() {
-    return this.#replay?.isLeaving ?? false;
+    return this.#replay?.run.stop?.waits !== undefined;
   }
 
   /** The extra fields of the success report if a follow-up continues the job. */
@@ -145,15 +145,15 @@ export class Attempt {
 
   /** Whether the handler may be about to release a limiter that it shares with other jobs. */
   get isWorking() {
-    return !this.rules.waitsTogether || (this.#replay?.run.isWorking ?? true);
+    return this.#replay?.run.isWorking ?? true;
   }
 
   get runningSteps() {
-    return this.#replay?.run.runningSteps ?? [];
+    return [...(this.#replay?.run.runningSteps ?? [])];
   }
 
   get keepsOutputTypes() {
-    return this.rules.keepsTypes || Boolean(this.claim.returns);
+    return this.isWorkflow || Boolean(this.claim.returns);
   }
 
   /** @param {import("../index.js").Handler<any>} handler */
@@ -163,33 +163,30 @@ export class Attempt {
       await this.effect; // A forgotten `await` must not let the job succeed before its effect.
       return output;
     };
-    if (this.rules.waitsTogether) return (this.#replay ??= new Replay(this, this.#link)).follow(handle);
+    if (this.#replay) return this.#replay.follow(handle);
 
-    try {
-      const output = await handle();
-      if (!this.#replay) return output;
-      this.#replay.run.end({ output });
-    } catch (error) {
-      if (!this.#replay) throw error;
-      this.#replay.run.end({ error });
-    }
-    return this.#replay.run.finish();
+    // A task that was cancelled as a workflow has undos that only a workflow can run.
+    if (this.claim.cancelling) throw this.#noteMisuse();
+    return handle();
   }
 
-  /** Suspends the job on its waits. If the job is not suspended, resets the attempt so that the handler can run again with a new `job`. */
+  /**
+   * Suspends the job on its waits, and returns true. If the job is not suspended, resets the attempt so that the handler can run again with
+   * a new `job`.
+   */
   async leave() {
     // Pin the old job's steps, so that a leftover branch of the last run cannot affect the next run.
-    const { steps, timeoutSeconds } = this.job;
-    this.job.steps = steps;
+    const { timeoutSeconds } = this.job;
+    Object.assign(this.job, { steps: this.steps });
     await this.effect?.catch(() => {});
-    await this.#replay?.leave();
-    if (this.suspended) return;
+    if (await this.#replay?.leave()) return (this.isOver = true);
 
     if (this.result) this.claim.result = { state: "reserved", ...this.claim.result, ...this.result };
     this.followUps = [];
     this.#continues = this.#keepsOptions = false;
     this.effect = this.result = undefined;
     this.job = this.#newJob(timeoutSeconds);
+    return false;
   }
 
   /** @param {unknown} error */
@@ -208,39 +205,24 @@ export class Attempt {
 
   /** @param {string} reason */
   stop(reason) {
+    if (reason === "cancelled" && this.#replay) {
+      this.isCancelled = true;
+      return this.#replay.run.noteCancel();
+    }
+
     this.onStop?.(reason);
     this.stopped ??= new Stopped(reason);
     this.isOver ||= reason !== "cancelled";
-    this.#replay?.run.interrupt();
+    this.#replay?.interrupt(this.stopped);
     this.#controller?.abort(this.stopped);
   }
 
-  /** Lets a workflow clean up. A task has no cleanup, so it stops as after any other cancel. */
-  noteCancelling() {
-    if (this.isCancelling) return;
-    this.isCancelling = true;
-
-    if (this.rules.keepsStepState) this.#replay?.run.wake();
-    else this.stop("cancelled");
-  }
-
-  /**
-   * Marks the attempt as suspended. The signal is not aborted, because the handler's `finally` blocks may still use it.
-   * @param {import("../values/errors.js").Suspended} suspended
-   */
-  suspend(suspended) {
-    [this.suspended, this.isOver] = [suspended, true];
-    this.onStop?.("suspended");
-    this.#replay?.run.interrupt();
-  }
-
   throwIfStopped() {
-    if (this.suspended) throw this.suspended;
     if (this.stopped) throw this.stopped;
   }
 
   get steps() {
-    return (this.#replay ??= new Replay(this, this.#link)).steps.calls;
+    return this.#replay?.steps.calls ?? this.#unsupportedSteps();
   }
 
   get isStopping() {
@@ -255,10 +237,28 @@ export class Attempt {
 
   /** @param {object} [fields] */
   async renew(fields) {
-    const { cancel, cancelling } = await this.#step("heartbeat", { lease_seconds: this.#link.leaseSeconds, ...fields });
+    const { cancel } = await this.#step("heartbeat", { lease_seconds: this.#link.leaseSeconds, ...fields });
     if (cancel) this.stop("cancelled");
-    if (cancelling) this.noteCancelling();
     this.throwIfStopped();
+  }
+
+  /** Returns the steps of a task, each of which ends the attempt. */
+  #unsupportedSteps() {
+    const reject = () => {
+      const rejection = ++this.#rejectedCalls > REJECTED_CALLS_MAX ? new Promise(() => {}) : Promise.reject(this.#noteMisuse());
+      rejection.catch(() => {});
+      return rejection;
+    };
+    const key = () => {
+      throw this.#noteMisuse();
+    };
+    return { ...Object.fromEntries(STEPS_CALLS.map((call) => [call, reject])), key };
+  }
+
+  #noteMisuse() {
+    this.misuse ??= unwinding(new Unsupported(`the kind ${this.claim.kind} uses steps, which need a workflow (try: register it with worker.workflow)`));
+    this.stop("unsupported");
+    return this.misuse;
   }
 
   /**
@@ -268,12 +268,12 @@ export class Attempt {
   #newJob(timeoutSeconds) {
     const { claim } = this;
     const refuseIfOutdated = () => {
-      if (this.job !== job) throw unwinding(new Stopped("lease_lost"));
+      if (this.job !== job || this.#keepsOptions) throw unwinding(new Stopped("lease_lost"));
     };
 
     // Copy the payload, because a workflow may run again in this delivery and must then see the original.
-    const payload = this.rules.waitsTogether && typeof claim.payload === "object" ? structuredClone(claim.payload) : claim.payload;
-    /** @type {Omit<import("../index.js").Job, "signal" | "stopping" | "steps">} */
+    const payload = this.isWorkflow && typeof claim.payload === "object" ? structuredClone(claim.payload) : claim.payload;
+    /** @type {Omit<import("../index.js").Job, "signal" | "stopping">} */
     const job = {
       id: claim.id,
       queue: claim.queue,
@@ -299,7 +299,7 @@ export class Attempt {
       },
     };
 
-    if (this.rules.keepsStepState) {
+    if (this.isWorkflow) {
       /** @type {import("../index.js").WorkflowJob["continueWith"]} */
       const continueWith = (payload, options) => (refuseIfOutdated(), this.#continueWith(payload, options));
       Object.assign(job, { continueWith });
@@ -316,16 +316,16 @@ export class Attempt {
   /** @param {string} checkpoint */
   async #checkpoint(checkpoint) {
     const { step } = this;
-    if (!step?.own) {
+    if (!step) {
       await this.renew({ checkpoint });
       this.claim.checkpoint = checkpoint;
       return;
     }
 
     // Code that outlives its attempt must not overwrite the checkpoint of the next one.
-    if (step.hasEnded) return step.own.signal?.throwIfAborted();
+    if (step.hasEnded) return step.signal?.throwIfAborted();
     await this.renew({ checkpoint, checkpoint_step: step.name });
-    this.#replay?.noteCheckpoint(step.name, checkpoint);
+    if (this.#replay) this.#replay.delivery.states.of(step.name).checkpoint = checkpoint;
   }
 
   /** @type {import("../index.js").WorkflowJob["continueWith"]} */
@@ -336,6 +336,9 @@ export class Attempt {
     const tracing = Boolean(options?.metadata) && this.#link.tracing;
     this.#followUp({ payloadVersion: payload_version, ...options, id, queue, kind: String(kind), payload }, tracing);
     this.#keepsOptions = true;
+
+    this.#replay?.run.end({ output: undefined, continues: true });
+    throw unwinding(new Suspended("the job continues"));
   }
 
   /** @param {import("../index.js").Progress} progress */
@@ -352,7 +355,7 @@ export class Attempt {
     this.#replay?.steps.refuseInsideStep("a follow-up");
     const fields = followUpFields(job, tracing);
     const isOwn = fields.id === this.claim.id && (fields.queue ?? this.claim.queue) === this.claim.queue;
-    if (this.rules.passesIdentity) fields.key = this.#followUpKey(isOwn, (job.id ?? undefined) !== undefined);
+    if (this.isWorkflow) fields.key = this.#followUpKey(isOwn, (job.id ?? undefined) !== undefined);
     else if (isOwn) this.#link.log(`job ${this.label}: a follow-up with the job's own id adds nothing (try: worker.workflow, where it continues the job)`);
     if (fields.queue && taskOf(job)?.createsQueue) (this.creatableQueues ??= new Set()).add(fields.queue);
 
@@ -364,7 +367,7 @@ export class Attempt {
       throw new Permanent("invalid_follow_up", `the follow-up is not JSON: ${error}`);
     }
 
-    this.#continues ||= isOwn && this.rules.passesIdentity;
+    this.#continues ||= isOwn && this.isWorkflow;
     return fields.id;
   }
 
@@ -388,6 +391,9 @@ export class Attempt {
     if (earlier?.state === "saved") return key;
 
     await this.#step("result", { key });
+    // An effect outside steps is new work, which a cancelled workflow never begins.
+    if (this.isCancelled && !this.step) await this.#replay?.run.ask("effect", "client", () => new Promise(() => {}));
+
     /** @type {any} */
     let saved = earlier && (await probe(key));
     if (!saved) {
@@ -417,7 +423,7 @@ export class Attempt {
       return await this.#link.tell(this.claim, step, fields);
     } catch (error) {
       if (error instanceof HoldfastError && [404, 409].includes(error.status) && !error.retryable) this.stop("lease_lost");
-      throw this.suspended ?? this.stopped ?? error;
+      throw this.stopped ?? error;
     }
   }
 }

@@ -109,7 +109,7 @@ export class Lease {
     const sent = (this.#lastSent = performance.now());
     try {
       const { cancel, cancelling } = await this.#sendNotes();
-      if (cancel || cancelling) this.#keeper.stop(cancel ? "cancelled" : "cancelling");
+      if (cancel || cancelling) this.#keeper.stop("cancelled");
       this.#expires = sent + this.#millis;
       return interval;
     } catch (error) {

@@ -25,12 +25,11 @@ const PARTS_CALLS = {
   read: { method: "GET", path: "/parts", expect: "parts" },
   wait: { method: "POST", path: "/wait", expect: "state" },
   stay: { method: "POST", path: "/wait", expect: "state" },
-  show: { method: "GET", path: "", expect: "state" },
 };
 /** Optional fields of a claim that the main thread reads. They are copied only if set, because each field slows down a message between threads. */
 const OPTIONAL_FIELDS = /** @type {const} */ ([
   "checkpoint", "result", "crashes", "cancel", "group", "timeout_seconds", "own_max_attempts", "scheduled_at",
-  "parts", "children", "parent", "key", "returns", "failures", "woken_by", "accepts_divergence", "backoff", "steps", "wait_names", "cleanup", "cancelling",
+  "parts", "children", "parent", "key", "returns", "failures", "woken_by", "accepts_divergence", "backoff", "steps", "wait_names", "undos", "cleanup", "cancelling",
 ]);
 
 export class Leases {
@@ -170,7 +169,7 @@ export class Leases {
       if (ending?.givenBack || ending?.isSuspended) await ending.givenBack;
       else response = await (ending ? ending.lease.end(report) : report());
       if (ending) this.#forget(lease);
-      this.#message().answers.push(response.cancelling ? [ticket, false, undefined, response] : [ticket, response.cancel ?? false]);
+      this.#message().answers.push([ticket, Boolean(response.cancel || response.cancelling)]);
     } catch (error) {
       this.#message().answers.push([ticket, false, pack(error)]);
     }

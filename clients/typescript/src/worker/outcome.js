@@ -1,7 +1,6 @@
 // Chooses the outcome to report to the server when an attempt has ended.
 
 import { refusedField } from "../client/refused-field.js";
-import { isCancellation } from "../replay/outcomes.js";
 import { DELAY_SECONDS_MAX } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Unsupported } from "../values/errors.js";
 import { messageOf } from "../values/stack.js";
@@ -32,11 +31,11 @@ export function success(attempt, output) {
 /**
  * Returns the outcome for an error that a workflow step caused. A recorded error is permanent, because another attempt would replay it.
  * @param {Outcome} outcome The outcome for the error without regard to the step.
- * @param {{ step: string, code?: string, keepsMessage?: boolean }} cause
+ * @param {{ step: string, code?: string }} cause
  * @returns {Outcome}
  */
-export function causedBy(outcome, { step, code, keepsMessage }) {
-  if (outcome.step !== "fail" || keepsMessage) return outcome;
+export function causedBy(outcome, { step, code }) {
+  if (outcome.step !== "fail") return outcome;
   const message = messageOf(`step ${step}: ${outcome.fields.message}`);
   return code === undefined ? { ...outcome, fields: { ...outcome.fields, message } } : failure("permanent", code, message);
 }
@@ -75,8 +74,6 @@ export const snooze = (seconds) => ({ step: "snooze", fields: { seconds } });
  * @param {unknown} error
  */
 export function requested(error) {
-  if (isCancellation(error)) return failure("permanent", "cancelled", error);
-
   if (error instanceof Permanent) return failure("permanent", error.code, error);
   if (error instanceof Unsupported) return failure("unsupported", "unsupported", error);
   if (!(error instanceof RetryAfter || error instanceof Snooze)) return undefined;

@@ -6,8 +6,7 @@ import { toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { Task } from "../client/task.js";
 import { Kept } from "../replay/kept.js";
-import { TASK_RULES, WORKFLOW_RULES } from "../replay/rules.js";
-import { checkFields } from "../values/rules.js";
+import { checkFields, checkOptions } from "../values/rules.js";
 import { word } from "../values/text.js";
 import { toSeconds } from "../values/time.cjs";
 import { TIMEOUT_SECONDS_MAX } from "../values/timeout.js";
@@ -17,6 +16,11 @@ import { chooseQueues, parseQueues } from "./queues.js";
 
 /** @typedef {import("../index.js").HandlerOptions & { versions?: number[], decode?(payload: unknown): unknown }} RouteOptions */
 /** @typedef {(kind: string, handler: (payload: any, job: import("../index.js").Job<any>) => unknown, options?: import("../index.js").TaskOptions<any>) => Task} Define */
+
+const WORKFLOW_OPTIONS = [
+  "queue", "decode", "timeoutSeconds", "backoff", "maxAttempts", "bigints", "output",
+  "id", "payloadVersion", "runAt", "delaySeconds", "group", "uniqueKey", "uniqueUntil", "metadata",
+];
 
 export class Worker {
   #client;
@@ -29,8 +33,6 @@ export class Worker {
   #keptParts = new Kept();
   /** @type {import("../values/recorded.js").ToHandle} */
   #toHandle = (job) => handleOf(this.#client, job);
-  /** @type {Set<string | null>} The kinds that have used steps outside a workflow. */
-  #advised = new Set();
   /** @type {import("./engine.js").Options} */
   #options;
   /** @type {Engine | undefined} */
@@ -72,22 +74,23 @@ export class Worker {
    * @param {RouteOptions} options
    */
   on(kind, handler, options = {}) {
-    this.#addRoute(kind, handler, options, TASK_RULES);
+    this.#addRoute(kind, handler, options, false);
     return this;
   }
 
   /** @type {Define} */
   task(kind, handler, options = {}) {
-    return this.#define(kind, handler, options, TASK_RULES);
+    return this.#define(kind, handler, options, false);
   }
 
   /**
    * @param {string} kind
    * @param {Parameters<Define>[1]} handler
-   * @param {import("../index.js").WorkflowOptions<any>} options
+   * @param {import("../index.js").TaskOptions<any>} options
    */
-  workflow(kind, handler, { strict, cleanup, ...options } = {}) {
-    return this.#define(kind, handler, options, WORKFLOW_RULES, { strict, cleanup });
+  workflow(kind, handler, options = {}) {
+    checkOptions(`the workflow ${kind}`, options, WORKFLOW_OPTIONS);
+    return this.#define(kind, handler, options, true);
   }
 
   /** @param {import("../index.js").AttemptMiddleware} middleware */
@@ -115,10 +118,9 @@ export class Worker {
    * @param {string | null} kind
    * @param {import("../index.js").Handler<any>} handler
    * @param {RouteOptions} options
-   * @param {import("../replay/rules.js").Rules} rules
-   * @param {{ strict?: boolean, cleanup?: boolean }} [ofWorkflow]
+   * @param {boolean} isWorkflow
    */
-  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds: timeout, maxAttempts, backoff, bigints, output = false, ...unknown }, rules, ofWorkflow) {
+  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds: timeout, maxAttempts, backoff, bigints, output = false, ...unknown }, isWorkflow) {
     const { routes, log } = this.#options;
     warnOfUnknown(unknown, log);
     checkHandler(handler);
@@ -131,7 +133,7 @@ export class Worker {
     checkVersions(kind, versions, routes);
 
     const kept = { keptResults: this.#keptResults, keptParts: this.#keptParts };
-    const handling = { rules, output, bigints, ...ofWorkflow, ...kept, toHandle: this.#toHandle, onSteps: rules === TASK_RULES ? () => this.#advise(kind) : undefined };
+    const handling = { isWorkflow, output, bigints, ...kept, toHandle: this.#toHandle };
     routes.push({ kind, handler, versions, decode, timeoutSeconds, maxAttempts, backoff: backoff && toFields(backoff), ...handling });
   }
 
@@ -139,16 +141,15 @@ export class Worker {
    * @param {string} kind
    * @param {Parameters<Define>[1]} handler
    * @param {import("../index.js").TaskOptions<any>} options
-   * @param {import("../replay/rules.js").Rules} rules
-   * @param {{ strict?: boolean, cleanup?: boolean }} [ofWorkflow]
+   * @param {boolean} isWorkflow
    */
-  #define(kind, handler, { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, ...defaults }, rules, ofWorkflow) {
+  #define(kind, handler, { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, ...defaults }, isWorkflow) {
     checkHandler(handler);
     const options = { versions: [defaults.payloadVersion ?? 1], decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, output };
     /** @type {import("../index.js").Handler<any>} */
     const handle = (job) => handler(job.payload, job);
 
-    this.#addRoute(kind, handle, options, rules, ofWorkflow);
+    this.#addRoute(kind, handle, options, isWorkflow);
     this.#taskQueues.add(queue);
 
     /** @type {import("../index.js").Handler<any>} */
@@ -156,15 +157,8 @@ export class Worker {
       Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? toSeconds("timeoutSeconds", timeoutSeconds) ?? null });
       return handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
     };
-    const handling = { rules, output, ...ofWorkflow, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
+    const handling = { isWorkflow, output, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
     return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse: Object.assign(rehearse, { handling }) });
-  }
-
-  /** @param {string | null} kind */
-  #advise(kind) {
-    if (this.#advised.has(kind)) return;
-    this.#advised.add(kind);
-    this.#options.log(`kind ${kind} uses steps, for which worker.workflow is the safe form: it also records failures, and waits for several things at once`);
   }
 
   /**
