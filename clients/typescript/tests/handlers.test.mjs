@@ -246,9 +246,9 @@ test("the server hears the progress and enforces the timeout of a handler that b
 });
 
 describe("testJob", () => {
-  test("has the members of a worker's job", async (t) => {
+  test("has the members of a workflow's job", async (t) => {
     const { worker } = await setUp(t);
-    const job = await worker.task("k", (_, job) => Object.keys(job), { output: true }).submit();
+    const job = await worker.workflow("k", (_, job) => Object.keys(job), { output: true }).submit();
     await worker.drain();
 
     assert.deepEqual(Object.keys(testJob(null)), await job.result(0));

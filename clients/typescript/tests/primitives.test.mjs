@@ -1,11 +1,11 @@
-// Step options, messages, cleanup and recorded client calls in JavaScript, beyond the scenarios in tests/contract that all workers share.
+// Step options, messages, undos and recorded client calls in JavaScript, beyond the scenarios in tests/contract that all workers share.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Cancelled, HoldfastError, JobHandle, Permanent, RetryAfter, Stopped, runTwice } from "holdfast-queue";
+import { HoldfastError, JobHandle, Permanent, RetryAfter, Stopped, Suspended, Worker, runTwice } from "holdfast-queue";
 import { delaySeconds } from "../src/values/backoff.js";
-import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
+import { LIMIT, behindProxy, client, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
 
 const HOUR = 3600;
 const HOURLY = { firstSeconds: HOUR, maxSeconds: HOUR, jitter: 0 };
@@ -114,7 +114,7 @@ describe("a step", { concurrency: true }, () => {
 
   test("rejects invalid options before its code runs", async () => {
     for (const [options, message] of [[{ maxAttempts: 0 }, /maxAttempts must be/], [{ timeout: 1 }, /no option timeout/], [{ signal: true }, /AbortSignal/]]) {
-      await assert.rejects(runTwice(({ steps }) => steps.run("a", assert.fail, options), null, { workflow: true }), { name: "TypeError", message });
+      await assert.rejects(runTwice(({ steps }) => steps.run("a", assert.fail, options), null, { workflow: true }), { message });
     }
   });
 });
@@ -238,58 +238,168 @@ describe("a receive", { concurrency: true }, () => {
     assert.deepEqual(await job.result(0), [2, "now"]);
   });
 
-  test("that has lost a race and is still pending is reported", async (t) => {
-    const { worker, lines } = await submitted(t, async ({ steps }) => {
-      await Promise.race([steps.receive("first", { of: "chat" }), steps.sleep("deadline", 0)]);
-      await steps.receive("second", { of: "chat" });
+  test("that the handler has aborted takes no message, and is not pending beside a later wait", async (t) => {
+    const { worker, job } = await submitted(t, async ({ steps }) => {
+      const loser = new AbortController();
+      await Promise.race([steps.receive("first", { of: "chat", signal: loser.signal }), steps.run("quick", () => {})]).finally(() => loser.abort());
+      return steps.receive("second", { of: "chat" });
     });
     await worker.drain();
+    await job.send("chat", "hello");
+    await worker.drain();
 
-    assert.match(lines.join("\n"), /the receive first is still pending/);
+    assert.equal(await job.result(0), "hello");
   });
 });
 
-describe("a cancel with cleanup", { concurrency: true }, () => {
-  test("ends the job although Promise.any wraps it", async (t) => {
-    const { worker, job } = await submitted(t, ({ steps }) => Promise.any([steps.signal("a"), steps.sleep("b", HOUR)]), { cleanup: true });
+describe("a cancel", { concurrency: true }, () => {
+  /** Submits a workflow that first charges with an undo, and cancels it where it comes to rest. Returns the job's state and its effects. */
+  async function cancelAfterCharge(t, rest) {
+    const effects = [];
+    const { worker, job } = await submitted(t, async (job) => {
+      await job.steps.run("charge", () => {}, { undo: () => effects.push("refund") });
+      return rest(job, effects);
+    });
     await worker.drain();
     await job.cancel();
     await worker.drain();
+    return [(await job.refresh()).state, effects];
+  }
 
-    assert.equal((await job.refresh()).state, "cancelled");
-    assert.deepEqual(events(job, "failed").filter(({ code }) => code !== "cancelled"), []);
+  test("ends the job although Promise.any wraps the error that unwinds the handler", async (t) => {
+    const result = await cancelAfterCharge(t, ({ steps }) => Promise.any([steps.signal("a"), steps.sleep("b", HOUR)]));
+    assert.deepEqual(result, ["cancelled", ["refund"]]);
   });
 
-  test("interrupts the next step, and is not used up by the loser of a race", async (t) => {
-    const effects = [];
+  test("ends a loop that catches every error", async (t) => {
+    const result = await cancelAfterCharge(t, async ({ steps }) => {
+      for (let turn = 0; ; turn++) await steps.signal(`answer-${turn}`).catch(() => {});
+    });
+    assert.deepEqual(result, ["cancelled", ["refund"]]);
+  });
+
+  test("runs the undos before the handler's resources are disposed of", async (t) => {
+    const result = await cancelAfterCharge(t, async ({ steps }, effects) => {
+      using _connection = { [Symbol.dispose]: () => effects.push("close") };
+      await steps.signal("go");
+    });
+    assert.deepEqual(result, ["cancelled", ["close", "refund", "close"]]);
+  });
+
+  test("reaches the undos of a job that has broken a rule", async (t) => {
+    const duplicate = ({ steps }) => steps.run("charge", assert.fail);
+    const concurrent = ({ steps }) => Promise.race([steps.receive("a"), steps.sleep("b", HOUR)]);
+    for (const rest of [duplicate, concurrent]) assert.deepEqual(await cancelAfterCharge(t, rest), ["cancelled", ["refund"]]);
+  });
+
+  test("undoes a step whose result cannot be recorded", async (t) => {
+    const result = await cancelAfterCharge(t, ({ steps }, effects) => steps.run("book", () => new Response(), { undo: (_, result) => effects.push(result) }));
+    assert.deepEqual(result, ["cancelled", [undefined, "refund"]]);
+  });
+
+  test("reaches the undos if it comes while a stopped run waits for its last step", async (t) => {
+    const [stopped, effects] = [gate(), []];
     const { worker, job } = await submitted(t, async ({ steps }) => {
-      await Promise.race([steps.sleep("now", 0), steps.sleep("loser", HOUR)]);
-      await steps.run("charge", () => job.cancel().then(() => void effects.push("charge")));
-      await steps.run("ship", () => effects.push("ship")).catch((error) => steps.run("refund", () => effects.push(error instanceof Cancelled && "refund")));
-    }, { cleanup: true });
+      const charge = steps.run("charge", () => stopped.then(() => job.cancel()), { undo: () => effects.push("refund") });
+      await steps.run("check", () => {});
+      await Promise.all([charge, steps.run("check", assert.fail)]).finally(stopped.open);
+    });
     await worker.drain();
 
-    assert.equal((await job.refresh()).state, "cancelled");
-    assert.deepEqual(effects, ["charge", "refund"]);
+    assert.deepEqual([(await job.refresh()).state, effects], ["cancelled", ["refund"]]);
   });
+
+  test("does not abort a running step, and lets no effect begin", async (t) => {
+    const seen = [];
+    const { worker, job } = await submitted(t, async (running) => {
+      await running.steps.run("pack", async () => {
+        await job.cancel();
+        await running.checkpoint("packed");
+        seen.push(running.signal.aborted);
+      });
+      await running.effect("label", { probe: assert.fail, run: () => seen.push("label") });
+    });
+    await worker.drain();
+
+    assert.deepEqual([(await job.refresh()).state, seen], ["cancelled", [false]]);
+  });
+});
+
+describe("a step with an undo", { concurrency: true }, () => {
+  test("goes on to its outcome although its signal is aborted", async (t) => {
+    const seen = [];
+    const { worker, job } = await submitted(t, async (job) => {
+      const loser = new AbortController();
+      const book = () => {
+        loser.abort("lost");
+        seen.push(job.signal.aborted);
+        assert.equal(job.attempt, 2);
+        return new Date(0);
+      };
+      const reason = await job.steps.run("book", book, { signal: loser.signal, undo: (_, result) => seen.push(result) }).catch((reason) => reason);
+      await job.steps.rollback();
+      return reason;
+    });
+    await worker.drain();
+
+    assert.deepEqual([await job.result(0), seen], ["lost", [false, false, new Date(0)]]);
+  });
+
+  test("shares the request for its mark with the steps that begin beside it", async (t) => {
+    const proxy = await behindProxy();
+    const { worker } = await submitted(t, ({ steps }) => Promise.all(["a", "b"].map((name) => steps.run(name, () => {}, { undo() {} }))), {}, { client: proxy.client });
+    await worker.drain();
+
+    assert.deepEqual(proxy.calls.filter(({ fields }) => fields.mark).map(({ fields }) => fields.mark), [["a", "b"]]);
+  });
+});
+
+test("a workflow with an unknown option fails when it is registered", () => {
+  for (const name of ["cleanup", "strict"]) {
+    assert.throws(() => new Worker(client, "q").workflow("flow", () => {}, { [name]: false }), { name: "TypeError", message: new RegExp(`flow has no option ${name}`) });
+  }
+});
+
+test("continueWith leaves the handler, and a follow-up after it is not added", async (t) => {
+  const { queue, payloads } = await otherQueue();
+  const caught = [];
+  const { worker, job } = await submitted(t, (job) => {
+    if (job.payload) return job.payload;
+    try {
+      return job.continueWith("second");
+    } catch (error) {
+      caught.push(error instanceof Suspended);
+      return job.followUp({ kind: "mail", queue });
+    }
+  });
+  await worker.drain();
+
+  assert.deepEqual([await job.result(0), caught, await payloads()], ["second", [true], []]);
 });
 
 describe("a race outside steps", { concurrency: true }, () => {
   const quote = (steps, name, millis) => steps.run(name, () => name).then(async () => void (await sleep(millis)));
 
-  test("does not stop a strict workflow if all branches are awaited", async (t) => {
+  test("does not stop a workflow if all branches are awaited", async (t) => {
     const { worker, job } = await submitted(t, async ({ steps }) => {
       await Promise.all([quote(steps, "a", 10), quote(steps, "b", 100).then(() => steps.run("more", () => {}))]);
       await Promise.race([steps.run("c", () => {}), steps.sleep("d", HOUR)]);
       return steps.run("book", () => "booked");
-    }, { strict: true });
+    });
     await worker.drain();
 
     assert.equal(await job.result(0), "booked");
   });
 
-  test("stops a strict workflow if I/O decides it", async (t) => {
-    const { worker, job } = await submitted(t, ({ steps }) => Promise.any([quote(steps, "a", 100), quote(steps, "b", 1000)]).then(() => steps.run("book", assert.fail)), { strict: true });
+  test("does not stop a workflow if no step takes part in it", async (t) => {
+    const { worker, job } = await submitted(t, ({ steps }) => Promise.race([sleep(10), sleep(100)]).then(() => steps.run("book", () => "booked")));
+    await worker.drain();
+
+    assert.equal(await job.result(0), "booked");
+  });
+
+  test("stops a workflow if I/O decides it", async (t) => {
+    const { worker, job } = await submitted(t, ({ steps }) => Promise.any([quote(steps, "a", 100), quote(steps, "b", 1000)]).then(() => steps.run("book", assert.fail)));
     await worker.drain();
 
     await assert.rejects(job.result(0), { code: "diverged" });
@@ -343,13 +453,31 @@ describe("runTwice", { concurrency: true }, () => {
     assert.equal(attempts, 3);
   });
 
-  for (const [cleanup, expected] of [[true, ["refund", "refund"]], [false, []]]) {
-    test(`cancels a job ${cleanup ? "with" : "without"} cleanup at a wait`, async () => {
-      const effects = [];
-      const saga = ({ steps }) => steps.gather("ship", [{ kind: "parcel" }]).finally(() => steps.run("refund", () => effects.push("refund")));
-      await runTwice(saga, null, { workflow: true, cleanup, cancelAt: "ship" });
+  test("gives a select the messages, then each signal once, and then lets it time out", async () => {
+    const results = [];
+    await runTwice(async ({ steps }) => {
+      const next = (name) => steps.select(name, { channels: ["cart"], signals: ["checkout"] });
+      results.push([await next("a"), await next("b"), await next("c")]);
+    }, null, { workflow: true, messages: { cart: ["tea"] }, signals: { checkout: "card" } });
 
-      assert.deepEqual(effects, expected);
+    assert.deepEqual(results, Array(2).fill([{ name: "cart", value: "tea" }, { name: "checkout", value: "card" }, null]));
+  });
+
+  const ship = ({ steps }) => steps.gather("ship", [{ kind: "parcel" }]);
+  const triggers = {
+    "a cancel": [ship, { cancelAt: "ship" }],
+    "a rollback": [(job) => ship(job).catch(() => job.steps.rollback()), { children: { parcel: thrower(new Permanent("lost")) } }],
+    "a rollback that overtakes a gather": [(job) => Promise.allSettled([ship(job), job.steps.run("check", () => {}).then(job.steps.rollback)]), {}],
+  };
+  for (const [trigger, [rest, standIns]] of Object.entries(triggers)) {
+    test(`crashes after the code of each undo of ${trigger}`, async () => {
+      const undone = [];
+      await runTwice(async (job) => {
+        for (const name of ["reserve", "charge"]) await job.steps.run(name, () => name, { undo: (_, result) => undone.push(result) });
+        await rest(job);
+      }, null, { workflow: true, ...standIns });
+
+      assert.deepEqual(undone, ["charge", "charge", "reserve", "reserve"]);
     });
   }
 });

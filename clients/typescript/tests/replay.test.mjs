@@ -5,7 +5,7 @@ import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { format, inspect, promisify } from "node:util";
-import { ChildError, Permanent, Suspended, Worker, runTwice } from "holdfast-queue";
+import { Permanent, Suspended, Worker, runTwice } from "holdfast-queue";
 import { digestOf, readRecord } from "../src/replay/gather-record.js";
 import { fromDocument, toDocument } from "../src/values/recorded-error.js";
 import { decode, encode } from "../src/values/recorded.js";
@@ -234,6 +234,15 @@ describe("promises", { concurrency: true }, () => {
     assert.deepEqual([runs, (await job.refresh()).state, await stepNames(job)], [1, "waiting", []]);
   });
 
+  test("each branch of a chain that is in I/O without a sign gets to its step before the job waits", async (t) => {
+    const { worker, job, effects } = await submitted(t, async ({ steps, log }) => {
+      await Promise.race([steps.sleep("deadline", HOUR), log("first")]);
+      for (const name of ["second", "third"]) await Promise.all([io()]).then(() => log(name));
+    });
+    await worker.drain();
+    assert.deepEqual([(await job.refresh()).state, effects], ["succeeded", ["first", "second", "third"]]);
+  });
+
   test("a running loser is recorded, and its branch goes no further", async (t) => {
     const returned = gate();
     const { worker, job, effects } = await submitted(t, ({ log }) => Promise.race([log("slow", () => returned).then(() => log("next")), log("fast")]).finally(returned.open));
@@ -331,6 +340,8 @@ describe("a recorded value", { concurrency: true }, () => {
   test("of another language is read if JavaScript has its type", () => {
     const wrapped = (value, name) => ({ $holdfast: 1, value: [value], types: [[[0], name], [[], "tuple"]] });
     assert.deepEqual(decode(wrapped("2030-05-17T14:00:00+02:00[Europe/Berlin]", "datetime")), [new Date("2030-05-17T12:00:00Z")]);
+    assert.deepEqual(decode(wrapped({ a: 1 }, "frozendict")), [{ a: 1 }]);
+    assert.deepEqual(decode({ $holdfast: 1, value: [[1, "a"]], types: [[[], "map"], [[], "frozendict"]] }), new Map([[1, "a"]]));
     assert.throws(() => decode(wrapped("20", "decimal")), /result\[0\] has the type decimal/);
     assert.throws(() => decode(wrapped("2030-05-17T14:00:00", "datetime")), /without a zone/);
     assert.throws(() => decode({ $holdfast: 1, value: {}, types: [[["__proto__", "toString"], "undefined"]] }), /no value/);
@@ -432,25 +443,6 @@ describe("a delivery", { concurrency: true }, () => {
     assert.equal(digestOf({ kind: "k", payload: { b: 1e21, 10: "é", 9: [] } }), "967af3b1");
   });
 
-  test("begun by a task finishes as a workflow, with the same keys", async (t) => {
-    const { worker, queue } = await setUp(t);
-    const keys = [];
-    const handler = async (_, { steps }) => {
-      const results = await steps.gather("g", [0, 1].map((payload) => ({ kind: "child", payload })), { allowFailures: true });
-      await steps.sleep("rest", 0);
-      await steps.run("charge", (key) => (keys.push(key) > 1 ? undefined : Promise.reject(new Permanent("no"))));
-      return results.map((result) => (result instanceof ChildError ? result.code : result));
-    };
-    worker.on("child", ({ payload }) => payload || Promise.reject(new Permanent("odd")), { output: true });
-    const job = await worker.task("flow", handler).submit();
-    await worker.drain();
-    await client.replay(queue, job.id);
-    const upgraded = new Worker(client, queue);
-    upgraded.workflow("flow", handler, { output: true });
-    await upgraded.drain();
-    assert.deepEqual([await job.result(0), keys.length, new Set(keys).size], [["odd", 1], 2, 1]);
-  });
-
   test("keeps a result for which there is no room, and waits without its slot", async (t) => {
     const full = [429, JSON.stringify({ error: { code: "quota_exceeded", message: "full", hint: "none", no_room: true } })];
     const waits = [];
@@ -487,11 +479,11 @@ describe("a delivery", { concurrency: true }, () => {
     assert.equal(await job.result(0), timedOut);
   });
 
-  test("of a handler that hangs after a wait ends before its timeout", async (t) => {
-    const { start, job, lines } = await submitted(t, ({ steps }) => steps.signal("go").catch(never), { timeoutSeconds: 2 });
+  test("of a handler that hangs in I/O after a wait ends before its timeout", async (t) => {
+    const { start, job, lines } = await submitted(t, ({ steps }) => steps.signal("go").catch(async () => void (await never())), { timeoutSeconds: 2 });
     start();
     await until(async () => (await job.refresh()).waiting_for);
-    assert.deepEqual([job.waiting_for?.name, lines.some((line) => line.includes("has not ended"))], ["go", true]);
+    assert.deepEqual([job.waiting_for?.name, lines.some((line) => line.includes("still busy after it was unwound"))], ["go", true]);
   });
 });
 

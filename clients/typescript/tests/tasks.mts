@@ -64,17 +64,16 @@ type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 
 /** `typed(value).is<T>(true)` compiles only if the value has exactly that type. */
 declare function typed<Actual>(value: Actual): { is<Expected>(same: Same<Actual, Expected>): void };
 
-const publish = worker.task("publish", async (album: number, { steps }) => {
+const publish = worker.workflow("publish", async (album: number, { steps }) => {
   typed(await steps.run("list", async (key) => [key.length + album])).is<number[]>(true);
-  typed(await steps.run("when", () => ({ at: new Date() }))).is<{ at: string }>(true);
-  typed(await steps.run("nothing", () => {})).is<null>(true);
-  typed(await steps.run("found", () => ["a"].find(Boolean))).is<string | null>(true);
+  typed(await steps.run("nothing", () => {})).is<void>(true);
+  typed(await steps.run("found", () => ["a"].find(Boolean))).is<string | undefined>(true);
 
   const sums = [1, 2].map((a) => add.newJob({ a, b: 1 }));
   typed(await steps.gather("sums", sums)).is<number[]>(true);
   typed(await steps.gather("some", sums, { allowFailures: true, seconds: 60 })).is<(number | ChildError)[]>(true);
   typed(await steps.gather("either", sums, { allowFailures: album > 0 })).is<(number | ChildError)[]>(true);
-  typed(await steps.gather("mixed", [{ ...sums[0], queue: "bulk" }, ping.newJob(), { kind: "foreign" }])).is<[number, null, unknown]>(true);
+  typed(await steps.gather("mixed", [{ ...sums[0], queue: "bulk" }, ping.newJob(), { kind: "foreign" }])).is<[number, string, unknown]>(true);
   // @ts-expect-error: a child is described, not submitted.
   await steps.gather("submitted", [add.submit({ a: 1, b: 2 })]);
 
@@ -88,17 +87,17 @@ const album = await (await publish.submit(7)).signal("approved", true);
 export const waits: [string | undefined, number | undefined, string | undefined] = [album.waiting_for?.name, album.children?.running, album.parent?.id];
 export const children: string[] = (await client.parts(album.queue, album.id, { type: "child", output: true })).map((part) => part.name);
 await client.replay(album.queue, album.id, { fresh: true });
-await runTwice((job) => job.steps.signal("approved"), null, { signals: { approved: true }, children: { add: (job: Job<{ a: number }>) => job.payload.a } });
+await runTwice((job) => job.steps.signal("approved"), null, { workflow: true, signals: { approved: true }, children: { add: (job: Job<{ a: number }>) => job.payload.a } });
 await worker.drain();
 
-const rest = (job: Job<number>) => job.steps.sleep("rest", job.payload);
-worker.on("rest", rest).on("inline", (job) => job.steps.sleep("rest", 1)).use((job, next) => job.stopping || next());
+const rest = (job: Job<number>) => job.checkpoint(job.payload.toFixed());
+worker.on("rest", rest).on("inline", (job) => job.checkpoint("rest")).use((job, next) => job.stopping || next());
 new Worker(client, "q", { middleware: [(job, next) => job.maxAttempts ?? next()] }).task("rest", (_: number, job) => rest(job));
-await runTwice(rest, 1, { children: { rest, inline: (job) => job.steps.sleep("rest", 1) } });
+await runTwice(rest, 1, { children: { rest, inline: (job) => job.checkpoint("rest") } });
 // @ts-expect-error: the payload must fit the handler.
 worker.on("text", rest, { decode: String });
 
-const doubled: Handler<number> = (job) => job.steps.run("double", () => job.payload * 2);
+const doubled: Handler<number> = (job) => job.payload * 2;
 const unlessStopping: AttemptMiddleware = (job, next) => job.stopping || next();
 unlessStopping(testJob(null, { stopping: true }), async () => doubled(testJob(2, { attempt: 3 })));
 // @ts-expect-error: the payload must fit the handler.
@@ -117,7 +116,7 @@ const order = worker.workflow("order", async ({ id }: { id: number }, job) => {
   return new Map([[id, new Date()]]);
 }, { output: true, maxAttempts: 3 });
 typed(await (await order.submit({ id: 7 })).result()).is<Map<number, Date>>(true);
-await client.replay(order.queue, "order-7", { payload: { id: 8 }, keepSteps: true });
+await client.replay(order.queue, "order-7", { payload: { id: 8 }, keepSteps: true, acceptPath: true });
 await runTwice(order, { id: 7 }, { signals: { approved: true } });
 await runTwice(async ({ steps }) => (await steps.run("when", () => new Date())).getTime(), null, { workflow: true });
 // @ts-expect-error: the payload must fit the workflow.
@@ -125,18 +124,22 @@ await runTwice(order, { id: "7" });
 
 const review = worker.workflow("review", async ({ round }: { round: number }, job) => {
   const { signal } = new AbortController();
-  const mail = await job.steps.run("mail", () => add.submit({ a: 1, b: 2 }), { maxAttempts: 3, backoff: { firstSeconds: 1 }, timeoutSeconds: 5, shield: true, signal });
+  const mail = await job.steps.run("mail", () => add.submit({ a: 1, b: 2 }), { maxAttempts: 3, backoff: { firstSeconds: 1 }, timeoutSeconds: 5, signal });
   typed(await mail.result()).is<number>(true);
   typed(await job.steps.receive("verdict", { of: "review", seconds: 60, default: false, signal })).is<boolean>(true);
   typed(await job.steps.gather("sums", [add.newJob({ a: 1, b: 2 })], { cancel: true, signal })).is<[number]>(true);
-  job.continueWith({ round: round + 1 });
+  await job.steps.run("charge", async () => 20n, { undo: (key, cents) => typed([key === job.steps.key("charge"), cents] as const).is<readonly [boolean, bigint | undefined]>(true) });
+  typed((await job.steps.select("next", { channels: ["cart"], signals: ["checkout"], seconds: 60 }))?.name).is<"cart" | "checkout" | undefined>(true);
+  typed((await job.steps.select<number>("bid", { channels: ["bids"] }))?.value).is<number | undefined>(true);
+  await job.steps.rollback();
+  if (round < 3) job.continueWith({ round: round + 1 });
   // @ts-expect-error: the payload must fit the workflow.
   job.continueWith({ round: "next" });
-}, { strict: true, cleanup: true });
+});
 await (await review.submit({ round: 1 })).send("review", true, { id: "first" });
 await runTwice(review, { round: 1 }, { messages: { review: [true] }, cancelAt: "sums" });
-// @ts-expect-error: a task has no cleanup.
-worker.task("plain", () => {}, { cleanup: true });
+// @ts-expect-error: a task has no steps.
+worker.task("plain", (_: void, job) => job.steps);
 
 const hour = Temporal.Duration.from({ hours: 1 });
 const timed = worker.workflow("timed", async (_: void, { steps }) => {

@@ -18,8 +18,10 @@ export class Path {
   /** @type {Set<string>} The signals that the handler has waited for. */
   signals = new Set();
   #claim;
-  /** @type {Part[]} The parts that earlier runs have requested, in recorded order, from the first one that this run has not requested. */
+  /** @type {Part[]} The parts that earlier runs have requested, in recorded order. */
   #recorded = [];
+  /** Number of parts at the start of `#recorded` that this run has requested. */
+  #reached = 0;
   /** @type {string | undefined} */
   #lastStep;
   #waits;
@@ -33,13 +35,8 @@ export class Path {
     this.#waits = [...(claim.woken_by ? [claim.woken_by] : []), ...waits].filter((name) => !UNDO_NAME.test(name));
   }
 
-  /** The recorded parts that the run has not requested. */
-  get missedParts() {
-    return (this.#recorded = this.#recorded.filter(({ name }) => !this.asked.has(name)));
-  }
-
   get missedStep() {
-    return this.missedParts.find(({ type }) => type === "step")?.name;
+    return this.missedParts().find(({ type }) => type === "step")?.name;
   }
 
   get missedWait() {
@@ -52,9 +49,18 @@ export class Path {
     this.#lastStep = this.#recorded.findLast(({ type }) => type === "step")?.name;
   }
 
+  /** Returns the recorded parts in front of a place that the run has not requested. */
+  missedParts(place = Infinity) {
+    const recorded = this.#recorded;
+    while (this.#reached < recorded.length && this.asked.has(recorded[this.#reached].name)) this.#reached++;
+
+    if (this.#reached === recorded.length || placeOf(recorded[this.#reached]) >= place) return [];
+    return recorded.slice(this.#reached).filter((part) => placeOf(part) < place && !this.asked.has(part.name));
+  }
+
   /** Returns the error for a run that has not reached a recorded rollback. No replay accepts that, because the undone steps would count as done. */
   checkRollbacks() {
-    const missed = this.missedParts.find(({ name }) => ROLLBACK_NAME.test(name));
+    const missed = this.missedParts().find(({ name }) => ROLLBACK_NAME.test(name));
     return missed && diverged(`the handler has not reached ${missed.name}, which an earlier run recorded`, "revert the deploy and replay, or cancel the job and replay --fresh");
   }
 
@@ -66,7 +72,7 @@ export class Path {
   checkNew({ name, seen, isResumed }) {
     if (this.#claim.accepts_divergence || isResumed || this.#waits.includes(name)) return undefined;
 
-    const ahead = this.missedParts.find((part) => placeOf(part) > seen)?.name ?? this.missedWait;
+    const ahead = this.missedParts().find((part) => placeOf(part) > seen)?.name ?? this.missedWait;
     return ahead === undefined ? undefined : diverged(`the new part ${name} is in front of ${ahead}, which an earlier run reached`);
   }
 

@@ -1,5 +1,5 @@
-// The replay of a handler in one delivery. A delivery has one run, unless a wait ends while the handler unwinds, or the
-// handler was unwound too early.
+// The replay of a handler in one delivery. A delivery has one run, unless a wait ends or a cancel comes while the
+// handler unwinds, or the handler was unwound too early.
 
 import { Snooze } from "../values/errors.js";
 import { inScope } from "../values/scope.js";
@@ -31,7 +31,7 @@ export class Replay {
     const { attempt } = this.delivery;
     const { claim } = attempt;
 
-    if ((this.run.ending ?? this.run.stop) && !this.run.stop?.waits) this.#renew();
+    if ((this.run.ending ?? this.run.stop) && !this.run.isLeaving) this.#renew();
     const { run, steps } = this;
     const recordsOwnCalls = claim.digest && !claim.queue.endsWith(".fifo");
     return recordsOwnCalls ? inScope({ attempt, run, record: steps.recordOwnCall }, () => run.follow(handler)) : run.follow(handler);
@@ -47,7 +47,8 @@ export class Replay {
   async leave() {
     const { delivery } = this;
     const { stop, late, hasReachedLate, isQueued } = this.run;
-    const waits = /** @type {import("./parts.js").WaitRequest} */ (stop?.waits);
+    const waits = stop?.waits;
+    if (!waits) return this.#renew();
 
     // A handler runs again only as long as each rerun gets further.
     if (late && (!delivery.late || hasReachedLate)) {

@@ -92,6 +92,7 @@ export class Run {
   /** @type {unknown} The error that a new call gets, once the run is stopped or over. */
   #rejection;
   #rejectedCalls = 0;
+  #hasEndedUncancelled = false;
   /** Whether an outcome was delivered in front of a recorded part that the handler had not requested. */
   #hasPassedOver = false;
   /** Remaining time for which outcomes are held back for parts that the handler may never request. */
@@ -132,6 +133,11 @@ export class Run {
   get hasSucceeded() {
     const { ending } = this;
     return ending !== undefined && "output" in ending && !ending.continues && !this.#hasLosers && !this.stop && !this.#attempt.isCancelled;
+  }
+
+  /** Whether the job must wait or run again, instead of being reported. A run that has ended before it learnt of a cancel has run no undos. */
+  get isLeaving() {
+    return this.stop?.waits !== undefined || (this.#hasEndedUncancelled && this.#attempt.isCancelled && !this.#attempt.isOver);
   }
 
   /** Whether the run has made the call for which an earlier run was suspended too early. */
@@ -461,7 +467,7 @@ export class Run {
    */
   #holdsBack(call, { place, part }) {
     const isInIo = this.#activity.ios > 0;
-    const missed = this.path.missedParts.filter((missed) => placeOf(missed) < place);
+    const missed = this.path.missedParts(place);
 
     if (missed.length > 0 && !this.#hasPassedOver) {
       const hasLostRace = part !== undefined && missed.some(({ ended }) => Date.parse(part.started) < Date.parse(ended ?? ""));
@@ -721,6 +727,7 @@ export class Run {
 
   /** @param {unknown} error */
   #rejectAll(error) {
+    this.#hasEndedUncancelled = !this.#attempt.isCancelled;
     this.#rejection = error instanceof Error ? unwinding(error) : unwinding(new Stopped("lease_lost"));
     for (const call of this.#calls) {
       call.isAwaited = true;

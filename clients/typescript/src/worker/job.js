@@ -126,9 +126,9 @@ export class Attempt {
     if (this.isWorkflow && (claim.cancel || claim.cancelling)) this.isCancelled = true;
   }
 
-  /** Whether a workflow was unwound for its waits, so that `leave` comes next. */
+  /** Whether a workflow has ended without an outcome to report, so that `leave` comes next. */
   get isLeaving() {
-    return this.#replay?.run.stop?.waits !== undefined;
+    return this.#replay?.run.isLeaving ?? false;
   }
 
   /** The extra fields of the success report if a follow-up continues the job. */
