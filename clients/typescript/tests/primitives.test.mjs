@@ -280,8 +280,8 @@ describe("a cancel", { concurrency: true }, () => {
 
   test("runs the undos before the handler's resources are disposed of", async (t) => {
     const result = await cancelAfterCharge(t, async ({ steps }, effects) => {
-      using _connection = { [Symbol.dispose]: () => effects.push("close") };
-      await steps.signal("go");
+      using connection = { name: "shop", [Symbol.dispose]: () => effects.push("close") };
+      await steps.signal(connection.name);
     });
     assert.deepEqual(result, ["cancelled", ["close", "refund", "close"]]);
   });
