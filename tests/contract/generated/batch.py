@@ -131,7 +131,7 @@ class Batch:
     def _cancel_at_rest(self, day: int) -> bool:
         """Cancels the jobs whose day has come or that wait for it in quarantine, and returns whether there were any."""
         trials = [trial for trial in self._uncancelled("day") if trial.cancel.day == day and not trial.job]
-        trials += [trial for trial in self._uncancelled("quarantine") if trial.has_failed()]
+        trials += [trial for trial in self._uncancelled("quarantine") if trial.job and trial.job["state"] == "quarantined"]
         for trial in trials:
             self._cancel(trial)
         return bool(trials)

@@ -73,10 +73,6 @@ class Trial:
         assert self.program.cancel
         return self.program.cancel
 
-    def has_failed(self) -> bool:
-        """Returns whether an error of the handler or of an undo has quarantined the job."""
-        return self.job is not None and self.job["state"] == "quarantined" and _error_class(self.job) not in (DIVERGED, CONCURRENT_RECEIVE)
-
     def keys(self, id: str) -> dict[str, list[str]]:
         """Returns the idempotency key of each run of each step of a job."""
         found = defaultdict(list)

@@ -57,7 +57,6 @@ class _Writer:
         # Each step with the number of times that loops run it.
         self.steps: list[tuple[Op, int]] = []
         self.limited_steps: list[Op] = []
-        self.has_crowded_race = False
 
     def program(self) -> Program:
         ops = [self.deploy()] if "deploy" in self.features else []
@@ -114,9 +113,6 @@ class _Writer:
         points = {op["run"]: op for op, rounds in self.steps if rounds == 1}
         if "rollbacks" in self.features:
             points |= {UNDO + name: op["undo"] for name, op in points.items() if "undo" in op}
-        # The cancel could come just after the job was stopped for its waits, and the rules do not say what follows then.
-        if "messages" in self.features and (self.has_crowded_race or "crowded_waits" in self.features):
-            points = {}
 
         crashes = [name for name, op in points.items() if op.get("crash") in ("inside", "after")]
         match self.choose({"day": 3, "quarantine": 1, "step": 3 * bool(points), "crash": 5 * bool(crashes)}):
@@ -206,7 +202,6 @@ class _Writer:
             branches.insert(self.random.randint(0, len(branches)), {"signal": self.name("never")})
         elif "messages" in self.features and not self.open_branches and self.chance(0.4):
             branches.append(self.receive(endings, risk))
-        self.has_crowded_race |= any(branch.keys() & {"signal", "receive"} for branch in branches)
 
         # Only gathers and receives are aborted in Node.js, as direct branches.
         branches = [{"do": [branch]} if "select" in branch else branch for branch in branches]

@@ -29,7 +29,7 @@ class Cancel(NamedTuple):
     """The point at which a job is cancelled.
 
     - `day`: when nothing else is left to happen on that day.
-    - `quarantine`: when the handler or an undo has failed.
+    - `quarantine`: when the job is quarantined, for whatever reason.
     - `step`: while the code of `step` runs. Its field `hold` keeps it running until then.
     - `crash`: after the worker was killed at the crash of `step`, and before the job is delivered again.
     """

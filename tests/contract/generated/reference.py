@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from generated.program import DEPLOY_DAY, Event, Program
+from generated.program import DEPLOY_DAY, Cancel, Event, Program
 from generated.terms import (
     ABORTED,
     NULL,
@@ -82,6 +82,7 @@ class _State(NamedTuple):
     taken: frozenset[Event] = frozenset()
     follow_ups: frozenset[str] = frozenset()
     is_first_round: bool = True
+    has_rolled_back: bool = False
     # How the handler has ended. Only the calls that outlive it are then left in `threads`.
     end: End | Continue | None = None
     # The undos that are due, in the order of their steps' outcomes; the last of them if it has begun; and all that have begun.
@@ -146,9 +147,9 @@ class _Rules:
         # The server ends a cancelled job whose worker has crashed, unless it has something to undo.
         if state.is_cancelled and self.has_crashes and not state.due and not calls.has_lasting_step:
             found.append(state.outcome(CANCELLED))
-        # The rules leave open whether waits that will never be sent stop a job.
-        if not calls.allows_new_work:
-            found += [state.outcome(Raised(CONCURRENT_RECEIVE, wait.name)) for wait in calls.crowded]
+        # The rules leave open whether waits that a rollback is about to overtake stop a job.
+        if calls.has_rollback and not calls.is_undoing and not state.is_cancelled:
+            found += self.stop_crowded(state, calls)
         return found
 
     def events(self, state: _State, calls: _Calls) -> _Next:
@@ -164,7 +165,7 @@ class _Rules:
 
         is_stopping = bool(calls.crowded) and calls.allows_new_work
         if is_stopping:
-            yield from (state.outcome(Raised(CONCURRENT_RECEIVE, wait.name)) for wait in calls.crowded)
+            yield from self.stop_crowded(state, calls)
 
         for path, leaf in calls.all:
             gets_outcome = isinstance(leaf, Wait) or (isinstance(leaf, Step) and leaf.is_running)
@@ -178,6 +179,13 @@ class _Rules:
         elif isinstance(state.end, (Returned, Continue)) and not calls.lasting:
             yield self.end_round(state, state.end)
 
+    def stop_crowded(self, state: _State, calls: _Calls) -> _Next:
+        for wait in calls.crowded:
+            yield from self.stop(state, calls, Raised(CONCURRENT_RECEIVE, wait.name))
+
+    def stop(self, state: _State, calls: _Calls, error: Raised) -> _Next:
+        yield from self.quarantine(state._replace(threads=(NULL, *calls.lasting), end=error), error)
+
     def move(self, state: _State, calls: _Calls, path: Path, leaf: Leaf) -> _Next:
         match leaf:
             case Step(is_running=True):
@@ -190,7 +198,7 @@ class _Rules:
             case Rollback(phase="new") if not state.is_cancelled:
                 yield self.resume(state, path, replace(leaf, phase="called"))
             case Rollback(phase="called") if not calls.is_undoing:
-                yield self.resume(state, path, replace(leaf, phase="undoing"))
+                yield self.resume(state._replace(has_rolled_back=True), path, replace(leaf, phase="undoing"))
             case Ready() if state.is_cancelled or not leaf.is_frozen:
                 yield self.resume(state, path, leaf.end)
             case FollowUp():
@@ -249,7 +257,7 @@ class _Rules:
         if not state.is_cancelled:
             yield left
             if self.has_lost_its_last_step(state):
-                yield state.outcome(Raised(DIVERGED, "old"))
+                yield from self.stop(state, calls, Raised(DIVERGED, "old"))
             return
 
         pending = [leaf for _, leaf in calls.all if isinstance(leaf, (Step, Wait, Rollback, Stuck))]
@@ -303,8 +311,7 @@ class _Rules:
         return self.run(state, threads)
 
     def quarantine(self, state: _State, error: Raised) -> _Next:
-        cancel = self.program.cancel
-        if state.is_cancelled or not (state.is_cancel_near or (cancel and cancel.at == "quarantine")):
+        if not self.is_cancelled_in_quarantine(state):
             yield state.outcome(error)
             return
 
@@ -317,7 +324,10 @@ class _Rules:
                 threads = put(threads, path, replace(leaf, delays=delays, due=0))
         yield from self.cancel(state._replace(threads=threads))
 
-    def cancel(self, state: _State) -> _Next:
+    def is_cancelled_in_quarantine(self, state: _State) -> bool:
+        return not state.is_cancelled and (state.is_cancel_near or self.program.cancel == Cancel("quarantine"))
+
+    def cancel(self, state: _State) -> Iterator[_State]:
         state = state._replace(cancelled_on=state.day)
         # A handler that has returned before the cancel may still wait for a step with an undo.
         if state.end is None or (isinstance(state.end, Returned) and not state.follow_ups):
@@ -338,14 +348,22 @@ class _Rules:
             woken = [state._replace(day=day)]
 
         for each in woken:
-            assert isinstance(each, _State)
-            yield self.meet_new_step(each, calls) if self.deploy_adds_step and each.is_first_round and each.day >= DEPLOY_DAY else each
+            if self.deploy_adds_step and each.is_first_round and each.day >= DEPLOY_DAY:
+                yield from map(each.outcome, self.errors_of_new_step(each, calls))
+            else:
+                yield each
 
-    def meet_new_step(self, state: _State, calls: _Calls) -> Outcome:
-        """Release 2 has a new step at the handler's start. In a cancelled job it never begins, so the handler declares no undo."""
-        if not state.is_cancelled:
-            return state.outcome(Raised(DIVERGED, "new"))
-        return state.outcome(Raised(UNDO_MISSING) if state.due or calls.has_lasting_step else CANCELLED)
+    def errors_of_new_step(self, state: _State, calls: _Calls) -> Iterator[Raised]:
+        """Release 2 has a new step at the handler's start. It never begins, so a cancelled handler declares no undo."""
+        is_cancelled = state.is_cancelled or self.is_cancelled_in_quarantine(state)
+        if is_cancelled and not state.due and not calls.has_lasting_step:
+            yield CANCELLED
+            return
+
+        yield Raised(UNDO_MISSING) if is_cancelled else Raised(DIVERGED, "new")
+        # The run has not reached a rollback either.
+        if state.has_rolled_back:
+            yield Raised(DIVERGED, "rollback")
 
     def dates(self, state: _State, calls: _Calls) -> Iterator[int]:
         if state.undo:

@@ -146,6 +146,11 @@ def test_a_failure_undoes_nothing_until_the_job_is_cancelled() -> None:
     assert possible(*ops, cancel=Cancel("quarantine")) == {(CANCELLED, 0, "a@0 b@0 undo:a@0")}
 
 
+def test_a_job_that_was_stopped_for_its_waits_is_undone_by_a_cancel() -> None:
+    ops = [step("a", undo={}), race({"receive": "bid", "of": "bids"}, sleep(1))]
+    assert possible(*ops, cancel=Cancel("quarantine")) == {(CANCELLED, 0, "a@0 undo:a@0")}
+
+
 def test_an_undo_has_the_retries_of_its_step_and_holds_back_the_others() -> None:
     ops = [step("a", undo={}), step("b", undo={"fail": True}, backoff=DAY, max_attempts=2), {"swallow": ROLLBACK}]
     assert possible(*ops) == {(Raised(UNDO_FAILED, "b"), 1, "a@0 b@0 undo:b@0 undo:b@1")}
