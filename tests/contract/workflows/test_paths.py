@@ -131,15 +131,13 @@ def test_a_step_that_is_added_to_a_loop_does_not_run_for_past_rounds(shared: Dep
 
 
 def test_a_submission_that_is_added_in_front_of_another_repeats_nothing(shared: Deployment) -> None:
-    welcome, receipt = ({"submit": "quiet", "payload": {"ops": [step(name)]}} for name in ("send-welcome", "send-receipt"))
+    welcome, receipt = ({"submit": "letter", "payload": {"text": text}} for text in ("welcome", "receipt"))
     id = submit(shared, "signup", deploy("welcomes", None, welcome), receipt, sleep("trial"))
-    wait_for("the receipt", lambda: any("send-receipt" in steps for steps in shared.step_keys().values()))
-    shared.wait_until_suspended(id, "trial")
-    mails = wait_for("the end of the receipt", lambda: shared.client.call("GET", "/jobs/jobs?kind=quiet&state=succeeded")["jobs"])
     deploy_during_trial(shared, "welcomes", id)
 
-    assert "submit:quiet" in divergence(shared, id)
-    assert len(shared.client.call("GET", "/jobs/jobs?kind=quiet")["jobs"]) == len(mails)
+    assert "submit:letter" in divergence(shared, id)
+    [letter] = shared.client.call("GET", "/jobs/jobs?kind=letter")["jobs"]
+    shared.cancel(letter["id"])
 
 
 def test_an_accepted_path_may_add_remove_and_move_steps_and_a_later_change_stops_again(shared: Deployment) -> None:
