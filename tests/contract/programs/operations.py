@@ -273,7 +273,7 @@ class PlainRun(Run):
 
     def block_if(self, is_frozen: bool) -> None:
         if is_frozen:
-            threading.Event().wait()
+            time.sleep(86_400)
 
 
 class AsyncRun(Run):

@@ -18,6 +18,9 @@ class Recorder(Protocol):
     def is_recording(self) -> bool:
         """Returns whether a call from the current thread or task belongs to the handler, outside any step."""
 
+    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor) -> None:
+        """Notes a thread that the handler starts, or a pool to which it submits work."""
+
     def next_name(self, verb: str, subject: str | None) -> str:
         """Returns the step name of the next call of this verb and subject."""
 
@@ -55,6 +58,7 @@ def follow_threads() -> None:
     @wraps(start)
     def start_with_recorder(thread: threading.Thread) -> None:
         if found := current():
+            found.note_branch(thread)
             vars(thread)["run"] = partial(_run_branch, found, thread.run)
         start(thread)
 
@@ -62,6 +66,8 @@ def follow_threads() -> None:
     def submit_with_recorder(pool: ThreadPoolExecutor, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if not (found := current()):
             return submit(pool, function, *args, **kwargs)
+
+        found.note_branch(pool)
         # A thread that the pool starts for this work may go on to work for other code, so the thread gets no recorder.
         future: Future[Any] = _with_recorder(None, submit, pool, partial(_with_recorder, found, function), *args, **kwargs)
         return future

@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from typing import Any, Protocol, Union
 
@@ -47,7 +48,7 @@ class Delivery(Protocol):
     _has_succeeded: bool
     _follow_ups: list[tuple[str, NewJob]]
     _root: Actor | None
-    _earlier_threads: list[threading.Thread] | None
+    _threads: set[threading.Thread | ThreadPoolExecutor]
     _orm_connections: list[Any] | None
     _is_patient: bool
     _link: tuple[Mailbox, Send] | None

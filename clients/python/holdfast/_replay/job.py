@@ -6,6 +6,7 @@ import secrets
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from typing import Any, NamedTuple, NoReturn, Unpack
 
@@ -48,9 +49,7 @@ class Job:
     # Tries to add parts from the calling thread. Returns None if the request must go through `_link`.
     _add_parts_now: Callable[[dict[str, Any]], dict[str, Any] | None] | None = None
     _cached_history: History | None = None  # The parts as of an earlier delivery to this worker.
-    # The handler's own thread or task, and the threads that existed before the run began.
-    _root: Actor | None = None
-    _earlier_threads: list[threading.Thread] | None = None
+    _root: Actor | None = None  # The handler's own thread or task.
     _orm_connections: list[Any] | None = None  # Django's connections on the ORM thread of an async attempt.
     # A workflow that reruns within one delivery has a separate `Job` for each run, because branches of earlier runs may
     # still be alive.
@@ -90,6 +89,7 @@ class Job:
         self._reason: str | None = None
         self._result: dict[str, Any] | None = None
         self._follow_ups: list[tuple[str, NewJob]] = []
+        self._threads: set[threading.Thread | ThreadPoolExecutor] = set()  # The threads and pools that the handler has given work.
 
     @property
     def attempt(self) -> int:
@@ -335,6 +335,7 @@ class Job:
         job._has_ended = job._is_continuing = False
         job.payload = payload
         job._follow_ups = []
+        job._threads = set()
         job._result = None
 
         job._claim = {**last._claim, "parts": 1}

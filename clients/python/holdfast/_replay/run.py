@@ -78,6 +78,7 @@ class Run:
         self._left_at = 0.0
         self._ended: Event | None = None
         self._error: BaseException | None = None  # The error with which the handler has ended.
+        self._unawaited: set[Call] = set()  # The calls that were pending at that end, unless the handler has cancelled them.
         self._has_raised = self._is_closed = False
 
         self.interrupted: list[str] = []  # The steps whose code was running when the worker ended the run.
@@ -208,6 +209,7 @@ class Run:
             if call.state is State.RELEASED:
                 self._path.races.note_outcome(call.actor)
             elif not call.must_finish:
+                self._unawaited.discard(call)
                 self._note_cancellation(call)
 
             self.history.pass_by(call.name)
@@ -237,6 +239,7 @@ class Run:
         job = self._job
         with self._lock:
             self._error = None if job._is_continuing else error
+            self._unawaited = {call for call in self._calls if not (call.has_left or call.state is State.RELEASED)}
             if error is None or not any(isinstance(each, Suspended) for each in leaves_of(error)):
                 self._note_late_activity(job._root)
             if not self._error:
@@ -653,7 +656,7 @@ class Run:
         job = self._job
         if not (job._is_cancelling and self._ended) or self._error or self._rejection or self._is_compensating or job._follow_ups:
             return False
-        if any(call.state is not State.RELEASED for call in self._calls):
+        if self._unawaited or any(call.state is not State.RELEASED for call in self._calls):
             return False
         return not (self.history.find("step", CANCEL_RECORD) or self._divergence())
 

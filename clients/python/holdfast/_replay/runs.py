@@ -1,7 +1,6 @@
 """The runs of a handler within one delivery. There is one run, unless a workflow's suspension turns out to be unnecessary or premature."""
 
 import asyncio
-import threading
 from collections.abc import Callable
 from typing import Any
 
@@ -52,13 +51,12 @@ def output_of(job: Job, handler: Callable[[Job], Any], value: Any) -> Any:
 
 async def _run_once(job: Job, mode: Mode, handler: Callable[[Job], Any]) -> Any:
     """Runs the handler once. Returns the handler's value, or `_RUN_AGAIN`."""
-    if job._is_workflow:
-        job._earlier_threads = threading.enumerate()
-        recording.follow_threads()
     job._root = current_actor()
     token = _current.set(job)
     # Under `run_twice`, a plain handler may turn out to call a workflow.
     may_record = job._is_workflow or job._claim.get("rehearsal")
+    if may_record:
+        recording.follow_threads()
     recorder = recording.recorder.set(OwnCalls(job, job._run_own_step) if may_record else None)
 
     job._is_in_handler = True

@@ -7,6 +7,7 @@ import os
 import threading
 import time
 from collections.abc import Iterable, Iterator
+from contextvars import Context
 from functools import cache
 from typing import Any
 
@@ -213,5 +214,5 @@ def first_batch(entries: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 def _background_mailbox(pid: int) -> Mailbox:
     """Returns the mailbox of the event loop for runs that have no worker loop: in a child process, and under `run_twice`."""
     loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="holdfast-replay", daemon=True).start()
+    Context().run(threading.Thread(target=loop.run_forever, name="holdfast-replay", daemon=True).start)  # It is no branch of the caller.
     return Mailbox(loop)

@@ -50,7 +50,6 @@ class Activity:
         self.has_timer = False
         self._actors: set[Actor] = {job._root} if job._root else set()
         self._loops = {job._root.get_loop()} if isinstance(job._root, asyncio.Task) else set()
-        self._earlier_threads = job._earlier_threads or threading.enumerate()
         self._running_since: float | None = None
         self._in_io: dict[threading.Thread, object] = {}  # Code position of each running thread when `QUIET_SECONDS` elapsed.
         self._probing: set[asyncio.AbstractEventLoop] = set()
@@ -164,25 +163,38 @@ class Activity:
         return task in self._actors or job_of(task) is self._job or isinstance(self._job._root, threading.Thread)
 
     def _threads(self, inside: Container[Actor]) -> dict[threading.Thread, tuple[str, object]]:
-        hosts = {getattr(loop, "_thread_id", None) for loop in self._loops}
-        threads = [each for each in threading.enumerate() if each not in inside and self._may_own(each)]
-        frames = sys._current_frames() if threads else {}
-        return {each: _state_of(frames.get(each.ident or 0), frames) for each in threads if each.ident is None or each.ident not in hosts}
+        """Returns the state and code position of the job's threads that are not inside a call."""
+        states: dict[threading.Thread, tuple[str, object]] = {}
+        # Look twice, because a thread may start or wake another one, and block, between the looks at the two threads.
+        for _ in range(2):
+            hosts = {getattr(loop, "_thread_id", None) for loop in self._loops}
+            threads = [each for each in self._own_threads(inside) if each not in inside and (each.ident is None or each.ident not in hosts)]
+            frames = sys._current_frames() if threads else {}
+            states = {each: _state_of(frames.get(each.ident or 0), frames) for each in threads}
+            if not states or any(state == "running" for state, _ in states.values()):
+                break
+        return states
 
-    def _may_own(self, thread: threading.Thread) -> bool:
-        """Returns whether the thread may belong to this job.
+    def _own_threads(self, inside: Container[Actor]) -> set[threading.Thread]:
+        job = self._job
+        threads = {actor for actor in self._actors if isinstance(actor, threading.Thread)}
+        # A thread that has made no call may be a branch that begins with I/O, but it may also be the helper of a library.
+        is_plain = isinstance(job._root, threading.Thread)
+        for each in list(job._threads):
+            if isinstance(each, threading.Thread):
+                threads.update([each] if self._has_threads or (is_plain and job._root not in inside) else [])
+            elif self._has_threads or is_plain:
+                threads.update(list(vars(each)["_threads"]))
 
-        A thread's job is unknown until its first call, so the thread may be a branch of this job that begins with I/O.
-        """
-        if thread is self._job._root:
-            return not self._job._has_ended
-        if (owner := job_of(thread)) is self._job:
-            return True
-        if thread.name.startswith("holdfast-") or (owner and not owner._has_ended):
-            return False
-        if self._has_threads:
-            return _is_pooled(thread) or thread not in self._earlier_threads
-        return _is_pooled(thread) and isinstance(self._job._root, threading.Thread) and thread not in self._earlier_threads
+        alive = threading.enumerate() if threads - {job._root} else []  # Unlike `is_alive`, includes a thread that is starting.
+
+        def is_own(thread: threading.Thread) -> bool:
+            if thread is job._root:
+                return not job._has_ended
+            owner = job_of(thread)
+            return thread in alive and (owner in (None, job) or owner._has_ended)
+
+        return set(filter(is_own, threads))
 
 
 def _is_pooled(actor: Actor) -> bool:

@@ -4,6 +4,7 @@ import hashlib
 import itertools
 import threading
 from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from ..._client import job_rules
@@ -29,6 +30,9 @@ class OwnCalls:
         can_have_steps = "digest" in job._claim and not job.queue.endswith(".fifo")
         # No run follows a handler that has returned, so the calls of its remaining branches need no record.
         return can_have_steps and job._is_workflow and not _stepping.get() and not job._has_succeeded
+
+    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor) -> None:
+        self._job._threads.add(runner)
 
     def next_name(self, verb: str, subject: str | None) -> str:
         prefix = verb if subject is None else f"{verb}:{subject}"
