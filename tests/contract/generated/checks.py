@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import NamedTuple
 
 from deployment import Json
@@ -87,6 +88,7 @@ def first_fault(trial: Trial) -> str | None:
         _repeated_submission,
         _new_work_after_cancel,
         _wrong_outcome,
+        _retried_job,
         _repeated_effect,
         _wrong_undo_arguments,
         _overlapping_undo,
@@ -153,6 +155,14 @@ def _new_work_after_cancel(trial: Trial) -> str | None:
         is_late = run.job == trial.id and run.position >= trial.cancelled_at and run.step not in trial.program.spawned_steps()
         if is_late and not run.step.startswith(UNDO) and "undo" not in trial.program.step(run.step):
             return f"{run.step} ran after the cancel"
+    return None
+
+
+def _retried_job(trial: Trial) -> str | None:
+    """No program fails outside its steps, so only steps are retried. Without a backoff, a retry of the job would change no outcome."""
+    for failure, retry in pairwise(trial.job["timeline"] if trial.job else ()):
+        if retry["event"] == "retry_scheduled" and retry.get("code") != "step":
+            return f"the job was retried after {failure}"
     return None
 
 
