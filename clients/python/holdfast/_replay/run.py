@@ -567,7 +567,7 @@ class Run:
         if not (self._job._is_cancelling or self._rollback or self._path.admits(asked)):
             return None
 
-        if unmarked := [call for call in asked if call.undo and not call.must_finish]:
+        if unmarked := [call for call in asked if call.undo and call.name not in self._job._states.marks]:
             for call in unmarked:  # The server may store the mark whatever the handler does meanwhile.
                 call.must_finish = True
             return partial(self._mark, unmarked)

@@ -170,7 +170,7 @@ class Activity:
             hosts = {getattr(loop, "_thread_id", None) for loop in self._loops}
             threads = [each for each in self._own_threads(inside) if each not in inside and (each.ident is None or each.ident not in hosts)]
             frames = sys._current_frames() if threads else {}
-            states = {each: _state_of(frames.get(each.ident or 0), frames) for each in threads}
+            states = {each: _state_of(frames.get(each.ident or 0)) for each in threads}
             if not states or any(state == "running" for state, _ in states.values()):
                 break
         return states
@@ -201,7 +201,7 @@ def _is_pooled(actor: Actor) -> bool:
     return getattr(getattr(actor, "_target", None), "__module__", None) == _POOL_MODULE
 
 
-def _state_of(frame: FrameType | None, frames: Container[int]) -> tuple[str, object]:
+def _state_of(frame: FrameType | None) -> tuple[str, object]:
     """Returns a thread's state and code position.
 
     The state is `blocked` if only another thread can wake the thread, `queued` if that takes the release of a semaphore, `timed` if a
@@ -219,12 +219,14 @@ def _state_of(frame: FrameType | None, frames: Container[int]) -> tuple[str, obj
         if function == "wait" and isinstance(subject, threading.Condition):  # `notify` removes the waiter before its thread runs.
             if names.get("waiter") in getattr(subject, "_waiters", ()):
                 callers = [each for each, _ in islice(walk_stack(frame), 1, 3)]
-                if names.get("timeout") is None:
+                if callers and callers[-1].f_code.co_qualname == "Thread.start":
+                    state = "running"
+                elif names.get("timeout") is None:
                     state = "queued" if callers and callers[0].f_code.co_name == "acquire" else "blocked"
                 else:
                     state = "deadline" if any(each.f_globals.get("__name__") == "concurrent.futures._base" for each in callers) else "timed"
-        elif function in ("join", "_wait_for_tstate_lock") and isinstance(subject, threading.Thread):
-            if subject.ident in frames:
+        elif function == "join" and isinstance(subject, threading.Thread):
+            if subject in threading.enumerate():  # Otherwise the thread is ending.
                 state = "blocked" if names.get("timeout") in (None, -1) else "timed"
         elif function == "_worker" and "work_item" not in names and "work_queue" in names and names["work_queue"].empty():
             state = "blocked"
