@@ -17,7 +17,7 @@ from holdfast import HoldfastError
 from subject import Subject
 from waiting import wait_for
 
-from generated.checks import Child, Run, Trial, first_fault
+from generated.checks import Run, Trial, first_fault
 from generated.program import DAY, DEPLOY_DAY, Program
 from generated.reference import outcomes
 from generated.terms import LANGUAGES
@@ -50,17 +50,12 @@ class Batch:
         return [f"{trial.program}\n  {fault}" for trial in trials if (fault := first_fault(trial))]
 
     def _collect(self) -> None:
-        """Gives each trial its pages, the arguments of its undos and the states of its children."""
+        """Gives each trial its pages and the arguments of its undos."""
         for id, name, page in map(str.split, self.deployment.lines("pages")):
             self.trials[id].pages.setdefault(name, []).append(int(page))
 
         for undo in map(json.loads, self.deployment.lines("undos")):
             self._owner(undo["job"], undo["step"]).undos.append(undo)
-
-        for trial in self.trials.values():
-            spawned = trial.program.spawned_steps()
-            for id in {run.job for run in trial.runs if run.job != trial.id and run.step not in spawned}:
-                trial.children[id] = Child(self.deployment.job(id)["state"], id in trial.listed_children)
 
     def _owner(self, id: str, step: str) -> Trial:
         """Returns the trial of a job. In the jobs that a program starts, the name of each step ends with the seed."""
@@ -221,6 +216,12 @@ class Batch:
         waiting = {job["id"] for job in self.deployment.jobs("waiting")}
         for trial in self.trials.values():
             if not trial.job and trial.id not in waiting:
-                trial.job, trial.day = self.deployment.job(trial.id), day
-                assert trial.job["state"] in FINAL_STATES, f"{trial.program}\n  {trial.job}"
-                trial.listed_children = {child["id"] for child in self.deployment.parts(trial.id, "child").values()}
+                self._observe_end(trial, day)
+
+    def _observe_end(self, trial: Trial, day: int) -> None:
+        """Reads the job and its children now, because the server forgets them some days after their end."""
+        trial.job, trial.day = self.deployment.job(trial.id), day
+        assert trial.job["state"] in FINAL_STATES, f"{trial.program}\n  {trial.job}"
+
+        trial.listed_children = {child["id"]: child["state"] for child in self.deployment.parts(trial.id, "child").values()}
+        trial.other_children = {id: self.deployment.job(id)["state"] for id in trial.children() - trial.listed_children.keys()}

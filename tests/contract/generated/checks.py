@@ -36,11 +36,6 @@ class Run(NamedTuple):
     position: int
 
 
-class Child(NamedTuple):
-    state: str
-    is_in_parts: bool
-
-
 @dataclass
 class Trial:
     """A program, and what was seen of its job."""
@@ -58,9 +53,9 @@ class Trial:
     runs: list[Run] = field(default_factory=list)
     # The lines of the file `undos` from these jobs.
     undos: list[Json] = field(default_factory=list)
-    # The ids of the children in the job's parts, and each child that has run a step.
-    listed_children: set[str] = field(default_factory=set)
-    children: dict[str, Child] = field(default_factory=dict)
+    # The state of each child when the job had ended: those in its parts, and others that had run, such as those of an earlier round.
+    listed_children: dict[str, str] = field(default_factory=dict)
+    other_children: dict[str, str] = field(default_factory=dict)
     # The pages that each step has copied, in order.
     pages: dict[str, list[int]] = field(default_factory=dict)
 
@@ -73,6 +68,11 @@ class Trial:
     def cancel(self) -> Cancel:
         assert self.program.cancel
         return self.program.cancel
+
+    def children(self) -> set[str]:
+        """Returns the children that have run a step."""
+        spawned = self.program.spawned_steps()
+        return {run.job for run in self.runs if run.job != self.id and run.step not in spawned}
 
     def keys(self, id: str) -> dict[str, list[str]]:
         """Returns the idempotency key of each run of each step of a job."""
@@ -99,7 +99,8 @@ def first_fault(trial: Trial) -> str | None:
 
 
 def _wrong_outcome(trial: Trial) -> str | None:
-    runs = [run for run in trial.runs if run.job not in trial.children]
+    children = trial.children()
+    runs = [run for run in trial.runs if run.job not in children]
     effects = frozenset((run.step, run.day) for run in runs)
     undos = tuple(dict.fromkeys(run.step for run in runs if run.step.startswith(UNDO)))
 
@@ -195,17 +196,16 @@ def _wrong_undo_arguments(trial: Trial) -> str | None:
 
 
 def _overlapping_undo(trial: Trial) -> str | None:
-    """An undo runs after its step's last attempt, and when no child that has begun is still at work."""
+    """An undo runs while no step, other undo or child is between two of its runs."""
     spans: dict[str, list[int]] = defaultdict(list)
     for run in trial.runs:
-        spans[run.job if run.job in trial.children else run.step].append(run.position)
+        # A rollback leaves the children of an earlier round alone.
+        if run.job == trial.id or run.job in trial.listed_children:
+            spans[run.step if run.job == trial.id else f"the child {run.job}"].append(run.position)
 
     for undo in (run for run in trial.runs if run.job == trial.id and run.step.startswith(UNDO)):
         for name, positions in spans.items():
-            # Children of an earlier round go on during a rollback.
-            if name == undo.step or (name in trial.children and not trial.children[name].is_in_parts):
-                continue
-            if positions[0] < undo.position < positions[-1]:
+            if name != undo.step and positions[0] < undo.position < positions[-1]:
                 return f"{undo.step} ran before {name} had ended"
     return None
 
@@ -221,14 +221,15 @@ def _repeated_submission(trial: Trial) -> str | None:
 def _wrong_child(trial: Trial) -> str | None:
     """A child is added once, runs each step once, and is undone if it was cancelled. Its undo fails once."""
     reserve = f"reserve.{trial.program.seed}"
-    for id, child in trial.children.items():
-        if not child.is_in_parts and trial.job and not trial.job.get("continuations"):
+    states = trial.listed_children | trial.other_children
+    for id in trial.children():
+        if id not in trial.listed_children and trial.job and not trial.job.get("continuations"):
             return f"the child {id} has run, but is not among the job's parts"
 
         runs = {name: len(keys) for name, keys in trial.keys(id).items()}
         undos = runs.pop(UNDO + reserve, 0)
-        if set(runs.values()) != {1} or undos != (2 if child.state == "cancelled" and reserve in runs else 0):
-            return f"the child {id} is {child.state}, and has run {trial.keys(id)}"
+        if set(runs.values()) != {1} or undos != (2 if states.get(id) == "cancelled" and reserve in runs else 0):
+            return f"the child {id} is {states.get(id)}, and has run {trial.keys(id)}"
     return None
 
 
