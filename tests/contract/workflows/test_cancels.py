@@ -135,7 +135,7 @@ def test_a_handler_that_returns_without_new_work_has_succeeded(shared: Deploymen
 
 @pytest.mark.not_for(rust="a race drops its losers")
 def test_a_handler_that_returns_beside_a_pending_wait_has_not_succeeded(shared: Deployment) -> None:
-    id = "cancelled-in-race"
+    id = "cancelled-beside-loser"
     submit(shared, id, undoable("charge"), {"race": [{"signal": "never"}, step("ship", hold=id)]})
     cancel_in_step(shared, id, "ship")
 

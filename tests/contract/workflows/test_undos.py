@@ -236,17 +236,19 @@ def test_a_step_whose_attempts_crash_or_time_out_is_undone_without_a_result_afte
     def is_over(worker: Subject) -> bool:
         return worker.has_exited() or deployment.job("crashes")["state"] == "quarantined"
 
-    submit_saga("crashes", {"exit": True}, max_attempts=2)
-    for name in numbered("worker", 3):
+    # A worker with child processes outlasts the crashes. Any other is replaced after each.
+    submit_saga("crashes", {"exit": True}, max_attempts=3)
+    for name in numbered("worker", 4):
         worker = deployment.start(name, concurrency=4)
         wait_for("a crash or the quarantine", partial(is_over, worker))
         if not worker.has_exited():
             break
         deployment.expire_leases()
+
     submit_saga("own-timeout", {"hold": "never", "timeout": 1}, max_attempts=1)
     submit_saga("job-timeout", {"hold": "never"}, max_attempts=1, timeout_seconds=2)
 
-    for id, attempts in {"crashes": 2, "own-timeout": 1, "job-timeout": 1}.items():
+    for id, attempts in {"crashes": 3, "own-timeout": 1, "job-timeout": 1}.items():
         assert deployment.wait_until(id, "quarantined")["error"]["message"].startswith("step ship: "), id
         assert deployment.undone(id) == [], id
 
