@@ -52,10 +52,10 @@ class Run:
         self._driver = Driver(self._server.loop, self._server.mailbox, self._lock, self._next_request, self._abort)
         self._activity = Activity(job, self._lock, self._driver.wake)
         self._calls = Calls()
-        self._turns = Turns(job, self.history, self._activity, self._calls, self._driver.wake_later)
+        self._undos = Undos(job, self.history)
+        self._turns = Turns(job, self.history, self._activity, self._calls, self._undos, self._driver.wake_later)
         self._names: set[str] = set()
         self._path = Path(job, self.history, self._names, self._calls, self._activity, self._turns, self.stop)
-        self._undos = Undos(job, self.history)
         self._direct: Call | None = None
         self._overdue: list[str] = []  # The gathers that have timed out, and whose children must be cancelled.
         self._abandoned: list[Call] = []  # The records of cancelled calls, which are sent only if the handler continues.

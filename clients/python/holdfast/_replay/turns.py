@@ -13,16 +13,19 @@ from .calls import Calls
 from .delivery import Actor, Delivery
 from .history import History, Order, Part, order_of, seconds_between
 from .thresholds import BUSY_SECONDS, QUIET_SECONDS
+from .undos import Undos
 
 
 class Turns:
     """The scheduler of a run's outcomes. Requires the run's lock. Whenever a method reports "not yet", another check of the run is due."""
 
-    def __init__(self, job: Delivery, history: History, activity: Activity, calls: Calls, look_later: Callable[[float], None]):
+    def __init__(self, job: Delivery, history: History, activity: Activity, calls: Calls, undos: Undos,
+                 look_later: Callable[[float], None]):
         self._job = job
         self._history = history
         self._activity = activity
         self._calls = calls
+        self._undos = undos
         self._look_later = look_later
         self.seen = self.count = 0  # The highest sequence number delivered to the handler, and the number of outcomes delivered.
         self._last: tuple[Actor, Part] | None = None  # The latest outcome, with the actor that received it.
@@ -53,14 +56,14 @@ class Turns:
     def is_next(self, part: Part) -> bool:
         """Returns whether this outcome can be delivered without an activity check: the handler has no branches, and no earlier part is due.
         """
-        return not self._activity.is_concurrent and not self._history.expects(order_of(part))
+        return not (self._activity.is_concurrent or self._may_hide_mark() or self._history.expects(order_of(part)))
 
     def may_hand_over(self, call: Call) -> bool:
         if self.is_next(call.part):
             return True
         if not self.is_quiet() or (self._history.expects(order := order_of(call.part)) and not self.may_pass_expected(order)):
             return False
-        return not self._is_last_in_io(call.part)
+        return not self._is_in_io(call)
 
     def may_pass_expected(self, before: Order | None = None) -> bool:
         """Returns whether the run may go on without the recorded parts that precede `before`, which a deploy may have removed."""
@@ -82,7 +85,7 @@ class Turns:
 
     def hand_over_next(self, actor: Actor, type: str, name: str) -> Part | None:
         """Delivers the next recorded outcome to a handler without branches, if that outcome is a success with this type and name."""
-        if self._activity.is_concurrent or not (part := self._history.pass_next(type, name)):
+        if self._activity.is_concurrent or self._may_hide_mark() or not (part := self._history.pass_next(type, name)):
             return None
 
         if (sequence := part.get("sequence") or 0) > self.seen:
@@ -160,20 +163,29 @@ class Turns:
         """Returns the time that busy branches get, which must leave enough of the job's timeout."""
         return min(seconds, (self._job.timeout_seconds or math.inf) / 3)
 
-    def _is_last_in_io(self, part: Part) -> bool:
-        """Returns whether to hold `part` back in a replay, because the branch that received the last outcome is still in I/O.
+    def _may_hide_mark(self) -> bool:
+        """Returns whether a branch may be on its way to a marked step. An outcome must not make the handler cancel it first."""
+        return not self._undos.are_declared() and (isinstance(self._job._root, asyncio.Task) or bool(self._job._threads))
 
-        That branch is allowed as much time as it had in the first run.
+    def _is_in_io(self, call: Call) -> bool:
+        """Returns whether to hold a replayed outcome back, because a branch is still in I/O, and had more time in the first run.
+
+        That is done for the branch that received the last outcome, and for any branch that may hide a mark.
         """
-        if not (self._last and self._activity.is_concurrent and 0 < order_of(part)[0] <= self._history.replayed):
+        part = call.part
+        if not 0 < order_of(part)[0] <= self._history.replayed:
             return False
 
-        actor, last = self._last
-        seconds = min(seconds_between(last, part), self._limited(BUSY_SECONDS))
-        if time.monotonic() - self._handed_at >= seconds or actor in self._calls.actors:
-            return False
-        if isinstance(actor, asyncio.Task) and actor.done():
+        if self._last:
+            since, seconds = self._handed_at, seconds_between(self._last[1], part)
+        else:
+            since, seconds = call.asked_at, seconds_between({"ended": part.get("started")}, part) if call.is_step else math.inf
+        if time.monotonic() - since >= min(seconds, self._limited(BUSY_SECONDS)):
             return False
 
-        busy = self.busy()
-        return busy is None or actor in busy
+        if self._may_hide_mark():
+            return self.busy() != set()
+        actor = self._last and self._last[0]
+        if not actor or actor in self._calls.actors or (isinstance(actor, asyncio.Task) and actor.done()):
+            return False
+        return (busy := self.busy()) is None or actor in busy

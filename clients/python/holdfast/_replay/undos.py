@@ -36,6 +36,9 @@ class Undos:
         """Returns the steps that have begun without a mark, because a deploy has added their undos since."""
         return [step for step in self._unmarked.values() if self._may_have_had_effect(step)] if self._unmarked else []
 
+    def are_declared(self) -> bool:
+        return not self._marks or self._marks <= self._steps.keys()
+
     def undeclared(self) -> Permanent | None:
         """Returns the error for a mark whose step this run has not called with an undo."""
         if not (names := self._marks - self._steps.keys()):

@@ -5,12 +5,15 @@ import gc
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import Context
 from queue import Queue
+from types import SimpleNamespace
 
 import pytest
 from holdfast import Permanent, Worker, current_job, run_twice
 from holdfast._replay import run
-from waiting import LIMIT, until_state
+from holdfast._replay.branches import leaving
+from waiting import LIMIT, until, until_state
 lazy import anyio
 
 
@@ -87,20 +90,40 @@ def test_a_wait_leaves_the_handler_at_once(client, start, caplog, wait):
     assert caplog.messages == []
 
 
-def test_the_event_in_which_a_library_waits_for_io_does_not_suspend_the_main_line(client):
+@pytest.mark.parametrize("is_async", [False, True])
+def test_the_event_in_which_a_library_waits_for_io_does_not_suspend_the_main_line(client, is_async):
     worker, library = Worker(client, "q"), {"__name__": "http_library", "__file__": f"{sys.prefix}/site-packages/http_library.py"}
-    exec("async def fetch(has_data):\n    await has_data.wait()", library)
+    exec("def fetch(has_data): has_data.wait()\nasync def fetch_async(has_data): await has_data.wait()", library)
 
-    @worker.workflow(output=True)
-    async def order():
-        loser, has_data = asyncio.create_task(current_job().steps.signal_async("never")), asyncio.Event()
-        asyncio.get_running_loop().call_later(0.3, has_data.set)
-        await library["fetch"](has_data)
+    def order():
+        loser, has_data = ThreadPoolExecutor().submit(current_job().steps.signal, "never"), threading.Event()
+        Context().run(threading.Timer(0.3, has_data.set).start)  # The engine does not know this thread.
+        library["fetch"](has_data)
         return loser.done()
 
-    job = order.submit()
+    async def order_async():
+        loser, has_data = asyncio.create_task(current_job().steps.signal_async("never")), asyncio.Event()
+        asyncio.get_running_loop().call_later(0.3, has_data.set)
+        await library["fetch_async"](has_data)
+        return loser.done()
+
+    job = worker.workflow(output=True)(order_async if is_async else order).submit()
     worker.drain()
     assert job.result(0) is False
+
+
+def test_leaving_a_handler_spares_a_thread_that_has_the_id_of_an_ended_branch():
+    has_ended, may_end = threading.Thread(), threading.Event()
+    has_ended.start()
+    has_ended.join()
+
+    with ThreadPoolExecutor() as threads:
+        has_ended._ident = threads.submit(threading.get_ident).result()
+        waiting = threads.submit(may_end.wait)
+        until(lambda: may_end._cond._waiters)
+        leaving.interrupt(SimpleNamespace(_root=None), [has_ended])
+        may_end.set()
+    assert waiting.result()
 
 
 def test_a_handler_that_polls_a_waiting_branch_is_stopped(client, monkeypatch):

@@ -127,19 +127,50 @@ def test_the_undos_of_a_cancel_use_the_connection_that_the_handler_has_open(clie
 def test_a_step_with_an_undo_outlasts_a_task_that_is_cancelled_again_and_again():
     effects = []
 
-    async def charge(key):
-        await asyncio.sleep(0.01)
-        effects.append("charged")
-
     async def handler(job):
+        has_begun = asyncio.Event()
+
+        async def charge(key):
+            has_begun.set()
+            await asyncio.sleep(0.05)
+            effects.append("charged")
+
         task = asyncio.create_task(job.steps.run_async("charge", charge, undo=lambda key, result: effects.append("refunded")))
-        await job.steps.run_async("check", str, undo=lambda key, result: None)
+        await job.steps.run_async("check", lambda key: has_begun.wait())
         while task.cancel():
             await asyncio.sleep(0)
         await job.steps.rollback_async()
 
     run_twice(handler, workflow=True)
     assert effects[-3:] == ["charged", "refunded", "refunded"]
+
+
+def test_a_replay_lets_a_loser_in_io_declare_its_undo_before_the_winner_cancels_it(client):
+    worker, refunds = Worker(client, "q"), []
+
+    @worker.workflow
+    async def order():
+        steps, has_begun, has_lost = current_job().steps, asyncio.Event(), asyncio.Event()
+
+        async def charge(key):
+            has_begun.set()
+            await has_lost.wait()
+
+        async def pay():
+            await asyncio.sleep(0.1)
+            await steps.run_async("charge", charge, undo=lambda key, result: refunds.append(key))
+
+        loser = asyncio.create_task(pay())
+        await steps.run_async("check", lambda key: has_begun.wait())
+        loser.cancel()
+        has_lost.set()
+        await steps.signal_async("never")
+
+    job = order.submit()
+    worker.drain()
+    job.cancel()
+    worker.drain()
+    assert (job.refresh()["state"], len(refunds)) == ("cancelled", 1)
 
 
 def test_an_overtaken_branch_that_nothing_awaits_is_not_logged(client, caplog):

@@ -10,10 +10,9 @@ import asyncio
 import sys
 import threading
 import time
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from contextvars import Context
-from itertools import islice
 from traceback import walk_stack
 from types import FrameType
 from typing import Any
@@ -204,34 +203,45 @@ def _is_pooled(actor: Actor) -> bool:
 def _state_of(frame: FrameType | None) -> tuple[str, object]:
     """Returns a thread's state and code position.
 
-    The state is `blocked` if only another thread can wake the thread, `queued` if that takes the release of a semaphore, `timed` if a
-    timeout can wake the thread too, `deadline` if that is the timeout of a future, and `running` otherwise.
+    The state is `blocked` if only another branch can wake the thread, `queued` if that takes the release of a semaphore, `deadline` if the
+    thread waits for a future with a timeout, `io` if it waits with another timeout or inside a library, and `running` otherwise.
     """
     if frame is None:  # The thread is starting or ending.
         return "running", None
+    if _module_of(frame) not in ("threading", _POOL_MODULE):
+        return "running", (frame.f_code, frame.f_lasti)
 
-    module = frame.f_globals.get("__name__")
     function = frame.f_code.co_name
-    state = "running"
-    if module in ("threading", _POOL_MODULE):
-        names = frame.f_locals
-        subject = names.get("self")
-        if function == "wait" and isinstance(subject, threading.Condition):  # `notify` removes the waiter before its thread runs.
-            if names.get("waiter") in getattr(subject, "_waiters", ()):
-                callers = [each for each, _ in islice(walk_stack(frame), 1, 3)]
-                if callers and callers[-1].f_code.co_qualname == "Thread.start":
-                    state = "running"
-                elif names.get("timeout") is None:
-                    state = "queued" if callers and callers[0].f_code.co_name == "acquire" else "blocked"
-                else:
-                    state = "deadline" if any(each.f_globals.get("__name__") == "concurrent.futures._base" for each in callers) else "timed"
-        elif function == "join" and isinstance(subject, threading.Thread):
-            if subject in threading.enumerate():  # Otherwise the thread is ending.
-                state = "blocked" if names.get("timeout") in (None, -1) else "timed"
-        elif function == "_worker" and "work_item" not in names and "work_queue" in names and names["work_queue"].empty():
-            state = "blocked"
-        return state, None
-    return state, (frame.f_code, frame.f_lasti)
+    names = frame.f_locals
+    subject = names.get("self")
+    if function == "_worker" and "work_item" not in names and "work_queue" in names and names["work_queue"].empty():
+        return "blocked", None
+    if function == "join" and subject in threading.enumerate():  # Otherwise the joined thread is ending.
+        return "blocked" if names.get("timeout") is None else "io", None
+    # `notify` removes the waiter before its thread runs.
+    if function != "wait" or names.get("waiter") not in getattr(subject, "_waiters", ()):
+        return "running", None
+
+    callers = [each for each, _ in walk_stack(frame)][1:]
+    if any(each.f_code.co_qualname == "Thread.start" for each in callers[:2]):
+        return "running", None
+    if names.get("timeout") is not None:
+        return "deadline" if any(_module_of(each) == "concurrent.futures._base" for each in callers[:2]) else "io", None
+    if callers[0].f_code.co_name == "acquire":
+        return "queued", None
+    return "blocked" if _is_own_wait(callers) else "io", None
+
+
+def _module_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
+
+
+def _is_own_wait(callers: Iterable[FrameType]) -> bool:
+    """Returns whether the application itself waits for an event, a queue or a future. A library does that for I/O."""
+    for frame in callers:
+        if (package := _module_of(frame).partition(".")[0]) != "anyio" and package not in sys.stdlib_module_names:
+            return is_application(_module_of(frame), frame.f_globals)
+    return True
 
 
 def _is_queued(state: str, place: Any) -> bool:
@@ -251,19 +261,16 @@ def is_waiting(task: asyncio.Task[Any]) -> bool:
     if not frames:
         return False
 
-    module = frames[-1].f_globals.get("__name__", "")
+    module = _module_of(frames[-1])
     function = frames[-1].f_code.co_name
     if module in ("asyncio.tasks", "asyncio.taskgroups"):
         return bool(function != "sleep")
     if (module, function) in (("asyncio.locks", "acquire"), ("anyio._backends._asyncio", "__aexit__")):
         return True
-
-    # Libraries wait for I/O in events, queues and plain futures too. The future of an executor has a further callback.
     if module in ("asyncio.locks", "asyncio.queues"):
-        frames = [frame for frame in frames if frame.f_globals.get("__name__", "").partition(".")[0] not in ("asyncio", "anyio")]
-    elif len(getattr(waiter, "_callbacks", None) or ()) != 1:
-        return False
-    return not frames or is_application(frames[-1].f_globals.get("__name__", ""), frames[-1].f_globals)
+        return _is_own_wait(reversed(frames))
+    # A future that the application has made has one callback, which wakes the task. That of an executor has another.
+    return len(getattr(waiter, "_callbacks", None) or ()) == 1 and is_application(module, frames[-1].f_globals)
 
 
 def _has_timer(loop: asyncio.AbstractEventLoop, tasks: set[Actor]) -> bool:

@@ -36,7 +36,7 @@ def _cancel(job: Delivery, task: asyncio.Task[Any]) -> None:
 
 
 def _wake(thread: threading.Thread, frames: dict[int, FrameType]) -> None:
-    frame = frames.pop(thread.ident or 0, None)
+    frame = frames.pop(thread.ident or 0, None) if thread.is_alive() else None  # Another thread may have the id of one that has ended.
     if not frame or frame.f_globals.get("__name__") != "threading":
         return
 
