@@ -245,7 +245,8 @@ def test_a_step_whose_attempts_crash_or_time_out_is_undone_without_a_result_afte
             break
         deployment.expire_leases()
 
-    submit_saga("own-timeout", {"hold": "never", "timeout": 1}, max_attempts=1)
+    # A step's own timeout is its failure, which the handler could catch.
+    submit(deployment, "own-timeout", undoable("charge"), undoable("ship", hold="never", timeout=1), max_attempts=1)
     submit_saga("job-timeout", {"hold": "never"}, max_attempts=1, timeout_seconds=2)
 
     for id, attempts in {"crashes": 3, "own-timeout": 1, "job-timeout": 1}.items():
