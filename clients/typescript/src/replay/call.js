@@ -28,6 +28,8 @@ class WatchedPromise extends Promise {
 export class Call {
   isPending = true;
   isAwaited = false;
+  /** Whether the call is the first with its name. */
+  ownsName = false;
   /** Whether the call was made after the handler had ended. */
   isLate = false;
   /** Whether the call is a step with a failed attempt. */

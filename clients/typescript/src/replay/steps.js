@@ -138,6 +138,7 @@ export class Steps {
     if (claim.queue.endsWith(".fifo")) throw invalid("a job in a FIFO queue cannot have steps: it would block its group (try: a standard queue)");
 
     this.#reserve(name);
+    call.ownsName = true;
     checkOptions(`the ${kind} ${name}`, options, OPTIONS[kind] ?? [], invalid);
     if (options.signal) this.#abortOn(call, options.signal);
   }

@@ -40,8 +40,8 @@ export class Undos {
    * Returns whether the call is a step that goes on to its outcome, because its undo is due.
    * @param {Call} call
    */
-  isMarked({ kind, name }) {
-    return kind === "step" && this.#parts.marks.has(name);
+  isMarked({ kind, name, ownsName }) {
+    return kind === "step" && ownsName && this.#parts.marks.has(name);
   }
 
   /**

@@ -316,6 +316,9 @@ export class Engine {
    * @param {string} reason
    */
   #stopJob(execution, reason) {
+    // A cancelled workflow must still start, to run its undos.
+    if (reason === "cancelled" && execution.attempt.isWorkflow) return execution.attempt.stop(reason);
+
     const isGivenBack = reason === "given_back";
     if (isGivenBack) this.#claimMax = 1;
     if (!this.#unstarted.delete(execution)) return execution.attempt.stop(isGivenBack ? "lease_lost" : reason);
