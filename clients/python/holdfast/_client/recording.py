@@ -18,8 +18,8 @@ class Recorder(Protocol):
     def is_recording(self) -> bool:
         """Returns whether a call from the current thread or task belongs to the handler, outside any step."""
 
-    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor) -> None:
-        """Notes a thread that the handler starts, or a pool to which it submits work."""
+    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor, *work: Future[Any]) -> None:
+        """Notes a thread that the handler starts, or a pool to which it has submitted work."""
 
     def next_name(self, verb: str, subject: str | None) -> str:
         """Returns the step name of the next call of this verb and subject."""
@@ -67,9 +67,9 @@ def follow_threads() -> None:
         if not (found := current()):
             return submit(pool, function, *args, **kwargs)
 
-        found.note_branch(pool)
         # A thread that the pool starts for this work may go on to work for other code, so the thread gets no recorder.
         future: Future[Any] = _with_recorder(None, submit, pool, partial(_with_recorder, found, function), *args, **kwargs)
+        found.note_branch(pool, future)
         return future
 
     threading.Thread.start = start_with_recorder  # type: ignore[method-assign, assignment]

@@ -86,6 +86,11 @@ class Call:
         """Whether this is a receive or a select."""
         return self.wait is not None and self.wait["for"] in ("message", "select")
 
+    @property
+    def awaits_children(self) -> bool:
+        """Whether this is the engine's wait for the end of the cancelled children."""
+        return self.wait is not None and self.wait["for"] == "cancelled_children"
+
     def is_resumed(self) -> bool:
         """Returns whether the server knows the call, although the call has no outcome."""
         if state := self.step_state:

@@ -4,7 +4,7 @@ import asyncio
 import hashlib
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import ContextVar
 from typing import Any, Protocol, Union
 
@@ -48,7 +48,7 @@ class Delivery(Protocol):
     _has_succeeded: bool
     _follow_ups: list[tuple[str, NewJob]]
     _root: Actor | None
-    _threads: set[threading.Thread | ThreadPoolExecutor]
+    _threads: dict[threading.Thread | ThreadPoolExecutor, list[Future[Any]]]
     _orm_connections: list[Any] | None
     _is_patient: bool
     _link: tuple[Mailbox, Send] | None

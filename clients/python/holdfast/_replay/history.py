@@ -33,6 +33,7 @@ class History:
         self.path: list[tuple[int, str]] = []  # The sequence numbers and names of the calls that earlier runs have recorded.
         self.rollbacks: list[str] = []  # The names of the rollbacks among those calls.
         self._passed_sequence = 0  # The highest sequence number of a step that the handler has received, or no longer wants.
+        self.has_grown = False  # Whether this run has added a part.
         self.size = 0  # The approximate memory of the parts, in bytes.
         self.newest: Part | None = None  # The step, message or timeout with the highest sequence number.
         self._has_changeable_part = False

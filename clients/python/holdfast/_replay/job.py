@@ -6,7 +6,7 @@ import secrets
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import datetime
 from typing import Any, NamedTuple, NoReturn, Unpack
 
@@ -89,7 +89,8 @@ class Job:
         self._reason: str | None = None
         self._result: dict[str, Any] | None = None
         self._follow_ups: list[tuple[str, NewJob]] = []
-        self._threads: set[threading.Thread | ThreadPoolExecutor] = set()  # The threads and pools that the handler has given work.
+        # The threads that the handler has started, and the pools to which it has submitted work, with the futures of that work.
+        self._threads: dict[threading.Thread | ThreadPoolExecutor, list[Future[Any]]] = {}
 
     @property
     def attempt(self) -> int:
@@ -242,17 +243,25 @@ class Job:
         await self._step(tell, "result", key=key)
         saved = earlier and await call(probe, key)
         if not saved:
-            self.check()
+            self._check_new_work()
             place = f"{key}.{secrets.token_hex(6)}.tmp" if publish else key
             saved = await call(run, place)
             if publish:
                 await self._renew(tell)  # A worker that has lost its lease must not publish.
+                self._check_new_work()
                 await call(publish, place, key)
 
         if isinstance(saved, Saved):
             self._result.update(saved._asdict())
             await tell("result", **self._result)
         return key
+
+    def _check_new_work(self) -> None:
+        """Works like `check`, and also leaves the handler of a cancelled workflow, unless the caller is a step that has begun."""
+        self.check()
+        if self._is_workflow and self._is_cancelling and not self._own_step():
+            self.steps._run.reject(Suspended())
+            raise Suspended
 
     async def _renew(self, tell: _Tell, **fields: Any) -> None:
         answer = await self._step(tell, "heartbeat", lease_seconds=self._lease_seconds, **fields)
@@ -335,7 +344,7 @@ class Job:
         job._has_ended = job._is_continuing = False
         job.payload = payload
         job._follow_ups = []
-        job._threads = set()
+        job._threads = {}
         job._result = None
 
         job._claim = {**last._claim, "parts": 1}

@@ -78,14 +78,14 @@ class Path:
         error = Permanent("diverged", f"the new part is in front of {ahead}, which an earlier run reached {_ADVICE}")
         return blame(error, Blame(call.name))
 
-    def error_at_end(self, has_recorded: bool) -> Permanent | None:
+    def error_at_end(self) -> Permanent | None:
         """Returns the error for a handler that has returned or continued, if it has missed a call that it should have reached."""
         if (error := self._missed_rollback()) or self._claim.get("accepts_divergence"):
             return error
 
         if (wait := self._claim.get("woken_by")) in self._waits and wait not in self._asked:
             return Permanent("diverged", f"the handler returned without reaching the wait {wait}, which woke it {_ADVICE}")
-        if not has_recorded and (last := self._history.last_step()) and last not in self._asked:
+        if not self._history.has_grown and (last := self._history.last_step()) and last not in self._asked:
             return Permanent("diverged", f"the handler returned without reaching the step {last} {_ADVICE}")
         return None
 

@@ -18,7 +18,7 @@ from typing import Any
 
 from .._client.async_client import BATCH_JOBS_MAX
 from .._values.endings import Permanent, Snooze, Stopped, Suspended
-from .._values.failures import Blame, blame, is_final, leaves_of
+from .._values.failures import Blame, blame, is_final
 from .._values.plain import encode
 from .branches.activity import Activity
 from .branches.leaving import interrupt
@@ -26,21 +26,20 @@ from .call import WORKING, Call, State
 from .calls import Calls
 from .delivery import Actor, Delivery, current_actor, is_last_attempt
 from .driver import Driver, Request
-from .history import CANCEL_RECORD, History, Part, is_abandoned, lost, seconds_between
+from .ending import CANCELLED, CONTINUED, Ending
+from .history import History, Part, is_abandoned, lost, seconds_between
 from .mode import Event, Mode
 from .path import Path
 from .server import NoRoom, Server, first_batch
 from .thresholds import BUSY_SECONDS, STUCK_SECONDS
 from .turns import Turns
-from .undos import Undos
+from .undo.compensation import Compensation, rolled_back
+from .undo.undos import Undos
 
 log = logging.getLogger("holdfast")
 
 # Interval at which a job that cannot be suspended yet polls whether one of its waits is over.
 POLL_SECONDS = 1
-# The stops of a run that has not failed. Neither is ever raised.
-_CANCELLED = Stopped("cancelled")
-_CONTINUED = Suspended()
 
 
 class Run:
@@ -56,33 +55,19 @@ class Run:
         self._turns = Turns(job, self.history, self._activity, self._calls, self._undos, self._driver.wake_later)
         self._names: set[str] = set()
         self._path = Path(job, self.history, self._names, self._calls, self._activity, self._turns, self.stop)
+        self._ending = Ending(job, self._calls, self._activity, self._turns, self._driver.wake)
+        self._compensation = Compensation(job, self.history, self._calls, self._turns, self._path, self._undos, self._ending)
         self._direct: Call | None = None
         self._overdue: list[str] = []  # The gathers that have timed out, and whose children must be cancelled.
         self._abandoned: list[Call] = []  # The records of cancelled calls, which are sent only if the handler continues.
         # The waits last sent to the server, with `Activity.changes` and the time of sending.
         self._sent: tuple[list[Call], int, float] = ([], 0, 0)
-
-        self._rollbacks: list[Call] = []  # The rollbacks that have not returned.
-        self._rollback: Call | None = None  # The rollback whose turn has come.
-        self._is_compensating = False  # Whether the handler has come to rest for that rollback, or for the cancel.
-        # The error that would have stopped the run if the job were not cancelled. The undos must run regardless.
-        self._rejection: BaseException | None = None
-
-        self._stop: BaseException | None = None  # The error that ends the run, regardless of what the handler does.
-        self._has_missed_cancel = False  # Whether the run has stopped before it knew of a cancel.
-        self._suspension: dict[str, Any] | None = None  # The wait request to send once the handler has been left.
-        # The threads and tasks that were in I/O at the suspension. While there are any, the suspension may be premature.
-        self._busy: set[Actor] = set()
-        self._has_reacted = False  # Whether the handler has been quiet since its calls have raised.
-        self._unwinding: BaseException | None = None  # The error that calls raise once no step is running.
-        self._left_at = 0.0
-        self._ended: Event | None = None
-        self._error: BaseException | None = None  # The error with which the handler has ended.
-        self._unawaited: set[Call] = set()  # The calls that were pending at that end, unless the handler has cancelled them.
-        self._has_raised = self._is_closed = False
-
+        self._is_closed = False
         self.interrupted: list[str] = []  # The steps whose code was running when the worker ended the run.
-        self.must_rerun = False  # Whether the handler must run again in this delivery.
+
+    @property
+    def must_rerun(self) -> bool:
+        return self._ending.must_rerun
 
     @property
     def is_stalled(self) -> bool:
@@ -92,7 +77,7 @@ class Run:
         """Returns a recorded success without registering a call, if nothing else happens in the run. Otherwise the caller must `ask`."""
         job = self._job
         with self._lock:
-            if self._calls or self._driver.is_active or self._stop or self._abandoned or job._reason or job._has_ended:
+            if self._calls or self._driver.is_active or self._ending.reason or self._abandoned or job._reason or job._has_ended:
                 return None
             if name in self._names or job._is_continuing or (actor := current_actor()) is not job._root:
                 return None
@@ -115,10 +100,11 @@ class Run:
             if call.undo:
                 self._undos.declare(call)
             if call.is_rollback:
-                self._rollbacks.append(call)
+                call.must_finish = True
+                self._compensation.rollbacks.append(call)
 
             self._record_abandoned()
-            if self.history.is_loaded and not self._stop:
+            if self.history.is_loaded and not self._ending.reason:
                 self._look_up(call)
                 if call.state is State.ASKED and self._may_begin_at_once(call):
                     self._begin(call)
@@ -128,7 +114,7 @@ class Run:
         try:
             return await self._turn(call)
         except asyncio.CancelledError:
-            if not call.must_finish or self._unwinding:
+            if not call.must_finish or self._ending.unwinding:
                 raise
             self._note_cancellation(call)
 
@@ -140,7 +126,7 @@ class Run:
     def submit(self, call: Call, entry: dict[str, Any] | None) -> None:
         """Queues a step's `entry` for recording. If `entry` is None, queues the prepared children of a gather instead."""
         is_alone = not (call.mode.is_async or call.blocked_loop or call.start or self._activity.is_concurrent or self._driver.is_active)
-        part = self._server.record_now(call.entry_of(entry)) if entry and is_alone and not self._stop else None
+        part = self._server.record_now(call.entry_of(entry)) if entry and is_alone and not self._ending.reason else None
 
         with self._lock:
             if self._is_closed:
@@ -185,17 +171,17 @@ class Run:
         """Stops the run for a mistake of the handler, unless the job is cancelled."""
         with self._lock:
             if self._job._is_cancelling:
-                self._rejection = self._rejection or error
+                self._ending.rejection = self._ending.rejection or error
             else:
                 self.stop(error)
 
     def has_rejected(self, error: BaseException) -> bool:
-        return error is self._stop or error is self._rejection
+        return error is self._ending.reason or error is self._ending.rejection
 
     def abandon(self, call: Call, seconds: float) -> None:
         """Notes that the handler has cancelled a call whose work has begun, or has cancelled a wait through its own timer."""
         with self._lock:
-            if not self._stop:
+            if not self._ending.reason:
                 self._abandoned.append(call.abandonment(seconds))
 
     def leave(self, call: Call) -> None:
@@ -209,12 +195,13 @@ class Run:
             if call.state is State.RELEASED:
                 self._path.races.note_outcome(call.actor)
             elif not call.must_finish:
-                self._unawaited.discard(call)
+                self._ending.unawaited.discard(call)
                 self._note_cancellation(call)
 
             self.history.pass_by(call.name)
             self._activity.disturb()
-            if self._calls or self._stop or self._ended or self._overdue or self._job._is_cancelling or self._job._is_continuing:
+            is_ending = self._ending.reason or self._ending.ended or self._job._is_cancelling or self._job._is_continuing
+            if self._calls or self._overdue or is_ending:
                 self._driver.wake()
 
     def wake(self) -> None:
@@ -224,10 +211,7 @@ class Run:
     def stop(self, error: BaseException) -> None:
         """Prevents further steps from beginning, and ends the run with `error`."""
         with self._lock:
-            if not self._stop:
-                self._stop = error
-                self._has_missed_cancel = not self._job._is_cancelling
-                self._driver.wake()
+            self._ending.stop(error)
 
     def halt(self, reason: str) -> None:
         """Ends the run at the worker's request."""
@@ -238,29 +222,26 @@ class Run:
         """Waits for the pending steps after the handler has ended. Returns the error that replaces the handler's outcome, if any."""
         job = self._job
         with self._lock:
-            self._error = None if job._is_continuing else error
-            self._unawaited = {call for call in self._calls if not (call.has_left or call.state is State.RELEASED)}
-            if error is None or not any(isinstance(each, Suspended) for each in leaves_of(error)):
-                self._note_late_activity(job._root)
-            if not self._error:
+            self._ending.note_end(error)
+            if not self._ending.error:
                 self._record_abandoned()
 
             self._activity.disturb()
-            has_work = self._calls or self._stop or self._overdue or self._abandoned or job._is_cancelling or self._undos.to_mark_late()
-            if self.history.is_loaded and not (has_work or self._divergence()):
+            has_work = self._calls or self._overdue or self._abandoned or job._is_cancelling or self._undos.to_mark_late()
+            if self.history.is_loaded and not (has_work or self._ending.reason or self._divergence()):
                 self._close()
             elif not self._is_closed:
-                self._ended = mode.event()
+                self._ending.ended = mode.event()
                 self._driver.wake()
 
-        if self._ended:
-            await self._ended.wait()
+        if self._ending.ended:
+            await self._ending.ended.wait()
 
-        if self._stop is _CANCELLED:
+        if self._ending.reason is CANCELLED:
             return Stopped("cancelled")
         # Ignore a stop from the worker that no call has raised: the handler has already done all its work.
-        is_too_late = isinstance(self._stop, Stopped) and not (self._has_raised or self._ended)
-        return None if is_too_late or self._stop is _CONTINUED else self._stop
+        is_too_late = isinstance(self._ending.reason, Stopped) and not (self._ending.has_raised or self._ending.ended)
+        return None if is_too_late or self._ending.reason is CONTINUED else self._ending.reason
 
     async def _turn(self, call: Call) -> bool:
         if call.state is State.READY:
@@ -286,10 +267,10 @@ class Run:
         if job._reason:
             self.halt(job._reason)
 
-        if self._unwinding or job._has_ended or job._is_continuing:
-            if self._unwinding:
-                self._note_late_activity(call.actor)
-            call.error = self._error_for_calls()
+        if self._ending.unwinding or job._has_ended or job._is_continuing:
+            if self._ending.unwinding:
+                self._ending.note_late_activity(call.actor)
+            call.error = self._ending.error_for_calls()
             self._driver.wake()
             raise call.error
 
@@ -307,13 +288,13 @@ class Run:
 
     def _is_next(self, call: Call) -> bool:
         """Returns whether a call's outcome may be delivered without a check of the run."""
-        return len(self._calls) == 1 and not (self._rollbacks or self._job._is_continuing) and self._turns.is_next(call.part)
+        return len(self._calls) == 1 and not (self._compensation.rollbacks or self._job._is_continuing) and self._turns.is_next(call.part)
 
     def _may_begin_at_once(self, call: Call) -> bool:
         # A step must not begin while a pending outcome could make the handler cancel it.
         if len(self._calls) > 1 and (self._calls.count(State.READY) or self._is_recording_abandoned()):
             return False
-        if self._job._is_cancelling or self._rollbacks or self._overdue or call.undo or self._undos.to_mark_late():
+        if self._job._is_cancelling or self._compensation.rollbacks or self._overdue or call.undo or self._undos.to_mark_late():
             return False
         return not self._must_announce(call) and self._path.is_clear(call)
 
@@ -335,34 +316,16 @@ class Run:
             if not call.must_finish and (call.state is State.ADDING or (is_open and (call.is_resumed() or call.retry))):
                 self._calls.discard(call)
                 self.abandon(call, seconds)
-            elif self._job._has_ended or self._stop:
+            elif self._job._has_ended or self._ending.reason:
                 return
             elif (call.entry or (call.start and call.state is State.RUNNING)) and call.state is not State.PARKED:
                 # If a timer caused the cancellation rather than another outcome, a later run would diverge, because it
                 # would receive this call's outcome before the timer fires.
                 if call.turn == self._turns.count and not call.is_rollback:
                     self.stop(Suspended())
-                    self.must_rerun = True
+                    self._ending.must_rerun = True
             elif call.wait and not call.is_step and call.state in (State.WAITING, State.READY) and not self._turns.may_have_caused(call):
                 self.abandon(call, seconds)
-
-    def _note_late_activity(self, actor: Actor | None) -> None:
-        """Notes a call or the handler's end after a suspension. Unless that is a reaction to `Suspended`, the handler was not waiting."""
-        if self._busy and (self._has_reacted or actor in self._busy):
-            if self._job._is_patient:
-                self._stop = self._stuck()
-            self.must_rerun = not self._job._is_patient
-            self._job._is_patient = True
-            self._suspension = None
-            self._busy = set()
-
-    def _error_for_calls(self) -> BaseException:
-        is_first = not self._has_raised
-        error = self._unwinding or (Suspended() if self._job._is_continuing else Stopped("ended"))
-        self._has_raised = self._has_raised or bool(self._unwinding and not self._job._has_ended)
-        if isinstance(error, Exception):  # Raise the error only once, so that a handler that catches it and retries still ends.
-            return error if is_first and not self._job._has_ended else Suspended()
-        return type(error)(*error.args)
 
     def _look_up(self, call: Call) -> None:
         if part := call.outcome_in(self.history):
@@ -412,8 +375,8 @@ class Run:
         """Returns the event for which a parked thread waits. An undo runs on its step's thread, to which connections may be bound."""
         if not isinstance(actor, threading.Thread):
             return None
-        if self._ended and actor is self._job._root:
-            return self._ended
+        if self._ending.ended and actor is self._job._root:
+            return self._ending.ended
         return next((call.event for call in self._calls.having(State.PARKED) if call.actor is actor and call.event), None)
 
     def _queue(self, call: Call, entry: dict[str, Any]) -> None:
@@ -422,27 +385,27 @@ class Run:
         self._calls.move(call, State.RECORDING)
 
     def _record_abandoned(self) -> None:
-        while self._abandoned and not self._stop:
+        while self._abandoned and not self._ending.reason:
             call = self._abandoned.pop(0)
             self._queue(call, call.entry or {})
 
     def _park(self, call: Call) -> None:
         if call.has_left and not call.is_rollback:
             self._calls.discard(call)
-        elif self._unwinding or self._is_closed:
-            self._calls.release(call, State.RELEASED, self._error_for_calls())
+        elif self._ending.unwinding or self._is_closed:
+            self._calls.release(call, State.RELEASED, self._ending.error_for_calls())
         elif not call.is_in_the_way:
             self._calls.move(call, State.PARKED)
-        elif self._rollbacks and not self._stop:
-            self._calls.release(call, State.RELEASED, _rolled_back(call))
+        elif self._compensation.rollbacks and not self._ending.reason:
+            self._calls.release(call, State.RELEASED, rolled_back(call))
         else:
-            self._rejection = self._rejection or _CANCELLED
+            self._ending.rejection = self._ending.rejection or CANCELLED
             self._calls.release(call, State.RELEASED, Suspended())
 
     def _park_unwanted(self) -> None:
         job = self._job
-        is_overtaken = self._rollback or job._is_continuing
-        if is_overtaken or job._is_cancelling or self._ended:
+        is_overtaken = self._compensation.rollback or job._is_continuing
+        if is_overtaken or job._is_cancelling or self._ending.ended:
             for call in self._calls.having(State.ASKED, State.WAITING, State.ABANDONED, *([State.READY] if is_overtaken else [])):
                 if not self._may_go_on(call):
                     self._park(call)
@@ -450,29 +413,29 @@ class Run:
     def _may_go_on(self, call: Call) -> bool:
         job = self._job
         if call.is_rollback:
-            return not self._rollback and (call.state is State.READY or not job._is_cancelling)
+            return not self._compensation.rollback and (call.state is State.READY or not job._is_cancelling)
         if call.state is State.READY:
             return False
         if call.must_finish or (call.undo and call.is_resumed()):
             # After the handler's failure, the mark stays, and a replay or a cancel makes the next attempt.
-            return not (self._error and call.is_retry) or job._is_cancelling or bool(self._rollbacks)
+            return not (self._ending.error and call.is_retry) or job._is_cancelling or bool(self._compensation.rollbacks)
 
-        if self._rollback or job._is_continuing:
+        if self._compensation.rollback or job._is_continuing:
             return False
-        if self._ended:
+        if self._ending.ended:
             return call.state is State.ASKED and not (job._is_cancelling or call.is_retry or call.cancels_children)
         return call.state is State.ABANDONED or bool(call.children and call.children.are_added())
 
     def _next_request(self) -> Request:
         if self._is_closed:
             return None
-        if not (self.history.is_loaded or self._stop):
-            return partial(self._attempt, self._server.load)
+        if not (self.history.is_loaded or self._ending.reason):
+            return partial(self._send, self._server.load)
         if self._direct:
             return self._next_of_direct(self._direct)
 
         # Fast path for each step of a handler without branches.
-        if len(self._calls) == 1 and not (self._stop or self._ended or self._overdue):
+        if len(self._calls) == 1 and not (self._ending.reason or self._ending.ended or self._overdue):
             [call] = self._calls
             if call.state is State.RECORDING:
                 return partial(self._record, [call])
@@ -480,10 +443,10 @@ class Run:
                 self._turns.hand_over(call)
                 return None
 
-        for call in self._calls.having(State.ASKED, State.WAITING) if not self._stop else ():
+        for call in self._calls.having(State.ASKED, State.WAITING) if not self._ending.reason else ():
             self._look_up(call)
         if self._overdue:
-            return partial(self._attempt, self._cancel_overdue)
+            return partial(self._send, self._cancel_overdue)
 
         self._turns.begin_check()
         self._park_unwanted()
@@ -493,37 +456,38 @@ class Run:
         if retrying := self._calls.having(State.RETRYING):
             return partial(self._report_retries, retrying[:BATCH_JOBS_MAX])
         if preparation:
-            return partial(self._attempt, preparation)
+            return partial(self._send, preparation)
 
         for call in self._calls.having(State.ADDING):
-            if not self._stop:
+            if not self._ending.reason:
                 return partial(self._add_children, call)
             self._park(call)
 
         self._check_abandoned()
-        if self._turns.must_give_way() and not self._ended:
+        if self._turns.must_give_way() and not self._ending.ended:
             self.stop(Snooze(1))
-        if not self._stop and (self._rollback or self._job._is_cancelling) and self._compensate():
+        if not self._ending.reason and (self._compensation.rollback or self._job._is_cancelling) and self._compensation.advance():
             return self._next_request()
 
         if self._job._is_cancelling:
-            is_over = self._has_outrun_cancel()
+            is_over = self._compensation.has_outrun_cancel()
         else:
-            is_over = bool(self._ended or self._job._is_continuing) and not (self._rollbacks or self._calls.has_unfinished())
-        if is_over and not self._ended:
-            self.stop(_CONTINUED)
-        return self._next_of_end() if self._stop or is_over else self._next_of_waits()
+            is_unfinished = self._compensation.rollbacks or self._calls.has_unfinished()
+            is_over = bool(self._ending.ended or self._job._is_continuing) and not is_unfinished
+        if is_over and not self._ending.ended:
+            self.stop(CONTINUED)
+        return self._next_of_end() if self._ending.reason or is_over else self._next_of_waits()
 
     def _next_of_direct(self, call: Call) -> Request:
         """Advances a client call that blocks the handler's loop."""
-        if call.state is State.ASKED and not self._stop:
+        if call.state is State.ASKED and not self._ending.reason:
             self._look_up(call)
 
         if call.state is State.ASKED:
-            if self._stop or self._job._is_cancelling or self._rollbacks:
+            if self._ending.reason or self._job._is_cancelling or self._compensation.rollbacks:
                 self._park(call)
             elif late := self._undos.to_mark_late():
-                return partial(self._attempt, partial(self._mark, late))
+                return partial(self._send, partial(self._mark, late))
             elif error := self._path.error_of(call):  # No other branch can move, so waiting for one would not help.
                 self.fail(call, error)
             else:
@@ -532,7 +496,7 @@ class Run:
 
     def _hand_over_ready(self) -> bool:
         """Delivers the ready outcomes in order, and returns whether none is left. After the handler's end, none is held back."""
-        if not (self._stop or self._ended or self._rollback) and (pair := self._calls.receive_beside_wait()):
+        if not (self._ending.reason or self._ending.ended or self._compensation.rollback) and (pair := self._calls.receive_beside_wait()):
             if not self._turns.is_quiet():
                 return False
             problem = f"{pair[0].name} waits for a message while {pair[1].name} is pending too, so events could be lost or reordered"
@@ -543,28 +507,29 @@ class Run:
                     self._park(wait)
 
         while call := self._calls.first_ready():
-            if not (self._ended or self._turns.may_hand_over(call)):
+            if not (self._ending.ended or self._turns.may_hand_over(call)):
                 return False
             if call.is_rollback:
-                self._begin_rollback(call)
+                self._compensation.begin_rollback(call)
+                self._park_unwanted()
             else:
                 self._turns.hand_over(call)
         return True
 
     def _begin_asked(self) -> Request:
         """Lets the new steps and gathers begin. Returns the request that must be sent first, if any."""
-        is_blocked = self._ended or self._calls.count(State.ASKED, State.WAITING, State.PARKED)
+        is_blocked = self._ending.ended or self._calls.count(State.ASKED, State.WAITING, State.PARKED)
         if is_blocked and (late := self._undos.to_mark_late()):
             return partial(self._mark, late)
-        if self._stop or self._is_recording_abandoned():
+        if self._ending.reason or self._is_recording_abandoned():
             return None
 
         asked = self._calls.having(State.ASKED)
-        if self._rollbacks:
-            asked = [call for call in asked if call is self._rollbacks[0] or (call.must_finish and not call.is_rollback)]
-        if not asked or not (self._ended or not self._activity.is_concurrent or self._turns.is_quiet()):
+        if self._compensation.rollbacks:
+            asked = [call for call in asked if call is self._compensation.rollbacks[0] or (call.must_finish and not call.is_rollback)]
+        if not asked or not (self._ending.ended or not self._activity.is_concurrent or self._turns.is_quiet()):
             return None
-        if not (self._job._is_cancelling or self._rollback or self._path.admits(asked)):
+        if not (self._job._is_cancelling or self._compensation.rollback or self._path.admits(asked)):
             return None
 
         if unmarked := [call for call in asked if call.undo and call.name not in self._job._states.marks]:
@@ -575,7 +540,7 @@ class Run:
             return partial(self._announce, [call for call in asked if call.is_step])
 
         for call in asked:
-            if not self._stop:
+            if not self._ending.reason:
                 self._begin(call)
         return None
 
@@ -588,84 +553,12 @@ class Run:
                 subject = "wait" if call.wait else "step"
                 self.fail(call, Permanent("diverged", f"an earlier run cancelled the {subject} {call.name}, and this one waits for it"))
 
-    def _begin_rollback(self, call: Call) -> None:
-        self._rollback = call
-        self._is_compensating = self._undos.have_children_ended = False
-        self.history.pass_by(call.name)
-        self._calls.move(call, State.PARKED)
-        self._park_unwanted()
-
-    def _end_rollback(self, rollback: Call, done: Part) -> None:
-        self._rollback = None
-        self._rollbacks.remove(rollback)
-        self._is_compensating = self._undos.have_children_ended = False
-
-        for call in self._calls.having(State.PARKED):
-            if call in self._rollbacks:
-                self._calls.move(call, State.ASKED)
-            elif call is not rollback:
-                self.history.pass_by(call.name)
-                self._calls.release(call, State.RELEASED, self._error_for_calls() if self._job._is_continuing else _rolled_back(call))
-
-        rollback.part = done
-        self._turns.hand_over(rollback)
-
-    def _compensate(self) -> bool:
-        """Takes the next step of the current rollback, or else of the job's cancel. Returns whether anything has changed."""
-        undos = self._undos
-        rollback = self._rollback
-        if waits := self._calls.having(State.WAITING):
-            # A gather of a cancelled job waits for the end of its children.
-            if undos.have_children_ended or not any(call.children for call in waits) or any(map(_awaits_children, waits)):
-                return False
-            self._calls.add(undos.wait_for_children())
-            return True
-        if self._calls.count(*WORKING, State.ASKED, State.READY, State.ABANDONED) or self._has_outrun_cancel():
-            return False
-
-        done = rollback and self.history.find("step", f"{rollback.name}:done")
-        missing = None if done else self._missing_undo()
-        if missing or not (self._is_compensating or self._ended):
-            # A branch that is in I/O may yet declare an undo, or return.
-            if not self._turns.is_at_rest(STUCK_SECONDS if missing else BUSY_SECONDS):
-                return False
-        self._is_compensating = True
-
-        if rollback and done:
-            self._end_rollback(rollback, done)
-        elif missing:
-            self.stop(missing)
-        elif following := undos.next_call(rollback):
-            self._calls.add(following)
-        else:
-            self.stop(_CANCELLED)
-        return True
-
-    def _missing_undo(self) -> BaseException | None:
-        """Returns the error that keeps the undos from beginning, because this run may not know them all."""
-        error = self._undos.undeclared()
-        if not error and self._job._claim.get("cleanup") and (name := self._path.unasked_part()) and self.history.find("step", name):
-            # Version 0.4.0 set no marks, so any recorded step may have an undo.
-            error = Permanent("diverged", f"the cancel has not reached the step {name}, which may have an undo (try: revert the deploy)")
-
-        causes = (each for each in (self._rejection, self._error) if isinstance(each, Exception))
-        return error and next(causes, error)
-
-    def _has_outrun_cancel(self) -> bool:
-        """Returns whether the handler of a cancelled job has returned without needing anything that the cancel forbids."""
-        job = self._job
-        if not (job._is_cancelling and self._ended) or self._error or self._rejection or self._is_compensating or job._follow_ups:
-            return False
-        if self._unawaited or any(call.state is not State.RELEASED for call in self._calls):
-            return False
-        return not (self.history.find("step", CANCEL_RECORD) or self._divergence())
-
     def _next_of_waits(self) -> Request:
         job = self._job
         waits = [call for call in self._calls.having(State.WAITING) if not (job._is_cancelling and call.children)]
         is_working = self._calls.count(*WORKING, State.ABANDONED)
         if not waits:  # A wait that the handler has cancelled must not time out during a later step.
-            return partial(self._attempt, partial(self._poll, [])) if is_working and self._sent[0] else None
+            return partial(self._send, partial(self._poll, [])) if is_working and self._sent[0] else None
 
         if self._calls.count(State.READY, State.ASKED) or not self._turns.is_quiet():
             return None
@@ -674,14 +567,14 @@ class Run:
             return self._next_request()
 
         # A request that lacks a wait of the previous delivery would restart the clock of that wait.
-        if not (job._is_cancelling or self._rollback):
+        if not (job._is_cancelling or self._compensation.rollback):
             if (self._path.unasked_wait() and not self._turns.is_at_rest()) or not self._path.admits(waits):
-                return self._next_of_end() if self._stop else None
+                return self._next_of_end() if self._ending.reason else None
 
         sent, changes, sent_at = self._sent
         seconds = sent_at + POLL_SECONDS - time.monotonic()
         if waits != sent or seconds <= 0 or (not is_working and changes != self._activity.changes):
-            return partial(self._attempt, partial(self._poll, waits))
+            return partial(self._send, partial(self._poll, waits))
 
         self._driver.wake_later(seconds)
         if is_working or not self._turns.is_at_rest(STUCK_SECONDS if job._is_patient else BUSY_SECONDS):
@@ -691,76 +584,44 @@ class Run:
             problem = "a timeout of asyncio or of a future surrounds the wait, and would never fire while the job is suspended"
             self.stop(blame(Permanent("invalid", f"{problem} (try: pass seconds to the wait, or use select)"), Blame(timed[0].name)))
         else:
-            self._suspend([call.wait or {} for call in waits])
-            self._busy = set() if self._ended else self._turns.busy() or set()
+            self._suspend([call.wait or {} for call in waits], set() if self._ending.ended else self._turns.busy() or set())
         return self._next_of_end()
 
-    def _suspend(self, waits: list[dict[str, Any]]) -> None:
-        if not self._stop:
-            self._suspension = {"any": waits, "seen": self._turns.seen, **self._knowledge()}
-            self.stop(Suspended())
+    def _suspend(self, waits: list[dict[str, Any]], busy: set[Actor]) -> None:
+        self._ending.suspend({"any": waits, "seen": self._turns.seen, **self._knowledge()}, busy)
 
     def _knowledge(self) -> dict[str, Any]:
         """Returns the field without which the server does not suspend a cancelled job."""
         return {"cancelling": True} if self._job._is_cancelling else {}
 
     def _next_of_end(self) -> Request:
-        if self._calls.count(*WORKING, State.READY) or (not self._stop and self._calls.count(State.ASKED)):
+        if self._calls.count(*WORKING, State.READY) or (not self._ending.reason and self._calls.count(State.ASKED)):
             return None
-        if not self._ended:
-            return self._next_of_leaving()
+        if not self._ending.ended:
+            return None if self._ending.leave_handler() else self._give_up
 
-        if self._has_missed_cancel and self._job._is_cancelling:
-            self.must_rerun = True
-        elif self._suspension:
+        if self._ending.has_missed_cancel and self._job._is_cancelling:
+            self._ending.must_rerun = True
+        elif self._ending.suspension:
             return self._end_suspended
         elif error := self._divergence():
             # A branch that has lost a race may still be in I/O, and reach the missing part afterwards.
             if not self._turns.is_at_rest():
                 return None
-            self._stop = error
+            self._ending.reason = error
         elif self._abandon_gathers():
             return self._next_request()
 
-        for call in self._calls.having(State.PARKED) if not (self._error or self._stop) else ():
+        for call in self._calls.having(State.PARKED) if not (self._ending.error or self._ending.reason) else ():
             if call.is_retry and not call.part:
                 log.warning("job %s: the handler has ended, so the failed step %s gets no further attempt", self._job._label, call.name)
         self._close()
         return None
 
-    def _next_of_leaving(self) -> Request:
-        """Ends the handler of a run that has stopped."""
-        turns = self._turns
-        if not self._unwinding:
-            # Wait until the handler is quiet: code that has just received an outcome may be about to return.
-            if self._suspension or turns.is_quiet():
-                self._unwind()
-        elif time.monotonic() - self._left_at > STUCK_SECONDS:
-            return self._give_up
-        elif turns.is_quiet():
-            self._has_reacted = True
-            # Code in I/O may be the main line, for which the suspended branches have lost a race. Or it may be cleaning up.
-            if turns.busy() == set() if self._busy else (not self._has_raised or turns.is_at_rest()):
-                self._busy = set()
-                self._interrupt()
-
-        turns.look_again()
-        return None
-
-    def _interrupt(self) -> None:
-        self._job._is_left = self._has_raised = True
-        self._activity.disturb()
-        interrupt(self._job, self._activity.own_actors())
-
-    def _stuck(self) -> Permanent:
-        problem = "the handler was left for a wait or a stop, but its code outside steps is still busy"
-        if self._busy and self._suspension:
-            problem = f"code outside steps is still busy, so the job cannot be suspended for {self._suspension['any'][0]['name']}"
-        return Permanent("stuck_handler", f"{problem} (try: move I/O into steps, and await branches instead of polling them)")
-
     def _abandon_gathers(self) -> bool:
         """Queues the records that cancel the children which must not outlast the handler. Returns whether there are any."""
-        if self._stop not in (None, _CONTINUED) or (self._error and not is_final(self._error, is_last_attempt(self._job))):
+        error = self._ending.error
+        if self._ending.reason not in (None, CONTINUED) or (error and not is_final(error, is_last_attempt(self._job))):
             return False
 
         for call in self._calls.having(State.PARKED):
@@ -775,22 +636,7 @@ class Run:
         return bool(records)
 
     def _divergence(self) -> Permanent | None:
-        return None if self._error or self._stop not in (None, _CONTINUED) else self._path.error_at_end(self._server.has_recorded)
-
-    def _unwind(self) -> None:
-        """Raises an error in the pending calls.
-
-        Except on an abort, this follows the running steps, because a task group would cancel them.
-        """
-        self._unwinding = self._unwinding or (self._stop if isinstance(self._stop, Permanent) else Suspended())
-        self._left_at = time.monotonic()
-        self._release_pending()
-
-    def _release_pending(self) -> None:
-        self._activity.disturb()
-        for call in self._calls:
-            if call.state not in (State.RUNNING, State.RELEASED):
-                self._calls.release(call, State.RELEASED, self._error_for_calls())
+        return self._path.error_at_end() if self._ending.is_success else None
 
     def _abort(self, error: BaseException) -> None:
         """Ends the run without waiting for its steps, whose results could not be recorded."""
@@ -801,22 +647,18 @@ class Run:
         self.interrupted = [call.name for call in running if not call.children]
         interrupt(self._job, [call.task for call in running if call.task])
 
-        self._stop = error
-        self._unwinding = error if isinstance(error, (Exception, Stopped)) else Suspended()
-        self._suspension = None
-        self._busy = set()
-        self.must_rerun = False
+        self._ending.abort(error)
         self._close()
 
     def _close(self) -> None:
         self._is_closed = self._driver.is_closed = True
-        if self._unwinding and self._ended:  # The remaining branches may hold limiters, and wait for what will never happen.
+        if self._ending.unwinding and self._ending.ended:  # The remaining branches may hold limiters, and wait for what will never happen.
             interrupt(self._job, self._activity.own_actors() - self._calls.actors.keys() - {self._job._root})
-        self._release_pending()
-        if self._ended:
-            self._ended.set()
+        self._ending.release_calls()
+        if self._ending.ended:
+            self._ending.ended.set()
 
-    async def _attempt(self, request: Callable[[], Awaitable[None]]) -> None:
+    async def _send(self, request: Callable[[], Awaitable[None]]) -> None:
         """Sends a request whose failure stops the run."""
         try:
             await request()
@@ -899,7 +741,7 @@ class Run:
 
         with self._lock:
             waits = [call for call in self._calls.having(State.WAITING) if call.must_finish or not self._job._is_cancelling]
-            self._suspend([room, *(call.wait or {} for call in waits)])
+            self._suspend([room, *(call.wait or {} for call in waits)], set())
             for call in calls:
                 self._park(call)
 
@@ -953,12 +795,12 @@ class Run:
         if call.is_step:
             with self._lock:
                 self._calls.end_backoff(call)
-        elif _awaits_children(call):
+        elif call.awaits_children:
             with self._lock:
                 self._calls.discard(call)
                 self._undos.have_children_ended = True
                 gathers = [each for each in self._calls.having(State.WAITING) if each.children]
-            if not self._rollback:
+            if not self._compensation.rollback:
                 await self._server.read(type="child")
             for gather in gathers:
                 await self._conclude(gather)
@@ -976,9 +818,9 @@ class Run:
                 raise lost(type, name)
 
     async def _end_suspended(self) -> None:
-        assert self._suspension
-        if (await self._server.call("wait", self._suspension))["state"] == "running":
-            self.must_rerun = True
+        assert self._ending.suspension
+        if (await self._server.call("wait", self._ending.suspension))["state"] == "running":
+            self._ending.must_rerun = True
         else:
             self._job._suspend()
 
@@ -988,17 +830,9 @@ class Run:
 
     async def _give_up(self) -> None:
         """Has the worker abandon a handler that does not end, and report the run's outcome."""
-        error = self._stop if isinstance(self._stop, Permanent) else self._stuck()
-        code = "cancelled" if self._stop is _CANCELLED else error.code
+        error = self._ending.reason if isinstance(self._ending.reason, Permanent) else self._ending.stuck()
+        code = "cancelled" if self._ending.reason is CANCELLED else error.code
         await self._server.call("give_up", {"code": code, "message": str(error)})
         with self._lock:
             self._abort(error)
-            self._interrupt()
-
-
-def _awaits_children(call: Call) -> bool:
-    return call.wait is not None and call.wait["for"] == "cancelled_children"
-
-
-def _rolled_back(call: Call) -> BaseException:
-    return blame(Permanent("rolled_back", "a rollback has overtaken the call"), Blame(call.name, "rolled_back"))
+            self._ending.interrupt_handler()

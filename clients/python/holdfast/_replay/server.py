@@ -41,7 +41,6 @@ class Server:
         self._lock = lock
         self.mailbox, self._send = job._link or (_background_mailbox(os.getpid()), self._send_blocking)
         self.loop = self.mailbox.loop
-        self.has_recorded = False
 
     async def load(self) -> None:
         cached, self._job._cached_history = self._job._cached_history, None
@@ -194,7 +193,7 @@ class Server:
             self._history.keep(new)
             self._job._attempt = 1
             self._job._failures = 0
-            self.has_recorded = True
+            self._history.has_grown = True
 
     async def _send_blocking(self, verb: str, fields: dict[str, Any]) -> dict[str, Any]:
         return self._job._tell(verb, **fields)

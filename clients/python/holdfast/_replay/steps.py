@@ -25,7 +25,7 @@ from .history import CHILDREN_MAX, Part, output_of
 from .mode import ASYNC, BLOCKING, Mode
 from .run import Run
 from .step.attempts import Attempts, Code
-from .step.closures import LateVariable, frozen
+from .undo.closures import LateVariable, frozen
 
 log = logging.getLogger("holdfast")
 
@@ -246,7 +246,7 @@ class Steps:
         return call
 
     async def _rollback(self, call: Call) -> None:
-        call.is_rollback = call.must_finish = True
+        call.is_rollback = True
         await self._wait_for(call)
 
     async def _own_step(self, call: Call, function: Callable[[str], Any]) -> Any:

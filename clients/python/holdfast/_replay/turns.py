@@ -13,7 +13,7 @@ from .calls import Calls
 from .delivery import Actor, Delivery
 from .history import History, Order, Part, order_of, seconds_between
 from .thresholds import BUSY_SECONDS, QUIET_SECONDS
-from .undos import Undos
+from .undo.undos import Undos
 
 
 class Turns:

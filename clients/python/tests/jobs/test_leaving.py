@@ -11,8 +11,9 @@ from types import SimpleNamespace
 
 import pytest
 from holdfast import Permanent, Worker, current_job, run_twice
-from holdfast._replay import run
+from holdfast._replay import ending, run
 from holdfast._replay.branches import leaving
+from holdfast._replay.undo import compensation
 from waiting import LIMIT, until, until_state
 lazy import anyio
 
@@ -129,7 +130,7 @@ def test_leaving_a_handler_spares_a_thread_that_has_the_id_of_an_ended_branch():
 def test_a_handler_that_polls_a_waiting_branch_is_stopped(client, monkeypatch):
     worker = Worker(client, "q")
     monkeypatch.setattr(run, "BUSY_SECONDS", 0)
-    monkeypatch.setattr(run, "STUCK_SECONDS", 0.3)
+    monkeypatch.setattr(ending, "STUCK_SECONDS", 0.3)
 
     @worker.workflow
     async def poll():
@@ -151,7 +152,7 @@ def test_a_handler_that_polls_a_waiting_branch_is_stopped(client, monkeypatch):
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_cancel_ends_a_handler_that_is_busy_outside_steps(client, start, monkeypatch, is_async):
     worker, has_begun = Worker(client, "q", lease_seconds=1), threading.Event()
-    monkeypatch.setattr(run, "BUSY_SECONDS", 0)
+    monkeypatch.setattr(compensation, "BUSY_SECONDS", 0)
 
     async def on_loop():
         has_begun.set()

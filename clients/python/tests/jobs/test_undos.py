@@ -231,3 +231,17 @@ def test_a_blocking_submission_of_a_cancelled_async_handler_does_not_block_its_u
     job = order.submit()
     worker.drain()
     assert (job.refresh()["state"], effects) == ("cancelled", ["refunded"])
+
+
+def test_a_cancelled_workflow_begins_no_effect_outside_steps(client):
+    worker, effects = Worker(client, "q"), []
+
+    @worker.workflow
+    def report():
+        job = current_job()
+        job.steps.run("charge", lambda key: client.cancel("q", job.id), undo=lambda key, result: effects.append("refunded"))
+        job.effect("report", probe=bool, run=effects.append)
+
+    job = report.submit()
+    worker.drain()
+    assert (job.refresh()["state"], effects) == ("cancelled", ["refunded"])

@@ -8,7 +8,7 @@ import in_child
 import pytest
 from front import error
 from holdfast import AsyncClient, Client, HoldfastError, NewJob, Suspended, WaitTimedOut, Worker, current_job
-from holdfast._replay import run
+from holdfast._replay import ending
 from waiting import LIMIT, events, until, until_state
 
 
@@ -180,7 +180,7 @@ def test_nothing_follows_a_wait_whose_answer_a_heartbeat_overtakes(client, front
 
 
 def test_a_handler_that_goes_on_after_its_wait_loses_its_slot(client, start, monkeypatch):
-    monkeypatch.setattr(run, "STUCK_SECONDS", 0.2)
+    monkeypatch.setattr(ending, "STUCK_SECONDS", 0.2)
     worker, release = Worker(client, "q", lease_seconds=2), threading.Event()
     worker.on("next")(lambda job: None)
 

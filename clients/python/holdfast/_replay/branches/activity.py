@@ -18,6 +18,7 @@ from types import FrameType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
+from ..._client import recording
 from ..._values.lazy_imports import is_application
 from ..delivery import Actor, Delivery, _current, _stepping
 from ..thresholds import QUIET_SECONDS, QUIET_TURNS
@@ -166,41 +167,42 @@ class Activity:
         states: dict[threading.Thread, tuple[str, object]] = {}
         # Look twice, because a thread may start or wake another one, and block, between the looks at the two threads.
         for _ in range(2):
-            hosts = {getattr(loop, "_thread_id", None) for loop in self._loops}
-            threads = [each for each in self._own_threads(inside) if each not in inside and (each.ident is None or each.ident not in hosts)]
+            threads = {each: has_work for each, has_work in self._candidates(inside).items() if each not in inside and self._is_own(each)}
             frames = sys._current_frames() if threads else {}
-            states = {each: _state_of(frames.get(each.ident or 0)) for each in threads}
+            states = {each: _state_of(frames.get(each.ident or 0), has_work) for each, has_work in threads.items()}
             if not states or any(state == "running" for state, _ in states.values()):
                 break
         return states
 
-    def _own_threads(self, inside: Container[Actor]) -> set[threading.Thread]:
+    def _candidates(self, inside: Container[Actor]) -> dict[threading.Thread, bool]:
+        """Returns the threads that may be branches, each with whether its pool has work for it."""
         job = self._job
-        threads = {actor for actor in self._actors if isinstance(actor, threading.Thread)}
-        # A thread that has made no call may be a branch that begins with I/O, but it may also be the helper of a library.
+        threads = {actor: False for actor in self._actors if isinstance(actor, threading.Thread)}
         is_plain = isinstance(job._root, threading.Thread)
-        for each in list(job._threads):
-            if isinstance(each, threading.Thread):
-                threads.update([each] if self._has_threads or (is_plain and job._root not in inside) else [])
-            elif self._has_threads or is_plain:
-                threads.update(list(vars(each)["_threads"]))
+        for runner, work in list(job._threads.items()) if self._has_threads or is_plain else ():
+            if not isinstance(runner, threading.Thread):
+                has_work = runner._shutdown or not all(future.running() or future.done() for future in work)
+                threads.update(dict.fromkeys(list(runner._threads), has_work))
+            # A thread that has made no call may be a branch that begins with I/O, but it may also be the helper of a library.
+            elif self._has_threads or job._root not in inside:
+                threads[runner] = False
+        return threads
 
-        alive = threading.enumerate() if threads - {job._root} else []  # Unlike `is_alive`, includes a thread that is starting.
+    def _is_own(self, thread: threading.Thread) -> bool:
+        if any(getattr(loop, "_thread_id", None) == (thread.ident or 0) for loop in self._loops):  # The loop's tasks are probed instead.
+            return False
+        if thread is self._job._root:
+            return not self._job._has_ended
 
-        def is_own(thread: threading.Thread) -> bool:
-            if thread is job._root:
-                return not job._has_ended
-            owner = job_of(thread)
-            return thread in alive and (owner in (None, job) or owner._has_ended)
-
-        return set(filter(is_own, threads))
+        owner = job_of(thread)
+        return (owner in (None, self._job) or owner._has_ended) and thread.is_alive()
 
 
 def _is_pooled(actor: Actor) -> bool:
     return getattr(getattr(actor, "_target", None), "__module__", None) == _POOL_MODULE
 
 
-def _state_of(frame: FrameType | None) -> tuple[str, object]:
+def _state_of(frame: FrameType | None, has_work: bool) -> tuple[str, object]:
     """Returns a thread's state and code position.
 
     The state is `blocked` if only another branch can wake the thread, `queued` if that takes the release of a semaphore, `deadline` if the
@@ -214,7 +216,7 @@ def _state_of(frame: FrameType | None) -> tuple[str, object]:
     function = frame.f_code.co_name
     names = frame.f_locals
     subject = names.get("self")
-    if function == "_worker" and "work_item" not in names and "work_queue" in names and names["work_queue"].empty():
+    if function == "_worker" and "work_item" not in names and not has_work:
         return "blocked", None
     if function == "join" and subject in threading.enumerate():  # Otherwise the joined thread is ending.
         return "blocked" if names.get("timeout") is None else "io", None
@@ -239,8 +241,9 @@ def _module_of(frame: FrameType) -> str:
 def _is_own_wait(callers: Iterable[FrameType]) -> bool:
     """Returns whether the application itself waits for an event, a queue or a future. A library does that for I/O."""
     for frame in callers:
-        if (package := _module_of(frame).partition(".")[0]) != "anyio" and package not in sys.stdlib_module_names:
-            return is_application(_module_of(frame), frame.f_globals)
+        module = _module_of(frame)
+        if (package := module.partition(".")[0]) not in sys.stdlib_module_names and package != "anyio" and module != recording.__name__:
+            return is_application(module, frame.f_globals)
     return True
 
 

@@ -4,7 +4,7 @@ import hashlib
 import itertools
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from ..._client import job_rules
@@ -31,8 +31,8 @@ class OwnCalls:
         # No run follows a handler that has returned, so the calls of its remaining branches need no record.
         return can_have_steps and job._is_workflow and not _stepping.get() and not job._has_succeeded
 
-    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor) -> None:
-        self._job._threads.add(runner)
+    def note_branch(self, runner: threading.Thread | ThreadPoolExecutor, *work: Future[Any]) -> None:
+        self._job._threads.setdefault(runner, []).extend(work)
 
     def next_name(self, verb: str, subject: str | None) -> str:
         prefix = verb if subject is None else f"{verb}:{subject}"

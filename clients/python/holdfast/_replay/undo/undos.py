@@ -1,10 +1,10 @@
 """The undos that a run has declared, and the order of the calls that a rollback or a cancel makes."""
 
-from .._values.endings import Permanent
-from .call import Call
-from .delivery import Delivery
-from .history import CANCEL_RECORD, ROLLBACK, History, has_failed_for_good, order_of
-from .mode import ASYNC
+from ..._values.endings import Permanent
+from ..call import Call
+from ..delivery import Delivery
+from ..history import CANCEL_RECORD, ROLLBACK, History, has_failed_for_good, order_of
+from ..mode import ASYNC
 
 
 class Undos:

@@ -1,0 +1,1 @@
+"""The undos of steps: what a run has declared, and when they run."""
