@@ -154,6 +154,21 @@ describe("promises", { concurrency: true }, () => {
     assert.equal(await job.result(0), "fast");
   });
 
+  test("a winner stays one behind a step that a deploy has removed, and I/O without a sign", async (t) => {
+    let isDeployed = false;
+    const { worker, job } = await submitted(t, async ({ steps, log }) => {
+      if (!isDeployed) await log("removed");
+      await log("kept");
+      const winner = await Promise.race([steps.signal("late"), Promise.all([io()]).then(() => log("quote"))]);
+      return steps.signal("go").then(() => winner);
+    });
+    await worker.drain();
+    isDeployed = true;
+    for (const name of ["late", "go"]) await job.signal(name, name);
+    await worker.drain();
+    assert.equal(await job.result(0), "quote");
+  });
+
   test("a signal that has arrived before a step wins, also behind ordinary I/O", async (t) => {
     const { worker, job } = await submitted(t, async ({ steps, log }) => {
       const winner = await Promise.race([log("step"), io().then(() => steps.signal("offer"))]);

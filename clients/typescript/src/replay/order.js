@@ -36,6 +36,8 @@ export function placeAt(time, parts) {
 export class Order {
   /** The highest sequence number delivered to the handler. */
   seen = 0;
+  /** The place of the last recorded outcome that was delivered. */
+  last = -Infinity;
   /** @type {{ call: import("./call.js").Call, outcome: Outcome }[]} Undelivered outcomes, with the next outcome last. */
   #ready = [];
 
@@ -53,7 +55,11 @@ export class Order {
   }
 
   advance() {
-    this.seen = Math.max(this.seen, this.#ready.pop()?.outcome.part?.sequence ?? 0);
+    const part = this.#ready.pop()?.outcome.part;
+    if (!part) return;
+
+    this.last = placeOf(part);
+    this.seen = Math.max(this.seen, part.sequence ?? 0);
   }
 
   clear() {

@@ -93,11 +93,8 @@ export class Run {
   #rejection;
   #rejectedCalls = 0;
   #hasEndedUncancelled = false;
-  /** Whether an outcome was delivered in front of a recorded part that the handler had not requested. */
-  #hasPassedOver = false;
-  /** Remaining time for which outcomes are held back for parts that the handler may never request. */
+  /** Remaining time for which outcomes may be held back in vain. */
   #spareMillis = IO_MILLIS;
-  #isHolding = false;
   #isPolling = false;
   /** Whether the waits have been polled since the handler was last active. */
   #isQuiet = false;
@@ -467,19 +464,18 @@ export class Run {
    */
   #holdsBack(call, { place, part }) {
     const isInIo = this.#activity.ios > 0;
-    const missed = this.path.missedParts(place);
+    // The last outcome has passed over the parts in front of it, unless it belongs to a step that a deploy has added.
+    const passed = this.order.last < place ? this.order.last : -Infinity;
+    const missed = this.path.missedParts(place).filter((missed) => placeOf(missed) > passed);
+    const hasUnreadSignal = isInIo && this.#delivery.parts.receivedSignals.some((signal) => placeOf(signal) < place && !this.path.signals.has(signal.name));
+    if (this.#spareMillis <= 0 || (missed.length === 0 && !hasUnreadSignal)) return false;
 
-    if (missed.length > 0 && !this.#hasPassedOver) {
-      const hasLostRace = part !== undefined && missed.some(({ ended }) => Date.parse(part.started) < Date.parse(ended ?? ""));
-      if (this.#patience.waitsFor(isInIo ? CATCH_UP_MILLIS : IDLE_MILLIS) || (hasLostRace && this.#awaitsNeighbours(call.name))) return true;
-      this.#hasPassedOver = true;
-    }
+    const millis = missed.length === 0 ? this.#spareMillis : isInIo ? CATCH_UP_MILLIS : IDLE_MILLIS;
+    const hasLostRace = part !== undefined && missed.some(({ ended }) => Date.parse(part.started) < Date.parse(ended ?? ""));
+    if (this.#patience.waitsFor(millis) || (hasLostRace && this.#awaitsNeighbours(call.name))) return true;
 
-    const isUnread = (/** @type {import("../index.js").PartRecord} */ signal) => placeOf(signal) < place && !this.path.signals.has(signal.name);
-    const wasHolding = this.#isHolding;
-    this.#isHolding = isInIo && (missed.length > 0 || this.#delivery.parts.receivedSignals.some(isUnread)) && this.#patience.waitsFor(this.#spareMillis);
-    if (wasHolding && !this.#isHolding) this.#spareMillis -= this.#patience.idleMillis;
-    return this.#isHolding;
+    this.#spareMillis -= millis;
+    return false;
   }
 
   /** Marks the handler's code as driven by the run until the microtasks have drained, and then delivers the next outcome if one is ready. */
