@@ -111,6 +111,8 @@ class Run:
 
     async def turn(self, call: Call) -> bool:
         """Waits for the call's turn. Returns true if the caller must do the call's work, and false once `call.part` holds the outcome."""
+        if call.state is State.RUNNING and not call.start:
+            return True
         try:
             return await self._turn(call)
         except asyncio.CancelledError:

@@ -76,10 +76,10 @@ class Steps:
         attempts. `max_attempts`, `backoff` and `timeout_seconds` default to the job's, and apply to the undo too. With `timeout_seconds`,
         the function runs on another thread.
         """
-        if not options and has_plain_result(function) and (part := self._replay("step", name)):
+        if not options and self._run.history.replayed and has_plain_result(function) and (part := self._replay("step", name)):
             return cast(T, copy_of(part.get("output")))
 
-        result: T = run_now(self._call(BLOCKING, name, self._step, function, _with_frozen_undo(options)))
+        result: T = run_now(self._call(BLOCKING, name, self._step, function, options and _with_frozen_undo(options)))
         return result
 
     @overload
@@ -227,7 +227,7 @@ class Steps:
         annotation = return_annotation(function)
         code = Code(function, partial(record, annotation=annotation, names_classes=True), **limits)
         if undo is not None:
-            call.undo = partial(self._undo, call, code, annotation, _checked_undo(call.name, undo), contextvars.copy_context())
+            call.undo = partial(self._undo, call, code, annotation, _checked_undo(call, undo), contextvars.copy_context())
         await self._finish_step(call, code)
         return _value_of(call.part, annotation, reading_of(self._job))
 
@@ -356,12 +356,16 @@ def _with_frozen_undo(options: StepOptions) -> dict[str, Any]:
         return {**options, "undo": error}
 
 
-def _checked_undo(name: str, undo: object) -> Callable[..., Any]:
+def _checked_undo(call: Call, undo: object) -> Callable[..., Any]:
+    """Rejects an undo that could not run. Otherwise the mistake would show only after a cancel."""
+    name = call.name
     if isinstance(undo, LateVariable):
         problem = f"the undo of the step {name} uses the variable {undo}, which its loop assigns after the step is called"
         raise Permanent("invalid", f"{problem} (try: use the undo's second argument, which is the step's result)")
     if not job_rules.is_part_name(f"undo:{name}"):
         raise Permanent("invalid", f"the name of a step with an undo has up to 123 characters, not {len(name)}")
+    if inspect.iscoroutinefunction(undo) and not (call.mode.is_async or call.blocked_loop):
+        raise Permanent("async_handler", f"the undo of the step {name} is async (try: await steps.run_async in an async handler)")
 
     try:
         inspect.signature(cast(Callable[..., Any], undo), follow_wrapped=False).bind("key", "result")

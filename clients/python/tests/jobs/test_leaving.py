@@ -189,3 +189,18 @@ def test_a_timeout_around_a_step_does_not_prevent_its_retry():
         return await asyncio.wait_for(job.steps.run_async("quote", lambda key: 1 / (job.attempt - 1)), 60)
 
     assert run_twice(handler, workflow=True) == 1
+
+
+def test_a_timeout_around_slow_io_is_not_one_around_the_pending_wait(client, monkeypatch):
+    worker = Worker(client, "q")
+    monkeypatch.setattr(run, "BUSY_SECONDS", 0)
+
+    @worker.workflow(output=True)
+    async def order():
+        loser = asyncio.create_task(current_job().steps.signal_async("never"))
+        await asyncio.wait_for(asyncio.sleep(0.3), 60)
+        return loser.done()
+
+    job = order.submit()
+    worker.drain()
+    assert job.result(0) is False

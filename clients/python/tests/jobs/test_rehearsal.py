@@ -143,6 +143,7 @@ REFUSALS = [
     ("invalid", "lists of names", lambda steps: steps.select("s", channels="cart")),
     ("invalid", "1 to 100 different", lambda steps: steps.select("s")),
     ("invalid", "1 to 100 different", lambda steps: steps.select("s", channels=["a"], signals=["a"])),
+    ("async_handler", "is async", lambda steps: steps.run("a", never, undo=coroutine)),
     ("nested_step", "a follow-up", lambda steps: steps.run("a", lambda key: current_job().follow_up("k"))),
     ("nested_step", "inside the step a", lambda steps: steps.run("a", lambda key: steps.sleep("s", 1))),
 ]

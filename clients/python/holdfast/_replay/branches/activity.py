@@ -115,8 +115,11 @@ class Activity:
         threads = self._threads(inside)
         self.has_queued_task = not self._queued_loops.isdisjoint(loops)
         self.has_queued_thread = any(_is_queued(*each) for each in threads.values())
-        self.has_timer = not self._timed_loops.isdisjoint(loops) or any(state == "deadline" for state, _ in threads.values())
-        return tasks.union(thread for thread, (state, _) in threads.items() if state not in ("blocked", "queued"))
+
+        # While any code is in I/O, the timeout may be meant for that.
+        states = {state for state, _ in threads.values()} - {"blocked", "queued"}
+        self.has_timer = not tasks and (states == {"deadline"} or not (states or self._timed_loops.isdisjoint(loops)))
+        return tasks.union(thread for thread, (state, _) in threads.items() if state in states)
 
     def _live_loops(self, blocked: Container[asyncio.AbstractEventLoop]) -> list[asyncio.AbstractEventLoop]:
         return [loop for loop in self._loops if loop.is_running() and loop not in blocked]
