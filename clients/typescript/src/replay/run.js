@@ -44,6 +44,8 @@ const NAMED_STEPS_MAX = 5;
 // An import of `node:process` would open the standard streams, and make standard input non-blocking.
 const { nextTick } = process;
 const SETTLED = Promise.resolve();
+/** The error for the calls of a run that is over. Runs share it, because capturing a stack is slow. */
+const OVER = new Stopped("lease_lost");
 
 export class Run {
   order = new Order();
@@ -52,6 +54,7 @@ export class Run {
   /** @type {Set<string>} The steps that have begun and are not recorded yet. */
   runningSteps = new Set();
   hasRecorded = false;
+  isLoaded = false;
   /** @type {Ending | undefined} */
   ending;
   /** @type {Stop | undefined} */
@@ -89,7 +92,7 @@ export class Run {
   #holds = 0;
   /** @type {Promise<void> | undefined} */
   #loaded;
-  /** @type {unknown} The error that a new call gets, once the run is stopped or over. */
+  /** @type {Error | undefined} The error that a new call gets, once the run is stopped or over. */
   #rejection;
   #rejectedCalls = 0;
   #hasEndedUncancelled = false;
@@ -168,7 +171,7 @@ export class Run {
 
     // The losers are rejected, so that their branches release what they hold, such as a limiter.
     const hasLosers = this.#calls.size > 0;
-    if (!this.stop) this.#rejectAll(new Stopped("lease_lost"));
+    if (!this.stop) this.#rejectAll(OVER);
     if (this.stop || hasLosers || !this.#isUnwound) await this.#awaitUnwinding();
     this.#activity.close();
     this.#patience.close();
@@ -226,7 +229,7 @@ export class Run {
     if (kind !== "undo") this.#noteIfLate(name);
 
     outsideHandler(() => {
-      if (this.#rejection) return void (++this.#rejectedCalls <= REJECTED_CALLS_MAX && this.#reject(call, this.#rejection));
+      if (this.#rejection) return void (++this.#rejectedCalls <= REJECTED_CALLS_MAX && this.#reject(call, unwinding(this.#rejection)));
       this.#noteActivity();
       if (this.ending) call.isAwaited = call.isLate = true;
       work(call).then((outcome) => this.#accept(call, outcome), (error) => this.#fail(call, error));
@@ -240,6 +243,7 @@ export class Run {
       await this.#delivery.parts.load();
       const recorded = this.#delivery.parts.all();
       this.path.expect(recorded);
+      this.isLoaded = true;
 
       if (!recorded.some((part) => isEndedAs(part, "cancelled"))) return;
       this.halt({ error: diverged("the job has begun its cleanup under version 0.4.0", "replay it on a worker with the 0.4.0 library") });
@@ -341,6 +345,7 @@ export class Run {
     this.stop = stop;
     this.order.clear();
     this.#rejectAll(stop.raised ?? stop.error);
+    this.wake();
   }
 
   /**
@@ -378,7 +383,7 @@ export class Run {
   }
 
   get #activeWaits() {
-    return this.#waits.pending.values().filter(({ call }) => this.#mayGoOn(call) && (!this.ending || this.#outlastsHandler(call))).toArray();
+    return [...this.#waits.pending].filter(({ call }) => this.#mayGoOn(call) && (!this.ending || this.#outlastsHandler(call)));
   }
 
   /** @param {Call} call */
@@ -413,7 +418,7 @@ export class Run {
     if (this.#abandoned.length > 0) return this.#recordAbandoned();
     if (!this.#checkReceives()) return;
 
-    const starts = this.#starts.keys().filter((call) => this.#mayGoOn(call)).toArray();
+    const starts = [...this.#starts.keys()].filter((call) => this.#mayGoOn(call));
     const waits = this.#activeWaits;
     if (!this.#checkPath([...starts, ...waits.map(({ call }) => call)])) return;
     if (starts.length > 0 && this.#attempt.isStopping) return this.retry(starts[0].name, new Snooze(0));
@@ -724,12 +729,8 @@ export class Run {
   /** @param {unknown} error */
   #rejectAll(error) {
     this.#hasEndedUncancelled = !this.#attempt.isCancelled;
-    this.#rejection = error instanceof Error ? unwinding(error) : unwinding(new Stopped("lease_lost"));
-    for (const call of this.#calls) {
-      call.isAwaited = true;
-      this.#reject(call, this.#rejection);
-    }
-    this.wake();
+    this.#rejection = error instanceof Error ? error : OVER;
+    for (const call of this.#calls) this.#reject(call, unwinding(this.#rejection));
   }
 
   /**

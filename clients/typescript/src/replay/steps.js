@@ -90,7 +90,7 @@ export class Steps {
 
     /** @type {Record<keyof import("../index.js").Steps, (name: string, ...rest: any[]) => any>} */
     this.calls = {
-      run: (name, code, options) => run.ask(name, "step", (call) => this.#step(call, code, options ?? {})),
+      run: (name, code, options) => run.ask(name, "step", (call) => this.#step(call, code, options ?? undefined)),
       gather: (name, jobs, options) => run.ask(name, "gather", (call) => this.#gather(call, jobs, options ?? {})),
       sleep: (name, seconds) => run.ask(name, "sleep", (call) => this.#sleep(call, seconds)),
       signal: (name, options) => run.ask(name, "signal", (call) => this.#signal(call, options ?? {})),
@@ -129,7 +129,7 @@ export class Steps {
    * @param {Call} call
    * @param {any} [options]
    */
-  #admit(call, options = {}) {
+  #admit(call, options) {
     const { name, kind } = call;
     const { claim } = this.#attempt;
 
@@ -139,6 +139,8 @@ export class Steps {
 
     this.#reserve(name);
     call.ownsName = true;
+    if (options === undefined) return;
+
     checkOptions(`the ${kind} ${name}`, options, OPTIONS[kind] ?? [], invalid);
     if (options.signal) this.#abortOn(call, options.signal);
   }
@@ -190,7 +192,7 @@ export class Steps {
   /**
    * @param {Call} call
    * @param {(key: string) => unknown} code
-   * @param {import("../index.js").StepOptions<unknown>} options
+   * @param {import("../index.js").StepOptions<unknown>} [options]
    * @returns {Promise<Outcome>}
    */
   async #step(call, code, options) {
@@ -198,13 +200,14 @@ export class Steps {
     this.#admit(call, options);
     if (typeof code !== "function") throw invalid(`the step ${name} needs a function, such as (key) => charge(order, key)`);
 
+    call.abandon = async () => (this.#run.runningSteps.has(name) ? undefined : this.#recordAbandoned(call));
+    if (!options) return this.#stepOutcome(call, code, {});
+
     const { maxAttempts, backoff, undo, signal } = options;
     const timeoutSeconds = toSeconds("timeoutSeconds", options.timeoutSeconds);
     const fields = toFields({ maxAttempts, backoff, timeoutSeconds });
     checkFields(fields, "", "a step");
     const settings = { maxAttempts: maxAttempts ?? undefined, backoff: fields.backoff, timeoutSeconds: timeoutSeconds ?? undefined };
-
-    call.abandon = async () => (this.#run.runningSteps.has(name) ? undefined : this.#recordAbandoned(call));
     if (undo === undefined) return this.#stepOutcome(call, code, { ...settings, signal });
 
     if (typeof undo !== "function") throw invalid(`the undo of the step ${name} must be a function, such as (key, payment) => refund(payment, key)`);
@@ -221,7 +224,7 @@ export class Steps {
    */
   async #stepOutcome(call, code, settings) {
     const { name } = call;
-    await this.#load(call);
+    if (!this.#run.isLoaded || this.#parts.get("step", name)?.error) await this.#load(call);
 
     const part = this.#parts.get("step", name) ?? (await new Step(this.#run, this.#delivery, call, code, settings).finish());
     if (part.state !== "failed") return at(part, { value: restore(part, outputOf(part), this.#attempt.handling.toHandle) });
