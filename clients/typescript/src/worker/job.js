@@ -179,7 +179,12 @@ export class Attempt {
     const { timeoutSeconds } = this.job;
     Object.assign(this.job, { steps: this.steps });
     await this.effect?.catch(() => {});
-    if (await this.#replay?.leave()) return (this.isOver = true);
+
+    if (await this.#replay?.leave()) {
+      // The lease has ended, so a leftover branch must not reach the server.
+      this.stopped ??= unwinding(new Stopped("lease_lost"));
+      return (this.isOver = true);
+    }
 
     if (this.result) this.claim.result = { state: "reserved", ...this.claim.result, ...this.result };
     this.followUps = [];
