@@ -108,7 +108,7 @@ class Calls:
             return None
 
         waits = [call for call in self._all
-                 if call.wait and not (call.is_step or call.has_left) and call.state not in (State.RELEASED, State.PARKED)]
+                 if call.wait and not (call.is_step or call.has_left or call.error) and call.state not in (State.RELEASED, State.PARKED)]
         return next(((call, other) for call in waits if call.takes_message for other in waits if other is not call), None)
 
     def has_unfinished(self) -> bool:

@@ -81,7 +81,7 @@ class Turns:
         self._is_reacting = True
         self._history.pass_by(call.name)
         self._activity.disturb()
-        self._calls.release(call, State.RELEASED)
+        self._calls.release(call, State.RELEASED, call.error)
 
     def hand_over_next(self, actor: Actor, type: str, name: str) -> Part | None:
         """Delivers the next recorded outcome to a handler without branches, if that outcome is a success with this type and name."""

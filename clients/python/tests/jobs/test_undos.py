@@ -173,6 +173,20 @@ def test_a_replay_lets_a_loser_in_io_declare_its_undo_before_the_winner_cancels_
     assert (job.refresh()["state"], len(refunds)) == ("cancelled", 1)
 
 
+def test_the_same_overtaken_branch_wins_a_race_in_every_run():
+    winners = []
+
+    async def handler(job):
+        calls = {"b": job.steps.signal_async("b"), "a": job.steps.sleep_async("a", 60), "rollback": job.steps.rollback_async()}
+        tasks = [asyncio.create_task(call, name=name) for name, call in calls.items()]
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        winners.append([task.get_name() for task in done])
+        await job.steps.sleep_async("rest", 60)
+
+    run_twice(handler, workflow=True)
+    assert winners == [["a"]] * 3
+
+
 def test_an_overtaken_branch_that_nothing_awaits_is_not_logged(client, caplog):
     worker = Worker(client, "q")
 

@@ -79,15 +79,17 @@ class Compensation:
         self.rollbacks.remove(rollback)
         self._has_begun = self._undos.have_children_ended = False
 
-        for call in self._calls.having(State.PARKED):
+        # The errors are outcomes, which may decide a race. So they take turns, in an order that every run shares.
+        for call in sorted(self._calls.having(State.PARKED), key=lambda call: call.name):
             if call in self.rollbacks:
                 self._calls.move(call, State.ASKED)
             elif call is not rollback:
                 self._history.pass_by(call.name)
-                self._calls.release(call, State.RELEASED, self._ending.error_for_calls() if self._job._is_continuing else rolled_back(call))
+                call.error = rolled_back(call)
+                self._calls.resolve(call, done)
 
-        rollback.part = done
-        self._turns.hand_over(rollback)
+        rollback.is_rollback = False  # What is left of the call is an ordinary outcome.
+        self._calls.resolve(rollback, done)
 
     def _missing_undo(self) -> BaseException | None:
         """Returns the error that keeps the undos from beginning, because this run may not know them all."""
