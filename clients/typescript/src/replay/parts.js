@@ -127,8 +127,6 @@ export class Parts {
   /** @type {Unrecorded[]} */
   #unrecorded = [];
   #isRecording = false;
-  /** @type {AbortController | undefined} */
-  #interrupted;
 
   /**
    * @param {import("./link.js").Attempt} attempt
@@ -307,11 +305,6 @@ export class Parts {
     return isOver ? unwinding(stopped ?? new Stopped("lease_lost")) : undefined;
   }
 
-  /** Interrupts the delays between retries. */
-  interrupt() {
-    this.#interrupted?.abort();
-  }
-
   get #keptKey() {
     const { label, claim } = this.#attempt;
     return `${label} ${claim.digest}`;
@@ -476,7 +469,7 @@ export class Parts {
 
   /** @param {number} millis */
   async #pause(millis) {
-    const { signal } = (this.#interrupted ??= new AbortController());
+    const { signal } = this.#attempt;
     // Every call that waits for a retry adds a listener, so remove the listener limit.
     setMaxListeners(0, signal);
     await sleep(millis, undefined, { signal }).catch(() => {});

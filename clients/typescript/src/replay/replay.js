@@ -37,12 +37,6 @@ export class Replay {
     return recordsOwnCalls ? inScope({ attempt, run, record: steps.recordOwnCall }, () => run.follow(handler)) : run.follow(handler);
   }
 
-  /** @param {Error} error The reason for which the attempt was stopped. */
-  interrupt(error) {
-    this.delivery.parts.interrupt();
-    this.run.halt({ error });
-  }
-
   /** Suspends the job on its waits, and returns true. If a wait is already over, or the handler was still busy, prepares a new run instead. */
   async leave() {
     const { delivery } = this;

@@ -1,6 +1,5 @@
 // A step or an undo: the attempts of its code, up to the record of its result or its last failure.
 
-import { setMaxListeners } from "node:events";
 import { clearTimeout, setTimeout } from "node:timers";
 import { DELAY_SECONDS_MAX, delaySeconds } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Stopped, Unsupported } from "../values/errors.js";
@@ -141,16 +140,15 @@ export class Step {
     const { timeoutSeconds, signal } = this.#settings;
     const { name, attempts, checkpoint = null } = this.#state;
 
-    const controller = timeoutSeconds || signal ? new AbortController() : undefined;
-    const unlink = controller && follow(controller, signal ? [attempt.signal, signal] : [attempt.signal]);
-    const step = { name, hasEnded: false, attempt: attempts + 1, checkpoint, signal: controller?.signal };
+    const controller = timeoutSeconds ? new AbortController() : undefined;
+    const signals = [controller?.signal, signal].filter((each) => each !== undefined);
+    const step = { name, hasEnded: false, attempt: attempts + 1, checkpoint, signal: signals.length > 0 ? AbortSignal.any([attempt.signal, ...signals]) : undefined };
 
     try {
       const start = () => inScope({ attempt, run: this.#run, step }, () => this.#code.call(undefined, key));
       return await (controller && timeoutSeconds ? this.#withinTimeout(start, timeoutSeconds, controller) : start());
     } finally {
       step.hasEnded = true;
-      unlink?.();
     }
   }
 
@@ -260,21 +258,4 @@ export class Step {
     await parts.report({ retries: [{ name, attempt: number, seconds, code, message: messageOf(`step ${name}: ${messageOf(error)}`), ...describeError(error) }] });
     Object.assign(this.#state, { attempts: number, due: false });
   }
-}
-
-/**
- * Aborts the controller with the first of the signals, and returns the function that removes the listeners.
- * @param {AbortController} controller
- * @param {AbortSignal[]} signals
- */
-function follow(controller, signals) {
-  const abort = () => controller.abort(signals.find(({ aborted }) => aborted)?.reason);
-  if (signals.some(({ aborted }) => aborted)) abort();
-
-  for (const signal of signals) {
-    // Each of many parallel steps adds a listener, so remove the listener limit.
-    setMaxListeners(0, signal);
-    signal.addEventListener("abort", abort);
-  }
-  return () => signals.forEach((signal) => signal.removeEventListener("abort", abort));
 }

@@ -208,7 +208,7 @@ export class Steps {
     const fields = toFields({ maxAttempts, backoff, timeoutSeconds });
     checkFields(fields, "", "a step");
     const settings = { maxAttempts: maxAttempts ?? undefined, backoff: fields.backoff, timeoutSeconds: timeoutSeconds ?? undefined };
-    if (undo === undefined) return this.#stepOutcome(call, code, { ...settings, signal });
+    if (undo === undefined) return this.#stepOutcome(call, code, { ...settings, signal: signal ?? undefined });
 
     if (typeof undo !== "function") throw invalid(`the undo of the step ${name} must be a function, such as (key, payment) => refund(payment, key)`);
     this.#reserve(UNDO_PREFIX + name);

@@ -218,7 +218,7 @@ export class Attempt {
     this.onStop?.(reason);
     this.stopped ??= new Stopped(reason);
     this.isOver ||= reason !== "cancelled";
-    this.#replay?.interrupt(this.stopped);
+    this.#replay?.run.halt({ error: this.stopped });
     this.#controller?.abort(this.stopped);
   }
 
