@@ -345,6 +345,27 @@ describe("a step with an undo", { concurrency: true }, () => {
     assert.deepEqual([await job.result(0), seen], ["lost", [false, false, new Date(0)]]);
   });
 
+  for (const abort of [false, true]) {
+    test(`gets its retry behind I/O in a branch that has lost a race${abort ? " and is aborted" : ""}`, async (t) => {
+      let attempts = 0;
+      const { worker, job } = await submitted(t, async ({ steps }) => {
+        const loser = new AbortController();
+        const book = async () => {
+          await (abort ? sleep(30, undefined, { signal: loser.signal }) : Promise.all([sleep(30)]));
+          await steps.run("book", () => assert.ok(attempts++), { backoff: HOURLY, undo() {} });
+        };
+        await Promise.race([book(), steps.signal("give-up")]).finally(() => loser.abort());
+      });
+      await worker.drain();
+      await job.signal("give-up");
+      await worker.drain();
+      await client.run(job.queue, job.id);
+      await worker.drain();
+
+      assert.deepEqual([(await job.refresh()).state, attempts], ["succeeded", 2]);
+    });
+  }
+
   test("shares the request for its mark with the steps that begin beside it", async (t) => {
     const proxy = await behindProxy();
     const { worker } = await submitted(t, ({ steps }) => Promise.all(["a", "b"].map((name) => steps.run(name, () => {}, { undo() {} }))), {}, { client: proxy.client });

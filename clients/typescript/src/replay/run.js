@@ -472,8 +472,11 @@ export class Run {
     // The last outcome has passed over the parts in front of it, unless it belongs to a step that a deploy has added.
     const passed = this.order.last < place ? this.order.last : -Infinity;
     const missed = this.path.missedParts(place).filter((missed) => placeOf(missed) > passed);
-    const hasUnreadSignal = isInIo && this.#delivery.parts.receivedSignals.some((signal) => placeOf(signal) < place && !this.path.signals.has(signal.name));
-    if (this.#spareMillis <= 0 || (missed.length === 0 && !hasUnreadSignal)) return false;
+
+    // A branch in I/O may also be about to take an earlier signal, or to declare an undo before this outcome aborts it.
+    const isUnread = (/** @type {import("../index.js").PartRecord} */ signal) => placeOf(signal) < place && !this.path.signals.has(signal.name);
+    const mayBeAhead = isInIo && (this.undos.undeclared !== undefined || this.#delivery.parts.receivedSignals.some(isUnread));
+    if (this.#spareMillis <= 0 || (missed.length === 0 && !mayBeAhead)) return false;
 
     const millis = missed.length === 0 ? this.#spareMillis : isInIo ? CATCH_UP_MILLIS : IDLE_MILLIS;
     const hasLostRace = part !== undefined && missed.some(({ ended }) => Date.parse(part.started) < Date.parse(ended ?? ""));
@@ -602,15 +605,14 @@ export class Run {
 
     const hasFailed = this.ending !== undefined && "error" in this.#result;
     const error = hasFailed ? undefined : (this.path.checkRollbacks() ?? this.path.checkReturn(this.hasRecorded));
+    const { undeclared } = this.undos;
     if (!isCancelled) {
-      // The losing branch of a race may still reach the part.
-      if (!error) this.#finished.resolve();
-      else if (!this.isCatchingUp()) this.halt({ error });
-      return;
+      // The losing branch of a race may still reach the missed part, or a marked step that has no outcome yet.
+      if (!hasFailed && (error ?? undeclared) !== undefined && this.isCatchingUp()) return;
+      return error ? this.halt({ error }) : this.#finished.resolve();
     }
 
     const isComplete = this.ending && !hasFailed && !error && !this.#hasLosers && followUps.length === 0;
-    const { undeclared } = this.undos;
     if (isComplete && undeclared === undefined && !this.#delivery.parts.get("step", CANCEL_RECORD)) return this.#finished.resolve();
 
     // A step that the run has not reached may have an undo.
