@@ -10,15 +10,15 @@ import asyncio
 import sys
 import threading
 import time
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from contextvars import Context
-from itertools import islice
 from traceback import walk_stack
 from types import FrameType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
+from ..._client import recording
 from ..._values.lazy_imports import is_application
 from ..delivery import Actor, Delivery, _current, _stepping
 from ..thresholds import QUIET_SECONDS, QUIET_TURNS
@@ -115,8 +115,11 @@ class Activity:
         threads = self._threads(inside)
         self.has_queued_task = not self._queued_loops.isdisjoint(loops)
         self.has_queued_thread = any(_is_queued(*each) for each in threads.values())
-        self.has_timer = not self._timed_loops.isdisjoint(loops) or any(state == "deadline" for state, _ in threads.values())
-        return tasks.union(thread for thread, (state, _) in threads.items() if state not in ("blocked", "queued"))
+
+        # While any code is in I/O, the timeout may be meant for that.
+        states = {state for state, _ in threads.values()} - {"blocked", "queued"}
+        self.has_timer = not tasks and (states == {"deadline"} or not (states or self._timed_loops.isdisjoint(loops)))
+        return tasks.union(thread for thread, (state, _) in threads.items() if state in states)
 
     def _live_loops(self, blocked: Container[asyncio.AbstractEventLoop]) -> list[asyncio.AbstractEventLoop]:
         return [loop for loop in self._loops if loop.is_running() and loop not in blocked]
@@ -167,71 +170,84 @@ class Activity:
         states: dict[threading.Thread, tuple[str, object]] = {}
         # Look twice, because a thread may start or wake another one, and block, between the looks at the two threads.
         for _ in range(2):
-            hosts = {getattr(loop, "_thread_id", None) for loop in self._loops}
-            threads = [each for each in self._own_threads(inside) if each not in inside and (each.ident is None or each.ident not in hosts)]
+            threads = {each: has_work for each, has_work in self._candidates(inside).items() if each not in inside and self._is_own(each)}
             frames = sys._current_frames() if threads else {}
-            states = {each: _state_of(frames.get(each.ident or 0)) for each in threads}
+            states = {each: _state_of(frames.get(each.ident or 0), has_work) for each, has_work in threads.items()}
             if not states or any(state == "running" for state, _ in states.values()):
                 break
         return states
 
-    def _own_threads(self, inside: Container[Actor]) -> set[threading.Thread]:
+    def _candidates(self, inside: Container[Actor]) -> dict[threading.Thread, bool]:
+        """Returns the threads that may be branches, each with whether its pool has work for it."""
         job = self._job
-        threads = {actor for actor in self._actors if isinstance(actor, threading.Thread)}
-        # A thread that has made no call may be a branch that begins with I/O, but it may also be the helper of a library.
+        threads = {actor: False for actor in self._actors if isinstance(actor, threading.Thread)}
         is_plain = isinstance(job._root, threading.Thread)
-        for each in list(job._threads):
-            if isinstance(each, threading.Thread):
-                threads.update([each] if self._has_threads or (is_plain and job._root not in inside) else [])
-            elif self._has_threads or is_plain:
-                threads.update(list(vars(each)["_threads"]))
+        for runner, work in list(job._threads.items()) if self._has_threads or is_plain else ():
+            if not isinstance(runner, threading.Thread):
+                has_work = runner._shutdown or not all(future.running() or future.done() for future in work)
+                threads.update(dict.fromkeys(list(runner._threads), has_work))
+            # A thread that has made no call may be a branch that begins with I/O, but it may also be the helper of a library.
+            elif self._has_threads or job._root not in inside:
+                threads[runner] = False
+        return threads
 
-        alive = threading.enumerate() if threads - {job._root} else []  # Unlike `is_alive`, includes a thread that is starting.
+    def _is_own(self, thread: threading.Thread) -> bool:
+        if any(getattr(loop, "_thread_id", None) == (thread.ident or 0) for loop in self._loops):  # The loop's tasks are probed instead.
+            return False
+        if thread is self._job._root:
+            return not self._job._has_ended
 
-        def is_own(thread: threading.Thread) -> bool:
-            if thread is job._root:
-                return not job._has_ended
-            owner = job_of(thread)
-            return thread in alive and (owner in (None, job) or owner._has_ended)
-
-        return set(filter(is_own, threads))
+        owner = job_of(thread)
+        return (owner in (None, self._job) or owner._has_ended) and thread.is_alive()
 
 
 def _is_pooled(actor: Actor) -> bool:
     return getattr(getattr(actor, "_target", None), "__module__", None) == _POOL_MODULE
 
 
-def _state_of(frame: FrameType | None) -> tuple[str, object]:
+def _state_of(frame: FrameType | None, has_work: bool) -> tuple[str, object]:
     """Returns a thread's state and code position.
 
-    The state is `blocked` if only another thread can wake the thread, `queued` if that takes the release of a semaphore, `timed` if a
-    timeout can wake the thread too, `deadline` if that is the timeout of a future, and `running` otherwise.
+    The state is `blocked` if only another branch can wake the thread, `queued` if that takes the release of a semaphore, `deadline` if the
+    thread waits for a future with a timeout, `io` if it waits with another timeout or inside a library, and `running` otherwise.
     """
     if frame is None:  # The thread is starting or ending.
         return "running", None
+    if _module_of(frame) not in ("threading", _POOL_MODULE):
+        return "running", (frame.f_code, frame.f_lasti)
 
-    module = frame.f_globals.get("__name__")
     function = frame.f_code.co_name
-    state = "running"
-    if module in ("threading", _POOL_MODULE):
-        names = frame.f_locals
-        subject = names.get("self")
-        if function == "wait" and isinstance(subject, threading.Condition):  # `notify` removes the waiter before its thread runs.
-            if names.get("waiter") in getattr(subject, "_waiters", ()):
-                callers = [each for each, _ in islice(walk_stack(frame), 1, 3)]
-                if callers and callers[-1].f_code.co_qualname == "Thread.start":
-                    state = "running"
-                elif names.get("timeout") is None:
-                    state = "queued" if callers and callers[0].f_code.co_name == "acquire" else "blocked"
-                else:
-                    state = "deadline" if any(each.f_globals.get("__name__") == "concurrent.futures._base" for each in callers) else "timed"
-        elif function == "join" and isinstance(subject, threading.Thread):
-            if subject in threading.enumerate():  # Otherwise the thread is ending.
-                state = "blocked" if names.get("timeout") in (None, -1) else "timed"
-        elif function == "_worker" and "work_item" not in names and "work_queue" in names and names["work_queue"].empty():
-            state = "blocked"
-        return state, None
-    return state, (frame.f_code, frame.f_lasti)
+    names = frame.f_locals
+    subject = names.get("self")
+    if function == "_worker" and "work_item" not in names and not has_work:
+        return "blocked", None
+    if function == "join" and subject in threading.enumerate():  # Otherwise the joined thread is ending.
+        return "blocked" if names.get("timeout") is None else "io", None
+    # `notify` removes the waiter before its thread runs.
+    if function != "wait" or names.get("waiter") not in getattr(subject, "_waiters", ()):
+        return "running", None
+
+    callers = [each for each, _ in walk_stack(frame)][1:]
+    if any(each.f_code.co_qualname == "Thread.start" for each in callers[:2]):
+        return "running", None
+    if names.get("timeout") is not None:
+        return "deadline" if any(_module_of(each) == "concurrent.futures._base" for each in callers[:2]) else "io", None
+    if callers[0].f_code.co_name == "acquire":
+        return "queued", None
+    return "blocked" if _is_own_wait(callers) else "io", None
+
+
+def _module_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
+
+
+def _is_own_wait(callers: Iterable[FrameType]) -> bool:
+    """Returns whether the application itself waits for an event, a queue or a future. A library does that for I/O."""
+    for frame in callers:
+        module = _module_of(frame)
+        if (package := module.partition(".")[0]) not in sys.stdlib_module_names and package != "anyio" and module != recording.__name__:
+            return is_application(module, frame.f_globals)
+    return True
 
 
 def _is_queued(state: str, place: Any) -> bool:
@@ -251,19 +267,16 @@ def is_waiting(task: asyncio.Task[Any]) -> bool:
     if not frames:
         return False
 
-    module = frames[-1].f_globals.get("__name__", "")
+    module = _module_of(frames[-1])
     function = frames[-1].f_code.co_name
     if module in ("asyncio.tasks", "asyncio.taskgroups"):
         return bool(function != "sleep")
     if (module, function) in (("asyncio.locks", "acquire"), ("anyio._backends._asyncio", "__aexit__")):
         return True
-
-    # Libraries wait for I/O in events, queues and plain futures too. The future of an executor has a further callback.
     if module in ("asyncio.locks", "asyncio.queues"):
-        frames = [frame for frame in frames if frame.f_globals.get("__name__", "").partition(".")[0] not in ("asyncio", "anyio")]
-    elif len(getattr(waiter, "_callbacks", None) or ()) != 1:
-        return False
-    return not frames or is_application(frames[-1].f_globals.get("__name__", ""), frames[-1].f_globals)
+        return _is_own_wait(reversed(frames))
+    # A future that the application has made has one callback, which wakes the task. That of an executor has another.
+    return len(getattr(waiter, "_callbacks", None) or ()) == 1 and is_application(module, frames[-1].f_globals)
 
 
 def _has_timer(loop: asyncio.AbstractEventLoop, tasks: set[Actor]) -> bool:
