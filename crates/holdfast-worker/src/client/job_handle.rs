@@ -127,8 +127,8 @@ impl JobHandle {
         })
     }
 
-    /// Cancels the job. A running job ends when its handler has stopped, and a workflow with
-    /// [cleanup](crate::Handler::cleanup) when its handler has cleaned up. With `force`, any job ends at once.
+    /// Cancels the job. A running job ends when its handler has stopped, and a workflow when its
+    /// [undos](crate::StepBuilder::undo) have run. With `force`, any job ends at once, and the undos are skipped.
     pub async fn cancel(&self, force: bool) -> Result<JobInfo, Error> {
         let body = json!({ "force": force });
         let Some(calls) = OwnCalls::current() else {
@@ -153,6 +153,11 @@ impl JobHandle {
     /// (steps, children, signals and timers).
     pub async fn replay(&self) -> Result<JobInfo, Error> {
         self.post("/replay", json!({})).await
+    }
+
+    /// Replays like [`Self::replay`], and accepts the new path of a workflow that has stopped as `diverged`.
+    pub async fn replay_accepting_path(&self) -> Result<JobInfo, Error> {
+        self.post("/replay", json!({ "accept_path": true })).await
     }
 
     /// Replays like [`Self::replay`], but discards a workflow's recorded parts and cancels its unfinished children, so

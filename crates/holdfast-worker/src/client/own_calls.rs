@@ -12,7 +12,6 @@ use sha2::{Digest, Sha256};
 use crate::values::error::Error;
 
 pub(crate) const SUBMIT: &str = "submit:";
-const PREFIXES: [&str; 4] = [SUBMIT, "send:", "signal:", "cancel:"];
 
 tokio::task_local! {
     /// The calls of the workflow whose handler is being polled. Tasks that the handler spawns do not see them.
@@ -95,11 +94,6 @@ impl OwnCalls {
         *count += 1;
         *count - 1
     }
-}
-
-/// Returns whether a step with this name records a client call.
-pub(crate) fn is_own_call(name: &str) -> bool {
-    PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 fn short_hash(text: &str) -> String {

@@ -15,11 +15,14 @@ use serde_json::{Value, json};
 
 use crate::client::transport::Transport;
 use crate::values::error::{CANCELLED, Error, JobError};
-use crate::values::job_info::WaitingFor;
 use crate::values::recorded::decode;
 
 /// The error code recorded for a step that the handler dropped while the step was running.
 pub(crate) const ABANDONED: &str = "abandoned";
+/// The prefix that turns the name of a step into the name of its undo.
+pub(crate) const UNDO: &str = "undo:";
+/// The name of the wait for cancelled children, and the start of the names of a rollback's records.
+pub(crate) const ROLLBACK: &str = "rollback";
 
 /// A step, child, signal, received message or timer of a job. Times are in RFC 3339.
 #[derive(Clone, Deserialize)]
@@ -42,6 +45,10 @@ pub struct Part {
     pub error: Option<PartError>,
     pub(crate) output: Option<Box<RawValue>>,
     pub(crate) sequence: Option<u32>,
+    /// The channel of the message that has ended a `select`.
+    pub(crate) channel: Option<String>,
+    /// The signal that has ended a `select`.
+    pub(crate) signal: Option<String>,
 }
 
 /// The error of a failed step, or of a child's last failed attempt.
@@ -71,8 +78,9 @@ pub(crate) struct Additions<'a> {
     /// Names of the gathers whose open children are to be cancelled.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(crate) cancel_children: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) path_changed: Option<&'a PathChange>,
+    /// Names of the steps that have an undo.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(crate) mark: &'a [String],
 }
 
 /// A failed attempt of a step that will be retried.
@@ -88,13 +96,6 @@ pub(crate) struct NewRetry<'a> {
     pub(crate) error_type: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stack: Option<&'a str>,
-}
-
-/// A recorded part that a run has passed over, and the new part that the run has added in front of it.
-#[derive(Serialize)]
-pub(crate) struct PathChange {
-    pub(crate) skipped: String,
-    pub(crate) added: String,
 }
 
 /// A step result or child job that a worker sends to the server to be recorded.
@@ -124,6 +125,9 @@ pub(crate) struct NewStep {
     /// Whether this step records the outcome of a `gather` (a call that adds child jobs and waits for all of them).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) gather: bool,
+    /// Whether a marked step has failed permanently, and so needs no undo.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) permanent: bool,
 }
 
 #[derive(Serialize)]
@@ -152,7 +156,7 @@ pub(crate) struct Wait {
     pub(crate) name: String,
     #[serde(rename = "for")]
     pub(crate) awaited: WaitKind,
-    /// The timeout. A wait for a retry has none, because the server knows the retry's date.
+    /// The timeout. A wait for a retry or for cancelled children has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) seconds: Option<u32>,
     /// The channel of the awaited message; or the name of the awaited signal, if the timeout should end only this wait
@@ -162,23 +166,24 @@ pub(crate) struct Wait {
     /// Size of the step result to be stored, if this is a wait for free space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) bytes: Option<u32>,
+    /// The channels of a `select`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) channels: Vec<String>,
+    /// The signals of a `select`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) signals: Vec<String>,
 }
 
-/// The body of a `wait` request.
-#[derive(Serialize)]
-#[serde(untagged)]
-pub(crate) enum Waits {
-    One(Wait),
-    /// A wait for the first of several conditions. With `stay`, the worker keeps the lease even if no condition is met
-    /// yet.
-    Any {
-        any: Vec<Wait>,
-        seen: u32,
-        stay: bool,
-        /// Whether the worker has seen the job's cancel, and has no call to interrupt.
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        cancelling: bool,
-    },
+/// The body of a `wait` request, which waits for the first of several conditions.
+#[derive(Clone, Serialize)]
+pub(crate) struct Waits {
+    pub(crate) any: Vec<Wait>,
+    pub(crate) seen: u32,
+    /// Whether the worker keeps the lease even if no condition is met yet.
+    pub(crate) stay: bool,
+    /// Whether the worker has seen the job's cancel.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) cancelling: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -188,6 +193,8 @@ pub(crate) enum WaitKind {
     Signal,
     Gather,
     Message,
+    Select,
+    CancelledChildren,
     Retry,
     Room,
 }
@@ -196,7 +203,7 @@ pub(crate) enum WaitKind {
 pub(crate) struct WaitResponse {
     /// The state of the job. `running` means that the worker keeps the lease.
     pub(crate) state: String,
-    /// Names of the waits that are over, if the request had a set of waits.
+    /// Names of the waits that are over.
     #[serde(default)]
     pub(crate) over: Vec<String>,
     #[serde(default)]
@@ -205,10 +212,13 @@ pub(crate) struct WaitResponse {
     pub(crate) cancelling: bool,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(crate) struct Page {
     pub(crate) parts: Vec<Part>,
-    next: Option<String>,
+    pub(crate) next: Option<String>,
+    /// The steps of the request's `mark` that are marked now.
+    #[serde(default)]
+    pub(crate) marked: Vec<String>,
     #[serde(default)]
     pub(crate) cancel: bool,
     #[serde(default)]
@@ -228,6 +238,8 @@ impl Part {
             error: None,
             output: None,
             sequence: None,
+            channel: None,
+            signal: None,
         }
     }
 
@@ -258,9 +270,17 @@ impl Part {
         self.has_failed_with(ABANDONED)
     }
 
-    /// Returns whether the part is the record of a call that a cancel has interrupted.
+    /// Returns whether the part is the record of a call that a cancel has interrupted, under the library of 0.4.0.
     pub(crate) fn is_cancellation(&self) -> bool {
         self.has_failed_with(CANCELLED)
+    }
+
+    /// Returns whether the part is a step whose error was permanent, and not just that of its last attempt.
+    pub(crate) fn has_failed_permanently(&self) -> bool {
+        self.state == "failed"
+            && self
+                .output::<Value>()
+                .is_ok_and(|record| record["permanent"] == true)
     }
 
     fn has_failed_with(&self, code: &str) -> bool {
@@ -315,6 +335,7 @@ impl NewStep {
             seen: None,
             failed: None,
             gather: false,
+            permanent: false,
         }
     }
 
@@ -332,6 +353,15 @@ impl NewStep {
         }
     }
 
+    /// Creates the record of a marked step that may have had its effect, but has no result.
+    pub(crate) fn interrupted(name: &str) -> Self {
+        let error = JobError::transient(
+            "interrupted",
+            "the last attempt did not finish, and may have had its effect",
+        );
+        Self::from_failure(name, &error, Duration::ZERO)
+    }
+
     pub(crate) fn is_abandoned(&self) -> bool {
         self.failed.as_deref() == Some(ABANDONED)
     }
@@ -345,14 +375,16 @@ impl Wait {
             seconds: Some(seconds),
             of: None,
             bytes: None,
+            channels: Vec::new(),
+            signals: Vec::new(),
         }
     }
 
-    /// Creates a wait for the next attempt of a step.
-    pub(crate) fn for_retry(name: &str) -> Self {
+    /// Creates a wait without a timeout: for the next attempt of a step, or for cancelled children.
+    pub(crate) fn untimed(name: &str, awaited: WaitKind) -> Self {
         Self {
             seconds: None,
-            ..Self::new(name, WaitKind::Retry, 0)
+            ..Self::new(name, awaited, 0)
         }
     }
 
@@ -364,21 +396,9 @@ impl Wait {
         }
     }
 
-    /// Converts a pending wait, as the server reports it, back into a request. When the request is sent again, the
-    /// server keeps the original deadline.
-    ///
-    /// A wait for a message is not converted: it would take a message although the handler may never call it again.
-    pub(crate) fn from_pending(wait: WaitingFor) -> Option<Self> {
-        let awaited = match wait.what.as_str() {
-            "time" => WaitKind::Time,
-            "signal" => WaitKind::Signal,
-            "children" => WaitKind::Gather,
-            _ => return None,
-        };
-        Some(Self {
-            of: wait.of,
-            ..Self::new(&wait.name, awaited, DELAY_SECONDS_MAX)
-        })
+    /// Returns whether the wait is a `receive` or a `select`, whose outcome is a part of the type `message`.
+    pub(crate) const fn takes_message(&self) -> bool {
+        matches!(self.awaited, WaitKind::Message | WaitKind::Select)
     }
 }
 
@@ -448,4 +468,15 @@ impl fmt::Debug for PartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "PartError({})", self.code)
     }
+}
+
+/// Returns whether this is the name of the step `rollback:N`, which records a call of the handler.
+pub(crate) fn is_rollback(name: &str) -> bool {
+    name.split_once(':')
+        .is_some_and(|(start, number)| start == ROLLBACK && number.parse::<u32>().is_ok())
+}
+
+/// Returns whether this is the name of a step that the library makes during a rollback or a cancel.
+pub(crate) fn is_compensation(name: &str) -> bool {
+    name.starts_with(UNDO) || name == "rollback:cancel" || name.strip_suffix(":done").is_some_and(is_rollback)
 }

@@ -1,7 +1,6 @@
 //! The test kit: crashes a handler after every step, without a server, so that a test can count its effects.
 //!
-//! [`WorkflowTest`] does the same for the durable steps of a workflow, and also runs children and sends signals. In
-//! [`kill_at_every_step`], each wait of a workflow times out immediately.
+//! [`WorkflowTest`] does the same for the durable steps of a workflow, and also runs children and sends signals.
 //!
 //! A crash drops the handler's future. Unlike in a real crash, destructors run.
 
@@ -13,10 +12,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use crate::integrations::workflow_test::{WorkflowRun, WorkflowTest};
+use crate::replay::engine::drive;
 use crate::replay::job::{Claim, Claimed, Job};
 use crate::replay::lease::Halt;
 use crate::replay::memory::{Memory, NOW, result_of};
-use crate::replay::rules::Rules;
 pub use crate::values::completion::Completion;
 use crate::values::error::JobError;
 use crate::values::payload::decode;
@@ -81,15 +80,15 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
 
         while let Some(claim) = Claim::in_memory(&memory, &payload) {
             let attempt = Attempt {
-                job: Claimed::in_memory(claim, &memory, Rules::TASK),
+                job: Claimed::in_memory(claim, &memory, false),
                 ledger: Arc::clone(&ledger),
                 observer: killer((!was_killed).then_some(boundary)),
                 queue_creator: None,
             };
 
-            let is_killed = || attempt.job.lease.halt_reason().is_some() && !attempt.job.lease.is_released();
+            let is_killed = || attempt.job.lease.has_ended();
             let ending = attempt
-                .run(async |steps| invoke(&handler, decode(&payload)?, steps).await)
+                .run(async |steps| drive(&attempt.job, invoke(&handler, decode(&payload)?, steps)).await)
                 .await;
             if is_killed() {
                 memory.job().lapse(NOW).expect("the job is running");
@@ -101,11 +100,6 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
                 completion = attempt.job.draft().completion.clone();
             }
             was_killed |= is_killed();
-
-            let mut parts = memory.parts();
-            if parts.is_suspended {
-                parts.wake();
-            }
         }
 
         let job = memory.job();

@@ -1,6 +1,7 @@
 //! The test kit for workflows: runs a workflow and its children in memory, with a crash after the code of each step.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,16 +42,24 @@ pub struct WorkflowTest<L = HttpLedger> {
     ledger: Arc<L>,
     handlers: BTreeMap<String, Handler<L>>,
     signals: BTreeMap<String, Box<RawValue>>,
-    messages: BTreeMap<String, VecDeque<Box<RawValue>>>,
+    messages: Vec<(String, Box<RawValue>)>,
     /// The name of the wait at which a job is cancelled.
     cancelled_wait: Option<String>,
+}
+
+/// A job under test.
+struct TestJob {
+    submission: Value,
+    memory: Memory,
+    /// The quarantined children, which a rollback or a cancel of this job cancels.
+    children: RefCell<Vec<(Part, TestJob)>>,
 }
 
 /// The result of a workflow under test.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct WorkflowRun {
-    /// The final state: succeeded, quarantined or cancelled.
+    /// The final state: succeeded, quarantined or cancelled. It is waiting if the undo of a cancelled child has failed.
     pub state: State,
     /// The error code of a quarantined job.
     pub code: Option<String>,
@@ -85,7 +94,7 @@ impl<L: Ledger> WorkflowTest<L> {
             ledger: Arc::new(ledger),
             handlers: BTreeMap::new(),
             signals: BTreeMap::new(),
-            messages: BTreeMap::new(),
+            messages: Vec::new(),
             cancelled_wait: None,
         }
     }
@@ -106,21 +115,19 @@ impl<L: Ledger> WorkflowTest<L> {
         self
     }
 
-    /// Puts this message into the inbox of each job before the job starts. A receive that finds no message times out.
+    /// Puts this message into the inbox of each job before the job starts. A `select` takes the messages in the order
+    /// of these calls, and then the signals. A wait that finds nothing times out.
     ///
     /// # Panics
     /// If the value cannot be written as JSON.
     pub fn send(mut self, channel: &str, value: impl Serialize) -> Self {
         let value = encode(&value).expect("the value must be JSON");
-        self.messages
-            .entry(channel.to_owned())
-            .or_default()
-            .push_back(value);
+        self.messages.push((channel.to_owned(), value));
         self
     }
 
-    /// Cancels a job when it is suspended at the sleep, signal, receive, gather or backoff with this name. A workflow
-    /// with [cleanup](Handler::cleanup) then cleans up, and any other job ends at once.
+    /// Cancels a job when it is suspended at the sleep, signal, receive, select, gather or backoff with this name. The
+    /// job's due undos then run.
     pub fn cancel_at(mut self, wait: &str) -> Self {
         self.cancelled_wait = Some(wait.to_owned());
         self
@@ -135,27 +142,41 @@ impl<L: Ledger> WorkflowTest<L> {
     pub async fn run_twice(&self, kind: &str, payload: impl Serialize) -> WorkflowRun {
         let payload = serde_json::to_string(&FiniteValue(&payload)).expect("the payload must be JSON");
         let job = serde_json::json!({ "id": "workflow", "queue": "test", "kind": kind, "body": payload });
-        self.run(&job).await
+        self.run(&self.submit(job)).await
     }
 
-    async fn run(&self, submission: &Value) -> WorkflowRun {
+    fn submit(&self, submission: Value) -> TestJob {
+        let text = |field: &str| submission[field].as_str().unwrap_or_default();
+        let id: JobId = text("id").parse().expect("`gather` has checked the id");
+        let memory = Memory::new(id, text("body"));
+        memory.parts().crashed = Some(Vec::new());
+        memory.parts().inbox.clone_from(&self.messages);
+
+        let own_limit = submission["max_attempts"]
+            .as_u64()
+            .and_then(|attempts| attempts.try_into().ok());
+        if let Some(attempts) = own_limit.or_else(|| self.handlers.get(text("kind"))?.max_attempts) {
+            memory.job().max_attempts = attempts;
+        }
+        TestJob {
+            submission,
+            memory,
+            children: RefCell::default(),
+        }
+    }
+
+    async fn run(&self, test_job: &TestJob) -> WorkflowRun {
+        let TestJob {
+            submission, memory, ..
+        } = test_job;
         let text = |field: &str| submission[field].as_str().unwrap_or_default();
         let number = |field: &str| submission[field].as_u64();
         let unsupported = Handler::unsupported();
         let handler = self.handlers.get(text("kind")).unwrap_or(&unsupported);
 
-        let id: JobId = text("id").parse().expect("`gather` has checked the id");
-        let memory = Memory::new(id, text("body"));
-        memory.parts().crashed = Some(Vec::new());
-        memory.parts().inbox.clone_from(&self.messages);
-        let own_limit = number("max_attempts").and_then(|attempts| attempts.try_into().ok());
-        if let Some(attempts) = own_limit.or(handler.max_attempts) {
-            memory.job().max_attempts = attempts;
-        }
-
         let backoff = serde_json::from_value(submission["backoff"].clone()).ok();
         let mut completion = Completion::default();
-        while let Some(mut claim) = Claim::in_memory(&memory, text("body")) {
+        while let Some(mut claim) = Claim::in_memory(memory, text("body")) {
             text("queue").clone_into(&mut claim.queue);
             claim.kind = submission["kind"].as_str().map(str::to_owned);
             claim.group = submission["group"].as_str().map(str::to_owned);
@@ -165,19 +186,20 @@ impl<L: Ledger> WorkflowTest<L> {
             claim.returns = submission["returns"] == true;
             claim.backoff = backoff.or(handler.backoff);
 
-            let job = Claimed::in_memory(claim, &memory, handler.rules);
-            completion = self.deliver(&memory, job, handler).await;
-            if self.is_cancel_due(&memory) {
+            let job = Claimed::in_memory(claim, memory, handler.is_workflow);
+            completion = self.deliver(memory, job, handler).await;
+            if self.is_cancel_due(memory) {
                 memory.parts().cancel();
-                if !handler.rules.cleans_up {
-                    break;
+                if memory.parts().marks.is_empty() {
+                    return WorkflowRun::new(memory, completion, Some(State::Cancelled));
                 }
-            } else if memory.parts().is_suspended {
-                self.wake(&memory).await;
+            } else if memory.parts().is_suspended && !self.wake(test_job).await {
+                return WorkflowRun::new(memory, completion, Some(State::Waiting));
             }
         }
 
-        WorkflowRun::new(&memory, completion)
+        let is_cancelled = memory.parts().is_cancelling && memory.job().error_code() == Some(CANCELLED);
+        WorkflowRun::new(memory, completion, is_cancelled.then_some(State::Cancelled))
     }
 
     fn is_cancel_due(&self, memory: &Memory) -> bool {
@@ -196,7 +218,7 @@ impl<L: Ledger> WorkflowTest<L> {
         let ending = attempt.run(|steps| handler.start(steps, &[])).await;
 
         let lease = &attempt.job.lease;
-        if lease.halt_reason().is_some() && !lease.is_released() {
+        if lease.has_ended() {
             let mut job = memory.job();
             // Reset the count: concurrent steps crash in a row, which must not look like a job that crashes workers.
             job.crashes = 0;
@@ -208,41 +230,80 @@ impl<L: Ledger> WorkflowTest<L> {
         attempt.job.draft().completion.clone()
     }
 
-    /// Ends the first wait that is a gather or awaits one of the test's signals. Otherwise the earliest wait times out.
-    async fn wake(&self, memory: &Memory) {
+    /// Ends the first wait that is for children or for one of the test's signals. Otherwise the earliest wait times out.
+    /// Returns false if the job can never wake.
+    async fn wake(&self, job: &TestJob) -> bool {
+        let memory = &job.memory;
         let waits = memory.parts().pending_waits();
         for wait in waits {
-            let signal = wait.of.as_ref().unwrap_or(&wait.name);
-            if let (WaitKind::Signal, Some(value)) = (wait.awaited, self.signals.get(signal)) {
+            let name = (wait.awaited == WaitKind::Signal).then(|| wait.of.as_ref().unwrap_or(&wait.name));
+            let unused = wait
+                .signals
+                .iter()
+                .filter(|signal| !memory.parts().has_won(signal));
+            let signal = name
+                .into_iter()
+                .chain(unused)
+                .find_map(|name| self.signals.get_key_value(name));
+            if let Some((signal, value)) = signal {
                 memory.parts().signal(signal, value.clone());
                 break;
             }
 
             if wait.awaited == WaitKind::Gather {
                 let children = memory.parts().open_children(&wait);
-                for (child, submission) in children {
-                    let run = Box::pin(self.run(&submission)).await;
-                    memory.parts().update_child(ended(child, run));
+                for (part, submission) in children {
+                    self.run_child(job, part, self.submit(submission)).await;
                 }
                 break;
+            }
+
+            if wait.awaited == WaitKind::CancelledChildren {
+                for (part, child) in job.children.take() {
+                    child.memory.parts().cancel();
+                    child
+                        .memory
+                        .requeue(child.submission["body"].as_str().unwrap_or_default());
+                    self.run_child(job, part, child).await;
+                }
+                if !memory.parts().is_over(&wait) {
+                    return false;
+                }
             }
         }
 
         memory.parts().wake();
+        true
+    }
+
+    async fn run_child(&self, parent: &TestJob, part: Part, child: TestJob) {
+        let needs_no_worker = child.memory.parts().is_cancelling && child.memory.parts().marks.is_empty();
+        let mut run = if needs_no_worker {
+            WorkflowRun::new(&child.memory, Completion::default(), Some(State::Cancelled))
+        } else {
+            Box::pin(self.run(&child)).await
+        };
+
+        // A child that can never wake holds up its parent like a quarantined one.
+        if matches!(run.state, State::Quarantined | State::Waiting) {
+            run.state = State::Quarantined;
+            parent.children.borrow_mut().push((part.clone(), child));
+        }
+        parent.memory.parts().update_child(ended(part, run));
     }
 }
 
 impl WorkflowRun {
-    fn new(memory: &Memory, completion: Completion) -> Self {
+    /// Describes a job that has ended. `state` replaces the job's own, which knows neither cancels nor waits.
+    fn new(memory: &Memory, completion: Completion, state: Option<State>) -> Self {
         let job = memory.job();
-        let mut parts = memory.parts();
-
-        let has_failed = job.state == State::Quarantined && job.error_code() != Some(CANCELLED);
-        let (state, code) = if parts.is_cancelling && !has_failed {
-            (State::Cancelled, None)
+        let parts = memory.parts();
+        let code = if state.is_none() {
+            job.error_code().map(str::to_owned)
         } else {
-            (job.state, job.error_code().map(str::to_owned))
+            None
         };
+        let state = state.unwrap_or(job.state);
 
         Self {
             state,
@@ -252,7 +313,7 @@ impl WorkflowRun {
             } else {
                 Completion::default()
             },
-            crashed: parts.crashed.take().unwrap_or_default(),
+            crashed: parts.crashed.clone().unwrap_or_default(),
             waited: parts.waited,
             parts: parts.read(Selection::default()),
         }

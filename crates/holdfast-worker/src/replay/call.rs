@@ -20,7 +20,12 @@ pub(crate) enum Call<'a> {
         /// The handler's attempt limit. The server needs the limit before the worker's report, because the server
         /// itself fails an attempt that times out.
         max_attempts: Option<u16>,
-        workflow: WorkflowFields<'a>,
+        /// The steps that are running or about to begin. `None` leaves the server's list unchanged.
+        steps: Option<Vec<String>>,
+        /// Minimum time from now until the attempt's deadline.
+        step_timeout_seconds: Option<u32>,
+        /// The step to which the checkpoint belongs.
+        checkpoint_step: Option<&'a str>,
     },
     Result(&'a ResultRef),
     Succeed(Option<&'a ResultRef>, &'a Completion),
@@ -33,18 +38,6 @@ pub(crate) enum Call<'a> {
         max_attempts: Option<u16>,
     },
     Snooze(u32),
-}
-
-/// The fields of a heartbeat that only a workflow sends.
-#[derive(Default)]
-pub(crate) struct WorkflowFields<'a> {
-    /// The steps that are running or about to begin. `None` leaves the server's list unchanged.
-    pub(crate) steps: Option<Vec<String>>,
-    /// Minimum time from now until the attempt's deadline.
-    pub(crate) step_timeout_seconds: Option<u32>,
-    /// The step to which the heartbeat's checkpoint belongs.
-    pub(crate) checkpoint_step: Option<&'a str>,
-    pub(crate) declares_cleanup: bool,
 }
 
 #[derive(Serialize)]
@@ -67,7 +60,9 @@ impl Call<'_> {
                 progress,
                 timeout_seconds,
                 max_attempts,
-                workflow,
+                steps,
+                step_timeout_seconds,
+                checkpoint_step,
             } => {
                 let body = json!({
                     "lease_seconds": seconds,
@@ -75,10 +70,9 @@ impl Call<'_> {
                     "progress": progress,
                     "timeout_seconds": timeout_seconds,
                     "max_attempts": max_attempts,
-                    "steps": workflow.steps,
-                    "step_timeout_seconds": workflow.step_timeout_seconds,
-                    "checkpoint_step": workflow.checkpoint_step,
-                    "cleanup": workflow.declares_cleanup.then_some(true),
+                    "steps": steps,
+                    "step_timeout_seconds": step_timeout_seconds,
+                    "checkpoint_step": checkpoint_step,
                 });
                 ("heartbeat", body)
             }

@@ -1,7 +1,7 @@
 //! State that a worker keeps from one delivery of a job to the next. It is only an optimization: another worker can run
 //! the job without this state.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -13,9 +13,6 @@ const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Estimated memory of a part, without its output.
 const PART_BYTES: usize = 512;
 const ENTRIES_MAX: usize = 1_000;
-/// Maximum number of times that a job is rerun with a longer busy timeout, after being suspended while still busy
-/// outside its steps.
-const RERUNS_MAX: u8 = 3;
 
 /// A worker's state across deliveries. Clones share the same contents.
 #[derive(Clone, Default)]
@@ -28,12 +25,10 @@ pub(crate) struct Carryover {
 struct Contents {
     /// Step results for which the server had no free space, each with the step's key, oldest first.
     results: VecDeque<(String, NewStep)>,
-    /// Extended limits on how long a job may be busy outside its steps, each with the job's key and the number of
-    /// reruns so far.
-    busy_timeouts: VecDeque<(String, Duration, u8)>,
+    /// Extended limits on how long a job may be busy outside its steps, each with the job's key.
+    busy_timeouts: VecDeque<(String, Duration)>,
     /// The recorded parts of suspended jobs, oldest first.
     histories: VecDeque<KeptHistory>,
-    advised_kinds: BTreeSet<String>,
 }
 
 struct KeptHistory {
@@ -90,50 +85,16 @@ impl Carryover {
     /// needed an extension.
     pub(crate) fn busy_timeout(&self, job: &str) -> Duration {
         let contents = self.contents();
-        let entry = contents.busy_timeouts.iter().find(|(key, ..)| key == job);
-        entry.map_or(Duration::ZERO, |(_, busy_timeout, _)| *busy_timeout)
+        let entry = contents.busy_timeouts.iter().find(|(key, _)| key == job);
+        entry.map_or(Duration::ZERO, |(_, busy_timeout)| *busy_timeout)
     }
 
-    /// Stores a longer busy timeout (time allowed outside steps before suspension) for the job's next run. Returns
-    /// false if the job has already been rerun [`RERUNS_MAX`] times.
-    pub(crate) fn extend_busy_timeout(&self, job: &str, busy_timeout: Duration) -> bool {
-        let reruns = self.reset_busy_timeout(job);
-        if reruns == RERUNS_MAX {
-            return false;
-        }
-        self.store_busy_timeout(job, busy_timeout, reruns + 1);
-        true
-    }
-
-    /// Stores a longer busy timeout like [`Self::extend_busy_timeout`], but counts no rerun.
-    pub(crate) fn set_busy_timeout(&self, job: &str, busy_timeout: Duration) {
-        let reruns = self.reset_busy_timeout(job);
-        self.store_busy_timeout(job, busy_timeout, reruns);
-    }
-
-    fn store_busy_timeout(&self, job: &str, busy_timeout: Duration, reruns: u8) {
+    pub(crate) fn set_busy_timeout(&self, job: String, busy_timeout: Option<Duration>) {
         let entries = &mut self.contents().busy_timeouts;
-        entries.push_front((job.to_owned(), busy_timeout, reruns));
-        entries.truncate(ENTRIES_MAX);
-    }
-
-    /// Removes the job's extended busy timeout, and returns the number of reruns so far.
-    pub(crate) fn reset_busy_timeout(&self, job: &str) -> u8 {
-        let entries = &mut self.contents().busy_timeouts;
-        let position = entries.iter().position(|(key, ..)| key == job);
-        let entry = position.and_then(|position| entries.remove(position));
-        entry.map_or(0, |(.., reruns)| reruns)
-    }
-
-    /// Logs advice to register the handler as a workflow, once per job kind.
-    pub(crate) fn advise_workflow(&self, kind: &str) {
-        let mut contents = self.contents();
-        if contents.advised_kinds.len() < ENTRIES_MAX && contents.advised_kinds.insert(kind.to_owned()) {
-            drop(contents);
-            tracing::warn!(
-                kind,
-                "this handler uses steps; `worker.workflow` is the safe form for that"
-            );
+        entries.retain(|(key, _)| *key != job);
+        if let Some(busy_timeout) = busy_timeout {
+            entries.push_front((job, busy_timeout));
+            entries.truncate(ENTRIES_MAX);
         }
     }
 

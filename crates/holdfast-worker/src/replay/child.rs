@@ -54,14 +54,6 @@ pub(crate) struct FailedChild<'a> {
     pub(crate) code: Option<&'a str>,
 }
 
-/// The properties that children inherit from their parent job.
-pub(crate) struct Origin<'a> {
-    pub(crate) queue: &'a str,
-    /// Function that derives a child's idempotency key from the child's name. Returns `None` unless the parent is a
-    /// workflow.
-    pub(crate) key_of: &'a dyn Fn(&str) -> Option<String>,
-}
-
 impl Child {
     /// Creates a child that runs in `queue` instead of the parent's queue.
     pub fn in_queue(queue: &str, job: NewJob) -> Self {
@@ -71,7 +63,7 @@ impl Child {
         }
     }
 
-    fn encode(mut self, name: String, origin: &Origin<'_>) -> Result<NewChild, JobError> {
+    fn encode(mut self, name: String, parent_queue: &str, key: String) -> Result<NewChild, JobError> {
         check_name(&name)?;
         if self.job.unique_key.is_some() {
             let message = format!("the child {name} has a unique key, which a child cannot have");
@@ -88,13 +80,10 @@ impl Child {
         trace::inject_current(&mut self.job);
         let invalid = |error| JobError::permanent("invalid", format!("the child {name}: {error}"));
         let mut job = self.job.encode().map_err(invalid)?;
-        job["queue"] = self.queue.as_deref().unwrap_or(origin.queue).into();
-
-        if let Some(key) = (origin.key_of)(&name) {
-            job["returns"] = true.into();
-            if self.job.has_random_id() {
-                job["key"] = key.into();
-            }
+        job["queue"] = self.queue.as_deref().unwrap_or(parent_queue).into();
+        job["returns"] = true.into();
+        if self.job.has_random_id() {
+            job["key"] = key.into();
         }
 
         Ok(NewChild {
@@ -123,12 +112,14 @@ impl ChildError {
 }
 
 impl CheckedGather {
-    /// Validates all children up front, so that no child is added if any is invalid.
+    /// Validates all children up front, so that no child is added if any is invalid. `key_of` derives a child's
+    /// idempotency key from its name.
     pub(crate) fn new(
         wait: Wait,
         children: Vec<Child>,
         allows_failures: bool,
-        origin: &Origin<'_>,
+        parent_queue: &str,
+        key_of: impl Fn(&str) -> String,
     ) -> Result<Self, JobError> {
         let name = &wait.name;
         let mut ids = BTreeSet::new();
@@ -137,7 +128,7 @@ impl CheckedGather {
                 let message = format!("the id of the child {name}.{index} {rule}");
                 return Err(JobError::permanent("invalid", message));
             }
-            if !ids.insert((queue.as_deref().unwrap_or(origin.queue), &job.id)) {
+            if !ids.insert((queue.as_deref().unwrap_or(parent_queue), &job.id)) {
                 let message = format!(
                     "the child {name}.{index} has the id of an earlier one; a clone of a job keeps its id"
                 );
@@ -145,13 +136,13 @@ impl CheckedGather {
             }
         }
 
-        let encode = |(index, child): (_, Child)| child.encode(format!("{name}.{index}"), origin);
+        let encode = |(index, child): (_, Child)| {
+            let name = format!("{name}.{index}");
+            child.encode(name.clone(), parent_queue, key_of(&name))
+        };
+        let children = children.into_iter().enumerate().map(encode);
         Ok(Self {
-            children: children
-                .into_iter()
-                .enumerate()
-                .map(encode)
-                .collect::<Result<_, _>>()?,
+            children: children.collect::<Result<_, _>>()?,
             wait,
             allows_failures,
             cancels_children: false,

@@ -15,7 +15,7 @@ use crate::client::transport::RETRY_LIMIT;
 use crate::replay::child::{CheckedGather, reject_lost};
 use crate::replay::job::Claimed;
 use crate::replay::lease::refused;
-use crate::replay::run::{CallId, Stop, attempt_ended};
+use crate::replay::run::CallId;
 use crate::replay::slot::{KnownPart, Request, Stage};
 use crate::values::error::JobError;
 
@@ -60,15 +60,23 @@ impl<'a> PendingGather<'a> {
                 return self.conclude(known);
             }
 
+            // After a cancel no child is added, and only a gather that has all its children can still return.
+            if self.job.lease.is_cancelling() {
+                let has_all = known.len() == self.gather.children.len();
+                self.set_stage(if has_all { Stage::Waiting } else { Stage::Deferred });
+                return Ok(());
+            }
+
             self.job.run().has_added_children = true;
 
             // Also send the children that an earlier run added: only the server can check that their payloads are
             // unchanged.
             match self.add_children().await? {
-                None => self.job.run().stop(Stop::Room(Wait::for_room(self.name(), None))),
+                None if self.job.lease.is_cancelling() => {}
+                None => self.job.run().suspend(Some(Wait::for_room(self.name(), None))),
                 Some(_) if has_ended => return self.conclude(known),
                 Some(added) if added.iter().any(Part::is_open) => self.set_stage(Stage::Waiting),
-                Some(_) => self.set_stage(Stage::ChildrenEnded),
+                Some(_) => self.set_stage(Stage::Due),
             }
             Ok(())
         };
@@ -135,29 +143,13 @@ impl<'a> PendingGather<'a> {
     }
 
     fn conclude(&self, children: Vec<Part>) -> Result<(), JobError> {
-        // A cancel of the job has ended these children, so the call is interrupted like any other wait.
-        if self.job.lease.is_cancelling() && children.iter().any(|child| child.state == "cancelled") {
-            let is_pending = self.job.awaits_cancellation();
-            let mut run = self.job.run();
-            if is_pending {
-                run.set_stage(self.id, Stage::ChildrenEnded);
-            } else {
-                run.cancel_call(self.id);
-            }
+        if self.job.lease.is_cancelling() && children.iter().any(|child| child.state != "succeeded") {
+            self.set_stage(Stage::Deferred);
             return Ok(());
         }
-
         children.iter().try_for_each(reject_lost)?;
 
-        let gather = &*self.gather;
-        let fails = !gather.allows_failures && children.iter().any(Part::has_failed);
-        if fails && !self.job.rules.records_failures {
-            let order = self.job.run().history.end();
-            self.set_stage(Stage::Known(order, KnownPart::Ready(Ok(children))));
-            return Ok(());
-        }
-
-        let record = record::write(gather, &children);
+        let record = record::write(&self.gather, &children);
         let mut run = self.job.run();
         // Record the outcome only if the handler has not dropped the call meanwhile.
         if let Some(slot) = run.slots.get_mut(&self.id) {
@@ -168,7 +160,7 @@ impl<'a> PendingGather<'a> {
     }
 
     /// Adds the children in batches, halving a batch for which the server has no free space. Returns `None` if not even
-    /// one child fits.
+    /// one child fits, or if the job is cancelled meanwhile.
     async fn add_children(&self) -> Result<Option<Vec<Part>>, JobError> {
         let mut added = Vec::new();
         let mut size = usize::MAX;
@@ -176,8 +168,8 @@ impl<'a> PendingGather<'a> {
         for batch in batches(self.gather.children.iter().collect()) {
             let mut rest = batch.as_slice();
             while !rest.is_empty() {
-                if self.job.lease.halt_reason().is_some() {
-                    return Err(attempt_ended());
+                if self.job.lease.is_cancelling() {
+                    return Ok(None);
                 }
 
                 let (next, later) = rest.split_at(size.min(rest.len()));
@@ -226,10 +218,12 @@ impl<'a> PendingGather<'a> {
             added = self.job.add_parts(additions).await;
         }
 
+        let added = added.map(|response| response.map(|response| response.parts));
+
         // Newly added children count as progress. The server returning the id that was sent proves that a child is new,
         // if that id is random or if the job had no children before.
         let is_new = |(part, child): (&Part, &&NewChild)| {
-            (child.random_id || !self.had_children()) && part.id.as_deref() == child.job["id"].as_str()
+            (child.random_id || !self.job.had_children()) && part.id.as_deref() == child.job["id"].as_str()
         };
         if let Ok(Some(parts)) = &added
             && parts.iter().zip(children).any(is_new)
@@ -240,7 +234,7 @@ impl<'a> PendingGather<'a> {
     }
 
     async fn earlier_children(&self) -> Result<Vec<Part>, JobError> {
-        if self.had_children() {
+        if self.job.had_children() {
             self.read_children().await
         } else {
             Ok(Vec::new())
@@ -253,21 +247,13 @@ impl<'a> PendingGather<'a> {
         let prefix = format!("{}.", self.name());
         let found = self
             .job
-            .lease
             .read_parts(Selection::new(PartType::Child, &prefix))
-            .await;
-        let found = found.map_err(refused)?.into_iter();
+            .await?
+            .into_iter();
         let mut found: BTreeMap<_, _> = found.map(|child| (child.name.clone(), child)).collect();
         Ok((0_u32..)
             .map_while(|place| found.remove(&format!("{prefix}{place}")))
             .collect())
-    }
-
-    fn had_children(&self) -> bool {
-        self.job
-            .claim
-            .children
-            .is_some_and(|children| children.total() > 0)
     }
 
     fn set_stage(&self, stage: Stage) {

@@ -4,71 +4,93 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
-use tokio::task::yield_now;
+use tokio::task::{coop, yield_now};
 
-/// Maximum number of times to yield while waiting for the handler to block. A handler may never block, for example on a
-/// stream that is always ready.
-const ROUNDS_MAX: usize = 16;
+use crate::replay::thresholds::ROUNDS_MAX;
 
 tokio::task_local! {
-    /// The address of the `Wakeup` of the handler that is being polled. Tasks that the handler spawns do not see it.
-    static INSIDE_HANDLER: usize;
+    /// The address of the waker with which a handler is being polled, and that handler's wake-up. Tasks that the handler
+    /// spawns do not see them.
+    static INSIDE_HANDLER: (usize, Arc<Wakeup>);
 }
 
+#[derive(Default)]
 pub(crate) struct HandlerTask {
-    waker: RefCell<Arc<HandlerWaker>>,
+    waker: RefCell<Arc<CountedWaker>>,
     polls: Cell<u64>,
+    /// Whether the next poll is to happen without Tokio's cooperative budget.
+    is_starved: Cell<bool>,
 }
 
-/// The handler's waker. Its reference count shows how many futures can wake the handler.
-struct HandlerWaker(Arc<Wakeup>);
+/// The future that polls a call.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Poller {
+    Handler,
+    /// A combinator in the handler that has its own wakers, such as `FuturesUnordered`.
+    Nested,
+    Spawned,
+}
 
-struct Wakeup {
-    is_due: AtomicBool,
+/// The effect of one poll on the number of things that the handler awaits besides its calls.
+pub(crate) struct Awaits {
+    /// The number after the previous poll.
+    pub(crate) before: usize,
+    /// The number that have completed since the previous poll.
+    pub(crate) completed: usize,
+    pub(crate) after: usize,
+}
+
+/// The handler's waker. Calls hold an [`uncounted`] waker, so the reference count shows what else the handler awaits.
+#[derive(Default)]
+struct CountedWaker {
+    wakeup: Arc<Wakeup>,
+    completed: AtomicUsize,
     /// Whether the handler's own code has woken the handler, for example by releasing a semaphore's permit.
     has_woken_itself: AtomicBool,
+}
+
+#[derive(Default)]
+struct Wakeup {
+    is_blocked: AtomicBool,
     /// The waker of the task that runs both the handler and the engine.
-    task: Mutex<Waker>,
+    task: Mutex<Option<Waker>>,
 }
 
 impl HandlerTask {
-    pub(crate) fn new() -> Self {
-        let wakeup = Wakeup {
-            is_due: AtomicBool::new(true),
-            has_woken_itself: AtomicBool::new(false),
-            task: Mutex::new(Waker::noop().clone()),
-        };
-        Self {
-            waker: RefCell::new(Arc::new(HandlerWaker(Arc::new(wakeup)))),
-            polls: Cell::new(0),
-        }
-    }
-
-    pub(crate) async fn run<T>(&self, handler: impl Future<Output = T>) -> T {
+    /// Runs the handler, and calls `observe` after each poll.
+    pub(crate) async fn run<T>(&self, handler: impl Future<Output = T>, observe: impl Fn(Awaits)) -> T {
         let mut handler = pin!(handler);
+        let mut before = 0;
         poll_fn(|context| {
-            let waker = Arc::clone(&self.waker.borrow());
-            waker
-                .0
-                .task
-                .lock()
-                .expect("no waker panics")
-                .clone_from(context.waker());
-
-            if !waker.0.is_due.swap(false, Ordering::SeqCst) {
+            let wakeup = Arc::clone(&self.waker.borrow().wakeup);
+            *wakeup.task.lock().expect("no waker panics") = Some(context.waker().clone());
+            if wakeup.is_blocked.swap(true, Ordering::SeqCst) {
                 return Poll::Pending;
             }
 
             self.polls.set(self.polls.get() + 1);
-            let address = Arc::as_ptr(&waker.0).addr();
-            let waker = Waker::from(waker);
-            INSIDE_HANDLER.sync_scope(address, || {
-                handler.as_mut().poll(&mut Context::from_waker(&waker))
-            })
+            if self.is_starved.take() {
+                spend_budget();
+            }
+
+            let waker = Waker::from(Arc::clone(&self.waker.borrow()));
+            let poll = || handler.as_mut().poll(&mut Context::from_waker(&waker));
+            let polled = INSIDE_HANDLER.sync_scope((waker.data().addr(), wakeup), poll);
+            drop(waker);
+
+            let after = self.awaits();
+            let completed = self.waker.borrow().completed.swap(0, Ordering::SeqCst);
+            observe(Awaits {
+                before,
+                completed,
+                after,
+            });
+            before = after;
+            polled
         })
         .await
     }
@@ -78,59 +100,95 @@ impl HandlerTask {
         for _ in 0..ROUNDS_MAX {
             let polls = self.polls.get();
             yield_now().await;
-            if self.polls.get() == polls && !self.waker.borrow().0.is_due.load(Ordering::SeqCst) {
+            if self.polls.get() == polls && self.waker.borrow().wakeup.is_blocked.load(Ordering::SeqCst) {
                 return;
             }
         }
     }
 
-    /// Replaces the handler's waker and wakes the handler. Only futures that the handler still awaits clone the new
+    /// Replaces the handler's waker, and polls the handler. Only futures that the handler still awaits clone the new
     /// waker, so its reference count excludes stale holders, such as a socket that was read earlier.
-    pub(crate) fn renew_waker(&self) {
-        let waker = Arc::new(HandlerWaker(Arc::clone(&self.waker.borrow().0)));
-        waker.wake_by_ref();
-        self.waker.replace(waker);
+    pub(crate) async fn renew_waker(&self) {
+        let wakeup = Arc::clone(&self.waker.borrow().wakeup);
+        wakeup.wake_by_ref();
+        self.waker.replace(Arc::new(CountedWaker {
+            wakeup,
+            ..CountedWaker::default()
+        }));
+        self.blocked().await;
     }
 
-    /// Returns how many clones of the waker exist.
-    pub(crate) fn waker_clones(&self) -> usize {
+    /// Returns the number of things that the handler awaits besides its calls.
+    pub(crate) fn awaits(&self) -> usize {
         Arc::strong_count(&self.waker.borrow()) - 1
+    }
+
+    /// Returns whether the handler awaits one of Tokio's timers, sockets, channels, semaphores or tasks. Without a
+    /// cooperative budget, each of those asks to be polled again. A `Notify` does not.
+    pub(crate) async fn awaits_resource(&self) -> bool {
+        let polls = self.polls.get();
+        self.is_starved.set(true);
+        self.renew_waker().await;
+        self.polls.get() > polls + 1
     }
 
     /// Returns whether the handler has woken itself since the last call of this method.
     pub(crate) fn take_self_wakeup(&self) -> bool {
-        self.waker
-            .borrow()
-            .0
-            .has_woken_itself
-            .swap(false, Ordering::SeqCst)
-    }
-
-    pub(crate) fn owns(&self, waker: &Waker) -> bool {
-        waker.data() == Arc::as_ptr(&self.waker.borrow()).cast()
+        self.waker.borrow().has_woken_itself.swap(false, Ordering::SeqCst)
     }
 }
 
-impl Wake for HandlerWaker {
+impl Wake for CountedWaker {
     fn wake(self: Arc<Self>) {
+        self.completed.fetch_add(1, Ordering::SeqCst);
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if INSIDE_HANDLER.try_with(|address| *address == Arc::as_ptr(&self.0).addr()) == Ok(true) {
-            self.0.has_woken_itself.store(true, Ordering::SeqCst);
+        if INSIDE_HANDLER.try_with(|(_, wakeup)| Arc::ptr_eq(wakeup, &self.wakeup)) == Ok(true) {
+            self.has_woken_itself.store(true, Ordering::SeqCst);
         }
-
-        self.0.is_due.store(true, Ordering::SeqCst);
-        self.0.task.lock().expect("no waker panics").wake_by_ref();
+        self.wakeup.wake_by_ref();
     }
 }
 
-pub(crate) fn is_inside_handler() -> bool {
-    INSIDE_HANDLER.try_with(|_| ()).is_ok()
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        self.is_blocked.store(false, Ordering::SeqCst);
+        if let Some(task) = &*self.task.lock().expect("no waker panics") {
+            task.wake_by_ref();
+        }
+    }
 }
 
-/// Lets the engine run, without counting as a wake-up that the handler's own code has caused.
-pub(crate) async fn yield_to_engine() {
-    INSIDE_HANDLER.scope(0, yield_now()).await;
+/// Returns the owner of `waker`, and an equivalent waker that [`HandlerTask::awaits`] does not count.
+pub(crate) fn uncounted(waker: &Waker) -> (Poller, Waker) {
+    let inside = INSIDE_HANDLER.try_with(|(address, wakeup)| {
+        if *address == waker.data().addr() {
+            (Poller::Handler, Arc::clone(wakeup).into())
+        } else {
+            (Poller::Nested, waker.clone())
+        }
+    });
+    inside.unwrap_or_else(|_| (Poller::Spawned, waker.clone()))
+}
+
+/// Awaits a future that is no work in progress, and so must not keep the job from being suspended.
+pub(crate) async fn idly<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|context| {
+        future
+            .as_mut()
+            .poll(&mut Context::from_waker(&uncounted(context.waker()).1))
+    })
+    .await
+}
+
+/// Uses up the task's cooperative budget, which is a `u8`.
+fn spend_budget() {
+    for _ in 0..u8::MAX {
+        if let Poll::Ready(unit) = coop::poll_proceed(&mut Context::from_waker(Waker::noop())) {
+            unit.made_progress();
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::future::pending;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -12,16 +13,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use types::QueueName;
 
-use crate::client::part::{Additions, Part};
+use crate::client::part::{Additions, Page, Part, Selection};
 use crate::client::trace::{self, Delivery};
 use crate::replay::carryover::Carryover;
+use crate::replay::handler_task::idly;
 use crate::replay::lease::{Grantor, Lease, refused};
 use crate::replay::memory::{Memory, NOW, result_of};
+use crate::replay::path::diverged;
 use crate::replay::phase::{CurrentPhase, Phase};
-use crate::replay::rules::Rules;
-use crate::replay::run::{Run, Stop};
-use crate::replay::step_state::{INSIDE_STEP, UnfinishedStep, current_step, is_inside_step};
+use crate::replay::run::Run;
+use crate::replay::step_state::{StepOptions, StepState, UnfinishedStep, current_step};
 use crate::values::completion::{Completion, Draft};
 use crate::values::error::JobError;
 use crate::values::job_info::ChildCounts;
@@ -43,7 +46,6 @@ pub struct Claimed {
     pub(crate) claim: Claim,
     pub(crate) lease: Lease,
     draft: Mutex<Draft>,
-    pub(crate) rules: Rules,
     run: Mutex<Run>,
     pub(crate) carryover: Carryover,
     pub(crate) phase: CurrentPhase,
@@ -95,15 +97,15 @@ pub(crate) struct Claim {
     /// Names of the pending waits, and of the wait that woke the job.
     #[serde(default)]
     pub(crate) wait_names: Vec<String>,
-    /// Whether the server knows that the handler cleans up after a cancel.
+    /// Names of the marked steps.
+    #[serde(default)]
+    pub(crate) undos: Vec<String>,
+    /// Whether the library of 0.4.0 ran the job with its option `cleanup`, so that any step may need an undo.
     #[serde(default)]
     pub(crate) cleanup: bool,
     #[serde(default)]
     pub(crate) cancelling: bool,
 }
-
-/// A guard that counts a pending [`Claimed::until_stopping`] call.
-struct StopWatcher<'a>(&'a Claimed);
 
 impl Claim {
     /// Delivers the test kit's in-memory job. Returns `None` if the job has ended, is quarantined or is already
@@ -131,6 +133,7 @@ impl Claim {
             woken_by: parts.woken_by.clone(),
             steps: parts.unfinished_steps(),
             wait_names: parts.wait_names(),
+            undos: parts.marks.iter().cloned().collect(),
             cancelling: parts.is_cancelling,
             ..Self::default()
         })
@@ -161,20 +164,11 @@ impl Claim {
 }
 
 impl Claimed {
-    pub(crate) fn new(
-        claim: Claim,
-        lease: Lease,
-        rules: Rules,
-        phase: CurrentPhase,
-        carryover: Carryover,
-    ) -> Arc<Self> {
-        let is_job = claim.max_attempts.is_some();
-        if rules.cleans_up && is_job && !claim.cleanup {
-            lease.declare_cleanup();
-        }
+    pub(crate) fn new(claim: Claim, lease: Lease, phase: CurrentPhase, carryover: Carryover) -> Arc<Self> {
         lease.note_cancel(false, claim.cancelling);
 
-        let mut run = Run::new(rules);
+        let mut run = Run::default();
+        run.undos.marks.extend(claim.undos.iter().cloned());
         run.has_added_children = claim
             .children
             .is_some_and(|children| children.queued + children.running + children.waiting > 0);
@@ -183,22 +177,15 @@ impl Claimed {
             claim,
             lease,
             draft: Mutex::default(),
-            rules,
             run: Mutex::new(run),
             carryover,
             phase,
         })
     }
 
-    pub(crate) fn in_memory(claim: Claim, memory: &Memory, rules: Rules) -> Arc<Self> {
-        let lease = Lease::new(Grantor::Memory(memory.clone()), u32::MAX, None);
-        Self::new(
-            claim,
-            lease,
-            rules,
-            CurrentPhase::default(),
-            memory.carryover.clone(),
-        )
+    pub(crate) fn in_memory(claim: Claim, memory: &Memory, is_workflow: bool) -> Arc<Self> {
+        let lease = Lease::new(Grantor::Memory(memory.clone()), u32::MAX, None, is_workflow);
+        Self::new(claim, lease, CurrentPhase::default(), memory.carryover.clone())
     }
 
     /// Returns the job id, or the message id of a plain message.
@@ -251,15 +238,14 @@ impl Claimed {
 
     /// Waits until the worker is [stopping](Self::stopping).
     pub async fn until_stopping(&self) {
-        let _watcher = StopWatcher::new(self);
-        self.phase.reached(Phase::Stopping).await;
+        idly(self.phase.reached(Phase::Stopping)).await;
     }
 
     /// Returns the last checkpoint of an earlier attempt. Each step of a workflow has its own checkpoint, and sees no
     /// other.
     pub fn checkpoint(&self) -> Option<&str> {
         match current_step() {
-            Some((name, _)) => self.claim.unfinished_step(&name)?.checkpoint.as_deref(),
+            Some(step) => self.claim.unfinished_step(&step.name)?.checkpoint.as_deref(),
             None => self.claim.checkpoint.as_deref(),
         }
     }
@@ -325,15 +311,19 @@ impl Claimed {
     /// payload and no recorded steps, and keeps its unread signals.
     pub fn follow_up(&self, queue: &str, mut job: NewJob) -> Result<(), JobError> {
         self.reject_inside_step(&"a follow-up")?;
+        if self.draft().completion.keeps_options {
+            // The handler has called `continue_with` in another branch.
+            return Err(JobError::suspended());
+        }
 
         let has_own_id = queue == self.queue() && job.id == self.id();
-        let continues = has_own_id && self.rules.derives_jobs;
+        let continues = has_own_id && self.lease.is_workflow;
         if has_own_id && !continues {
             let text = "a follow-up with the job's own id continues the job only under `worker.workflow`";
             tracing::warn!(job = ?self, "{text}");
         }
 
-        let has_key = self.rules.derives_jobs && (continues || job.has_random_id());
+        let has_key = self.lease.is_workflow && (continues || job.has_random_id());
         trace::inject_current(&mut job);
         let job = job.encode();
         let mut job = job.map_err(|error| JobError::permanent("invalid_follow_up", error))?;
@@ -353,10 +343,27 @@ impl Claimed {
         Ok(())
     }
 
-    /// Continues a workflow with a new payload when this attempt succeeds, like a [follow-up](Self::follow_up) with the
-    /// job's own id. The job keeps its kind, group, unique key, metadata and other options, and its unread messages.
-    pub fn continue_with(&self, payload: &impl Serialize) -> Result<(), JobError> {
-        self.require_workflow("`continue_with`")?;
+    /// Leaves the handler of a workflow, and continues the job with a new payload, like a [follow-up](Self::follow_up)
+    /// with the job's own id. The job keeps its kind, group, unique key, metadata and other options, and its unread
+    /// messages.
+    ///
+    /// Running steps finish first, and no later call begins. An invalid call quarantines the job.
+    pub async fn continue_with(&self, payload: &impl Serialize) -> ! {
+        match self.add_continuation(payload) {
+            Ok(()) => self.run().end_handler(Ok(()), true),
+            Err(error) => drop(self.run().mistake(error)),
+        }
+        pending().await
+    }
+
+    fn add_continuation(&self, payload: &impl Serialize) -> Result<(), JobError> {
+        if !self.lease.is_workflow {
+            let message = "`continue_with` needs a handler that is registered with `Worker::workflow`";
+            return Err(JobError::permanent("invalid", message));
+        }
+        if self.draft().completion.keeps_options {
+            return Ok(());
+        }
 
         let next =
             NewJob::new("", payload).map_err(|error| JobError::permanent("invalid_follow_up", error))?;
@@ -369,23 +376,34 @@ impl Claimed {
         Ok(())
     }
 
-    /// Returns whether this is a workflow, in which each step has its own attempts and checkpoint.
-    pub(crate) const fn tracks_steps(&self) -> bool {
-        self.rules.records_failures
+    /// Fails unless this job can have steps and waits.
+    pub(crate) fn check_steps(&self) -> Result<(), JobError> {
+        let message = if !self.lease.is_workflow {
+            return Err(JobError::unsupported(
+                "steps need a workflow; register the handler with `worker.workflow`",
+            ));
+        } else if self.claim.max_attempts.is_none() {
+            "a plain message cannot have steps; submit it as a job"
+        } else if self.queue().ends_with(QueueName::FIFO_SUFFIX) {
+            "a job in a FIFO queue cannot have steps, because it would block its group; use a standard queue"
+        } else {
+            return Ok(());
+        };
+        Err(JobError::permanent("invalid", message))
     }
 
-    /// Fails unless the job [tracks its steps](Self::tracks_steps), which `feature` needs.
-    pub(crate) fn require_workflow(&self, feature: &str) -> Result<(), JobError> {
-        if !self.tracks_steps() {
-            let message = format!("{feature} needs a handler that is registered with `Worker::workflow`");
-            return Err(JobError::permanent("invalid", message));
+    /// Returns the state in which a step begins in this run.
+    pub(crate) fn step_state(&self, name: &str, options: StepOptions) -> StepState {
+        let earlier = self.claim.unfinished_step(name).cloned().unwrap_or_default();
+        StepState {
+            options,
+            earlier,
+            ..StepState::default()
         }
-        Ok(())
     }
 
-    /// Returns whether the job is being cancelled, and the cancel has not interrupted a call yet.
-    pub(crate) fn awaits_cancellation(&self) -> bool {
-        self.lease.is_cancelling() && !self.run().history.has_cancellation
+    pub(crate) fn had_children(&self) -> bool {
+        self.claim.children.is_some_and(|children| children.total() > 0)
     }
 
     /// Returns the text that a ledger (the store of finished jobs) saves when the job is done: the result, the output
@@ -447,73 +465,43 @@ impl Claimed {
             .is_some_and(|attempts| failures + 1 >= attempts)
     }
 
-    /// Stores workflow parts (steps or children) on the server, and returns the stored form of each. Returns `None` if
-    /// the server has no free space.
-    pub(crate) async fn add_parts(&self, additions: Additions<'_>) -> Result<Option<Vec<Part>>, JobError> {
-        let added = self.lease.add_parts(additions, self.rules.ends_between_steps);
-        added.await.map_err(refused)
+    /// Adds to the job's history. Returns `None` if the server has no free space.
+    pub(crate) async fn add_parts(&self, additions: Additions<'_>) -> Result<Option<Page>, JobError> {
+        self.lease.add_parts(additions).await.map_err(refused)
     }
 
-    /// Waits until any in-flight `wait` request has been answered, and then fails if the run has stopped. Nothing that
-    /// the handler does after a stop may take effect.
-    pub(crate) async fn settle(&self) -> Result<(), JobError> {
-        self.lease.answered().await;
-        if self.lease.is_released() {
-            return Err(JobError::suspended());
-        }
-        let run = self.run();
-        match &run.stop {
-            Some(stop) if run.raised_at.is_some() => Err(stop.for_handler()),
-            Some(_) | None => Ok(()),
+    pub(crate) async fn read_parts(&self, selection: Selection<'_>) -> Result<Vec<Part>, JobError> {
+        self.lease.read_parts(selection).await.map_err(refused)
+    }
+
+    /// Holds back an effect outside steps once the run has stopped, or the job is cancelled or continued.
+    pub(crate) async fn admit_effect(&self) {
+        let is_over = self.run().stop.is_some() || self.run().ended.is_some() || self.lease.is_cancelling();
+        if is_over && current_step().is_none() {
+            pending::<()>().await;
         }
     }
 
-    /// Fails if the run has stopped, or if a workflow's handler has not reached the last step or wait that earlier runs
-    /// reached (a divergence).
+    /// Fails if a workflow's handler has not reached the last step or wait that earlier runs reached, or a rollback.
     pub(crate) fn check_path(&self) -> Result<(), JobError> {
         let run = self.run();
-        if let Some(stop) = &run.stop {
-            return Err(stop.for_handler());
-        }
-
-        if !self.rules.checks_divergence || self.claim.accepts_divergence {
+        run.path.check_rollbacks()?;
+        if !self.lease.is_workflow || self.claim.accepts_divergence {
             return Ok(());
         }
 
         let last_step = if run.has_advanced {
             None
         } else {
-            run.history.last_step.as_ref()
+            run.path.last_step.as_ref()
         };
         let mut expected = self.claim.woken_by.iter().chain(last_step);
-        let Some(name) = expected.find(|name| !run.names.contains(*name)) else {
-            return Ok(());
-        };
-
-        let message = format!(
-            "the handler returned without reaching {name}, as an earlier run did; decide on recorded values only, or replay to accept it"
-        );
-        Err(JobError::permanent("diverged", message).in_step(name))
-    }
-
-    /// Returns the error to report after the handler returned `error`. If an error stopped the run, `error` only
-    /// unwound the handler, and the original error is returned.
-    pub(crate) fn handler_failed(&self, error: JobError) -> JobError {
-        let is_final = self.is_final(&error);
-        let mut run = self.run();
-
-        // Do not record the steps that were dropped unfinished: the handler failed instead of continuing without those
-        // steps, so the next attempt may run them. An example is `timeout(limit, step).await?`.
-        run.results.retain(|(_, step)| !step.is_abandoned());
-        if !is_final {
-            run.unwanted_gathers.clear();
-        }
-
-        let stop_error = run.stop.as_ref().and_then(Stop::error);
-        let has_other_failure = stop_error.as_ref().is_some_and(|error| error.code().is_some());
-        match &run.retried {
-            Some((_, retried)) if error.is_suspended() && !has_other_failure => retried.duplicate(),
-            Some(_) | None => stop_error.unwrap_or(error),
+        match expected.find(|name| !run.names.contains(*name)) {
+            Some(name) => Err(diverged(&format!(
+                "the handler returned without reaching {name}, as an earlier run did"
+            ))
+            .in_step(name)),
+            None => Ok(()),
         }
     }
 
@@ -526,14 +514,12 @@ impl Claimed {
     /// operation.
     #[track_caller]
     pub(crate) fn reject_inside_step(&self, what: &dyn fmt::Display) -> Result<(), JobError> {
-        if !is_inside_step() {
+        let Some(step) = current_step() else {
             return Ok(());
-        }
+        };
         let message = format!("{what} cannot be inside a step; move it before or after that step");
         let error = JobError::permanent("nested_step", message);
-        Err(self
-            .run()
-            .mistake(INSIDE_STEP.with(|step| error.in_step(&step.name))))
+        Err(self.run().mistake(error.in_step(&step.name)))
     }
 
     pub(crate) fn draft(&self) -> MutexGuard<'_, Draft> {
@@ -563,27 +549,14 @@ impl Claimed {
 impl<T> Job<T> {
     /// Returns the number of this attempt, starting at 1. Inside a step of a workflow, that is the step's attempt.
     pub fn attempt(&self) -> u32 {
-        current_step().map_or(self.claimed.attempt(), |(_, attempt)| attempt.number.into())
+        current_step().map_or(self.claimed.attempt(), |attempt| attempt.number.into())
     }
 
     /// Returns the limit on attempts like [`Claimed::max_attempts`]. Inside a step of a workflow, that is the step's
     /// limit.
     pub fn max_attempts(&self) -> Option<u16> {
-        let of_step = current_step().map(|(_, attempt)| attempt.max_attempts);
+        let of_step = current_step().map(|attempt| attempt.max_attempts);
         of_step.or(self.claimed.max_attempts())
-    }
-}
-
-impl<'a> StopWatcher<'a> {
-    fn new(job: &'a Claimed) -> Self {
-        job.run().stop_watchers += 1;
-        Self(job)
-    }
-}
-
-impl Drop for StopWatcher<'_> {
-    fn drop(&mut self) {
-        self.0.run().stop_watchers -= 1;
     }
 }
 

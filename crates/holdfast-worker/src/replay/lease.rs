@@ -1,28 +1,24 @@
-//! The lease on one job: the calls made under the lease, its renewal, its release by a wait, and the signal that stops
-//! the handler.
+//! The lease on one job: the calls made under the lease, its renewal, and the signal that stops the handler.
 
 pub(crate) mod running_steps;
 
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::client::part::{Additions, Page, Part, Selection, Wait, WaitResponse, Waits};
+use crate::client::part::{Additions, Page, Part, Selection, WaitResponse, Waits};
 use crate::client::transport::Transport;
-use crate::replay::call::{Call, WorkflowFields};
+use crate::replay::call::Call;
 use crate::replay::lease::running_steps::RunningSteps;
 use crate::replay::memory::Memory;
 use crate::values::backoff::Backoff;
 use crate::values::error::{Error, JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
-use crate::values::job_info::JobInfo;
 
 /// Maximum interval between heartbeats. Heartbeat responses also carry cancel requests, which a long lease must not
 /// delay.
@@ -32,29 +28,15 @@ const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time for which a call is retried. The server accepts a late call if no other worker has taken the job.
 const RETRY_LIMIT_MIN: Duration = Duration::from_secs(60);
-/// Maximum time that a handler and its middleware may take to return after a wait has released the lease.
-const UNWIND_LIMIT: Duration = Duration::from_secs(5);
 
 /// The reason that a handler must stop. A later variant overrides an earlier variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Halt {
     Stopping,
+    /// The job was cancelled, and is no workflow.
     Cancelled,
     TimedOut,
     Lost,
-}
-
-/// The state of the lease: held, or released (or possibly released) by a `wait` request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tenure {
-    Held,
-    /// A wait was sent and the response has not arrived, so the lease may have ended.
-    AwaitingResponse,
-    /// A wait has ended the lease, and nothing more may be reported. `is_cancelled` is true if the server cancelled the
-    /// job instead of suspending it, because of a cancel request.
-    Released {
-        is_cancelled: bool,
-    },
 }
 
 /// The source of the lease: the server, or the test kit's in-memory job.
@@ -71,7 +53,6 @@ pub(crate) struct Lease {
     grantor: Grantor,
     seconds: u32,
     halt: watch::Sender<Option<Halt>>,
-    tenure: watch::Sender<Tenure>,
     /// The latest progress that has not been sent to the server yet.
     progress: watch::Sender<Option<Value>>,
     timeout_seconds: OnceLock<u32>,
@@ -80,10 +61,10 @@ pub(crate) struct Lease {
     /// The handler's attempt limit, if it applies to this job.
     pub(crate) max_attempts: Option<u16>,
     pub(crate) steps: RunningSteps,
-    /// Whether the job was cancelled, and its handler is to clean up.
+    /// Whether the handler is a workflow, which a cancel does not halt.
+    pub(crate) is_workflow: bool,
+    /// Whether the job was cancelled, and the engine is to end it.
     cancelling: watch::Sender<bool>,
-    /// Whether the server has yet to learn that the handler cleans up after a cancel.
-    declares_cleanup: AtomicBool,
 }
 
 /// A server response that describes a job. Requiring the `state` field rejects other responses with status 200, such as
@@ -106,24 +87,22 @@ struct NewParts<'a> {
     lease: &'a str,
     #[serde(flatten)]
     additions: Additions<'a>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     restart_timeout: bool,
 }
 
 impl Lease {
-    pub(crate) fn new(grantor: Grantor, seconds: u32, max_attempts: Option<u16>) -> Self {
+    pub(crate) fn new(grantor: Grantor, seconds: u32, max_attempts: Option<u16>, is_workflow: bool) -> Self {
         Self {
             grantor,
             seconds,
             halt: watch::Sender::new(None),
-            tenure: watch::Sender::new(Tenure::Held),
             progress: watch::Sender::new(None),
             timeout_seconds: OnceLock::new(),
             restarted_at: watch::Sender::new(None),
             max_attempts,
             steps: RunningSteps::default(),
+            is_workflow,
             cancelling: watch::Sender::new(false),
-            declares_cleanup: AtomicBool::new(false),
         }
     }
 
@@ -142,20 +121,8 @@ impl Lease {
         reason.expect("the lease holds the sender")
     }
 
-    /// Returns whether the attempt must end immediately. A cancel request is not enough, because running steps may
-    /// still finish.
     pub(crate) fn has_ended(&self) -> bool {
-        self.halt_reason().is_some_and(|halt| halt != Halt::Cancelled)
-    }
-
-    /// Waits until the attempt [has ended](Self::has_ended).
-    pub(crate) async fn ended(&self) {
-        drop(
-            self.halt
-                .subscribe()
-                .wait_for(|halt| halt.is_some_and(|halt| halt != Halt::Cancelled))
-                .await,
-        );
+        self.halt_reason().is_some()
     }
 
     /// Waits until this worker has lost the lease.
@@ -164,15 +131,9 @@ impl Lease {
         drop(halt.wait_for(|halt| *halt == Some(Halt::Lost)).await);
     }
 
-    /// Makes the next heartbeat declare that the handler cleans up after a cancel.
-    pub(crate) fn declare_cleanup(&self) {
-        self.declares_cleanup.store(true, Ordering::Relaxed);
-    }
-
-    /// Applies the flags with which the server reports a cancel: `cancel` stops the handler, and `cancelling` lets the
-    /// handler clean up.
+    /// Applies the flags with which the server reports a cancel: `cancelling` if undos are due, and otherwise `cancel`.
     pub(crate) fn note_cancel(&self, cancel: bool, cancelling: bool) {
-        if cancelling {
+        if cancelling || cancel && self.is_workflow {
             self.cancelling.send_replace(true);
         } else if cancel {
             self.halt(Halt::Cancelled);
@@ -189,24 +150,6 @@ impl Lease {
 
     pub(crate) const fn is_in_memory(&self) -> bool {
         matches!(self.grantor, Grantor::Memory(_))
-    }
-
-    pub(crate) fn tenure(&self) -> Tenure {
-        *self.tenure.borrow()
-    }
-
-    /// Waits until any in-flight `wait` request has been answered, so that it is known whether the lease has ended.
-    pub(crate) async fn answered(&self) {
-        drop(
-            self.tenure
-                .subscribe()
-                .wait_for(|tenure| *tenure != Tenure::AwaitingResponse)
-                .await,
-        );
-    }
-
-    pub(crate) fn is_released(&self) -> bool {
-        matches!(*self.tenure.borrow(), Tenure::Released { .. })
     }
 
     /// Sets the handler's timeout, counted from the delivery. Heartbeats send the timeout to the server, which enforces
@@ -230,22 +173,13 @@ impl Lease {
     /// Makes one attempt to send the latest progress update, if that update is still unsent.
     pub(crate) async fn flush_progress(&self) {
         if self.progress.borrow().is_some() {
-            drop(
-                timeout(
-                    PROGRESS_INTERVAL,
-                    self.send(&self.heartbeat(None), Duration::ZERO),
-                )
-                .await,
-            );
+            let heartbeat = self.heartbeat(None, None);
+            drop(timeout(PROGRESS_INTERVAL, self.send(&heartbeat, Duration::ZERO)).await);
         }
     }
 
-    pub(crate) fn heartbeat<'a>(&self, checkpoint: Option<&'a str>) -> Call<'a> {
-        self.heartbeat_of_step(checkpoint, None)
-    }
-
     /// Returns a heartbeat whose checkpoint belongs to `checkpoint_step`, or to the job if that is `None`.
-    pub(crate) fn heartbeat_of_step<'a>(
+    pub(crate) fn heartbeat<'a>(
         &self,
         checkpoint: Option<&'a str>,
         checkpoint_step: Option<&'a str>,
@@ -260,38 +194,14 @@ impl Lease {
             progress: self.progress.borrow().clone(),
             timeout_seconds: self.timeout_seconds(),
             max_attempts: self.max_attempts,
-            workflow: WorkflowFields {
-                steps: self.steps.names(),
-                step_timeout_seconds: self.steps.last_deadline().map(seconds_until),
-                checkpoint_step,
-                declares_cleanup: self.declares_cleanup.load(Ordering::Relaxed),
-            },
+            steps: self.steps.names(),
+            step_timeout_seconds: self.steps.last_deadline().map(seconds_until),
+            checkpoint_step,
         }
     }
 
-    /// Renews the lease until the future is dropped. Halts the handler if renewal fails, or if the handler keeps
-    /// running after a suspension.
+    /// Renews the lease until the future is dropped. Halts the handler if renewal fails.
     pub(crate) async fn keep(&self) -> Infallible {
-        let mut tenure = self.tenure.subscribe();
-        let released = async {
-            drop(
-                tenure
-                    .wait_for(|now| matches!(now, Tenure::Released { .. }))
-                    .await,
-            )
-        };
-
-        tokio::select! {
-            biased;
-            () = released => sleep_until(Instant::now() + UNWIND_LIMIT).await,
-            () = self.renew_until_lost() => {}
-        }
-
-        self.halt(Halt::Lost);
-        pending().await
-    }
-
-    async fn renew_until_lost(&self) {
         let interval = (self.duration() / 3).min(HEARTBEAT_INTERVAL_MAX);
         let mut renewed = Instant::now();
 
@@ -307,6 +217,7 @@ impl Lease {
                 Ok(None) | Err(_) => self.halt(Halt::Lost),
             }
         }
+        pending().await
     }
 
     /// Sends heartbeats until one is accepted, and returns the time at which that heartbeat was sent, since the new
@@ -316,11 +227,9 @@ impl Lease {
         loop {
             let sent = Instant::now();
             // The timeout leaves time for another try if the connection hangs.
-            match timeout(interval, self.send(&self.heartbeat(None), Duration::ZERO)).await {
+            match timeout(interval, self.send(&self.heartbeat(None, None), Duration::ZERO)).await {
                 Ok(Ok(())) => return Some(sent),
-                // A `wait` request also ends the lease, and its response may still be in flight. So treat the error as
-                // a lost lease only if no `wait` may have released the lease.
-                Ok(Err(error)) if is_loss(&error) && self.tenure() == Tenure::Held => return None,
+                Ok(Err(error)) if is_loss(&error) => return None,
                 Ok(Err(error)) => tracing::debug!(%error, "heartbeat failed"),
                 Err(_) => {
                     tracing::debug!("heartbeat timed out");
@@ -352,17 +261,32 @@ impl Lease {
         result
     }
 
-    /// Stores workflow parts (steps or children), and returns the stored form of each. Returns `None` if the server has
-    /// no free space.
-    pub(crate) async fn add_parts(
-        &self,
-        additions: Additions<'_>,
-        restart_timeout: bool,
-    ) -> Result<Option<Vec<Part>>, Error> {
+    /// Adds to a workflow's history, which restarts its timeout. Returns `None` if the server has no free space.
+    pub(crate) async fn add_parts(&self, additions: Additions<'_>) -> Result<Option<Page>, Error> {
         let send = || async move {
             let sent = Instant::now();
-            let stored = self.send_parts(additions, restart_timeout).await?;
-            if restart_timeout && stored.is_some() {
+            let stored: Option<Page> = match &self.grantor {
+                Grantor::Server {
+                    transport,
+                    path,
+                    token,
+                } => {
+                    let body = NewParts {
+                        lease: token,
+                        additions,
+                        restart_timeout: true,
+                    };
+                    transport.offer(&format!("{path}/parts"), &body).await?
+                }
+                Grantor::Memory(memory) => Some(memory.add_parts(additions)?),
+            };
+
+            if let Some(stored) = &stored {
+                if stored.parts.len() != additions.parts.len() {
+                    let message = "the server's response is missing some parts";
+                    return Err(Error::Unavailable(message.to_owned()));
+                }
+                self.note_cancel(stored.cancel, stored.cancelling);
                 self.restarted_at.send_replace(Some(sent));
             }
             Ok(stored)
@@ -380,38 +304,24 @@ impl Lease {
         }
     }
 
-    /// Returns the waits that earlier runs left pending. The list is empty if the job cannot be read, for example
-    /// because the worker's access key lacks permission.
-    pub(crate) async fn pending_waits(&self) -> Vec<Wait> {
-        match &self.grantor {
-            Grantor::Server { transport, path, .. } => {
-                let job = self
-                    .persist(|| transport.request::<JobInfo>(Method::GET, path, &Value::Null))
-                    .await;
-                let waits = job.map(|job| job.waits).unwrap_or_default();
-                waits.into_iter().filter_map(Wait::from_pending).collect()
-            }
-            Grantor::Memory(memory) => memory.parts().pending_waits(),
-        }
-    }
-
+    /// Sends a workflow's waits. Without `stay`, that ends the lease unless a wait is over.
     pub(crate) async fn wait(&self, waits: &Waits) -> Result<WaitResponse, Error> {
-        if !matches!(waits, Waits::Any { stay: true, .. }) {
-            self.tenure.send_replace(Tenure::AwaitingResponse);
-        }
-
-        let answer = self.persist(|| self.send_wait(waits)).await;
-        self.tenure.send_replace(match &answer {
-            Ok(WaitResponse { state, .. }) if state != "running" => Tenure::Released {
-                is_cancelled: state == "cancelled",
-            },
-            Ok(_) | Err(_) => Tenure::Held,
-        });
-
-        if let Ok(answer) = &answer {
-            self.note_cancel(answer.cancel, answer.cancelling);
-        }
-        answer
+        let response: WaitResponse = match &self.grantor {
+            Grantor::Server {
+                transport,
+                path,
+                token,
+            } => {
+                let path = format!("{path}/wait");
+                let mut body = json!(waits);
+                body["lease"] = token.as_str().into();
+                self.persist(|| transport.post(&path, &body, self.retry_limit()))
+                    .await?
+            }
+            Grantor::Memory(memory) => memory.wait(waits)?,
+        };
+        self.note_cancel(response.cancel, response.cancelling);
+        Ok(response)
     }
 
     /// Retries a workflow's call for as long as the attempt lasts, so that an outage does not lose a step's result.
@@ -437,7 +347,7 @@ impl Lease {
             }
 
             // `not_found` may refer to the queue of a child, so it does not prove that the lease is lost.
-            if is_loss(&error) && error.code() != "not_found" && !self.is_released() {
+            if is_loss(&error) && error.code() != "not_found" {
                 self.halt(Halt::Lost);
             }
             return Err(error);
@@ -448,76 +358,22 @@ impl Lease {
     /// a job that it has just delivered.
     async fn regain(&self, error: &Error) -> bool {
         matches!(error, Error::Refused(refusal) if refusal.state.as_deref() == Some("queued"))
-            && self.send(&self.heartbeat(None), self.retry_limit()).await.is_ok()
-    }
-
-    async fn send_parts(
-        &self,
-        additions: Additions<'_>,
-        restart_timeout: bool,
-    ) -> Result<Option<Vec<Part>>, Error> {
-        match &self.grantor {
-            Grantor::Server {
-                transport,
-                path,
-                token,
-            } => {
-                let body = NewParts {
-                    lease: token,
-                    additions,
-                    restart_timeout,
-                };
-                let Some(stored) = transport.offer::<Page>(&format!("{path}/parts"), &body).await? else {
-                    return Ok(None);
-                };
-
-                if stored.parts.len() != additions.parts.len() {
-                    return Err(Error::Unavailable(
-                        "the server's response is missing some parts".to_owned(),
-                    ));
-                }
-
-                self.note_cancel(stored.cancel, stored.cancelling);
-                Ok(Some(stored.parts))
-            }
-            Grantor::Memory(memory) => memory.add_parts(additions).map(Some),
-        }
-    }
-
-    async fn send_wait(&self, waits: &Waits) -> Result<WaitResponse, Error> {
-        match &self.grantor {
-            Grantor::Server {
-                transport,
-                path,
-                token,
-            } => {
-                let mut body = json!(waits);
-                body["lease"] = token.as_str().into();
-                transport
-                    .post(&format!("{path}/wait"), &body, self.retry_limit())
-                    .await
-            }
-            Grantor::Memory(memory) => memory.wait(waits),
-        }
+            && self
+                .send(&self.heartbeat(None, None), self.retry_limit())
+                .await
+                .is_ok()
     }
 
     async fn send(&self, call: &Call<'_>, retry_limit: Duration) -> Result<(), Error> {
         self.deliver(call, retry_limit).await?;
 
-        if let Call::Heartbeat {
-            progress: sent,
-            workflow,
-            ..
-        } = call
-        {
-            if workflow.declares_cleanup {
-                self.declares_cleanup.store(false, Ordering::Relaxed);
-            }
-            self.progress.send_if_modified(|waiting| {
+        if let Call::Heartbeat { progress: sent, .. } = call {
+            let clear = |waiting: &mut Option<Value>| {
                 waiting
                     .take_if(|waiting| Some(&*waiting) == sent.as_ref())
                     .is_some()
-            });
+            };
+            self.progress.send_if_modified(clear);
         }
         Ok(())
     }

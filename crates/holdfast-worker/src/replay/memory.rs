@@ -10,7 +10,7 @@ use job_core::{
 };
 use types::{Timestamp, WallTime};
 
-use crate::client::part::{Additions, Part, WaitResponse, Waits};
+use crate::client::part::{Additions, Page, WaitResponse, Waits};
 use crate::replay::call::Call;
 use crate::replay::carryover::Carryover;
 use crate::replay::memory::parts::MemoryParts;
@@ -69,6 +69,14 @@ impl Memory {
         }
     }
 
+    /// Returns a quarantined job to its queue with all its attempts, as a cancel does if undos are due.
+    pub(crate) fn requeue(&self, payload: &str) {
+        let mut job = self.job();
+        let mut new = Self::new(job.spec.id.clone(), payload).job().clone();
+        new.max_attempts = job.max_attempts;
+        *job = new;
+    }
+
     pub(crate) fn job(&self) -> MutexGuard<'_, Job> {
         self.job.lock().expect("no handler runs under this lock")
     }
@@ -88,7 +96,7 @@ impl Memory {
         *self.postponements() = Postponements::default();
     }
 
-    pub(crate) fn add_parts(&self, new: Additions<'_>) -> Result<Vec<Part>, Error> {
+    pub(crate) fn add_parts(&self, new: Additions<'_>) -> Result<Page, Error> {
         let before = self.parts().count();
         let stored = self.parts().add(new)?;
         if self.parts().count() > before {
@@ -116,10 +124,9 @@ impl Memory {
     pub(crate) fn apply(&self, call: &Call<'_>) -> Result<(), EventRefusal> {
         if let Call::Heartbeat {
             checkpoint: Some(text),
-            workflow,
+            checkpoint_step: Some(step),
             ..
         } = call
-            && let Some(step) = workflow.checkpoint_step
         {
             self.parts().save_checkpoint(step, text);
             return Ok(());

@@ -8,14 +8,14 @@ use std::time::Duration;
 use job_core::limits::PARTS_PER_CALL_MAX;
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::part::{Additions, NewPart, NewRetry, NewStep, Part, PartType, Selection, Wait};
+use crate::client::part::{Additions, NewPart, NewRetry, NewStep, Part, Selection, Wait};
 use crate::client::submitting::batches;
+use crate::replay::history::ORDERED_TYPES;
 use crate::replay::job::Claimed;
-use crate::replay::lease::refused;
 use crate::replay::path::Path;
 use crate::replay::run::{CallId, FailedAttempt, Stop};
 use crate::replay::slot::Stage;
-use crate::values::error::{CANCELLED, JobError};
+use crate::values::error::JobError;
 
 /// Time for which storing a result is retried, every [`NO_SPACE_RETRY_INTERVAL`], before the job is suspended to
 /// wait for free space.
@@ -27,6 +27,15 @@ const KEPT_PARTS_MIN: usize = 16;
 
 /// Reads the steps, signals, messages and timers of earlier deliveries. A `gather` reads its own children.
 pub(crate) async fn load(job: &Claimed) -> Result<(), JobError> {
+    if !job.lease.is_workflow {
+        // Only a workflow has undos, so a job that awaits them needs another worker.
+        return if job.lease.is_cancelling() {
+            job.check_steps()
+        } else {
+            Ok(())
+        };
+    }
+
     let children = job.claim.children.map_or(0, |children| children.total());
     if job.claim.parts > children {
         let parts = match extend_kept_history(job).await? {
@@ -37,31 +46,23 @@ pub(crate) async fn load(job: &Claimed) -> Result<(), JobError> {
         close_gaps(job).await?;
     }
 
-    if job.tracks_steps() {
-        let mut run = job.run();
-        run.path = Path::new(run.history.parts(), &job.claim.wait_names);
+    let mut run = job.run();
+    if job.claim.cleanup && job.claim.cancelling && run.history.parts().any(Part::is_cancellation) {
+        let message = "the library of 0.4.0 has begun this job's cleanup; finish the job on that library";
+        return Err(JobError::permanent("diverged", message));
     }
+    run.path = Path::new(&run.history, &job.claim.wait_names);
     Ok(())
 }
 
 async fn read_history(job: &Claimed, has_children: bool) -> Result<Vec<Part>, JobError> {
     if !has_children {
-        return job.lease.read_parts(Selection::default()).await.map_err(refused);
+        return job.read_parts(Selection::default()).await;
     }
 
     let mut parts = Vec::new();
-    for part_type in [
-        PartType::Step,
-        PartType::Signal,
-        PartType::Timer,
-        PartType::Message,
-    ] {
-        parts.extend(
-            job.lease
-                .read_parts(Selection::new(part_type, ""))
-                .await
-                .map_err(refused)?,
-        );
+    for part_type in ORDERED_TYPES {
+        parts.extend(job.read_parts(Selection::new(part_type, "")).await?);
     }
     Ok(parts)
 }
@@ -69,7 +70,7 @@ async fn read_history(job: &Claimed, has_children: bool) -> Result<Vec<Part>, Jo
 /// Keeps the history of a job that is about to be suspended, up to the sequence number `seen`. The handler has acted on
 /// those parts, so only a replay that drops all parts can remove one.
 pub(crate) fn keep_history(job: &Claimed, seen: u32) {
-    if !job.tracks_steps() || job.lease.is_in_memory() || job.run().history.count() < KEPT_PARTS_MIN {
+    if job.lease.is_in_memory() || job.run().history.counted < KEPT_PARTS_MIN {
         return;
     }
     let history = mem::take(&mut job.run().history);
@@ -88,11 +89,7 @@ async fn extend_kept_history(job: &Claimed) -> Result<Option<Vec<Part>>, JobErro
         return Ok(None);
     };
 
-    let newer = job
-        .lease
-        .read_parts(Selection::since(since))
-        .await
-        .map_err(refused)?;
+    let newer = job.read_parts(Selection::since(since)).await?;
     let is_last = |part: &Part| {
         (part.sequence, &part.name, &part.started, &part.ended)
             == (last.sequence, &last.name, &last.started, &last.ended)
@@ -111,11 +108,9 @@ fn history_key(job: &Claimed) -> String {
 
 /// Sends the queued step results, failed attempts and cancels of children to the server.
 pub(crate) async fn record(job: &Claimed) {
-    job.run().is_recording = true;
     record_results(job).await;
     report_failed_attempts(job).await;
     cancel_unwanted_children(job).await;
-    job.run().is_recording = false;
 }
 
 async fn report_failed_attempts(job: &Claimed) {
@@ -128,14 +123,10 @@ async fn report_failed_attempts(job: &Claimed) {
         };
         let is_stored = !job.lease.has_ended() && matches!(job.add_parts(additions).await, Ok(Some(_)));
 
-        for FailedAttempt {
-            call,
-            name,
-            number,
-            error,
-            ..
-        } in batch
-        {
+        for failed in batch {
+            let FailedAttempt {
+                call, name, error, ..
+            } = failed;
             if !is_stored {
                 // The server cannot count the step's attempt, so the job's attempt fails instead.
                 job.run().fail(*call, name, error.duplicate());
@@ -146,7 +137,7 @@ async fn report_failed_attempts(job: &Claimed) {
                 queue = job.queue(),
                 job_id = job.id(),
                 step = name,
-                attempt = number,
+                attempt = failed.number,
                 code = error.code(),
                 "step failed; it will be retried"
             );
@@ -180,8 +171,8 @@ async fn cancel_unwanted_children(job: &Claimed) {
         };
         match job.add_parts(additions).await {
             Ok(Some(_)) => {}
-            Ok(None) => job.run().stop(Stop::Retry(JobError::snooze(NO_SPACE_TIMEOUT))),
-            Err(error) => job.run().stop(Stop::from_error(error)),
+            Ok(None) => job.run().stop(Stop::Error(JobError::snooze(NO_SPACE_TIMEOUT))),
+            Err(error) => job.run().stop(Stop::Error(error)),
         }
     }
 }
@@ -206,9 +197,9 @@ async fn record_results(job: &Claimed) {
         };
 
         match job.add_parts(additions).await {
-            Ok(Some(parts)) => {
+            Ok(Some(response)) => {
                 job.run().has_advanced = true;
-                job.run().learn(parts);
+                job.run().learn(response.parts);
             }
             // Retry the results one by one, so that one rejected result does not fail the others.
             Ok(None) | Err(_) if batch.len() > 1 => {
@@ -227,7 +218,7 @@ async fn record_results(job: &Claimed) {
     }
 
     if let Err(error) = close_gaps(job).await {
-        job.run().stop(Stop::from_error(error));
+        job.run().stop(Stop::Error(error));
     }
 }
 
@@ -242,7 +233,7 @@ pub(crate) async fn refresh(job: &Claimed) -> Result<(), JobError> {
 async fn close_gaps(job: &Claimed) -> Result<(), JobError> {
     let has_gap = || {
         let history = &job.run().history;
-        history.complete_until() < history.latest()
+        history.complete_until < history.latest()
     };
     while has_gap() {
         read_new_parts(job).await?;
@@ -253,13 +244,9 @@ async fn close_gaps(job: &Claimed) -> Result<(), JobError> {
 async fn read_new_parts(job: &Claimed) -> Result<(), JobError> {
     let (since, latest) = {
         let history = &job.run().history;
-        (history.complete_until(), history.latest())
+        (history.complete_until, history.latest())
     };
-    let parts = job
-        .lease
-        .read_parts(Selection::since(since))
-        .await
-        .map_err(refused)?;
+    let parts = job.read_parts(Selection::since(since)).await?;
 
     let mut run = job.run();
     run.learn(parts);
@@ -271,8 +258,8 @@ async fn read_new_parts(job: &Claimed) -> Result<(), JobError> {
 
 fn wait_for_room(job: &Claimed, (_, step): (CallId, NewStep)) {
     let bytes = u32::try_from(step.output.get().len()).ok();
-    job.run().stop(Stop::Room(Wait::for_room(&step.name, bytes)));
-    if !step.gather && !step.is_abandoned() && step.failed.as_deref() != Some(CANCELLED) {
+    job.run().suspend(Some(Wait::for_room(&step.name, bytes)));
+    if !step.gather && !step.is_abandoned() {
         job.carryover.keep_result(job.derive_key(&step.name), step);
     }
 }

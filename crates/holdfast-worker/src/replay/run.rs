@@ -8,37 +8,42 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use job_core::limits::{CHILDREN_MAX, OTHER_PARTS_MAX};
+use serde_json::json;
+use serde_json::value::to_raw_value;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
-use crate::client::own_calls::is_own_call;
-use crate::client::part::{ABANDONED, NewStep, Part, PartType, Wait, WaitKind};
+use crate::client::part::{ABANDONED, NewStep, Part, PartType, ROLLBACK, Wait, WaitKind, Waits};
 use crate::client::transport::Transport;
 use crate::replay::child::check_name;
-use crate::replay::handler_task::is_inside_handler;
+use crate::replay::handler_task::{Poller, uncounted};
 use crate::replay::history::{History, Order};
 use crate::replay::path::Path;
-use crate::replay::rules::Rules;
-use crate::replay::slot::{Attention, KnownPart, Outcome, PINGS_MAX, Request, Slot, Stage, marker_name};
-use crate::replay::step_state::{StepOptions, StepState};
-use crate::values::error::{CANCELLED, JobError};
+use crate::replay::slot::{Attention, KnownPart, Outcome, Request, Role, Slot, Stage, marker_name};
+use crate::replay::step_state::StepState;
+use crate::replay::undo::{StepCode, UndoCode, Undos, is_due};
+use crate::values::error::JobError;
 
 pub(crate) type CallId = u64;
 
 /// The reason that a run is stopping, so that no more steps may begin. Once the running steps are recorded, the engine
-/// makes every pending call return an error.
+/// leaves the handler.
 pub(crate) enum Stop {
-    /// A retryable error, which the worker reports. The handler only sees a suspension.
-    Retry(JobError),
-    /// A permanent error that is not recorded. Every call returns the error, and the worker reports it.
+    /// An error that the worker reports, whatever the handler does.
+    Error(JobError),
+    /// A permanent error of one of the handler's calls. It is reported too, unless the job is cancelled.
     Mistake(JobError),
-    /// The server has no free space for a result or a child.
-    Room(Wait),
-    /// The handler has nothing to do but wait.
-    Rest,
-    /// A wait has released the lease while the handler was still running. Occurs only for a handler that is not a
-    /// workflow.
-    Released,
+    /// The waits on which the worker suspends the job.
+    Suspension(Waits),
+}
+
+/// Work that the engine does beside the handler.
+pub(crate) enum Branch {
+    /// The attempts of a marked step.
+    Step(CallId, StepCode),
+    /// A rollback, with the step that records it and the handler's call.
+    Rollback { record: CallId, call: CallId },
+    /// The undos of a cancel.
+    Cancel,
 }
 
 /// The next action of a call: run the step's code, or return an outcome.
@@ -57,8 +62,8 @@ pub(crate) struct FailedAttempt {
     pub(crate) error: JobError,
 }
 
+#[derive(Default)]
 pub(crate) struct Run {
-    rules: Rules,
     pub(crate) history: History,
     pub(crate) path: Path,
     pub(crate) slots: BTreeMap<CallId, Slot>,
@@ -72,30 +77,30 @@ pub(crate) struct Run {
     pub(crate) unwanted_gathers: Vec<String>,
     /// Whether the job has open children from earlier runs, or this run has added children.
     pub(crate) has_added_children: bool,
-    /// Number of the handler's pending `until_stopping` calls. Each holds a waker, but is no work in progress.
-    pub(crate) stop_watchers: usize,
     pub(crate) names: BTreeSet<String>,
-    /// Names of the shielded steps that the handler has called, and whose outcome the handler has not received.
-    pub(crate) shielded_steps: BTreeSet<String>,
     children: usize,
     last_id: CallId,
-    /// The call that is next in order, and so is allowed to return its outcome to the handler.
-    pub(crate) turn: Option<CallId>,
-    /// Whether the engine is passing an outcome to the handler, which lasts until the handler blocks again. A call
-    /// dropped meanwhile lost a race (such as a `select!`) against a recorded outcome.
-    pub(crate) is_handing_over: bool,
+    /// The id and name of the call whose outcome the engine is passing on, which lasts until the handler blocks again.
+    /// A call dropped meanwhile lost a race (such as a `select!`) against a recorded outcome.
+    pub(crate) turn: Option<(CallId, String)>,
     /// The highest sequence number among the outcomes that the handler has received.
     pub(crate) seen: u32,
     pub(crate) read_signals: BTreeSet<String>,
+    pub(crate) undos: Undos,
+    /// The branches that the engine has yet to start.
+    pub(crate) new_branches: Vec<Branch>,
+    /// Number of rollbacks that the handler has called.
+    rollbacks: u32,
+    /// Number of those that have not ended.
+    pub(crate) open_rollbacks: u32,
+    /// Whether a rollback has had its turn, or the cancel has reached the undos. The handler then gets no outcome.
+    pub(crate) is_undoing: bool,
+    pub(crate) is_cancelled: bool,
     pub(crate) stop: Option<Stop>,
-    pub(crate) raised_at: Option<Instant>,
-    /// Time from signalling the stop to the handler until the handler first did something other than propagate the
-    /// suspension error.
-    pub(crate) reaction: Option<Duration>,
-    /// Whether the engine is running.
+    /// Whether the engine is serving the handler's calls.
     pub(crate) is_open: bool,
-    pub(crate) has_handler_ended: bool,
-    pub(crate) is_recording: bool,
+    /// The handler's result, once the handler has returned or continued the job.
+    pub(crate) ended: Option<Result<(), JobError>>,
     /// Whether this run has recorded a step, added a child or seen a wait time out. Such progress resets the job's
     /// attempt count.
     pub(crate) has_advanced: bool,
@@ -110,136 +115,137 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(rules: Rules) -> Self {
-        Self {
-            rules,
-            history: History::default(),
-            path: Path::default(),
-            slots: BTreeMap::new(),
-            results: Vec::new(),
-            failed_attempts: Vec::new(),
-            retried: None,
-            unwanted_gathers: Vec::new(),
-            has_added_children: false,
-            stop_watchers: 0,
-            names: BTreeSet::new(),
-            shielded_steps: BTreeSet::new(),
-            children: 0,
-            last_id: 0,
-            turn: None,
-            is_handing_over: false,
-            seen: 0,
-            read_signals: BTreeSet::new(),
-            stop: None,
-            raised_at: None,
-            reaction: None,
-            is_open: false,
-            has_handler_ended: false,
-            is_recording: false,
-            has_advanced: false,
-            has_transaction: false,
-            queue_creator: None,
-            changes: 0,
-            changed: Arc::default(),
-        }
-    }
-
-    /// Registers a call and returns its id, or returns the error with which the call fails immediately.
-    pub(crate) fn register(
-        &mut self,
-        name: &str,
-        request: Result<Request, JobError>,
-    ) -> Result<CallId, JobError> {
-        if let Some(error) = self.interruption() {
-            self.note_reaction();
-            return Err(error);
-        }
-        if self.has_handler_ended {
-            return Err(attempt_ended());
-        }
-
-        self.last_id += 1;
-        let id = self.last_id;
-        match request.and_then(|request| self.check(name, request)) {
-            Ok(slot) => drop(self.slots.insert(id, slot)),
-            Err(error) if self.rules.records_failures => {
-                let placeholder = Request::Step(StepState::new(name, StepOptions::default(), None));
-                self.slots.insert(id, Slot::new(name, placeholder, self.seen));
-                self.fail(id, name, error);
+    /// Registers a call of the handler. An invalid call stops the run, and stays pending.
+    pub(crate) fn register(&mut self, name: &str, request: Result<Request, JobError>, role: Role) -> CallId {
+        let slot = request.map(|request| Slot::new(name, request, role, self.seen, &self.history));
+        match slot.and_then(|slot| self.check(slot)) {
+            Ok(slot) => self.insert(slot),
+            Err(error) => {
+                self.mistake(error.in_step(name));
+                self.add(name, Request::Rejected, Role::Handler)
             }
-            Err(error) => return Err(error),
         }
-
-        self.change();
-        Ok(id)
     }
 
-    fn check(&mut self, name: &str, request: Request) -> Result<Slot, JobError> {
-        self.reject_after_transaction()?;
-        check_name(name)?;
-        if !self.names.insert(name.to_owned()) {
-            let message = format!("the name {name} is used twice in one run; in a loop, add the index to it");
-            return Err(JobError::permanent("duplicate_step", message));
-        }
-
-        let mut slot = Slot::new(name, request, self.seen);
-        slot.replay(&mut self.history);
-        match (&slot.request, &slot.stage) {
-            (Request::Gather(gather), _) => self.count_children(name, gather.children.len())?,
-            (_, Stage::Known(..)) => {}
-            _ => self.count_part(name)?,
-        }
-
-        if slot.step().is_some_and(|step| step.options.is_shielded) {
-            self.shielded_steps.insert(name.to_owned());
-        }
-
-        self.place_on_path(&mut slot);
-        Ok(slot)
-    }
-
-    fn place_on_path(&mut self, slot: &mut Slot) {
-        self.path.visit(&slot.name);
-
-        // A call that no outcome has led to follows I/O outside steps.
-        if !self.is_handing_over {
-            slot.racing_branches = self.path.take_racing_branches();
-        }
-
-        let was_awaited = slot.step().is_none() && self.path.was_awaited(&slot.name);
-        slot.needs_path_check = !slot.is_replayed && !was_awaited && !is_own_call(&slot.name);
-    }
-
-    /// Fails if one more step, signal or timer would exceed the job's limit. The limit is checked here, because the
-    /// server would reject a step only after the step's code has run.
-    fn count_part(&self, name: &str) -> Result<(), JobError> {
-        let is_new = |slot: &&Slot| {
-            !matches!(
-                (&slot.request, &slot.stage),
-                (Request::Gather(_), _) | (_, Stage::Known(..))
-            )
+    /// Declares the undo of the call `id`. If an earlier run has begun the step, the step goes on whatever this run does.
+    pub(crate) fn declare(&mut self, id: CallId, step: StepState, code: StepCode, undo: UndoCode) {
+        let Some(Slot {
+            name,
+            request: Request::Marked,
+            ..
+        }) = self.slots.get(&id)
+        else {
+            return;
         };
-        if self.history.count() + self.slots.values().filter(is_new).count() < OTHER_PARTS_MAX as usize {
-            return Ok(());
+        let name = name.clone();
+        self.undos.declared.insert(name.clone(), (step.options, undo));
+
+        let mut needs_mark = is_due(&name, &self.history);
+        if self.history.step(&name).is_none() {
+            needs_mark = step.earlier.attempts > 0;
+            self.undos.unmarked.insert(name.clone(), (step, code, self.seen));
         }
 
-        let message = format!(
-            "{name} is beyond the limit of {OTHER_PARTS_MAX} steps, signals and timers of a job; continue in a follow-up"
-        );
-        Err(JobError::permanent("too_many_parts", message))
+        if self.undos.marks.contains(&name) {
+            self.note_mark(name);
+        } else if needs_mark {
+            self.undos.late_marks.push(name);
+        }
     }
 
-    fn count_children(&mut self, name: &str, count: usize) -> Result<(), JobError> {
-        let total = self.children + count;
-        if total <= CHILDREN_MAX as usize {
-            self.children = total;
-            return Ok(());
+    /// Notes that the server has marked a step, and starts the step unless it has an outcome.
+    pub(crate) fn note_mark(&mut self, name: String) {
+        if let Some((step, code, seen)) = self.undos.unmarked.remove(&name) {
+            for slot in self
+                .slots
+                .values_mut()
+                .filter(|slot| slot.name == name && slot.is_pending())
+            {
+                slot.stage = Stage::Deferred;
+            }
+            let id = self.insert(Slot::new(
+                &name,
+                Request::Step(step),
+                Role::MarkedStep,
+                seen,
+                &self.history,
+            ));
+            self.new_branches.push(Branch::Step(id, code));
+        }
+        self.undos.marks.insert(name);
+    }
+
+    /// Starts the next rollback, and returns the call that ends with it.
+    pub(crate) fn roll_back(&mut self, checked: Result<(), JobError>) -> CallId {
+        let name = format!("{ROLLBACK}:{}", self.rollbacks);
+        let record = self.register(
+            &name,
+            checked.map(|()| Request::Step(StepState::default())),
+            Role::Rollback,
+        );
+        if self.slots[&record].role != Role::Rollback {
+            return record;
         }
 
-        let message = format!(
-            "with {name} the job would have {total} children, and the limit is {CHILDREN_MAX}; give each child more work"
-        );
-        Err(JobError::permanent("too_many_parts", message))
+        let call = self.add(&name, Request::RolledBack, Role::Handler);
+        self.rollbacks += 1;
+        self.open_rollbacks += 1;
+        self.new_branches.push(Branch::Rollback { record, call });
+        call
+    }
+
+    /// Registers a call without checking it.
+    pub(crate) fn add(&mut self, name: &str, request: Request, role: Role) -> CallId {
+        self.insert(Slot::new(name, request, role, self.seen, &self.history))
+    }
+
+    fn insert(&mut self, slot: Slot) -> CallId {
+        self.last_id += 1;
+        self.slots.insert(self.last_id, slot);
+        self.change();
+        self.last_id
+    }
+
+    fn check(&mut self, mut slot: Slot) -> Result<Slot, JobError> {
+        self.reject_after_transaction()?;
+        self.reserve(&slot.name)?;
+
+        self.path.visit(&marker_name(&slot.name));
+        let is_known =
+            self.path.visit(&slot.name) || slot.is_replayed || self.undos.marks.contains(&slot.name);
+        slot.needs_path_check = !is_known;
+
+        // The limits are checked here, because the server would reject a step only after the step's code has run.
+        let is_counted = |slot: &&Slot| {
+            slot.role == Role::Handler && !slot.is_gather() && !matches!(slot.stage, Stage::Known(..))
+        };
+        let parts = self.history.counted + self.slots.values().filter(is_counted).count();
+        let excess = if let Request::Gather(gather) = &slot.request {
+            self.children += gather.children.len();
+            (self.children > CHILDREN_MAX as usize)
+                .then(|| format!("{CHILDREN_MAX} children of a job; give each child more work"))
+        } else {
+            (!is_known && parts >= OTHER_PARTS_MAX as usize).then(|| {
+                format!("{OTHER_PARTS_MAX} steps, signals and timers of a job; continue in a follow-up")
+            })
+        };
+
+        match excess {
+            Some(limit) => Err(JobError::permanent(
+                "too_many_parts",
+                format!("{} is beyond the limit of {limit}", slot.name),
+            )),
+            None => Ok(slot),
+        }
+    }
+
+    pub(crate) fn reserve(&mut self, name: &str) -> Result<(), JobError> {
+        check_name(name)?;
+        if self.names.insert(name.to_owned()) {
+            return Ok(());
+        }
+        let message = format!("the name {name} is used twice in one run; in a loop, add the index to it");
+        Err(JobError::permanent("duplicate_step", message))
     }
 
     pub(crate) fn reject_after_transaction(&self) -> Result<(), JobError> {
@@ -253,59 +259,50 @@ impl Run {
     /// Polls a call. Only the engine makes a call ready, so all branches of a `select!` have registered before any
     /// branch wins.
     pub(crate) fn poll(&mut self, id: CallId, waker: &Waker) -> Poll<Turn> {
-        if let Some(error) = self.interruption() {
-            return Poll::Ready(Turn::End(Err(error)));
+        if !self.is_open {
+            return Poll::Ready(Turn::End(Err(self.closed())));
         }
 
-        self.attend(id, Some(waker));
-        let slot = self.slots.get_mut(&id).expect("a slot lasts as long as its call");
-        match mem::replace(&mut slot.stage, Stage::Running) {
-            Stage::Admitted => Poll::Ready(Turn::Begin),
-            Stage::Known(order, KnownPart::Ready(outcome)) if self.turn == Some(id) => {
-                self.shielded_steps.remove(&slot.name);
-                if let Some(slot) = self.slots.remove(&id)
-                    && outcome.is_err()
-                {
-                    self.give_up_children(&slot);
-                }
-                self.seen = self.seen.max(order.0);
-
-                let signals = outcome.iter().flatten().filter(|part| part.is(PartType::Signal));
-                self.read_signals
-                    .extend(signals.map(|signal| signal.name.clone()));
-
-                self.turn = None;
-                self.change();
-                Poll::Ready(Turn::End(outcome))
-            }
-            stage @ (Stage::New
-            | Stage::Running
-            | Stage::Deferred
-            | Stage::Waiting
-            | Stage::Due
-            | Stage::ChildrenEnded
-            | Stage::Known(..)) => {
-                slot.stage = stage;
-                Poll::Pending
-            }
+        let has_turn = self.turn.as_ref().is_some_and(|(call, _)| *call == id);
+        let slot = self.attend(id, waker);
+        if matches!(slot.stage, Stage::Admitted) {
+            slot.stage = Stage::Running;
+            return Poll::Ready(Turn::Begin);
         }
+
+        let may_end = has_turn || !slot.is_ordered();
+        let (true, Stage::Known((sequence, _), KnownPart::Ready(outcome))) = (may_end, &mut slot.stage)
+        else {
+            return Poll::Pending;
+        };
+        let sequence = *sequence;
+        let outcome = mem::replace(outcome, Ok(Vec::new()));
+
+        let slot = self.slots.remove(&id).expect("the call has its slot");
+        if outcome.is_err() {
+            self.give_up_children(&slot);
+        }
+        if slot.is_ordered() {
+            self.seen = self.seen.max(sequence);
+        }
+
+        let signals = outcome.iter().flatten().filter(|part| part.is(PartType::Signal));
+        self.read_signals
+            .extend(signals.map(|signal| signal.name.clone()));
+        self.change();
+        Poll::Ready(Turn::End(outcome))
     }
 
-    /// Records that the handler has polled a call, which shows that the handler still awaits the call.
-    pub(crate) fn attend(&mut self, id: CallId, waker: Option<&Waker>) {
-        let Some(slot) = self.slots.get_mut(&id) else {
-            return;
-        };
-
-        let was_left_behind = !slot.is_polled() || slot.pings >= PINGS_MAX;
-        slot.waker = waker.cloned();
-        slot.attention = Attention::Polled;
-        slot.pings = 0;
-        slot.is_spawned = !is_inside_handler();
-
-        if was_left_behind {
+    /// Records that a call was polled, which shows that the call is still awaited.
+    pub(crate) fn attend(&mut self, id: CallId, waker: &Waker) -> &mut Slot {
+        if self.slots.get(&id).is_some_and(|slot| !slot.is_polled()) {
             self.change();
         }
+
+        let slot = self.slots.get_mut(&id).expect("a slot lasts as long as its call");
+        slot.attention = Attention::Polled;
+        (slot.poller, slot.waker) = uncounted(waker);
+        slot
     }
 
     /// Removes a call whose future was dropped. The drop is recorded in the job's history, unless every later run is
@@ -315,34 +312,33 @@ impl Run {
             return;
         };
         self.change();
-
-        if !self.rules.records_failures || self.interruption().is_some() {
-            return;
-        }
-
-        // The record of a drop would keep a later run from finishing a shielded step.
-        if self.shielded_steps.contains(&slot.name) && !matches!(slot.stage, Stage::Known(..)) {
+        if !self.is_open || matches!(slot.request, Request::RolledBack | Request::Rejected) {
             return;
         }
 
         self.give_up_children(&slot);
-        let is_open_gather = matches!(slot.request, Request::Gather(_)) && slot.is_pending();
         let cancels_children =
-            is_open_gather && self.rules.records_failures && self.has_added_children && self.stop.is_none();
+            slot.is_gather() && slot.is_pending() && self.has_added_children && self.stop.is_none();
+        let is_marked_loser =
+            self.undos.marks.contains(&slot.name) && self.turn.is_some() && self.seen > slot.seen;
 
         let name = if matches!(slot.stage, Stage::Running) || cancels_children {
             slot.name
-        } else if self.is_handing_over || slot.is_replayed || self.stop.is_some() {
+        } else if self.turn.is_some() && !is_marked_loser || slot.is_replayed || self.stop.is_some() {
             return;
         } else {
-            // The call lost a race against something unrecorded, such as a `timeout`. Record the drop under a separate
-            // step name, because the call's own outcome may be recorded too and would win in the next run.
+            // The call lost a race against something unrecorded, such as a `timeout`, or has an undo that later runs must
+            // reach. The drop gets a separate name, because the call's own outcome may be recorded too.
             marker_name(&slot.name)
         };
 
         let error = JobError::permanent(ABANDONED, "the handler dropped the call before it had returned");
         let mut step = NewStep::from_failure(&name, &error, slot.since.elapsed());
         step.seen = Some(slot.seen);
+        if is_marked_loser {
+            let record = json!({ "code": ABANDONED, "message": error.message(), "lost_to": self.seen });
+            step.output = to_raw_value(&record).expect("it is JSON already");
+        }
 
         // The server takes the record of a gather only if it has a child, which is not known of a new one.
         step.gather = cancels_children && !matches!(slot.stage, Stage::New);
@@ -361,43 +357,30 @@ impl Run {
         }
     }
 
-    /// Notes that the handler has ended. Calls in spawned tasks may still be pending.
-    pub(crate) fn end_handler(&mut self, is_final: bool) {
-        self.has_handler_ended = true;
-        self.change();
+    /// Notes that the handler has ended, and whether the job ends or is quarantined with it. Calls in spawned tasks may
+    /// still be pending.
+    pub(crate) fn end_handler(&mut self, result: Result<(), JobError>, is_final: bool) {
+        if result.is_err() {
+            // The handler failed instead of going on without the calls that it dropped, so the next attempt may make
+            // them again. An example is `timeout(limit, step).await?`.
+            self.results.retain(|(_, step)| !step.is_abandoned());
+        }
 
-        if is_final && self.stop.is_none() {
+        if !is_final {
+            self.unwanted_gathers.clear();
+        } else if self.stop.is_none() {
             let slots = mem::take(&mut self.slots);
             slots.values().for_each(|slot| self.give_up_children(slot));
             self.slots = slots;
         }
-    }
 
-    /// Queues the record with which a cancel of the job ends this call.
-    pub(crate) fn cancel_call(&mut self, id: CallId) {
-        if let Some(slot) = self.slots.get(&id) {
-            let error = JobError::permanent(CANCELLED, "the job was cancelled");
-            self.submit(id, NewStep::from_failure(&slot.name, &error, Duration::ZERO));
-        }
-    }
-
-    /// Returns whether the handler awaits a call that a cancel of the job ends.
-    pub(crate) fn awaits_interruptible_call(&self) -> bool {
-        self.slots
-            .values()
-            .any(|slot| slot.is_interruptible() && slot.is_polled())
+        self.ended.get_or_insert(result);
+        self.change();
     }
 
     /// Returns whether anything is waiting to be sent to the server.
     pub(crate) fn has_unrecorded(&self) -> bool {
         !(self.results.is_empty() && self.failed_attempts.is_empty() && self.unwanted_gathers.is_empty())
-    }
-
-    pub(crate) fn note_checkpoint(&mut self, step: &str) {
-        let slot = self.slots.values_mut().find(|slot| slot.name == step);
-        if let Some(step) = slot.and_then(Slot::step_mut) {
-            step.has_saved_checkpoint = true;
-        }
     }
 
     pub(crate) fn step_mut(&mut self, id: CallId) -> Option<&mut StepState> {
@@ -412,32 +395,40 @@ impl Run {
         self.results.push((id, NewStep { seen, ..step }));
     }
 
-    /// Ends a call with an error that is not recorded in the history. A later run could not reproduce such an error, so
-    /// in a workflow the whole run stops instead.
+    /// Stops the run for an error of a call that is not recorded. A later run could not reproduce such an error.
     pub(crate) fn fail(&mut self, id: CallId, name: &str, error: JobError) {
-        if !self.rules.records_failures {
-            return self.set_stage(
-                id,
-                Stage::Known(self.history.end(), KnownPart::Held(error.raised_in(name))),
-            );
-        }
         self.set_stage(id, Stage::Deferred);
-        self.stop(Stop::from_error(error.in_step(name)));
+        if error.is_permanent() && self.slots.get(&id).is_none_or(Slot::is_ordered) {
+            self.mistake(error.in_step(name));
+        } else {
+            self.stop(Stop::Error(error.in_step(name)));
+        }
     }
 
-    /// Returns `error`, which a call must report immediately. In a workflow this also stops the run, whether or not the
-    /// handler propagates the error.
+    /// Stops the run for a mistake of the handler, and returns the error.
     pub(crate) fn mistake(&mut self, error: JobError) -> JobError {
-        if self.rules.records_failures {
-            self.stop(Stop::Mistake(error.duplicate()));
-        }
+        self.stop(Stop::Mistake(error.duplicate()));
         error
     }
 
-    /// Stops the run. If the run is already stopped, the first reason is kept.
+    /// Stops the run. If the run is already stopped or over, nothing changes.
     pub(crate) fn stop(&mut self, stop: Stop) {
-        self.stop.get_or_insert(stop);
-        self.change();
+        if self.is_open {
+            self.stop.get_or_insert(stop);
+            self.change();
+        }
+    }
+
+    /// Stops the run, so that the job is suspended on the pending waits and on the wait for free space, if any.
+    pub(crate) fn suspend(&mut self, room: Option<Wait>) {
+        let mut waits = self.waits();
+        waits.any.extend(room);
+        self.stop(Stop::Suspension(Waits { stay: false, ..waits }));
+    }
+
+    /// Stops the run, so that the job is delivered again at once.
+    pub(crate) fn run_again(&mut self) {
+        self.stop(Stop::Error(JobError::snooze(Duration::ZERO)));
     }
 
     pub(crate) fn set_stage(&mut self, id: CallId, stage: Stage) {
@@ -450,71 +441,133 @@ impl Run {
     pub(crate) fn learn(&mut self, parts: Vec<Part>) {
         self.has_advanced |= self.history.learn(parts);
         for slot in self.slots.values_mut() {
-            slot.resolve(&mut self.history);
+            slot.resolve(&self.history);
         }
     }
 
-    /// Returns the earliest outcome among the calls that the handler polls.
-    pub(crate) fn next_outcome(&self) -> Option<(CallId, Order, &KnownPart)> {
-        let polled = self.slots.iter().filter(|(_, slot)| slot.is_polled());
-        let known = polled.filter_map(|(id, slot)| {
-            let Stage::Known(order, known) = &slot.stage else {
-                return None;
-            };
-            Some((*id, *order, known))
-        });
-        known.min_by_key(|(id, order, _)| (*order, *id))
+    /// Returns whether the handler still gets the outcomes of its calls.
+    pub(crate) const fn serves_handler(&self) -> bool {
+        self.ended.is_none() && !self.is_undoing
     }
 
-    pub(crate) fn waits(&self) -> Vec<Wait> {
-        self.slots.values().filter_map(Slot::wait).cloned().collect()
+    /// Returns whether the call may begin, wait or be retried. This is the rule that keeps new work from beginning after
+    /// a cancel, during a rollback and after the handler's end.
+    pub(crate) fn may_proceed(&self, slot: &Slot) -> bool {
+        match slot.role {
+            Role::Handler => self.serves_handler() && !self.is_cancelled && self.open_rollbacks == 0,
+            Role::Rollback => !self.is_cancelled,
+            Role::MarkedStep | Role::Undo => true,
+        }
     }
 
-    /// Returns the highest part sequence number that the handler had received when it started its latest pending wait.
-    ///
-    /// The server passes a message only to a handler that has seen the newest step. While a `receive` is pending, the
-    /// number therefore covers every record that the handler has received or will never receive.
-    pub(crate) fn seen_by_waits(&self) -> u32 {
-        if self.awaits_message() {
-            let is_behind = self.path.unvisited_after(self.seen).is_some();
-            return if is_behind {
-                self.seen
-            } else {
-                self.history.latest()
-            };
+    /// Returns whether the call is a `gather` of a cancelled job, whose children may still all succeed.
+    pub(crate) fn outlasts_cancel(&self, slot: &Slot) -> bool {
+        slot.is_gather() && self.is_cancelled && self.serves_handler()
+    }
+
+    /// Returns whether no further attempt may begin. A cancel goes on to the undos although the handler has failed,
+    /// unless the handler failed before it had declared them all.
+    pub(crate) fn is_stopping(&self) -> bool {
+        let has_failed = matches!(self.ended, Some(Err(_)));
+        self.stop.is_some() || has_failed && (!self.is_cancelled || self.undos.missing().is_some())
+    }
+
+    /// Returns whether the handler is blocked on a call, or has nothing more to do.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.serves_handler()
+            || self
+                .slots
+                .values()
+                .any(|slot| slot.role == Role::Handler && slot.is_polled())
+    }
+
+    /// Returns the least visible of the futures that poll the handler's calls.
+    pub(crate) fn poller(&self) -> Poller {
+        let calls = self
+            .slots
+            .values()
+            .filter(|slot| slot.role == Role::Handler && slot.is_polled());
+        calls.map(|slot| slot.poller).max().unwrap_or(Poller::Handler)
+    }
+
+    /// Returns the polled calls that may proceed, and that `is_chosen` accepts.
+    pub(crate) fn select(&self, is_chosen: impl Fn(&Slot) -> bool) -> Vec<CallId> {
+        let slots = self
+            .slots
+            .iter()
+            .filter(|(_, slot)| slot.is_polled() && self.may_proceed(slot));
+        slots
+            .filter(|(_, slot)| is_chosen(slot))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Returns the earliest outcome among the calls that are polled.
+    pub(crate) fn next_outcome(&self) -> Option<(CallId, Order)> {
+        let takes_outcome = |slot: &Slot| match slot.role {
+            Role::Handler => self.serves_handler() && slot.is_polled(),
+            Role::Rollback => !self.is_undoing,
+            Role::MarkedStep | Role::Undo => false,
+        };
+        let known = self
+            .slots
+            .iter()
+            .filter_map(|(id, slot)| match (takes_outcome(slot), &slot.stage) {
+                (true, Stage::Known(order, _)) => Some((*id, *order)),
+                _ => None,
+            });
+        known.min_by_key(|(id, order)| (*order, *id))
+    }
+
+    /// Returns the request that sends the pending waits, and keeps the lease.
+    pub(crate) fn waits(&self) -> Waits {
+        let waiting = || {
+            self.slots
+                .values()
+                .filter(|slot| matches!(slot.stage, Stage::Waiting))
+        };
+        let active = || waiting().filter(|slot| self.may_proceed(slot));
+
+        let mut any: Vec<_> = active().filter_map(Slot::wait).collect();
+        if waiting().any(|slot| self.outlasts_cancel(slot)) {
+            any.push(Wait::untimed(ROLLBACK, WaitKind::CancelledChildren));
         }
 
-        let waiting = self.slots.values().filter(|slot| slot.wait().is_some());
-        waiting.map(|slot| slot.seen).max().unwrap_or(0)
+        // The server passes a message only to a handler that has seen the newest step. Waits are sent only when no
+        // outcome is left that the handler will receive.
+        let seen = if active().any(Slot::takes_message) {
+            self.history.latest()
+        } else {
+            active().map(|slot| slot.seen).max().unwrap_or(0)
+        };
+        Waits {
+            any,
+            seen,
+            stay: true,
+            cancelling: self.is_cancelled,
+        }
     }
 
-    pub(crate) fn awaits_message(&self) -> bool {
-        let mut waits = self.slots.values().filter_map(Slot::wait);
-        waits.any(|wait| wait.awaited == WaitKind::Message)
-    }
-
-    pub(crate) fn has_running_step(&self) -> bool {
-        self.slots.values().any(Slot::is_running)
-    }
-
-    /// Returns whether a step has begun and is not recorded yet.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.is_open && (self.is_recording || self.has_unrecorded() || self.has_running_step())
-    }
-
-    /// Returns the error that every call must return from now on, if the run has been stopped or the attempt has ended.
-    pub(crate) fn interruption(&self) -> Option<JobError> {
+    /// Returns the error of every call while the engine is not serving the handler.
+    pub(crate) fn closed(&self) -> JobError {
         match &self.stop {
-            Some(stop) if self.raised_at.is_some() => Some(stop.for_handler()),
-            Some(_) | None => (!self.is_open).then(attempt_ended),
+            Some(Stop::Mistake(error)) => error.duplicate(),
+            Some(Stop::Error(_) | Stop::Suspension(_)) => JobError::suspended(),
+            None => attempt_ended(),
         }
     }
 
-    pub(crate) fn note_reaction(&mut self) {
-        self.reaction = self.reaction.or(self.raised_at.map(|at| at.elapsed()));
+    /// Returns the error with which a stopped run ends.
+    pub(crate) fn verdict(&self) -> Option<JobError> {
+        Some(match self.stop.as_ref()? {
+            Stop::Error(error) | Stop::Mistake(error) => error.duplicate(),
+            Stop::Suspension(_) => JobError::suspended(),
+        })
     }
 
-    pub(crate) fn wake_all(&self) {
+    /// Makes every pending and later call return an error.
+    pub(crate) fn close(&mut self) {
+        self.is_open = false;
         self.slots.values().for_each(Slot::wake);
     }
 
@@ -524,31 +577,6 @@ impl Run {
     }
 }
 
-impl Stop {
-    pub(crate) fn from_error(error: JobError) -> Self {
-        if error.is_permanent() {
-            Self::Mistake(error)
-        } else {
-            Self::Retry(error)
-        }
-    }
-
-    pub(crate) fn for_handler(&self) -> JobError {
-        match self {
-            Self::Mistake(error) => error.duplicate(),
-            Self::Retry(_) | Self::Room(_) | Self::Rest | Self::Released => JobError::suspended(),
-        }
-    }
-
-    /// Returns the error that the worker reports to the server, or `None` if the job is being suspended.
-    pub(crate) fn error(&self) -> Option<JobError> {
-        match self {
-            Self::Retry(error) | Self::Mistake(error) => Some(error.duplicate()),
-            Self::Room(_) | Self::Rest | Self::Released => None,
-        }
-    }
-}
-
 pub(crate) fn attempt_ended() -> JobError {
-    JobError::transient("attempt_ended", "the attempt has ended")
+    JobError::transient("attempt_ended", "the handler is not running")
 }

@@ -3,36 +3,47 @@
 
 use std::sync::Arc;
 use std::task::Waker;
-use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::client::part::{ABANDONED, Part, PartType, Wait, WaitKind};
 use crate::replay::child::CheckedGather;
+use crate::replay::handler_task::Poller;
 use crate::replay::history::{History, Order};
 use crate::replay::step_state::StepState;
+use crate::replay::thresholds::CATCH_UP_TIMEOUT;
 use crate::values::error::JobError;
-
-/// Number of unanswered pings (wake-ups that no poll follows) after which a step no longer counts as running. One
-/// missed ping proves nothing, because another branch of the same `join!` may have blocked the thread.
-pub(crate) const PINGS_MAX: u8 = 3;
-/// Extra time that a rerun handler gets to drop a call that an earlier run dropped, beyond the time that the earlier
-/// run took to drop the call.
-const ABANDON_MARGIN: Duration = Duration::from_secs(30);
 
 /// Maximum length of a call name to which `.abandoned` can be appended within the limit on names. Longer names are
 /// hashed first.
 const MARKED_NAME_BYTES_MAX: usize = 118;
 
 /// The result of a call: the recorded step, the received signal or message, or the child jobs of a `gather`. The list is
-/// empty if a sleep ended, or a `signal_of` or `receive` timed out.
+/// empty if a sleep ended, or a `signal_of`, `receive` or `select` timed out.
 pub(crate) type Outcome = Result<Vec<Part>, JobError>;
 
 pub(crate) enum Request {
     Step(StepState),
     Wait(Wait),
     Gather(Arc<CheckedGather>),
+    /// The outcome of a step with an undo, whose code runs in a call with the role [`Role::MarkedStep`].
+    Marked,
+    /// The end of a rollback.
+    RolledBack,
+    /// Nothing, because the call has stopped the run.
+    Rejected,
+}
+
+/// The purpose of a call. All but the handler's calls are made in the background, so that no handler can drop them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Handler,
+    /// The step that records a rollback.
+    Rollback,
+    MarkedStep,
+    /// An undo, or the wait before or a record around the undos.
+    Undo,
 }
 
 pub(crate) enum Stage {
@@ -41,23 +52,18 @@ pub(crate) enum Stage {
     /// The step's code may begin at the next poll.
     Admitted,
     Running,
-    /// The engine still has to read or write something for the call, or the run has stopped.
+    /// The call waits for the engine or for a background call, or will never get an outcome.
     Deferred,
     /// The call's wait is pending. For a step, that is the backoff before its next attempt.
     Waiting,
-    /// The step's backoff is over. The engine has yet to check that no recorded outcome comes first.
+    /// The server has reported that the step's backoff is over, or that all child jobs of a `gather` have ended.
     Due,
-    /// The server has reported that all child jobs of a `gather` have ended. The engine has yet to record the outcome.
-    ChildrenEnded,
     /// The outcome is known, and is handed over when the call is next in order.
     Known(Order, KnownPart),
 }
 
 pub(crate) enum KnownPart {
     Ready(Outcome),
-    /// A step error that is not recorded. The error is withheld from the handler until the running steps finish,
-    /// because a `try_join!` would drop those steps.
-    Held(JobError),
     /// A finished `gather` whose child jobs must still be read to build the result. Holds the step that recorded how
     /// the children ended, or `None` if there are no children.
     Gathered(Option<Box<Part>>),
@@ -78,139 +84,133 @@ pub(crate) enum Attention {
 pub(crate) struct Slot {
     pub(crate) name: String,
     pub(crate) request: Request,
+    pub(crate) role: Role,
     pub(crate) stage: Stage,
     /// Sequence number of the latest part (step, signal or timer) that the handler had received when it made this call.
     pub(crate) seen: u32,
     pub(crate) since: Instant,
     /// Whether the outcome was already in the history when the call was made.
     pub(crate) is_replayed: bool,
-    /// The waker from the last poll. `None` while the step's code is being polled, which takes long if the code blocks.
-    pub(crate) waker: Option<Waker>,
+    /// Whether the call is new, and the engine has yet to compare it with the recorded path.
+    pub(crate) needs_path_check: bool,
+    pub(crate) waker: Waker,
+    pub(crate) poller: Poller,
     pub(crate) attention: Attention,
-    /// Whether the call is polled by a spawned task instead of the handler's task.
-    pub(crate) is_spawned: bool,
-    /// Number of times that a running step has been woken since its last poll.
-    pub(crate) pings: u8,
     /// The child jobs of a `gather`, cached when the engine records how they ended, and reused to build the call's
     /// result.
     pub(crate) children: Option<Vec<Part>>,
-    /// Whether the call is new, and the engine has yet to compare it with the recorded path.
-    pub(crate) needs_path_check: bool,
-    /// The last calls of the branches whose I/O outside steps was racing when the handler made this call.
-    pub(crate) racing_branches: Option<String>,
 }
 
 impl Slot {
-    pub(crate) fn new(name: &str, request: Request, seen: u32) -> Self {
-        Self {
+    /// Creates the slot of a new call, and looks up whether earlier runs completed or dropped the call.
+    pub(crate) fn new(name: &str, request: Request, role: Role, seen: u32, history: &History) -> Self {
+        let mut slot = Self {
             name: name.to_owned(),
             stage: match &request {
-                Request::Step(step) if step.failures == 0 || step.was_interrupted => Stage::New,
-                Request::Step(step) if step.was_due => Stage::Due,
+                Request::Step(step) if step.earlier.attempts == 0 || step.earlier.interrupted => Stage::New,
+                Request::Step(step) if step.earlier.due => Stage::Due,
+                Request::Wait(_) if role == Role::Undo => Stage::New,
                 Request::Step(_) | Request::Wait(_) => Stage::Waiting,
-                Request::Gather(_) => Stage::New,
+                Request::Gather(_) | Request::Marked => Stage::New,
+                Request::RolledBack | Request::Rejected => Stage::Deferred,
             },
             request,
+            role,
             seen,
             since: Instant::now(),
             is_replayed: false,
-            waker: None,
-            attention: Attention::Polled,
-            is_spawned: false,
-            pings: 0,
-            children: None,
             needs_path_check: false,
-            racing_branches: None,
+            waker: Waker::noop().clone(),
+            poller: Poller::Handler,
+            attention: Attention::Polled,
+            children: None,
+        };
+
+        slot.resolve(history);
+        if let Some((order, marker)) = history.step(&marker_name(name))
+            && marker.is_abandoned()
+            && role == Role::Handler
+        {
+            slot.stage = Stage::Known(*order, step_outcome(marker));
         }
+        slot.is_replayed = matches!(slot.stage, Stage::Known(..));
+        slot
     }
 
     pub(crate) fn wake(&self) {
-        if let Some(waker) = &self.waker {
-            waker.wake_by_ref();
-        }
+        self.waker.wake_by_ref();
     }
 
     /// Returns whether the call is a running step that can still finish.
-    pub(crate) const fn is_running(&self) -> bool {
-        matches!(self.stage, Stage::Admitted | Stage::Running) && self.pings < PINGS_MAX
+    pub(crate) fn is_running(&self) -> bool {
+        matches!(self.stage, Stage::Admitted | Stage::Running) && self.is_polled()
     }
 
     pub(crate) fn is_polled(&self) -> bool {
         self.attention != Attention::Ignored
     }
 
-    pub(crate) fn wants_to_begin(&self) -> bool {
-        matches!((&self.request, &self.stage), (Request::Step(_), Stage::New)) && self.is_polled()
+    /// Returns whether the call has no outcome, and is neither running nor being recorded.
+    pub(crate) const fn is_pending(&self) -> bool {
+        matches!(self.stage, Stage::New | Stage::Waiting | Stage::Due)
+    }
+
+    /// Returns whether the call takes its outcome in the recorded order, instead of at once.
+    pub(crate) const fn is_ordered(&self) -> bool {
+        matches!(self.role, Role::Handler | Role::Rollback)
+    }
+
+    pub(crate) const fn is_gather(&self) -> bool {
+        matches!(self.request, Request::Gather(_))
+    }
+
+    /// Returns whether the call is a `receive` or a `select`.
+    pub(crate) const fn takes_message(&self) -> bool {
+        matches!(&self.request, Request::Wait(wait) if wait.takes_message())
     }
 
     pub(crate) const fn step(&self) -> Option<&StepState> {
-        match &self.request {
-            Request::Step(step) => Some(step),
-            Request::Wait(_) | Request::Gather(_) => None,
+        if let Request::Step(step) = &self.request {
+            Some(step)
+        } else {
+            None
         }
     }
 
     pub(crate) const fn step_mut(&mut self) -> Option<&mut StepState> {
-        match &mut self.request {
-            Request::Step(step) => Some(step),
-            Request::Wait(_) | Request::Gather(_) => None,
+        if let Request::Step(step) = &mut self.request {
+            Some(step)
+        } else {
+            None
         }
-    }
-
-    /// Returns whether the call has no outcome, and is neither running nor being recorded.
-    pub(crate) const fn is_pending(&self) -> bool {
-        matches!(
-            self.stage,
-            Stage::New | Stage::Waiting | Stage::Due | Stage::ChildrenEnded
-        )
-    }
-
-    /// Returns whether a cancel of the job ends this call, instead of letting it run.
-    pub(crate) fn is_interruptible(&self) -> bool {
-        let runs_first =
-            |step: &StepState| step.options.is_shielded || step.may_have_begun || step.was_interrupted;
-        self.is_pending() && !self.step().is_some_and(runs_first)
     }
 
     /// Returns the call's wait, if the wait is still pending.
-    pub(crate) fn wait(&self) -> Option<&Wait> {
-        let wait = match &self.request {
-            Request::Step(step) => &step.retry,
-            Request::Wait(wait) => wait,
-            Request::Gather(gather) => &gather.wait,
-        };
-        matches!(self.stage, Stage::Waiting).then_some(wait)
-    }
-
-    /// Looks up whether earlier runs completed or dropped this new call.
-    pub(crate) fn replay(&mut self, history: &mut History) {
-        self.resolve(history);
-        let marker = history.take_step(&marker_name(&self.name));
-        if let Some((order, marker)) = marker.filter(|(_, marker)| marker.is_abandoned()) {
-            self.stage = Stage::Known(order, step_outcome(marker));
+    pub(crate) fn wait(&self) -> Option<Wait> {
+        match (&self.stage, &self.request) {
+            (Stage::Waiting, Request::Step(_)) => Some(Wait::untimed(&self.name, WaitKind::Retry)),
+            (Stage::Waiting, Request::Wait(wait)) => Some(wait.clone()),
+            (Stage::Waiting, Request::Gather(gather)) => Some(gather.wait.clone()),
+            _ => None,
         }
-        self.is_replayed = matches!(self.stage, Stage::Known(..));
     }
 
     /// Takes the call's outcome from the history, if the history has one.
-    pub(crate) fn resolve(&mut self, history: &mut History) {
+    pub(crate) fn resolve(&mut self, history: &History) {
         if !self.is_pending() && !matches!(self.stage, Stage::Deferred) {
             return;
         }
 
-        if let Some((order, known)) = interruption_of_wait(self, history) {
-            self.stage = Stage::Known(order, known);
-            return;
-        }
-
-        let known = match &self.request {
-            Request::Step(_) => history
-                .take_step(&self.name)
-                .map(|(order, step)| (order, step_outcome(step))),
-            Request::Wait(wait) => {
-                wait_outcome(wait, history).map(|(order, outcome)| (order, KnownPart::Ready(outcome)))
+        let known = match (&self.request, history.step(&self.name)) {
+            (Request::RolledBack | Request::Rejected, _) => None,
+            (Request::Wait(_), _) if self.role == Role::Undo => None,
+            // The record of a drop wins over a timer, signal or message that has arrived meanwhile.
+            (_, Some((order, step))) if step.is_abandoned() => Some((*order, step_outcome(step))),
+            (Request::Step(_) | Request::Marked, step) => {
+                step.map(|(order, step)| (*order, step_outcome(step)))
             }
-            Request::Gather(gather) => gather_outcome(gather, history),
+            (Request::Wait(wait), _) => wait_outcome(wait, history),
+            (Request::Gather(gather), _) => gather_outcome(gather, history),
         };
         if let Some((order, known)) = known {
             self.stage = Stage::Known(order, known);
@@ -232,47 +232,30 @@ pub(crate) fn timed_out(message: &str) -> JobError {
     JobError::permanent("wait_timed_out", message)
 }
 
-fn step_outcome(step: Part) -> KnownPart {
+fn step_outcome(step: &Part) -> KnownPart {
     if step.is_abandoned() {
-        return KnownPart::Abandoned(Instant::now() + step.duration() + ABANDON_MARGIN);
+        return KnownPart::Abandoned(Instant::now() + step.duration() + CATCH_UP_TIMEOUT);
     }
-    KnownPart::Ready(Ok(vec![step]))
+    KnownPart::Ready(Ok(vec![step.clone()]))
 }
 
-/// Returns the outcome of a wait or `gather` that was cancelled or dropped. That record wins over a timer, signal or
-/// message that has arrived meanwhile.
-fn interruption_of_wait(slot: &Slot, history: &mut History) -> Option<(Order, KnownPart)> {
-    let (_, record) = history.get(PartType::Step, &slot.name)?;
-    if slot.step().is_some() || !(record.is_cancellation() || record.is_abandoned()) {
-        return None;
-    }
-
-    let (order, record) = history.take_step(&slot.name)?;
-    if record.is_abandoned() {
-        return Some((order, step_outcome(record)));
-    }
-    Some((order, KnownPart::Ready(Err(record.recorded_failure()?))))
-}
-
-fn wait_outcome(wait: &Wait, history: &History) -> Option<(Order, Outcome)> {
-    let has_timer = wait.awaited == WaitKind::Time || wait.of.is_some();
+fn wait_outcome(wait: &Wait, history: &History) -> Option<(Order, KnownPart)> {
+    let has_timer = wait.awaited != WaitKind::Signal || wait.of.is_some();
     if has_timer && let Some((order, _)) = history.get(PartType::Timer, &wait.name) {
-        return Some((order, Ok(Vec::new())));
+        return Some((*order, KnownPart::Ready(Ok(Vec::new()))));
     }
 
-    if wait.awaited == WaitKind::Time {
-        return None;
-    }
-
-    let (order, part) = if wait.awaited == WaitKind::Message {
-        history.get(PartType::Message, &wait.name)?
-    } else {
+    let (order, part) = if wait.awaited == WaitKind::Signal {
         history.get(PartType::Signal, wait.of.as_ref().unwrap_or(&wait.name))?
+    } else {
+        history
+            .get(PartType::Message, &wait.name)
+            .filter(|_| wait.takes_message())?
     };
-    Some((order, Ok(vec![part.clone()])))
+    Some((*order, KnownPart::Ready(Ok(vec![part.clone()]))))
 }
 
-fn gather_outcome(gather: &CheckedGather, history: &mut History) -> Option<(Order, KnownPart)> {
+fn gather_outcome(gather: &CheckedGather, history: &History) -> Option<(Order, KnownPart)> {
     let name = &gather.wait.name;
     if let Some((order, _)) = history.get(PartType::Timer, name) {
         let fate = if gather.cancels_children {
@@ -283,10 +266,10 @@ fn gather_outcome(gather: &CheckedGather, history: &mut History) -> Option<(Orde
         let error = timed_out(&format!(
             "the children of {name} did not end in time; they {fate}"
         ));
-        return Some((order, KnownPart::Ready(Err(error))));
+        return Some((*order, KnownPart::Ready(Err(error))));
     }
-    match history.take_step(name) {
-        Some((order, record)) => Some((order, KnownPart::Gathered(Some(record.into())))),
+    match history.step(name) {
+        Some((order, record)) => Some((*order, KnownPart::Gathered(Some(record.clone().into())))),
         None => gather
             .children
             .is_empty()

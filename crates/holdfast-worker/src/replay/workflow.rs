@@ -14,28 +14,38 @@ use job_core::limits::DELAY_SECONDS_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::part::{Part, Wait, WaitKind};
-use crate::replay::child::{CheckedGather, Child, ChildError, Origin, check_name, child_failed, reject_lost};
+use crate::client::handle_scope::HandleSource;
+use crate::client::part::{Part, PartType, Wait, WaitKind};
+use crate::replay::child::{CheckedGather, Child, ChildError, check_name, child_failed, reject_lost};
 use crate::replay::job::Claimed;
-use crate::replay::pending_call::PendingCall;
+use crate::replay::pending_call::{PendingCall, admit};
 use crate::replay::slot::{Outcome, Request, timed_out};
 use crate::replay::step_state::StepOptions;
 use crate::replay::workflow::step_builder::StepBuilder;
 use crate::values::error::{JobError, whole_seconds};
 
-/// The durable steps and waits of a running job, from [`Claimed::steps`]. Use them under
-/// [`Worker::workflow`](crate::Worker::workflow).
+/// The durable steps and waits of a running job, from [`Claimed::steps`]. They need
+/// [`Worker::workflow`](crate::Worker::workflow): under any other handler, a call makes the job `unsupported`.
 ///
 /// Each call has a name, which must be unique within a run and has up to 128 letters, digits and `._-@+:=`. Calls
 /// return one at a time, in the order in which they were recorded, so a `select!` takes the same branch in every run.
 ///
-/// When the job has to wait, or a step has to be retried, all calls return an error that [is a
-/// suspension](JobError::is_suspended). Propagate that error with `?`. A handler that continues instead gets the same
-/// error from every further call, and the handler's return value is not reported.
+/// When the job has to wait or has been cancelled, all calls return an error that [is a
+/// suspension](JobError::is_suspended). Propagate that error with `?`. Nothing that the handler calls or returns
+/// afterwards has an effect, and the handler is dropped when it next blocks.
 #[derive(Clone, Copy)]
 pub struct Workflow<'a> {
     job: &'a Claimed,
     cancels_children: bool,
+}
+
+/// The event that has ended a [`Workflow::select`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selected<T> {
+    /// The name of the channel or signal.
+    pub name: String,
+    pub value: T,
 }
 
 impl Claimed {
@@ -56,23 +66,46 @@ impl<'a> Workflow<'a> {
     /// same each time. Steps may run concurrently. Inside a step, other steps, waits and follow-ups fail as
     /// `nested_step`.
     ///
-    /// A workflow does not see an error that will be retried. A permanent error, or the error of the last attempt, is
-    /// recorded and returned as a permanent error in every run. A handler that is not a workflow gets every error, and
-    /// no error is recorded.
+    /// The handler does not see an error that will be retried. A permanent error, or the error of the last attempt, is
+    /// recorded and returned as a permanent error in every run.
     ///
-    /// In a workflow, each step has its own attempts, and other branches go on during its backoff. `code` can be called
-    /// only once, so the retry begins in a new run of the handler, once no other step is running.
+    /// Each step has its own attempts, and other branches go on during its backoff. `code` can be called only once, so
+    /// the retry begins in a new run of the handler, once no other step is running.
     pub async fn run<T: Serialize + DeserializeOwned>(
         self,
         name: &str,
         code: impl AsyncFnOnce(&str) -> Result<T, JobError>,
     ) -> Result<T, JobError> {
-        let call = PendingCall::register_step(self.job, name, StepOptions::default()).await?;
-        let attempt = async { code(&self.job.derive_key(name)).await };
-        self.result_of_step(Box::pin(call.run_once(attempt)).await)
+        self.run_once(name, async { code(&self.key(name)).await }).await
     }
 
-    /// Returns a builder for a step with its own attempts, backoff or timeout.
+    async fn run_once<T: Serialize + DeserializeOwned>(
+        self,
+        name: &str,
+        code: impl Future<Output = Result<T, JobError>>,
+    ) -> Result<T, JobError> {
+        let request = Request::Step(self.job.step_state(name, StepOptions::default()));
+        let call = PendingCall::register(self.job, name, Ok(request)).await?;
+        self.result_of_step(Box::pin(call.run_once(code)).await)
+    }
+
+    /// Returns the idempotency key of the step `name`, for example for that step's undo.
+    pub fn key(self, name: &str) -> String {
+        self.job.derive_key(name)
+    }
+
+    /// Runs the due [undos](StepBuilder::undo) in reverse order. First the steps that have begun finish, and the open
+    /// children are cancelled and end. Every other pending call fails permanently as `rolled_back`.
+    ///
+    /// Dropping the call does not interrupt the rollback. The handler may go on afterwards.
+    pub async fn rollback(self) -> Result<(), JobError> {
+        let job = self.job;
+        admit(job, "rollback").await?;
+        let id = job.run().roll_back(job.check_steps());
+        PendingCall { job, id }.outcome().await.map(drop)
+    }
+
+    /// Returns a builder for a step with its own attempts, backoff, timeout or undo.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -84,10 +117,14 @@ impl<'a> Workflow<'a> {
     /// # }
     /// ```
     pub fn step(self, name: &'a str) -> StepBuilder<'a> {
-        StepBuilder::new(self.job, name)
+        StepBuilder {
+            job: self.job,
+            name,
+            options: StepOptions::default(),
+        }
     }
 
-    pub(crate) fn result_of_step<T: DeserializeOwned>(self, outcome: Outcome) -> Result<T, JobError> {
+    fn result_of_step<T: DeserializeOwned>(self, outcome: Outcome) -> Result<T, JobError> {
         let step = outcome?.pop().expect("a step has its part");
         match step.recorded_failure() {
             Some(error) => Err(error),
@@ -135,15 +172,9 @@ impl<'a> Workflow<'a> {
         timeout: impl Into<Option<Duration>>,
     ) -> Result<Option<T>, JobError> {
         self.warn_if_read(name, of);
-        let request = new_wait(name, WaitKind::Signal, timeout.into()).and_then(|wait| {
-            check_name(of)?;
-            Ok(Request::Wait(Wait {
-                of: Some(of.to_owned()),
-                ..wait
-            }))
-        });
-
-        let signal = self.call(name, request).await?.pop();
+        let signal = self
+            .await_event(name, WaitKind::Signal, of, timeout.into())
+            .await?;
         if signal.as_ref().is_some_and(Part::has_timed_out) {
             let message =
                 format!("the signal {of} was closed when its own wait timed out; use `signal_of` there too");
@@ -157,15 +188,17 @@ impl<'a> Workflow<'a> {
     /// received once, in the order of arrival. In a loop, put the round into `name`.
     ///
     /// After the timeout, the call fails permanently as `wait_timed_out`, and takes no message. The default and maximum
-    /// timeout is 400 days. Use this timeout or a [sleep](Self::sleep) in a `select!`, and not Tokio's `timeout`, which
-    /// can drop the call just after the server has passed it a message.
+    /// timeout is 400 days. Do not use Tokio's `timeout`, which can drop the call just after the server has passed it a
+    /// message. Beside another wait, the call stops the job as `concurrent_receive`: use [`Self::select`].
     pub async fn receive<T: DeserializeOwned>(
         self,
         name: &str,
         of: &str,
         timeout: impl Into<Option<Duration>>,
     ) -> Result<T, JobError> {
-        let message = self.await_message(name, of, timeout.into()).await?;
+        let message = self
+            .await_event(name, WaitKind::Message, of, timeout.into())
+            .await?;
         self.value_of(&message.ok_or_else(|| timed_out(&format!("no message for {name} came in time")))?)
     }
 
@@ -177,8 +210,45 @@ impl<'a> Workflow<'a> {
         timeout: impl Into<Option<Duration>>,
         default: T,
     ) -> Result<T, JobError> {
-        let message = self.await_message(name, of, timeout.into()).await?;
+        let message = self
+            .await_event(name, WaitKind::Message, of, timeout.into())
+            .await?;
         message.map_or(Ok(default), |message| self.value_of(&message))
+    }
+
+    /// Waits for a message on one of `channels` or for one of `signals`, and returns the event that the server accepted
+    /// first. Returns `None` after the timeout, whose default and maximum is 400 days.
+    ///
+    /// Other events stay unread, and a signal wins once in a round. For values of several types, use an untagged enum or
+    /// `serde_json::Value`. Beside another wait, the call stops the job as `concurrent_receive`.
+    pub async fn select<T: DeserializeOwned>(
+        self,
+        name: &str,
+        channels: &[&str],
+        signals: &[&str],
+        timeout: impl Into<Option<Duration>>,
+    ) -> Result<Option<Selected<T>>, JobError> {
+        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let wait = new_wait(name, WaitKind::Select, timeout.into());
+        let request = wait.map(|wait| {
+            Request::Wait(Wait {
+                channels: owned(channels),
+                signals: owned(signals),
+                ..wait
+            })
+        });
+        let Some(event) = self.call(name, request).await?.pop() else {
+            return Ok(None);
+        };
+
+        // The value of a signal stays in the signal's own part.
+        let signal = event
+            .signal
+            .as_ref()
+            .and_then(|signal| self.job.run().history.get(PartType::Signal, signal).cloned());
+        let value = self.value_of(signal.as_ref().map_or(&event, |(_, signal)| signal))?;
+        let name = event.signal.or(event.channel).unwrap_or_default();
+        Ok(Some(Selected { name, value }))
     }
 
     /// Returns these steps with the option that a [gather](Self::gather) also cancels its open children at its timeout,
@@ -240,44 +310,32 @@ impl<'a> Workflow<'a> {
         timeout: Option<Duration>,
         allows_failures: bool,
     ) -> Result<Request, JobError> {
-        let job = self.job;
-        if self.cancels_children {
-            job.require_workflow("`cancelling_children`")?;
-        }
-
-        let origin = Origin {
-            queue: job.queue(),
-            key_of: &|child| {
-                job.rules
-                    .derives_jobs
-                    .then(|| job.derive_key(&format!("child\n{child}")))
-            },
-        };
-
         let children = children.into_iter().map(Into::into).collect();
         let mut gather = CheckedGather::new(
             new_wait(name, WaitKind::Gather, timeout)?,
             children,
             allows_failures,
-            &origin,
+            self.job.queue(),
+            |child| self.key(&format!("child\n{child}")),
         )?;
         gather.cancels_children = self.cancels_children;
         Ok(Request::Gather(Arc::new(gather)))
     }
 
-    /// Waits for a message. Returns `None` if the wait timed out.
-    async fn await_message(
+    /// Waits for the signal or the channel `of`. Returns `None` if the wait timed out.
+    async fn await_event(
         self,
         name: &str,
+        awaited: WaitKind,
         of: &str,
         timeout: Option<Duration>,
     ) -> Result<Option<Part>, JobError> {
-        let request = new_wait(name, WaitKind::Message, timeout).and_then(|wait| {
-            check_name(of)?;
-            Ok(Request::Wait(Wait {
+        let wait = check_name(of).and(new_wait(name, awaited, timeout));
+        let request = wait.map(|wait| {
+            Request::Wait(Wait {
                 of: Some(of.to_owned()),
                 ..wait
-            }))
+            })
         });
         Ok(self.call(name, request).await?.pop())
     }
@@ -309,14 +367,7 @@ impl<'a> Workflow<'a> {
     }
 
     fn value_of<T: DeserializeOwned>(self, part: &Part) -> Result<T, JobError> {
-        let value = reject_lost(part).and_then(|()| {
-            let (output, _) = self.job.carryover.handles.enter(|| part.output());
-            output.map_err(|error| {
-                let message = format!("cannot decode the {} {}: {error}", part.part_type, part.name);
-                JobError::permanent("invalid_output", message)
-            })
-        });
-        value.map_err(|error| self.mistake(&part.name, error))
+        decode(part, &self.job.carryover.handles).map_err(|error| self.mistake(&part.name, error))
     }
 
     fn mistake(self, name: &str, error: JobError) -> JobError {
@@ -328,6 +379,15 @@ impl fmt::Debug for Workflow<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Workflow({}/{})", self.job.queue(), self.job.id())
     }
+}
+
+fn decode<T: DeserializeOwned>(part: &Part, handles: &HandleSource) -> Result<T, JobError> {
+    reject_lost(part)?;
+    let (output, _) = handles.enter(|| part.output());
+    output.map_err(|error| {
+        let message = format!("cannot decode the {} {}: {error}", part.part_type, part.name);
+        JobError::permanent("invalid_output", message)
+    })
 }
 
 fn new_wait(name: &str, awaited: WaitKind, limit: Option<Duration>) -> Result<Wait, JobError> {

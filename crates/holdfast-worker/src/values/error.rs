@@ -15,10 +15,8 @@ use crate::values::stack;
 pub(crate) const WAIT_SECONDS_MAX: u32 = 7 * 86_400;
 pub(crate) const TIMEOUT_SECONDS_MAX: u32 = 30 * 86_400;
 
-/// The error code of a call that a cancel has interrupted.
+/// The error code with which a worker ends a cancelled workflow.
 pub(crate) const CANCELLED: &str = "cancelled";
-/// The error code of a step whose last attempt ended in a crash or a timeout.
-pub(crate) const STEP_INTERRUPTED: &str = "step_interrupted";
 /// The error code with which a client call in a workflow's handler reports a suspension.
 const SUSPENDED: &str = "suspended";
 /// The cause that marks an [`Error`] as the outcome of a client call that a workflow has recorded.
@@ -168,22 +166,15 @@ impl JobError {
             .is_some_and(|failure| failure.class == FailureClass::Permanent)
     }
 
-    /// Returns whether the error only unwinds the handler of a [workflow](crate::Workflow) that waits or retries a
-    /// step. A suspension is not a failure, and must be propagated.
+    /// Returns whether the error only unwinds the handler of a [workflow](crate::Workflow) that waits, retries a
+    /// step or is cancelled. A suspension is not a failure, and must be propagated.
     pub const fn is_suspended(&self) -> bool {
         matches!(self.0, Reason::Suspended)
     }
 
-    /// Returns whether a cancel has interrupted the call, in a workflow with [cleanup](crate::Handler::cleanup). Run
-    /// the steps that clean up, and then return this error, so that the job ends as `cancelled`.
-    pub fn is_cancelled(&self) -> bool {
-        self.is_permanent() && self.code() == Some(CANCELLED)
-    }
-
-    /// Returns whether the step's last attempt ended in a crash or a timeout, in a workflow with
-    /// [cleanup](crate::Handler::cleanup). The step may have had its effect.
-    pub fn is_step_interrupted(&self) -> bool {
-        self.is_permanent() && self.code() == Some(STEP_INTERRUPTED)
+    /// Creates the error that ends a cancelled workflow. Only middleware sees it.
+    pub(crate) fn cancelled() -> Self {
+        Self::without_stack(FailureClass::Permanent, CANCELLED, "the job was cancelled", None)
     }
 
     /// Returns the delay that [`Self::retry_after`] has set.
@@ -216,20 +207,11 @@ impl JobError {
         self
     }
 
-    /// Stores the failed step's name in the error's detail, leaving the message unchanged. Used for handlers that are
-    /// not workflows.
-    pub(crate) fn raised_in(mut self, name: &str) -> Self {
-        if let (Reason::Failed { detail, .. }, Ok(name)) = (&mut self.0, name.parse()) {
-            *detail = Some(ErrorDetail::in_step(detail.take(), name));
-        }
-        self
-    }
-
     /// Returns the name of the step that caused the error, unless the server would reject the name.
     pub(crate) fn failed_step(&self) -> Option<PartName> {
         match &self.0 {
             Reason::Failed { step: Some(step), .. } => step.parse().ok(),
-            Reason::Failed { .. } | Reason::Snoozed(_) | Reason::Suspended => self.detail()?.step().cloned(),
+            Reason::Failed { .. } | Reason::Snoozed(_) | Reason::Suspended => None,
         }
     }
 

@@ -36,7 +36,7 @@ pub struct JobInfo {
     /// Number of messages in the job's inbox that the handler has not received.
     #[serde(default)]
     pub unread: u32,
-    /// Whether the job was cancelled, and its handler has yet to clean up.
+    /// Whether the job was cancelled, and its undos have yet to run.
     #[serde(default)]
     pub cancelling: bool,
     pub(crate) output: Option<Box<RawValue>>,
@@ -77,7 +77,7 @@ pub struct ChildCounts {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct WaitingFor {
-    /// `time`, `signal`, `message`, `children`, `retry` or `room`.
+    /// `time`, `signal`, `message`, `select`, `children`, `cancelled_children`, `retry` or `room`.
     #[serde(rename = "for")]
     pub what: String,
     pub name: String,

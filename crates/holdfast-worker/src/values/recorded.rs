@@ -19,7 +19,7 @@ const JOB_TYPE: &str = "job";
 /// The members of a recorded handle. Only a recorded submission that found its job on the server has `known`.
 const HANDLE_FIELDS: [&str; 3] = ["queue", "id", "known"];
 /// Types of other languages whose JSON form is the form that serde expects for the Rust equivalent.
-const PLAIN_TYPES: [&str; 10] = [
+const PLAIN_TYPES: [&str; 11] = [
     "decimal",
     "datetime",
     "date",
@@ -28,6 +28,7 @@ const PLAIN_TYPES: [&str; 10] = [
     "tuple",
     "set",
     "frozenset",
+    "frozendict",
     "undefined",
     JOB_TYPE,
 ];
@@ -41,13 +42,31 @@ struct Envelope<'a> {
     types: Vec<(IgnoredAny, String)>,
 }
 
+/// The result of a step, whose type may be erased.
+pub(crate) trait Recordable {
+    /// Encodes the result with [`encode_faithfully`].
+    fn to_record(&self) -> Result<Box<RawValue>>;
+}
+
+impl<T: Serialize + DeserializeOwned> Recordable for T {
+    fn to_record(&self) -> Result<Box<RawValue>> {
+        encode_faithfully(self)
+    }
+}
+
+impl Recordable for Box<dyn Recordable> {
+    fn to_record(&self) -> Result<Box<RawValue>> {
+        (**self).to_record()
+    }
+}
+
 pub(crate) fn encode(value: &impl Serialize) -> Result<Box<RawValue>> {
     let json = to_raw_value(&FiniteValue(value))?;
     enclose(json.get()).map_or(Ok(json), RawValue::from_string)
 }
 
 /// Encodes like [`encode`], but fails if decoding would return a different value.
-pub(crate) fn encode_faithfully<T: Serialize + DeserializeOwned>(value: &T) -> Result<Box<RawValue>> {
+fn encode_faithfully<T: Serialize + DeserializeOwned>(value: &T) -> Result<Box<RawValue>> {
     let json = encode(value)?;
     let failed = |what: String| Error::custom(format!("{what} (the type is {})", type_name::<T>()));
 
@@ -214,6 +233,7 @@ mod tests {
             decode::<Vec<String>>(&envelope.to_string())
         };
         assert_eq!(read("decimal").unwrap(), ["20"]);
+        assert_eq!(read("frozendict").unwrap(), ["20"]);
         assert!(read("bytes").unwrap_err().to_string().contains("bytes"));
     }
 }

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use job_core::{Failure, FailureClass, Word};
 
+use crate::client::part::Waits;
 use crate::client::transport::{RETRY_LIMIT, Transport};
 use crate::replay::call::Call;
-use crate::replay::engine::drive;
 use crate::replay::job::{Claimed, Job};
-use crate::replay::lease::{Halt, Tenure, is_loss};
-use crate::replay::phase::Phase;
+use crate::replay::lease::{Halt, is_loss, refused};
+use crate::replay::recording::keep_history;
+use crate::replay::run::Stop;
 use crate::values::completion::Completion;
-use crate::values::error::{Error, JobError, Reason};
+use crate::values::error::{CANCELLED, Error, JobError, Reason};
 use crate::values::result::ResultRef;
 use crate::values::retry::Backoff;
 use crate::worker::event::{Boundary, Event, Observer, Outcome};
@@ -40,8 +41,7 @@ pub(crate) enum AttemptOutcome {
 }
 
 impl<L: Ledger> Attempt<L> {
-    /// Runs the attempt up to, but not including, the report. A halt drops the handler, but a cancel request first lets
-    /// the running steps of a workflow finish.
+    /// Runs the attempt up to, but not including, the report. A halt drops the handler.
     pub(crate) async fn run(
         &self,
         handler: impl AsyncFnOnce(Steps<L>) -> Result<(), JobError>,
@@ -49,7 +49,7 @@ impl<L: Ledger> Attempt<L> {
         let progress = Rc::default();
         let handled = tokio::select! {
             biased;
-            halt = self.interrupted() => return AttemptOutcome::Halted(halt),
+            halt = self.job.lease.halted() => return AttemptOutcome::Halted(halt),
             handled = self.handle(&progress, handler) => handled,
         };
         if let Err(error) = handled {
@@ -72,18 +72,6 @@ impl<L: Ledger> Attempt<L> {
 
         (self.observer)(Event::Reached(&self.job, Boundary::Saved));
         AttemptOutcome::Done(result)
-    }
-
-    async fn interrupted(&self) -> Halt {
-        let lease = &self.job.lease;
-        if lease.halted().await == Halt::Cancelled && self.job.run().is_busy() {
-            // The engine ends by itself once the running steps are recorded.
-            tokio::select! {
-                () = lease.ended() => {}
-                () = self.job.phase.reached(Phase::Returning) => {}
-            }
-        }
-        lease.halted().await
     }
 
     async fn handle(
@@ -114,7 +102,10 @@ impl<L: Ledger> Attempt<L> {
             Begun::Run { reserved } => {
                 progress.reserved.set(reserved);
                 self.job.run().queue_creator.clone_from(&self.queue_creator);
-                drive(&self.job, Box::pin(async { handler(steps).await })).await
+                let handled = Box::pin(handler(steps)).await;
+
+                // Middleware cannot override the reason for which the engine has stopped the run.
+                self.job.run().verdict().map_or(handled, Err)
             }
         }
     }
@@ -131,15 +122,6 @@ impl<L: Ledger> Attempt<L> {
     /// Reports the outcome to the server and the observer, and returns the attempt's error code, if any.
     pub(crate) async fn report(&self, ending: AttemptOutcome, backoff: Option<Backoff>) -> Option<String> {
         let lease = &self.job.lease;
-        match lease.tenure() {
-            Tenure::Released { is_cancelled: true } => return self.announce(Outcome::Cancelled),
-            Tenure::Released { is_cancelled: false } => {
-                let code = self.retried_code();
-                return self.announce(code.as_deref().map_or(Outcome::Waiting, Outcome::Failed));
-            }
-            Tenure::Held | Tenure::AwaitingResponse => {}
-        }
-
         if lease.halt_reason().is_none() {
             lease.flush_progress().await;
         }
@@ -149,7 +131,13 @@ impl<L: Ledger> Attempt<L> {
                 Ok(outcome) => return self.announce(outcome),
                 Err(error) => error,
             },
-            AttemptOutcome::Failed(error) => error,
+            AttemptOutcome::Failed(error) => match self.suspension() {
+                Some(waits) => match self.suspend(&waits).await {
+                    Ok(code) => return code,
+                    Err(error) => error,
+                },
+                None => error,
+            },
             // An open circuit breaker snoozes the same backlog repeatedly. To avoid flooding the log and the observer,
             // report a snooze only if the call fails.
             AttemptOutcome::TurnedAway(seconds) => {
@@ -168,6 +156,31 @@ impl<L: Ledger> Attempt<L> {
         self.report_error(&error, backoff).await
     }
 
+    fn suspension(&self) -> Option<Waits> {
+        match &self.job.run().stop {
+            Some(Stop::Suspension(waits)) => Some(waits.clone()),
+            Some(Stop::Error(_) | Stop::Mistake(_)) | None => None,
+        }
+    }
+
+    /// Suspends a workflow, whose handler is gone by now and so cannot overlap with a run on another worker. Fails if the
+    /// job is still running.
+    async fn suspend(&self, waits: &Waits) -> Result<Option<String>, JobError> {
+        // Keep the history first, because this worker may claim the job again before the response arrives.
+        keep_history(&self.job, waits.seen);
+
+        let code = self.retried_code();
+        let outcome = match self.job.lease.wait(waits).await {
+            // A wait has ended meanwhile, so the job runs again at once.
+            Ok(response) if response.state == "running" => return Err(JobError::snooze(Duration::ZERO)),
+            Ok(response) if response.state == "cancelled" => Outcome::Cancelled,
+            Ok(_) => code.as_deref().map_or(Outcome::Waiting, Outcome::Failed),
+            Err(error) if self.job.lease.has_ended() => self.unconfirmed(&error),
+            Err(error) => return Err(refused(error)),
+        };
+        Ok(self.announce(outcome))
+    }
+
     async fn report_error(&self, error: &JobError, backoff: Option<Backoff>) -> Option<String> {
         let lease = &self.job.lease;
         match &error.0 {
@@ -183,7 +196,7 @@ impl<L: Ledger> Attempt<L> {
                 });
                 let failure = named.as_ref().unwrap_or(failure);
                 let outcome = match failure.class {
-                    FailureClass::Permanent if error.is_cancelled() && lease.is_cancelling() => {
+                    FailureClass::Permanent if error.code() == Some(CANCELLED) && lease.is_cancelling() => {
                         Outcome::Cancelled
                     }
                     FailureClass::Permanent => Outcome::Quarantined(&failure.code),
@@ -232,7 +245,6 @@ impl<L: Ledger> Attempt<L> {
         }
 
         match reported {
-            Ok(()) if self.job.lease.is_cancelling() => Ok(Outcome::Cancelled),
             Ok(()) => Ok(Outcome::Succeeded),
             Err(Error::Refused(refusal))
                 if !completion.is_empty()

@@ -469,9 +469,10 @@ impl<L: Ledger> Worker<L> {
             grantor,
             lease_seconds,
             claim.attempt_limit_from(handler.max_attempts),
+            handler.is_workflow,
         );
         let phase = supervisor.shared.phase.clone();
-        let job = Claimed::new(claim, lease, handler.rules, phase, self.carryover.clone());
+        let job = Claimed::new(claim, lease, phase, self.carryover.clone());
 
         let breaker = supervisor
             .shared

@@ -90,7 +90,7 @@ where
         let Self(effect, probe, run) = self;
         effect.check()?;
         let steps = effect.steps;
-        steps.job.settle().await?;
+        steps.job.admit_effect().await;
 
         let earlier = steps.progress.reserved.take();
         let is_first = earlier.is_none();

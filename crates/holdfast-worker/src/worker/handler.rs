@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::client::own_calls::OwnCalls;
+use crate::replay::engine::drive;
 use crate::replay::job::{Claimed, Job};
-use crate::replay::rules::Rules;
 use crate::values::error::{JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
 use crate::values::payload::decode;
 use crate::values::retry::Backoff;
@@ -34,7 +34,7 @@ pub struct Handler<L = HttpLedger> {
     pub(crate) timeout_seconds: Option<u32>,
     pub(crate) backoff: Option<Backoff>,
     pub(crate) max_attempts: Option<u16>,
-    pub(crate) rules: Rules,
+    pub(crate) is_workflow: bool,
 }
 
 /// The rest of an attempt, as passed to middleware: the inner middleware and the handler.
@@ -91,7 +91,7 @@ impl<L: Ledger> Handler<L> {
             }
         });
         Self {
-            rules: Rules::WORKFLOW,
+            is_workflow: true,
             ..handler
         }
     }
@@ -118,7 +118,7 @@ impl<L: Ledger> Handler<L> {
             timeout_seconds: None,
             backoff: None,
             max_attempts: None,
-            rules: Rules::TASK,
+            is_workflow: false,
         }
     }
 
@@ -144,29 +144,7 @@ impl<L: Ledger> Handler<L> {
         self
     }
 
-    /// Lets a [workflow](Self::workflow) clean up, however it ends.
-    ///
-    /// A cancel then waits for the running steps, and makes the pending calls return an error that [is
-    /// cancelled](JobError::is_cancelled). Further steps and waits work as usual, and the job ends as `cancelled` when
-    /// the handler returns that error or succeeds. A step whose last attempt ends in a crash or a timeout returns an
-    /// error that [is interrupted](JobError::is_step_interrupted).
-    pub const fn cleanup(mut self) -> Self {
-        self.rules.cleans_up = true;
-        self
-    }
-
-    /// Quarantines a [workflow](Self::workflow) as `diverged` before it begins a new step or wait in front of recorded
-    /// ones, for example after a deploy has renamed a step. Without this option, the run goes on and is reported.
-    pub const fn strict(mut self) -> Self {
-        self.rules.is_strict = true;
-        self
-    }
-
     pub(crate) fn check(&self) -> Result<(), &'static str> {
-        if (self.rules.cleans_up || self.rules.is_strict) && !self.rules.records_failures {
-            return Err("`cleanup` and `strict` are options of `Handler::workflow`");
-        }
-
         if self
             .max_attempts
             .is_some_and(|attempts| !MAX_ATTEMPTS.contains(&attempts))
@@ -186,10 +164,7 @@ impl<L: Ledger> Handler<L> {
         let wrap = |inner, outer: &Middleware| outer(Arc::clone(&job), Next(inner));
         let handling = OwnCalls::scope(Arc::<Claimed>::clone(&job), (self.call)(steps));
         let claimed = Arc::clone(&job);
-        // If a step failed and will be retried, show middleware the step's error instead of the suspension that unwound
-        // the handler.
-        let handling: HandlerFuture =
-            Box::pin(async move { handling.await.map_err(|error| claimed.handler_failed(error)) });
+        let handling: HandlerFuture = Box::pin(async move { drive(&claimed, handling).await });
         middleware.iter().rfold(handling, wrap)
     }
 }

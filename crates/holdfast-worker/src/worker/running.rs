@@ -229,7 +229,7 @@ impl<L: Ledger> RunningAttempt<L> {
             AttemptOutcome::Failed(error) if has_failed_step && error.code().is_none() => true,
             // For the circuit breaker, a workflow that reaches a wait counts as a success, because its end may be days
             // away.
-            _ if self.attempt.job.lease.is_released() => false,
+            AttemptOutcome::Failed(error) if error.is_suspended() => false,
             AttemptOutcome::Done(_) => false,
             AttemptOutcome::Failed(error) if error.is_transient() => true,
             AttemptOutcome::Halted(Halt::TimedOut) => {

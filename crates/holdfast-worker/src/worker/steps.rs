@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::replay::job::Claimed;
 use crate::replay::lease::Halt;
-use crate::replay::step_state::{current_step, is_inside_step};
+use crate::replay::step_state::current_step;
 use crate::values::error::JobError;
 use crate::values::result::ResultRef;
 use crate::worker::event::{Boundary, Event, Observer};
@@ -54,6 +54,9 @@ impl<L> Steps<L> {
                 "a checkpoint is limited to 1,024 bytes; store the state elsewhere and pass its name";
             return Err(JobError::permanent("checkpoint_too_large", message));
         }
+        if !self.job.run().is_open && self.job.run().stop.is_some() {
+            return Err(self.job.run().closed());
+        }
         self.confirm_lease(Some(text)).await
     }
 
@@ -64,9 +67,9 @@ impl<L> Steps<L> {
 
     /// Returns whether the attempt was cancelled, timed out, lost its lease or is being stopped, so that the handler
     /// should return. Only blocking code and the code of a step need to check this, because other code is dropped at an
-    /// await point.
+    /// await point. A cancel does not stop a workflow's step: once begun, the step finishes.
     pub fn is_cancelled(&self) -> bool {
-        self.job.lease.halt_reason().is_some()
+        self.job.lease.has_ended() || self.job.lease.is_cancelling() && current_step().is_none()
     }
 
     /// Runs a ledger's transaction. Any output and follow-ups set inside the transaction are committed or discarded
@@ -78,10 +81,9 @@ impl<L> Steps<L> {
     ) -> Result<(), JobError> {
         self.job.reject_inside_step(&"a transaction")?;
 
-        // Once the transaction commits, a redelivery skips the handler. So no wait may begin from now on, and no
-        // earlier wait may have ended the lease.
+        // Once the transaction commits, a redelivery skips the handler. So no wait may begin from now on.
+        self.job.admit_effect().await;
         self.job.run().has_transaction = true;
-        self.job.settle().await?;
         self.job.check_path()?;
 
         let before = self.job.draft().clone();
@@ -97,20 +99,26 @@ impl<L> Steps<L> {
     }
 
     /// Checks with a heartbeat that this worker still holds the job. If the attempt is halted, waits until the handler
-    /// is dropped, except inside a workflow step that may still finish.
+    /// is dropped.
     pub(crate) async fn confirm_lease(&self, checkpoint: Option<&str>) -> Result<(), JobError> {
-        self.job.settle().await?;
         let lease = &self.job.lease;
+        let step = checkpoint.and_then(|_| current_step()).map(|step| step.name);
 
-        let step = checkpoint.and_then(|_| current_step()).map(|(name, _)| name);
-        if let Some(name) = &step {
-            self.job.run().note_checkpoint(name);
+        // `Claimed::checkpoint` borrows from the claim, so only a new claim shows a step's retry its new checkpoint.
+        for slot in self
+            .job
+            .run()
+            .slots
+            .values_mut()
+            .filter(|slot| Some(&slot.name) == step.as_ref())
+        {
+            if let Some(step) = slot.step_mut() {
+                step.needs_new_run = true;
+            }
         }
 
-        let renewed = lease
-            .call(&lease.heartbeat_of_step(checkpoint, step.as_deref()))
-            .await;
-        if self.is_cancelled() && !self.finishes_step() {
+        let renewed = lease.call(&lease.heartbeat(checkpoint, step.as_deref())).await;
+        if lease.has_ended() {
             return pending().await;
         }
         Ok(renewed?)
@@ -124,15 +132,8 @@ impl<L> Steps<L> {
             None => {}
             // Once the effect is visible, it is better to finish the job.
             Some(Halt::Stopping | Halt::Cancelled) if boundary >= Boundary::Published => {}
-            Some(_) if self.finishes_step() => {}
             Some(_) => pending().await,
         }
-    }
-
-    /// Returns whether the calling code is inside a workflow step that is allowed to finish. A cancel request waits for
-    /// running steps, so blocking such a step until it is dropped would hang.
-    fn finishes_step(&self) -> bool {
-        is_inside_step() && !self.job.lease.has_ended()
     }
 }
 

@@ -1,160 +1,99 @@
-//! The engine's checks that a run keeps to the recorded path: a warning and a report if it does not, or with the option
-//! `strict` an error before the new call begins.
+//! The engine's checks that a run keeps to the recorded path. A run that does not is stopped before its next effect.
 
-use std::cmp::Ordering;
+use std::ops::ControlFlow::{Break, Continue};
 
-use super::{BUSY_TIMEOUT, Engine, HOLD_BUDGET, NextStep};
-use crate::client::part::{Additions, PartType};
+use job_core::limits::CLAIMED_WAITS_MAX;
+
+use super::{Engine, Flow, Next};
 use crate::replay::gather::PendingGather;
-use crate::replay::path::Ending;
-use crate::replay::run::{CallId, Stop};
-use crate::replay::slot::Request;
-use crate::values::error::JobError;
+use crate::replay::history::Order;
+use crate::replay::path::diverged;
+use crate::replay::run::CallId;
+use crate::replay::slot::{Slot, Stage};
+use crate::replay::thresholds::{BUSY_TIMEOUT, CATCH_UP_TIMEOUT};
 
 impl Engine<'_> {
-    /// Compares each new call with the recorded path. Returns `None` if all calls may begin.
-    pub(super) async fn check_new_calls(&mut self) -> Option<NextStep> {
-        if !self.job.tracks_steps() {
-            return None;
+    /// Delays the outcome at `order` while the handler, busy with ordinary I/O, may still make a call that comes earlier
+    /// in the recorded order. A deploy may have removed that call, so the handler gets its time only once.
+    pub(super) async fn hold_back(&mut self, (sequence, _): Order) -> Flow {
+        if self.job.run().path.has_unvisited_in(self.held_until..sequence)
+            && !self.await_rest(BUSY_TIMEOUT).await?
+        {
+            self.held_until = sequence;
         }
-
-        let unchecked: Vec<_> = {
-            let run = self.job.run();
-            let slots = run
-                .slots
-                .iter()
-                .filter(|(_, slot)| slot.needs_path_check && slot.is_pending());
-            slots.map(|(id, _)| *id).collect()
-        };
-        for id in unchecked {
-            if let Some(next) = self.check_call(id).await {
-                return Some(next);
-            }
-        }
-        None
+        Continue(())
     }
 
-    async fn check_call(&mut self, id: CallId) -> Option<NextStep> {
+    /// Compares the new calls with the recorded path, and continues if all calls may begin.
+    pub(super) async fn check_path(&mut self) -> Flow {
         let job = self.job;
-        let is_strict = job.rules.is_strict && !job.claim.accepts_divergence;
-        let is_in_front = {
+        let (new, is_behind) = {
             let run = job.run();
-            run.path.unvisited_after(run.slots.get(&id)?.seen).is_some()
-        };
-
-        // A history may hold no outcome for a gather, and then only its children show that the call is not new.
-        let is_added = match PendingGather::new(job, id) {
-            Some(gathering) if is_in_front => !gathering.has_earlier_children().await,
-            Some(_) | None => is_in_front,
-        };
-
-        // Another branch may still be on its way to the recorded part, and may then drop this call.
-        let limit = if is_strict {
-            self.busy_timeout(BUSY_TIMEOUT)
-        } else {
-            HOLD_BUDGET
-        };
-        if is_added && let Some(next) = self.await_rest(limit).await {
-            return Some(next);
-        }
-
-        let run = &mut *job.run();
-        let slot = run.slots.get_mut(&id)?;
-        slot.needs_path_check = false;
-        let name = slot.name.clone();
-
-        let mut divergence = None;
-        if let Some(branches) = slot.racing_branches.take() {
-            let text = format!(
-                "{name} follows a race of I/O outside steps, after {branches}; move that I/O into steps"
-            );
-            tracing::warn!(?job, "{text}, or a later run may take another branch");
-            divergence = Some(text);
-        }
-        if is_added && let Some(recorded) = run.path.unvisited_after(slot.seen) {
-            let is_wait = !matches!(slot.request, Request::Step(_));
-            let is_resumed = job.claim.unfinished_step(&name).is_some();
-            if !is_resumed {
-                divergence = Some(format!(
-                    "{name} is new, and comes in front of {recorded}; restore the earlier path, or replay to accept it"
-                ));
-            }
-            run.path.note_added(&name, slot.seen, is_wait, is_resumed);
-        }
-
-        let message = divergence.filter(|_| is_strict)?;
-        run.fail(id, &name, JobError::permanent("diverged", message));
-        Some(NextStep::Decide)
-    }
-
-    /// Lets a call take its outcome, and notes whether its branch then begins I/O outside steps. Such I/O shows as an
-    /// additional holder of the handler's waker.
-    pub(super) async fn give_turn_and_watch_branch(&self, id: CallId) {
-        let name = self.job.run().slots.get(&id).map(|slot| slot.name.clone());
-        let before = self.foreign_wakers();
-        if before == 0 {
-            self.job.run().path.take_racing_branches();
-        }
-
-        self.give_turn(id).await;
-
-        let Some(name) = name else { return };
-        match self.foreign_wakers().cmp(&before) {
-            Ordering::Greater => self.job.run().path.note_busy_branch(name),
-            Ordering::Less => self.note_dropped_branch(&name),
-            Ordering::Equal => {}
-        }
-    }
-
-    /// Notes that the outcome of the call `winner` has ended a branch that was in I/O outside steps.
-    fn note_dropped_branch(&self, winner: &str) {
-        let run = &mut *self.job.run();
-        let ends = run.history.parts().filter(|part| part.name == winner);
-        let ended = ends.filter_map(|part| part.ended.as_deref()).max();
-
-        run.path.note_dropped_branch(|name| {
-            let step = run.history.get(PartType::Step, name);
-            step.is_some_and(|(_, step)| step.started.as_deref() <= ended && step.ended.as_deref() >= ended)
-        });
-    }
-
-    fn foreign_wakers(&self) -> usize {
-        let run = self.job.run();
-        let wakers = run.slots.values().filter_map(|slot| slot.waker.as_ref());
-        let own = wakers.filter(|waker| self.task.owns(waker)).count() + run.stop_watchers;
-        self.task.waker_clones().saturating_sub(own)
-    }
-
-    /// Logs and reports that the run has added a part and passed over a recorded one, if it has.
-    pub(super) async fn report_path_change(&self, ended: Option<&Result<(), JobError>>) {
-        let job = self.job;
-        let change = {
-            let run = job.run();
-            let is_added = |name: &str| run.path.added() == Some(name);
-            let ending = match (&run.stop, ended) {
-                (Some(Stop::Rest), _) if self.last_waits.0.iter().any(|wait| is_added(&wait.name)) => {
-                    Ending::AtAddedCall
-                }
-                (Some(Stop::Rest), _) | (None, Some(Ok(()))) => Ending::Passed,
-                (Some(_) | None, _) => Ending::Early,
+            let pending = run.select(|slot| slot.is_ordered() && slot.is_pending());
+            let Some(seen) = pending.iter().map(|id| run.slots[id].seen).min() else {
+                return Continue(());
             };
-            run.path.change(ending)
-        };
-        let Some(change) = change else { return };
 
-        tracing::warn!(
-            ?job,
-            "the workflow's path has changed: this run passed over {}, and added {}",
-            change.skipped,
-            change.added
-        );
-
-        let additions = Additions {
-            path_changed: Some(&change),
-            ..Additions::default()
+            let may_have_more_waits = job.claim.wait_names.len() >= CLAIMED_WAITS_MAX;
+            let is_new = |slot: &Slot| slot.needs_path_check && slot.is_pending();
+            (
+                run.select(is_new),
+                run.path.unvisited_after(seen).is_some() || may_have_more_waits,
+            )
         };
-        if let Err(error) = job.add_parts(additions).await {
-            tracing::debug!(code = error.code(), "cannot report the changed path");
+
+        // A branch in I/O may be on its way to a recorded outcome that wins a race against these calls, or to a pending
+        // wait that would lose its deadline if the waits were sent without it.
+        if is_behind && !self.is_overdue {
+            self.is_overdue = !self.await_rest(self.extended(CATCH_UP_TIMEOUT)).await?;
         }
+
+        for id in new {
+            self.check_call(id).await?;
+        }
+
+        // Waits that are already pending are no new work, but the job must not be suspended on them either.
+        let mut run = job.run();
+        if let Err(error) = run.path.check_rollbacks()
+            && !run
+                .select(|slot| slot.is_ordered() && !matches!(slot.stage, Stage::Waiting))
+                .is_empty()
+        {
+            run.mistake(error);
+            return Break(Next::Decide);
+        }
+        Continue(())
+    }
+
+    async fn check_call(&self, id: CallId) -> Flow {
+        let job = self.job;
+        let (name, recorded, race) = {
+            let run = &mut *job.run();
+            let Some(slot) = run.slots.get_mut(&id) else {
+                return Break(Next::Decide);
+            };
+            slot.needs_path_check = false;
+            (
+                slot.name.clone(),
+                run.path.unvisited_after(slot.seen).map(str::to_owned),
+                run.path.race.take(),
+            )
+        };
+
+        if job.claim.accepts_divergence || job.claim.unfinished_step(&name).is_some() {
+            return Continue(());
+        }
+        let cause = match (race, recorded, PendingGather::new(job, id)) {
+            (Some(branches), ..) => format!(
+                "{name} follows a race of I/O outside steps, after {branches}; move that I/O into steps"
+            ),
+            (None, None, _) => return Continue(()),
+            // A history may hold no outcome for a gather, and then only its children show that the call is not new.
+            (None, Some(_), Some(gather)) if gather.has_earlier_children().await => return Continue(()),
+            (None, Some(recorded), _) => format!("{name} is new, and comes in front of {recorded}"),
+        };
+
+        job.run().fail(id, &name, diverged(&cause));
+        Break(Next::Decide)
     }
 }

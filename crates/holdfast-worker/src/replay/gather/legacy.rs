@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::client::part::Part;
+use crate::client::part::{Part, PartType};
 use crate::replay::child::FailedChild;
 use crate::replay::run::Run;
 
@@ -55,11 +55,11 @@ impl LegacyRecord {
 /// Returns whether an earlier run continued past a gather after these children had ended, without recording an outcome.
 pub(super) fn was_passed(run: &Run, children: &[Part]) -> bool {
     let ended = children.iter().filter_map(|child| child.ended.as_deref()).max();
-    ended.is_some_and(|ended| {
-        run.history
-            .begun_since(ended)
-            .any(|part| !run.names.contains(&part.name))
-    })
+    let mut later = run
+        .history
+        .parts()
+        .filter(|part| !part.is(PartType::Signal) && part.started.as_deref() >= ended);
+    ended.is_some() && later.any(|part| !run.names.contains(&part.name))
 }
 
 /// Returns the positions of the bits that are set in a hexadecimal number.

@@ -1,7 +1,7 @@
 //! The parts and waits of an in-memory job, for the test kit. The clock is Tokio's, plus the jumps that the kit makes
 //! to end waits.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ::client::jobs::Refusal;
@@ -11,10 +11,11 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use crate::client::part::{
-    Additions, NewChild, NewPart, Part, PartError, PartType, Selection, Wait, WaitKind, WaitResponse, Waits,
+    Additions, NewChild, NewPart, Page, Part, PartError, PartType, ROLLBACK, Selection, UNDO, Wait, WaitKind,
+    WaitResponse, Waits,
 };
 use crate::replay::step_state::UnfinishedStep;
-use crate::values::error::{CANCELLED, Error, whole_seconds};
+use crate::values::error::{Error, whole_seconds};
 
 #[derive(Debug, Default)]
 pub(crate) struct MemoryParts {
@@ -29,8 +30,10 @@ pub(crate) struct MemoryParts {
     pub(crate) woken_by: Option<String>,
     /// The unfinished steps by name, each with the time at which its retry is due.
     steps: BTreeMap<String, (UnfinishedStep, Option<Instant>)>,
-    /// The unread messages of each channel, oldest first.
-    pub(crate) inbox: BTreeMap<String, VecDeque<Box<RawValue>>>,
+    /// The unread messages with their channels, oldest first.
+    pub(crate) inbox: Vec<(String, Box<RawValue>)>,
+    /// Names of the steps whose undos are due.
+    pub(crate) marks: BTreeSet<String>,
     pub(crate) is_cancelling: bool,
     /// Total time by which the clock has jumped.
     jumped: Duration,
@@ -55,7 +58,7 @@ impl MemoryParts {
         selected.cloned().collect()
     }
 
-    pub(crate) fn add(&mut self, additions: Additions<'_>) -> Result<Vec<Part>, Error> {
+    pub(crate) fn add(&mut self, additions: Additions<'_>) -> Result<Page, Error> {
         let parts = additions.parts;
         self.crash_before(parts)?;
         for part in parts {
@@ -73,7 +76,13 @@ impl MemoryParts {
         for gather in additions.cancel_children {
             self.cancel_children(&format!("{gather}."));
         }
-        Ok(parts.iter().map(|part| self.insert(part)).collect())
+
+        self.marks.extend(additions.mark.iter().cloned());
+        Ok(Page {
+            parts: parts.iter().map(|part| self.insert(part)).collect(),
+            marked: additions.mark.to_vec(),
+            ..Page::default()
+        })
     }
 
     pub(crate) fn unfinished_steps(&self) -> Vec<UnfinishedStep> {
@@ -90,9 +99,10 @@ impl MemoryParts {
         step.checkpoint = Some(text.to_owned());
     }
 
-    /// Cancels the job so that its handler cleans up, and wakes the job.
+    /// Cancels the job and its open children, and drops its waits.
     pub(crate) fn cancel(&mut self) {
         self.cancel_children("");
+        self.waits.clear();
         self.is_cancelling = true;
         self.is_suspended = false;
         self.woken_by = None;
@@ -109,10 +119,13 @@ impl MemoryParts {
     }
 
     pub(crate) fn wait(&mut self, call: &Waits) -> WaitResponse {
-        let (waits, stays) = match call {
-            Waits::One(wait) => (std::slice::from_ref(wait), false),
-            Waits::Any { any, stay, .. } => (any.as_slice(), *stay),
-        };
+        if call
+            .any
+            .iter()
+            .any(|wait| wait.awaited == WaitKind::CancelledChildren)
+        {
+            self.cancel_children("");
+        }
 
         let now = self.now();
         let dated = |wait: &Wait| {
@@ -123,11 +136,11 @@ impl MemoryParts {
             let due = known.map_or(now + Duration::from_secs(seconds.into()), |(_, due)| *due);
             (wait.clone(), due)
         };
-        self.waits = waits.iter().map(dated).collect();
+        self.waits = call.any.iter().map(dated).collect();
         self.waits.sort_by_key(|(_, due)| *due);
 
         let over = self.end_waits();
-        self.is_suspended = over.is_empty() && !stays;
+        self.is_suspended = over.is_empty() && !call.stay;
         WaitResponse {
             state: if self.is_suspended { "waiting" } else { "running" }.to_owned(),
             over,
@@ -148,7 +161,15 @@ impl MemoryParts {
                 self.waited += jump;
             }
         }
-        self.woken_by = self.end_waits().into_iter().next();
+        let timed: Vec<_> = self
+            .pending_waits()
+            .into_iter()
+            .filter(|wait| wait.seconds.is_some())
+            .collect();
+        self.woken_by = self
+            .end_waits()
+            .into_iter()
+            .find(|name| timed.iter().any(|wait| wait.name == *name));
         self.is_suspended = false;
     }
 
@@ -193,33 +214,46 @@ impl MemoryParts {
         }
     }
 
-    /// Passes one unread message to the first wait for its channel, unless another wait is over and would come first.
-    fn bind_message(&mut self) {
-        if self.waits.iter().any(|(wait, _)| self.is_over(wait)) {
+    /// Passes the oldest unread message, or else a signal that has not won yet, to a `receive` or `select`.
+    fn bind_event(&mut self) {
+        let wait = self.pending_waits().into_iter().find(Wait::takes_message);
+        let Some(wait) = wait.filter(|_| !self.waits.iter().any(|(wait, _)| self.is_over(wait))) else {
             return;
-        }
+        };
 
-        let mut receives = self
-            .waits
+        let is_awaited =
+            |(channel, _): &(String, _)| wait.of.as_ref() == Some(channel) || wait.channels.contains(channel);
+        if let Some(position) = self.inbox.iter().position(is_awaited) {
+            let (channel, message) = self.inbox.remove(position);
+            self.put(PartType::Message, &wait.name, "succeeded", Some(message))
+                .channel = Some(channel);
+        } else if let Some(signal) = wait
+            .signals
             .iter()
-            .filter(|(wait, _)| wait.awaited == WaitKind::Message);
-        let bound = receives.find_map(|(wait, _)| {
-            let message = self.inbox.get_mut(wait.of.as_ref()?)?.pop_front()?;
-            Some((wait.name.clone(), message))
-        });
-        if let Some((name, message)) = bound {
-            self.put(PartType::Message, &name, "succeeded", Some(message));
+            .find(|signal| self.has(PartType::Signal, signal) && !self.has_won(signal))
+        {
+            self.put(PartType::Message, &wait.name, "succeeded", None).signal = Some(signal.clone());
         }
+    }
+
+    pub(crate) fn has_won(&self, signal: &str) -> bool {
+        self.parts
+            .values()
+            .any(|part| part.signal.as_deref() == Some(signal))
+    }
+
+    fn has(&self, part_type: PartType, name: &str) -> bool {
+        self.parts.contains_key(&(part_type, name.to_owned()))
     }
 
     /// Records the messages and timeouts that are due, and removes and returns the waits that are over.
     fn end_waits(&mut self) -> Vec<String> {
-        self.bind_message();
+        self.bind_event();
 
         let now = self.now();
         let mut over = Vec::new();
         for (wait, due) in std::mem::take(&mut self.waits) {
-            if !self.is_over(&wait) && wait.awaited != WaitKind::Retry && due <= now {
+            if !self.is_over(&wait) && wait.seconds.is_some() && due <= now {
                 self.put(timeout_type(&wait), &wait.name, "timed_out", None);
             }
             if self.is_over(&wait) {
@@ -231,19 +265,16 @@ impl MemoryParts {
         over
     }
 
-    fn is_over(&self, wait: &Wait) -> bool {
-        let has = |part_type, name: &String| self.parts.contains_key(&(part_type, name.clone()));
+    pub(crate) fn is_over(&self, wait: &Wait) -> bool {
         let has_event = match wait.awaited {
-            WaitKind::Signal => wait
-                .of
-                .as_ref()
-                .is_some_and(|signal| has(PartType::Signal, signal)),
-            WaitKind::Message => has(PartType::Message, &wait.name),
+            WaitKind::Signal => self.has(PartType::Signal, wait.of.as_ref().unwrap_or(&wait.name)),
+            WaitKind::Message | WaitKind::Select => self.has(PartType::Message, &wait.name),
             WaitKind::Gather => self.open_children(wait).is_empty(),
+            WaitKind::CancelledChildren => self.parts.values().all(|part| part.state != "quarantined"),
             WaitKind::Retry => self.retry_due(&wait.name) <= self.now(),
             WaitKind::Time | WaitKind::Room => false,
         };
-        has_event || has(timeout_type(wait), &wait.name)
+        has_event || self.has(timeout_type(wait), &wait.name)
     }
 
     fn crash_before(&mut self, parts: &[NewPart<'_>]) -> Result<(), Error> {
@@ -258,7 +289,7 @@ impl MemoryParts {
             if let NewPart::Step(step) = part
                 && !step.gather
                 && !step.is_abandoned()
-                && step.failed.as_deref() != Some(CANCELLED)
+                && !step.name.starts_with(&format!("{ROLLBACK}:"))
                 && !crashed.contains(&step.name)
             {
                 crashed.push(step.name.clone());
@@ -288,6 +319,14 @@ impl MemoryParts {
         match part {
             NewPart::Step(step) => {
                 self.steps.remove(&step.name);
+                if let Some(name) = step
+                    .name
+                    .strip_prefix(UNDO)
+                    .or(step.permanent.then_some(&step.name))
+                {
+                    self.marks.remove(name);
+                }
+
                 let state = if step.failed.is_some() {
                     "failed"
                 } else {

@@ -1,37 +1,41 @@
-//! A step with its own attempts, backoff or timeout.
+//! A step with its own attempts, backoff, timeout or undo.
 
 use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::client::part::{Part, UNDO};
 use crate::replay::job::Claimed;
-use crate::replay::pending_call::PendingCall;
-use crate::replay::run::Turn;
+use crate::replay::pending_call::{PendingCall, admit};
+use crate::replay::slot::{Request, Role};
 use crate::replay::step_state::StepOptions;
+use crate::replay::undo::{StepCode, UndoCode};
 use crate::values::error::JobError;
+use crate::values::recorded::Recordable;
 use crate::values::retry::Backoff;
 
-/// A step with options, from [`Workflow::step`](crate::Workflow::step). Each option defaults to the job's, and needs a
-/// handler that is registered with [`Worker::workflow`](crate::Worker::workflow).
+/// A step with options, from [`Workflow::step`](crate::Workflow::step). Each option defaults to the job's.
 #[derive(Clone, Copy)]
 #[must_use = "a step does nothing until `run` is awaited"]
 pub struct StepBuilder<'a> {
-    job: &'a Claimed,
-    name: &'a str,
-    options: StepOptions,
+    pub(super) job: &'a Claimed,
+    pub(super) name: &'a str,
+    pub(super) options: StepOptions,
+}
+
+/// A step with an undo, from [`StepBuilder::undo`].
+#[must_use = "a step does nothing until `run` is awaited"]
+pub struct UndoableStep<'a, T> {
+    step: StepBuilder<'a>,
+    undo: UndoCode,
+    result: PhantomData<fn() -> T>,
 }
 
 impl<'a> StepBuilder<'a> {
-    pub(crate) fn new(job: &'a Claimed, name: &'a str) -> Self {
-        Self {
-            job,
-            name,
-            options: StepOptions::default(),
-        }
-    }
-
     /// Sets the number of failed attempts after which the step's error is recorded and returned, from 1 to 1,000.
     pub const fn max_attempts(mut self, attempts: u16) -> Self {
         self.options.max_attempts = Some(attempts);
@@ -51,36 +55,85 @@ impl<'a> StepBuilder<'a> {
         self
     }
 
-    /// Lets the step begin and be retried although the job is being [cancelled](crate::Handler::cleanup). The cancel
-    /// interrupts the next call without a shield instead. Use this for a compensation, such as a refund.
+    /// Declares the step's compensation, which runs at a cancel or a [rollback](crate::Workflow::rollback) as the step
+    /// `undo:NAME`, with the options that were set before. It does not run if the step has failed permanently.
     ///
-    /// If the handler drops the step unfinished, as `try_join!` can, the job is quarantined as `unfinished_step` instead
-    /// of ending. A replay runs the step.
-    pub const fn shield(mut self) -> Self {
-        self.options.is_shielded = true;
-        self
+    /// `undo` gets its own idempotency key, and the step's result. There is none if the step ran out of attempts.
+    pub fn undo<T: DeserializeOwned + 'static>(
+        self,
+        undo: impl AsyncFn(&str, Option<T>) -> Result<(), JobError> + Send + Sync + 'static,
+    ) -> UndoableStep<'a, T> {
+        let shared = Arc::new((undo, self.job.carryover.handles.clone()));
+        let undo: UndoCode = Arc::new(move |key, step: Part| {
+            let shared = Arc::clone(&shared);
+            Box::pin(async move {
+                let (undo, handles) = &*shared;
+                let result = step
+                    .recorded_failure()
+                    .is_none()
+                    .then(|| super::decode(&step, handles));
+                undo(&key, result.transpose()?).await
+            })
+        });
+        UndoableStep {
+            step: self,
+            undo,
+            result: PhantomData,
+        }
     }
 
     /// Runs the step like [`Workflow::run`](crate::Workflow::run). Here `code` can be called again, so a retry need not
     /// wait until the handler's other running steps have finished.
     pub async fn run<T: Serialize + DeserializeOwned>(
         self,
-        mut code: impl AsyncFnMut(&str) -> Result<T, JobError>,
+        code: impl AsyncFnMut(&str) -> Result<T, JobError>,
     ) -> Result<T, JobError> {
-        let mut call = PendingCall::register_step(self.job, self.name, self.options).await?;
-        loop {
-            if let Turn::End(outcome) = call.turn().await {
-                return self.job.steps().result_of_step(outcome);
-            }
+        let request = self
+            .options
+            .check()
+            .map(|()| Request::Step(self.job.step_state(self.name, self.options)));
+        let call = PendingCall::register(self.job, self.name, request).await?;
+        self.job.steps().result_of_step(call.run(code).await)
+    }
+}
 
-            let key = self.job.derive_key(self.name);
-            Box::pin(call.execute(async { code(&key).await })).await;
-        }
+impl<T: Serialize + DeserializeOwned + 'static> UndoableStep<'_, T> {
+    /// Runs the step like [`StepBuilder::run`]. Once the step has begun, it goes on to its outcome, retries included, even
+    /// if the job is cancelled or the handler drops this call. So `code` must own what it uses.
+    pub async fn run(
+        self,
+        code: impl AsyncFn(&str) -> Result<T, JobError> + Send + Sync + 'static,
+    ) -> Result<T, JobError> {
+        let StepBuilder { job, name, options } = self.step;
+        admit(job, name).await?;
+
+        let code = Arc::new(code);
+        let code: StepCode = Box::new(move |key| {
+            let code = Arc::clone(&code);
+            Box::pin(async move { Ok(Box::new(code(&key).await?) as Box<dyn Recordable>) })
+        });
+
+        let id = {
+            let mut run = job.run();
+            let checked = job.check_steps().and(options.check());
+            let request = checked.and_then(|()| run.reserve(&format!("{UNDO}{name}")));
+            let id = run.register(name, request.map(|()| Request::Marked), Role::Handler);
+            run.declare(id, job.step_state(name, options), code, self.undo);
+            id
+        };
+        job.steps()
+            .result_of_step(PendingCall { job, id }.outcome().await)
     }
 }
 
 impl fmt::Debug for StepBuilder<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "StepBuilder({}, {:?})", self.name, self.options)
+    }
+}
+
+impl<T> fmt::Debug for UndoableStep<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "UndoableStep({})", self.step.name)
     }
 }
