@@ -1,8 +1,8 @@
 //! One attempt at a job, from the claim to the report. The worker and the test kit both run this code.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
-use std::sync::Arc;
+use std::mem;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use job_core::{Failure, FailureClass, Word};
@@ -46,7 +46,7 @@ impl<L: Ledger> Attempt<L> {
         &self,
         handler: impl AsyncFnOnce(Steps<L>) -> Result<(), JobError>,
     ) -> AttemptOutcome {
-        let progress = Rc::default();
+        let progress = Arc::default();
         let handled = tokio::select! {
             biased;
             halt = self.job.lease.halted() => return AttemptOutcome::Halted(halt),
@@ -56,7 +56,9 @@ impl<L: Ledger> Attempt<L> {
             return self.failed(error);
         }
 
-        let result = progress.result.take();
+        let Progress {
+            result, is_recorded, ..
+        } = mem::take(&mut *progress.lock().expect("no handler runs under this lock"));
         let can_record = {
             let completion = &self.job.draft().completion;
             // Do not record a job as done if it restarts itself through a follow-up: a ledger keyed by job id would
@@ -64,7 +66,7 @@ impl<L: Ledger> Attempt<L> {
             completion.continues_after.is_none() && (L::STORES_RECORDS || completion.is_empty())
         };
         if can_record
-            && !progress.is_recorded.get()
+            && !is_recorded
             && let Err(error) = self.ledger.finish(&self.job, result.as_ref()).await
         {
             return self.failed(error.into());
@@ -76,14 +78,14 @@ impl<L: Ledger> Attempt<L> {
 
     async fn handle(
         &self,
-        progress: &Rc<Progress>,
+        progress: &Arc<Mutex<Progress>>,
         handler: impl AsyncFnOnce(Steps<L>) -> Result<(), JobError>,
     ) -> Result<(), JobError> {
         let steps = Steps {
             job: Arc::clone(&self.job),
             ledger: Arc::clone(&self.ledger),
             observer: Arc::clone(&self.observer),
-            progress: Rc::clone(progress),
+            progress: Arc::clone(progress),
         };
 
         // Confirm the lease first: the claim's response may have been so late that another worker has the job by now.
@@ -95,12 +97,12 @@ impl<L: Ledger> Attempt<L> {
 
         match begun {
             Begun::Ended(result) => {
-                progress.result.replace(result);
-                progress.is_recorded.set(true);
+                steps.progress().result = result;
+                steps.progress().is_recorded = true;
                 Ok(())
             }
             Begun::Run { reserved } => {
-                progress.reserved.set(reserved);
+                steps.progress().reserved = reserved;
                 self.job.run().queue_creator.clone_from(&self.queue_creator);
                 let handled = Box::pin(handler(steps)).await;
 

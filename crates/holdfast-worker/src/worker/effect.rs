@@ -1,6 +1,8 @@
 //! A builder for a job's side effect in external storage: reserve a key, check for an earlier result, do the work, and
 //! publish the result. Each builder type offers only the next step.
 
+use std::mem;
+
 use crate::values::backoff::random;
 use crate::values::error::JobError;
 use crate::values::result::{ResultRef, Saved};
@@ -50,7 +52,7 @@ impl<'a, L> Effect<'a, L> {
     }
 
     fn check(&self) -> Result<(), JobError> {
-        if self.steps.progress.has_effect.replace(true) {
+        if mem::replace(&mut self.steps.progress().has_effect, true) {
             let message = "a job has one result key; submit another job for another effect";
             return Err(JobError::permanent("second_effect", message));
         }
@@ -92,7 +94,7 @@ where
         let steps = effect.steps;
         steps.job.admit_effect().await;
 
-        let earlier = steps.progress.reserved.take();
+        let earlier = steps.progress().reserved.take();
         let is_first = earlier.is_none();
         let key = earlier.unwrap_or(effect.key);
         if is_first {
@@ -112,7 +114,7 @@ where
             publish(&place, &key).await?;
             steps.pass(Boundary::Published).await;
         }
-        steps.progress.result.replace(Some(ResultRef { key, saved }));
+        steps.progress().result = Some(ResultRef { key, saved });
         Ok(())
     }
 }

@@ -1,11 +1,9 @@
 //! The operations with which a handler does its work safely. `effect` is in `effect.rs`, and `transaction` is next to
 //! each database ledger.
 
-use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::future::pending;
-use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::replay::job::Claimed;
 use crate::replay::lease::Halt;
@@ -23,18 +21,18 @@ pub struct Steps<L = HttpLedger> {
     pub(crate) job: Arc<Claimed>,
     pub(crate) ledger: Arc<L>,
     pub(crate) observer: Observer,
-    pub(crate) progress: Rc<Progress>,
+    pub(crate) progress: Arc<Mutex<Progress>>,
 }
 
 /// One attempt's progress on the job's side effect, and on recording the job as done in the ledger.
 #[derive(Default)]
 pub(crate) struct Progress {
     /// The key that an earlier attempt reserved.
-    pub(crate) reserved: Cell<Option<String>>,
-    pub(crate) has_effect: Cell<bool>,
-    pub(crate) result: RefCell<Option<ResultRef>>,
+    pub(crate) reserved: Option<String>,
+    pub(crate) has_effect: bool,
+    pub(crate) result: Option<ResultRef>,
     /// Whether the ledger already knows that the job is done.
-    pub(crate) is_recorded: Cell<bool>,
+    pub(crate) is_recorded: bool,
 }
 
 impl<L> Steps<L> {
@@ -62,7 +60,11 @@ impl<L> Steps<L> {
 
     /// Returns the result of the effect once it is published.
     pub fn result(&self) -> Option<ResultRef> {
-        self.progress.result.borrow().clone()
+        self.progress().result.clone()
+    }
+
+    pub(crate) fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().expect("no handler runs under this lock")
     }
 
     /// Returns whether the attempt was cancelled, timed out, lost its lease or is being stopped, so that the handler
@@ -93,7 +95,7 @@ impl<L> Steps<L> {
         })?;
 
         self.job.draft().is_recorded = true;
-        self.progress.is_recorded.set(true);
+        self.progress().is_recorded = true;
         self.pass(Boundary::Published).await;
         Ok(())
     }

@@ -32,6 +32,33 @@ async fn each_message_is_received_once_despite_crashes() {
     assert_eq!(run.waited, HOUR);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_select_takes_the_messages_in_order_and_a_signal_once() {
+    let cart = Handler::workflow(async |job: Job<()>, _| {
+        let steps = job.steps();
+        let mut events = Vec::new();
+        while let Some(event) = steps
+            .select::<u32>(
+                &format!("next-{}", events.len()),
+                &["add", "remove"],
+                &["checkout"],
+                HOUR,
+            )
+            .await?
+        {
+            events.push((event.name, event.value));
+        }
+        Ok(events)
+    });
+
+    let test = WorkflowTest::new().handle("cart", cart).signal("checkout", 3);
+    let run = test.send("remove", 1).send("add", 2).run_twice("cart", ()).await;
+    assert_eq!(
+        run.completion.output,
+        json!([["remove", 1], ["add", 2], ["checkout", 3]])
+    );
+}
+
 #[derive(Deserialize)]
 struct Quote {
     price: u32,

@@ -1,9 +1,9 @@
 //! The order of steps, checked with the test kit. Tests against a real server are in `tests/compat`.
 
-mod cleanup;
 mod inbox;
 mod ordinary_code;
 mod step_retries;
+mod undos;
 mod workflow_guide;
 mod workflows;
 

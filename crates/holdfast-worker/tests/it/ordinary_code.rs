@@ -9,6 +9,7 @@ use holdfast_worker::testing::{State, WorkflowRun, WorkflowTest};
 use holdfast_worker::{Handler, Job, JobError, NewJob};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio::{join, select, try_join};
 
@@ -113,41 +114,35 @@ async fn select_takes_the_same_branch_in_every_run() {
 
 #[tokio::test(start_paused = true)]
 async fn try_join_does_not_cut_off_the_neighbour_of_a_step_that_is_retried() {
-    for is_workflow in [true, false] {
-        let effects = Effects::default();
-        let own = effects.clone();
-        let flow = async move |job: Job<()>, _| {
-            let slow = async |_: &str| {
-                own.add("begun");
-                pause(5 * SECOND).await;
-                Ok(own.add("ended"))
-            };
-            let flaky = async |_: &str| {
-                if own.add("flaky") <= 3 {
-                    Err("down".into())
-                } else {
-                    Ok(())
-                }
-            };
-            try_join!(job.steps().run("flaky", flaky), job.steps().run("slow", slow))
+    let effects = Effects::default();
+    let own = effects.clone();
+    let flow = async move |job: Job<()>, _| {
+        let slow = async |_: &str| {
+            own.add("begun");
+            pause(5 * SECOND).await;
+            Ok(own.add("ended"))
         };
-        let handler = if is_workflow {
-            Handler::workflow(flow)
-        } else {
-            Handler::with_output(flow)
+        let flaky = async |_: &str| {
+            if own.add("flaky") <= 3 {
+                Err("down".into())
+            } else {
+                Ok(())
+            }
         };
-        let run = WorkflowTest::new()
-            .handle("flow", handler)
-            .run_twice("flow", ())
-            .await;
-        assert_eq!(run.state, State::Succeeded);
-        assert_eq!(
-            [effects.add("begun"), effects.add("ended")],
-            [3, 3],
-            "{}",
-            effects.list()
-        );
-    }
+        try_join!(job.steps().run("flaky", flaky), job.steps().run("slow", slow))
+    };
+    let handler = Handler::workflow(flow);
+    let run = WorkflowTest::new()
+        .handle("flow", handler)
+        .run_twice("flow", ())
+        .await;
+    assert_eq!(run.state, State::Succeeded);
+    assert_eq!(
+        [effects.add("begun"), effects.add("ended")],
+        [3, 3],
+        "{}",
+        effects.list()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -289,6 +284,73 @@ async fn a_job_that_was_suspended_too_early_runs_again_at_once() {
         (run.completion.output, run.waited),
         (json!("late"), Duration::ZERO)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_leaves_a_handler_that_awaits_the_waiting_branch() {
+    for link in ["notify", "channel", "semaphore", "spawned"] {
+        let (run, _) = run(async move |job, _| {
+            let job = Arc::new(job);
+            let done = Arc::new(Notify::new());
+            let (sender, mut receiver) = mpsc::channel::<()>(1);
+            let limiter = Arc::new(Semaphore::new(1));
+
+            let owned = (
+                Arc::clone(&done),
+                Arc::clone(&limiter).acquire_owned().await?,
+                sender,
+            );
+            let branch = async move {
+                let owned = owned;
+                job.steps().sleep("month", 720 * HOUR).await?;
+                owned.0.notify_one();
+                Ok::<_, JobError>(())
+            };
+            match link {
+                "notify" => join!(branch, done.notified()).0,
+                "channel" => join!(branch, receiver.recv()).0,
+                "semaphore" => try_join!(branch, async { Ok(limiter.acquire().await?) }).map(drop),
+                _ => join!(tokio::spawn(branch), done.notified()).0?,
+            }
+        })
+        .await;
+        assert_eq!(run.state, State::Succeeded, "{link}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspension_cuts_off_no_timer() {
+    let (run, _) = run(async |job, effects| {
+        let steps = job.steps();
+        let is_late = timeout(60 * SECOND, steps.signal::<()>("never", None))
+            .await
+            .is_err();
+        let ask = async {
+            pause(100 * SECOND).await;
+            effects.step(&job, "ask", 0).await
+        };
+        let (_, asked) = join!(steps.sleep("rest", 600 * SECOND), ask);
+        Ok((is_late, asked?))
+    })
+    .await;
+
+    assert_eq!(run.completion.output, json!([true, "ask"]));
+    assert!(run.waited < 600 * SECOND, "{:?}", run.waited);
+}
+
+#[tokio::test(start_paused = true)]
+async fn branches_may_do_io_side_by_side_if_none_ends_another() {
+    let (run, _) = run(async |job, effects| {
+        let branch = async |name: &str, seconds: u32| {
+            effects.step(&job, &format!("quote-{name}"), 0).await?;
+            pause(seconds * SECOND).await;
+            effects.step(&job, &format!("book-{name}"), 0).await
+        };
+        try_join!(branch("a", 1), branch("b", 2))
+    })
+    .await;
+
+    assert_eq!(run.completion.output, json!(["book-a", "book-b"]));
 }
 
 #[derive(Serialize, Deserialize)]

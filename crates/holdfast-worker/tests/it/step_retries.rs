@@ -74,7 +74,7 @@ async fn a_step_from_the_builder_is_retried_while_its_neighbour_runs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_timeout_of_a_step_is_an_interruption_only_under_cleanup() {
+async fn the_last_timeout_of_a_step_is_its_error() {
     let flow = async |job: Job<()>, _| {
         let step = job.steps().step("ship").max_attempts(2).timeout(MINUTE);
         step.run::<()>(async |_| pending().await).await
@@ -84,9 +84,4 @@ async fn the_last_timeout_of_a_step_is_an_interruption_only_under_cleanup() {
         run(Handler::workflow(flow)).await.code.as_deref(),
         Some("timeout")
     );
-    assert_eq!(
-        run(Handler::workflow(flow).cleanup()).await.code.as_deref(),
-        Some("step_interrupted")
-    );
-    assert_eq!(run(Handler::new(flow)).await.code.as_deref(), Some("invalid"));
 }

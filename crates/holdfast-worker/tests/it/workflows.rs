@@ -1,4 +1,4 @@
-//! Steps and waits in a handler that is not registered as a workflow, checked with the test kit.
+//! Steps, children and waits, and mistakes with them, checked with the test kit.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -25,7 +25,7 @@ async fn run<O: Serialize + 'static>(
         0 => Err(JobError::permanent("zero", "nothing to double")),
         number => Ok(2 * number),
     });
-    let test = WorkflowTest::new().handle("flow", Handler::with_output(handler));
+    let test = WorkflowTest::new().handle("flow", Handler::workflow(handler));
     let test = test.handle("double", double).signal("approved", true);
     test.run_twice("flow", ()).await
 }
@@ -218,7 +218,9 @@ async fn a_wait_lets_running_steps_finish() {
         try_join!(rest, a, b, c, steps.signal::<bool>("approved", None)).map(|all| all.4)
     })
     .await;
-    assert_eq!((run.completion.output, run.waited), (true.into(), HOUR));
+    assert_eq!(run.completion.output, true);
+    // The sleep's clock ran during both runs of the steps.
+    assert_eq!(run.waited, HOUR - Duration::from_secs(120));
     assert_eq!(run.crashed.into_iter().collect::<BTreeSet<_>>().len(), 3);
 }
 
@@ -236,20 +238,34 @@ async fn a_step_that_is_no_longer_polled_holds_up_no_wait() {
         first.and(second)
     });
     let run = tokio::time::timeout(HOUR, run).await.unwrap();
-    assert_eq!((run.state, run.waited), (State::Succeeded, 2 * HOUR));
+    assert_eq!((run.state, run.waited), (State::Succeeded, HOUR));
 }
 
 #[tokio::test]
-async fn a_workflow_survives_a_crash_at_every_boundary() {
-    let runs = AtomicU32::new(0);
+async fn a_step_makes_a_task_unsupported_whatever_it_catches() {
     let handler = async |job: Job<()>, _: Steps| {
-        let steps = job.steps();
-        steps
-            .run("count", async |_| Ok(runs.fetch_add(1, Ordering::Relaxed)))
-            .await?;
-        steps.sleep("rest", HOUR).await
+        let step = job
+            .steps()
+            .run::<()>("count", async |_| panic!("a task has no steps"));
+        step.await.or(Ok(()))
     };
-    let ended = kill_at_every_step((), handler).await;
-    assert!(ended.iter().all(|run| run.state == State::Succeeded), "{ended:?}");
-    assert_eq!(runs.into_inner(), 9);
+    for run in kill_at_every_step((), handler).await {
+        assert_eq!(run.code.as_deref(), Some("unsupported"));
+    }
+}
+
+#[tokio::test]
+async fn nothing_runs_after_a_continuation() {
+    let run = run(async |job, _| {
+        let steps = job.steps();
+        let renew = async {
+            job.continue_with(&7).await;
+        };
+        let pay = steps.run::<()>("pay", async |_| panic!("the job has continued"));
+        join!(renew, pay).1
+    })
+    .await;
+
+    assert_eq!(run.state, State::Succeeded);
+    assert_eq!(run.completion.jobs[0]["body"], "7");
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ::client::jobs::Refusal;
+use jiff::Timestamp;
 use job_core::limits::OTHER_PARTS_MAX;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -334,6 +335,13 @@ impl MemoryParts {
                 };
                 let part = self.put(PartType::Step, &step.name, state, Some(step.output.clone()));
                 part.error = step.failed.clone().map(|code| PartError { code, message: None });
+                if step.is_abandoned() {
+                    // A later run gets as long to drop the call again.
+                    let time =
+                        |millis: u32| Some(Timestamp::from_millisecond(millis.into()).ok()?.to_string());
+                    part.started = time(0);
+                    part.ended = time(step.duration_ms);
+                }
                 part.clone()
             }
 

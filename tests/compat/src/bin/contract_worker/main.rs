@@ -2,6 +2,7 @@
 
 mod files;
 mod operations;
+mod steps;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use crate::files::{Broken, append, wait_for_file};
-use crate::operations::{Process, perform_all};
+use crate::operations::perform_all;
+use crate::steps::Process;
 
 #[derive(Deserialize)]
 struct Settings {
@@ -88,16 +90,13 @@ async fn main() -> anyhow::Result<()> {
         .lease(Duration::from_secs(settings.lease_seconds))
         .grace(Duration::from_secs(settings.stop_seconds))
         .handle("work", 1..=settings.release, handler(&settings))
-        .handle("other", 1..=1, handler(&settings))
-        .handle("quiet", 1..=1, quiet_handler(&process, &settings));
+        .handle("other", 1..=1, handler(&settings));
     let listed = settings.workflows.iter().map(String::as_str);
-    for kind in listed.chain(["strict", "cleanup"]).collect::<BTreeSet<_>>() {
-        worker = worker.handle(kind, 1..=1, workflow(kind, &process, &settings));
+    for kind in listed.chain(["flow", "quiet"]).collect::<BTreeSet<_>>() {
+        worker = worker.handle(kind, 1..=1, workflow(&process, &settings));
     }
-    if !settings.workflows.iter().any(|kind| kind == "flow") {
-        let task = Handler::with_output(async move |job, cx| perform_all(&job, &cx, &process).await);
-        worker = worker.handle("flow", 1..=1, with_options(task, &settings));
-    }
+    let task = Handler::with_output(async move |job, cx| perform_all(job, cx, &process).await);
+    worker = worker.handle("plain", 1..=1, with_options(task, &settings));
     if settings.release == 1 {
         worker = worker.on("mail", 1..=1, async |_: Job<OldMail>, _| Ok(()));
     } else {
@@ -127,29 +126,9 @@ fn handler(settings: &Settings) -> Handler {
     with_options(handler, settings)
 }
 
-fn workflow(kind: &str, process: &Arc<Process>, settings: &Settings) -> Handler {
+fn workflow(process: &Arc<Process>, settings: &Settings) -> Handler {
     let process = Arc::clone(process);
-    let mut handler = Handler::workflow(async move |job, cx| perform_all(&job, &cx, &process).await);
-    if kind.contains("strict") {
-        handler = handler.strict();
-    }
-    if kind.contains("cleanup") {
-        handler = handler.cleanup();
-    }
-    with_options(handler, settings)
-}
-
-/// A Rust handler without an output returns nothing, so this one sets its result only for a parent that awaits it.
-fn quiet_handler(process: &Arc<Process>, settings: &Settings) -> Handler {
-    let process = Arc::clone(process);
-    let handler = Handler::new(async move |job, cx| {
-        let result = perform_all(&job, &cx, &process).await?;
-        if job.is_output_awaited() {
-            job.set_output(&result)
-        } else {
-            Ok(())
-        }
-    });
+    let handler = Handler::workflow(async move |job, cx| perform_all(job, cx, &process).await);
     with_options(handler, settings)
 }
 
