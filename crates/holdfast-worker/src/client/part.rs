@@ -277,7 +277,9 @@ impl Part {
 
     /// Returns whether the part is a step whose error was permanent, and not just that of its last attempt.
     pub(crate) fn has_failed_permanently(&self) -> bool {
+        // The library of 0.4.0 recorded a crash in the last attempt as permanent.
         self.state == "failed"
+            && !self.has_failed_with("step_interrupted")
             && self
                 .output::<Value>()
                 .is_ok_and(|record| record["permanent"] == true)

@@ -168,6 +168,7 @@ impl Claimed {
         lease.note_cancel(false, claim.cancelling);
 
         let mut run = Run::default();
+        run.is_cancelled = claim.cancelling;
         run.undos.marks.extend(claim.undos.iter().cloned());
         run.has_added_children = claim
             .children

@@ -194,9 +194,10 @@ impl Run {
         call
     }
 
-    /// Registers a call without checking it.
+    /// Registers a call of the engine. It follows all known parts, so that no replay clears a failure that was undone.
     pub(crate) fn add(&mut self, name: &str, request: Request, role: Role) -> CallId {
-        self.insert(Slot::new(name, request, role, self.seen, &self.history))
+        let slot = Slot::new(name, request, role, self.history.latest(), &self.history);
+        self.insert(slot)
     }
 
     fn insert(&mut self, slot: Slot) -> CallId {

@@ -133,6 +133,12 @@ impl<L: Ledger> Attempt<L> {
                 Ok(outcome) => return self.announce(outcome),
                 Err(error) => error,
             },
+            // A cancel has arrived after the run ended, so another run must look for due undos.
+            AttemptOutcome::Failed(_)
+                if lease.is_workflow && lease.is_cancelling() && !self.job.run().is_cancelled =>
+            {
+                JobError::snooze(Duration::ZERO)
+            }
             AttemptOutcome::Failed(error) => match self.suspension() {
                 Some(waits) => match self.suspend(&waits).await {
                     Ok(code) => return code,

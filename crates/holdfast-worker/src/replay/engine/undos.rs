@@ -133,10 +133,10 @@ impl Engine<'_> {
         self.await_rest(if is_behind { CATCH_UP_TIMEOUT } else { BUSY_TIMEOUT })
             .await?;
 
-        let has_follow_ups = !job.draft().completion.jobs.is_empty();
+        let may_succeed = job.draft().completion.jobs.is_empty() && job.check_path().is_ok();
         let mut run = job.run();
         let has_begun_undos = run.history.step(&format!("{ROLLBACK}:cancel")).is_some();
-        if matches!(run.ended, Some(Ok(()))) && run.slots.is_empty() && !has_follow_ups && !has_begun_undos {
+        if matches!(run.ended, Some(Ok(()))) && run.slots.is_empty() && may_succeed && !has_begun_undos {
             return Break(Next::End);
         }
 
