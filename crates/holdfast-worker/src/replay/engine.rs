@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::part::{ROLLBACK, Wait};
+use crate::client::part::{ROLLBACK, Wait, WaitKind, Waits};
 use crate::replay::gather::PendingGather;
 use crate::replay::handler_task::{Awaits, HandlerTask, Poller};
 use crate::replay::job::Claimed;
@@ -507,7 +507,9 @@ impl Engine<'_> {
     async fn leave(&self) {
         let job = self.job;
         let poller = job.run().poller();
-        let is_suspension = matches!(job.run().stop, Some(Stop::Suspension(_))) && job.run().serves_handler();
+        let is_voluntary = |waits: &Waits| waits.any.iter().all(|wait| wait.awaited != WaitKind::Room);
+        let is_suspension = matches!(&job.run().stop, Some(Stop::Suspension(waits)) if is_voluntary(waits))
+            && job.run().serves_handler();
         let may_be_busy = is_suspension
             && (poller != Poller::Handler || self.task.awaits() > 0 && self.task.awaits_resource().await);
 

@@ -164,7 +164,7 @@ pub(crate) fn diverged(cause: &str) -> JobError {
 
 /// Reads the record of a step with an undo that has lost a race. Returns the step's name, and a sequence number before
 /// that of the winner: the handler must declare the undo before the winner ends the step's branch.
-fn lost_race(marker: &Part) -> Option<(&str, u32)> {
+pub(crate) fn lost_race(marker: &Part) -> Option<(&str, u32)> {
     let name = marker.name.strip_suffix(ABANDONED)?.strip_suffix('.')?;
     let winner = marker.output::<serde_json::Value>().ok()?["lost_to"].as_u64()?;
     Some((name, u32::try_from(winner).ok()?.checked_sub(1)?))

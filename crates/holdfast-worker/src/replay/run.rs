@@ -466,10 +466,10 @@ impl Run {
         slot.is_gather() && self.is_cancelled && self.serves_handler()
     }
 
-    /// Returns whether no further attempt may begin. A cancel goes on to the undos although the handler has failed,
-    /// unless the handler failed before it had declared them all.
+    /// Returns whether no further attempt may begin. A rollback goes on although the handler has failed. So does a
+    /// cancel, unless the handler failed before it had declared all undos.
     pub(crate) fn is_stopping(&self) -> bool {
-        let has_failed = matches!(self.ended, Some(Err(_)));
+        let has_failed = matches!(self.ended, Some(Err(_))) && self.open_rollbacks == 0;
         self.stop.is_some() || has_failed && (!self.is_cancelled || self.undos.missing().is_some())
     }
 

@@ -11,6 +11,7 @@ use crate::client::part::{ABANDONED, Part, PartType, Wait, WaitKind};
 use crate::replay::child::CheckedGather;
 use crate::replay::handler_task::Poller;
 use crate::replay::history::{History, Order};
+use crate::replay::path::lost_race;
 use crate::replay::step_state::StepState;
 use crate::replay::thresholds::CATCH_UP_TIMEOUT;
 use crate::values::error::JobError;
@@ -129,6 +130,7 @@ impl Slot {
         slot.resolve(history);
         if let Some((order, marker)) = history.step(&marker_name(name))
             && marker.is_abandoned()
+            && lost_race(marker).is_none()
             && role == Role::Handler
         {
             slot.stage = Stage::Known(*order, step_outcome(marker));

@@ -82,13 +82,23 @@ fn without_own_frames(backtrace: &str) -> String {
         if let Some((number, symbol)) = line.trim_start().split_once(": ")
             && number.parse::<u32>().is_ok()
         {
-            is_own = symbol.trim_start_matches('<').starts_with("holdfast_worker::");
+            is_own = is_own_symbol(symbol);
         }
         if !is_own {
             kept.extend(["\n", line]);
         }
     }
     kept
+}
+
+/// Returns whether a symbol is a function of this crate, or generic plumbing that was instantiated for this crate.
+fn is_own_symbol(symbol: &str) -> bool {
+    let crate_name = symbol.trim_start_matches('<').split("::").next();
+    let is_plumbing = matches!(
+        crate_name,
+        Some("holdfast_worker" | "core" | "alloc" | "std" | "tokio")
+    );
+    is_plumbing && symbol.contains("holdfast_worker::") || symbol.contains("::Into<holdfast_worker::")
 }
 
 fn cut(message: &str) -> &str {
@@ -100,7 +110,8 @@ mod tests {
     #[test]
     fn a_backtrace_keeps_only_the_frames_of_others() {
         let backtrace = "   0: holdfast_worker::values::stack::backtrace\n      at src/stack.rs:1\n   \
-             1: <holdfast_worker::JobError as core::convert::From<E>>::from\n   2: shop::charge\n      at src/main.rs:7";
+             1: <holdfast_worker::JobError as core::convert::From<E>>::from\n   2: shop::charge\n      at src/main.rs:7\n   \
+             3: std::panic::catch_unwind::<holdfast_worker::replay::pending_call::PendingCall>";
         assert_eq!(
             super::without_own_frames(backtrace),
             "\n   2: shop::charge\n      at src/main.rs:7"

@@ -1,4 +1,4 @@
-//! The workflow in the crate's README.
+//! The workflows in the crate's README.
 
 use std::time::Duration;
 
@@ -16,6 +16,28 @@ async fn publish(job: Job<u64>, _: Steps) -> Result<(), JobError> {
         steps.run("charge", async |key| charge(sizes.iter().sum(), key).await).await?;
     }
     steps.sleep("rest", Duration::from_secs(3_600)).await
+}
+
+#[rustfmt::skip] // As the README has it.
+async fn order(job: Job<u64>, _: Steps) -> Result<(), JobError> {
+    let steps = job.steps();
+    let cents = job.payload;
+    let undo = async |key: &str, payment: Option<String>| refund(payment, key).await;
+    steps.step("pay").undo(undo).run(async move |key| pay(cents, key).await).await?;
+    let verdict = steps.select::<()>("verdict", &[], &["shipped", "lost"], None).await?;
+    if verdict.is_none_or(|signal| signal.name == "lost") {
+        steps.rollback().await?;
+    }
+    Ok(())
+}
+
+async fn pay(cents: u64, _key: &str) -> Result<String, JobError> {
+    Ok(format!("payment-{cents}"))
+}
+
+async fn refund(payment: Option<String>, _key: &str) -> Result<(), JobError> {
+    assert_eq!(payment.as_deref(), Some("payment-7"));
+    Ok(())
 }
 
 async fn photo_ids(album: u64) -> Result<Vec<u64>, JobError> {
@@ -36,4 +58,12 @@ async fn the_album_of_the_guide_is_charged_after_its_approval() {
     assert_eq!(run.state, State::Succeeded);
     assert_eq!(run.crashed, ["list", "charge"]);
     assert_eq!(run.waited, Duration::from_secs(3_600));
+}
+
+#[tokio::test]
+async fn the_order_of_the_guide_is_refunded_if_it_is_lost() {
+    let test = WorkflowTest::new().handle("order", Handler::workflow(order));
+    let run = test.signal("lost", ()).run_twice("order", 7).await;
+    assert_eq!(run.state, State::Succeeded);
+    assert_eq!(run.crashed, ["pay", "undo:pay"]);
 }

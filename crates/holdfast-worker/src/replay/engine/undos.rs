@@ -4,8 +4,9 @@ use std::mem;
 use std::ops::ControlFlow::{Break, Continue};
 
 use job_core::limits::PARTS_PER_CALL_MAX;
+use tokio::time::Instant;
 
-use super::{Engine, Flow, Next};
+use super::{Engine, Flow, Next, POLL_INTERVAL};
 use crate::client::part::{Additions, ROLLBACK, Wait};
 use crate::replay::path::diverged;
 use crate::replay::run::{Branch, Stop};
@@ -20,12 +21,13 @@ impl Engine<'_> {
         let mut run = self.job.run();
         run.is_cancelled = self.job.lease.is_cancelling();
 
-        let is_blocked = run
+        // A mistake in the code of an undo always stops the run.
+        let may_be_in_branch = run
             .slots
             .values()
-            .any(|slot| !slot.is_ordered() && matches!(slot.stage, Stage::Deferred));
+            .any(|slot| !slot.is_ordered() && matches!(slot.stage, Stage::Running | Stage::Deferred));
         if run.is_cancelled
-            && !is_blocked
+            && !may_be_in_branch
             && run.undos.missing().is_none()
             && let Some(Stop::Mistake(error)) = run.stop.take_if(|stop| matches!(stop, Stop::Mistake(_)))
         {
@@ -126,12 +128,13 @@ impl Engine<'_> {
     pub(super) async fn finish_cancel(&mut self) -> Flow {
         let job = self.job;
         let is_behind = job.run().undos.missing().is_some() || job.claim.cleanup;
-        if is_behind && !job.run().is_waiting() {
-            // The handler is in I/O on the way to its undos.
-            return Break(Next::Idle(None));
-        }
-        self.await_rest(if is_behind { CATCH_UP_TIMEOUT } else { BUSY_TIMEOUT })
+        let is_at_rest = self
+            .await_rest(if is_behind { CATCH_UP_TIMEOUT } else { BUSY_TIMEOUT })
             .await?;
+        if !is_at_rest && !job.run().is_waiting() && (is_behind || job.run().has_transaction) {
+            // The handler is in I/O on the way to its undos, or is committing its success.
+            return Break(Next::Idle(Some(Instant::now() + POLL_INTERVAL)));
+        }
 
         let may_succeed = job.draft().completion.jobs.is_empty() && job.check_path().is_ok();
         let mut run = job.run();

@@ -26,7 +26,7 @@ async fn a_client_signals_a_workflow_reads_its_parts_and_replays_it_afresh() -> 
     let worker = || {
         let outcomes = Arc::clone(&outcomes);
         let runs = Arc::clone(&runs);
-        let order = Handler::with_output(async move |job: Job<()>, _| {
+        let order = Handler::workflow(async move |job: Job<()>, _| {
             let steps = job.steps();
             let count = async |_: &str| {
                 let mut runs = runs.lock().expect("no step panics");
@@ -105,7 +105,7 @@ async fn misuse_a_wait(job: Job<String>, cx: Steps<SqliteLedger>) -> Result<(), 
     match job.payload.as_str() {
         "swallowed" => drop(steps.sleep("rest", HOUR).await),
         "dropped" => {
-            // The engine asks for the wait of a busy handler after about 32 polls, so this one is most likely dropped before its answer.
+            // A wait that the handler no longer polls ends no lease, so the transaction may begin.
             let mut rest = pin!(steps.sleep("rest", HOUR));
             tokio::select! {
                 biased;
@@ -140,7 +140,7 @@ async fn no_ledger_records_a_workflow_that_waits() -> Result<()> {
             .await?;
     }
     let ledger = SqliteLedger::new(Connection::open_in_memory()?)?;
-    let worker = Worker::with_ledger(client, "exports", ledger).on("flow", 1..=1, misuse_a_wait);
+    let worker = Worker::with_ledger(client, "exports", ledger).workflow("flow", 1..=1, misuse_a_wait);
     timeout(LIMIT, worker.until_empty().run_until(pending::<()>())).await??;
     let mut found = Vec::new();
     for id in ids {
@@ -149,7 +149,7 @@ async fn no_ledger_records_a_workflow_that_waits() -> Result<()> {
     }
     let expected = json!([
         ["waiting", null],
-        ["waiting", null],
+        ["quarantined", "too_early"],
         ["quarantined", "step_after_transaction"],
         ["succeeded", null]
     ]);
