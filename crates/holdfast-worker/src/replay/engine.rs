@@ -46,6 +46,8 @@ type Flow<T = ()> = ControlFlow<Next, T>;
 struct Engine<'a> {
     job: &'a Claimed,
     task: &'a HandlerTask,
+    /// The run's count of changes when the current decision began. A spawned task can change the run at any time.
+    changes: u64,
     /// The time of the handler's last progress.
     quiet_since: Instant,
     /// The sequence number below which no outcome waits for a busy handler any more.
@@ -76,6 +78,7 @@ pub(crate) async fn drive(
     let mut engine = Engine {
         job,
         task: &task,
+        changes: 0,
         quiet_since: Instant::now(),
         held_until: 0,
         is_overdue: false,
@@ -138,6 +141,7 @@ impl Engine<'_> {
 
     async fn decide(&mut self) -> Flow {
         let job = self.job;
+        self.changes = job.run().changes;
         if job.run().has_unrecorded() {
             recording::record(job).await;
 
@@ -179,28 +183,21 @@ impl Engine<'_> {
     /// swallow the other's event.
     fn reject_concurrent_receive(&self) -> Flow {
         let mut run = self.job.run();
-        let waits = || {
-            run.slots.values().filter(|slot| {
-                slot.role == Role::Handler && matches!(slot.request, Request::Wait(_) | Request::Gather(_))
-            })
-        };
-        let Some(receive) = waits()
-            .find(|slot| slot.takes_message())
-            .map(|slot| slot.name.clone())
-        else {
+        let waits: Vec<_> = run
+            .slots
+            .values()
+            .filter(|slot| slot.is_handlers_wait())
+            .collect();
+        let Some(index) = waits.iter().position(|slot| slot.takes_message()) else {
             return Continue(());
         };
-        let Some(other) = waits()
-            .find(|slot| slot.name != receive)
-            .filter(|_| run.ended.is_none() && run.open_rollbacks == 0)
-        else {
+        if waits.len() == 1 || run.ended.is_some() || run.open_rollbacks > 0 {
             return Continue(());
-        };
+        }
 
-        let message = format!(
-            "{receive} is pending beside {}; wait for the first of several events with one `select`",
-            other.name
-        );
+        let receive = waits[index].name.clone();
+        let other = &waits[usize::from(index == 0)].name;
+        let message = format!("{receive} is pending beside {other}; wait for both with one `select`");
         run.mistake(JobError::permanent("concurrent_receive", message).in_step(&receive));
         Break(Next::Decide)
     }
@@ -212,43 +209,37 @@ impl Engine<'_> {
             return Continue(());
         };
         self.hold_back(order).await?;
+        self.await_drop(id)?;
 
-        let is_ready = {
-            let mut run = job.run();
-            let Some(Slot {
-                name,
-                stage: Stage::Known(_, known),
-                ..
-            }) = run.slots.get(&id)
-            else {
-                return Break(Next::Decide);
-            };
-
-            if let KnownPart::Abandoned(deadline) = *known {
-                if Instant::now() < deadline {
-                    return Break(Next::Idle(Some(deadline)));
-                }
-
-                let name = name.clone();
-                let cause =
-                    format!("an earlier run dropped {name} before it had ended, but this run awaits it");
-                if job.claim.accepts_divergence {
-                    let error = JobError::permanent("abandoned", cause);
-                    run.set_stage(id, Stage::Known(order, KnownPart::Ready(Err(error))));
-                } else {
-                    run.fail(id, &name, diverged(&cause));
-                }
-                return Break(Next::Decide);
-            }
-            matches!(known, KnownPart::Ready(_))
-        };
-
-        if is_ready {
-            self.give_turn(id).await;
-        } else if let Some(gather) = PendingGather::new(job, id) {
-            gather.recall().await;
+        match PendingGather::new(job, id).filter(PendingGather::needs_recall) {
+            Some(gather) => gather.recall().await,
+            None => self.give_turn(id).await,
         }
         self.progressed()
+    }
+
+    /// Continues unless an earlier run has dropped the call. This run must then drop the call too.
+    fn await_drop(&self, id: CallId) -> Flow {
+        let mut run = self.job.run();
+        let Some(slot) = run.slots.get(&id) else {
+            return Break(Next::Decide);
+        };
+        let Stage::Known(order, KnownPart::Abandoned(deadline)) = slot.stage else {
+            return Continue(());
+        };
+        if Instant::now() < deadline {
+            return Break(Next::Idle(Some(deadline)));
+        }
+
+        let name = slot.name.clone();
+        let cause = format!("an earlier run dropped {name} before it had ended, but this run awaits it");
+        if self.job.claim.accepts_divergence {
+            let error = JobError::permanent("abandoned", cause);
+            run.set_stage(id, Stage::Known(order, KnownPart::Ready(Err(error))));
+        } else {
+            run.fail(id, &name, diverged(&cause));
+        }
+        Break(Next::Decide)
     }
 
     /// Lets one call take its outcome. If the handler does not poll the call now, the call is skipped until its next
@@ -256,7 +247,7 @@ impl Engine<'_> {
     async fn give_turn(&self, id: CallId) {
         let is_spawned = {
             let run = &mut *self.job.run();
-            let slot = &run.slots[&id];
+            let Some(slot) = run.slots.get(&id) else { return };
             run.turn = Some((id, slot.name.clone()));
             run.path.race = None;
             slot.wake();
@@ -289,21 +280,11 @@ impl Engine<'_> {
     /// Advances one `Workflow::gather` call: adds its child jobs if the call is new, or records its outcome if the
     /// children have ended.
     async fn serve_gather(&mut self) -> Flow {
-        let due = {
-            let run = self.job.run();
-            let mut gathers = run.slots.iter().filter(|(_, slot)| {
-                slot.is_gather() && (run.may_proceed(slot) && slot.is_polled() || run.outlasts_cancel(slot))
-            });
-            let due = gathers.find(|(_, slot)| matches!(slot.stage, Stage::New | Stage::Due));
-            due.map(|(id, slot)| (*id, matches!(slot.stage, Stage::New)))
-        };
-        let Some((gather, is_new)) =
-            due.and_then(|(id, is_new)| Some((PendingGather::new(self.job, id)?, is_new)))
-        else {
+        let Some(gather) = PendingGather::next(self.job) else {
             return Continue(());
         };
 
-        if is_new {
+        if gather.is_new {
             self.return_job_if_stopping()?;
             gather.begin().await;
         } else {
@@ -362,12 +343,9 @@ impl Engine<'_> {
         }
 
         let have_children_ended = run.is_cancelled && names.iter().any(|name| name == ROLLBACK);
-        for slot in run
-            .slots
-            .values_mut()
-            .filter(|slot| matches!(slot.stage, Stage::Waiting))
-        {
-            if names.contains(&slot.name) || slot.is_gather() && have_children_ended {
+        for slot in run.slots.values_mut() {
+            let is_over = names.contains(&slot.name) || slot.is_gather() && have_children_ended;
+            if is_over && matches!(slot.stage, Stage::Waiting) {
                 slot.stage = match (&slot.request, slot.role) {
                     (Request::Wait(_), Role::Undo) => Stage::Known((0, 0), KnownPart::Ready(Ok(Vec::new()))),
                     (Request::Wait(_), _) => Stage::Waiting,
@@ -381,11 +359,7 @@ impl Engine<'_> {
     async fn rest(&mut self) -> Flow {
         let job = self.job;
         let has_waits = !job.run().waits().any.is_empty();
-        let is_stalled = job
-            .run()
-            .slots
-            .values()
-            .any(|slot| matches!(slot.stage, Stage::Due));
+        let is_stalled = job.run().any(|slot| matches!(slot.stage, Stage::Due));
         if !has_waits && !is_stalled && !job.run().is_cancelled && job.run().serves_handler() {
             return Continue(());
         }
@@ -427,14 +401,13 @@ impl Engine<'_> {
         }
 
         let mut run = job.run();
-        let misses_rollback = run
-            .path
-            .check_rollbacks()
-            .err()
-            .filter(|_| run.serves_handler() && !run.is_cancelled);
-        match run.reject_after_transaction().err().or(misses_rollback) {
-            Some(error) => run.stop(Stop::Error(error)),
-            None => run.suspend(None),
+        let mut allowed = run.reject_after_transaction();
+        if run.serves_handler() && !run.is_cancelled {
+            allowed = allowed.and(run.path.check_rollbacks());
+        }
+        match allowed {
+            Ok(()) => run.suspend(None),
+            Err(error) => run.stop(Stop::Error(error)),
         }
         Break(Next::Decide)
     }
@@ -449,9 +422,16 @@ impl Engine<'_> {
 
     /// Continues if no step is running. The handler may stop polling a step at any time, so that is checked regularly.
     async fn await_steps(&self) -> Flow {
-        if self.job.run().slots.values().any(Slot::is_running) {
+        if self.job.run().any(Slot::is_running) {
             self.probe().await?;
             return Break(Next::Idle(Some(Instant::now() + POLL_INTERVAL)));
+        }
+        self.check_unchanged()
+    }
+
+    fn check_unchanged(&self) -> Flow {
+        if self.job.run().changes != self.changes {
+            return Break(Next::Decide);
         }
         Continue(())
     }
@@ -470,34 +450,27 @@ impl Engine<'_> {
     /// Detects which calls the handler still polls. Continues with the least visible of their pollers, unless the run has
     /// changed meanwhile.
     async fn probe(&self) -> Flow<Poller> {
-        let changes = {
-            let mut run = self.job.run();
-            for slot in run
-                .slots
-                .values_mut()
-                .filter(|slot| slot.is_polled() && slot.poller != Poller::Spawned)
-            {
+        for slot in self.job.run().slots.values_mut() {
+            if slot.is_polled() && slot.poller != Poller::Spawned {
                 slot.attention = Attention::Probed;
                 slot.wake();
             }
-            run.changes
-        };
+        }
         self.task.renew_waker().await;
 
-        let run = &mut *self.job.run();
-        for slot in run
-            .slots
-            .values_mut()
-            .filter(|slot| slot.attention == Attention::Probed)
-        {
-            slot.attention = Attention::Ignored;
-            run.changes += 1;
+        let mut has_ignored_call = false;
+        for slot in self.job.run().slots.values_mut() {
+            if slot.attention == Attention::Probed {
+                slot.attention = Attention::Ignored;
+                has_ignored_call = true;
+            }
         }
-        if run.changes == changes {
-            Continue(run.poller())
-        } else {
-            Break(Next::Decide)
+        if has_ignored_call {
+            return Break(Next::Decide);
         }
+
+        self.check_unchanged()?;
+        Continue(self.job.run().poller())
     }
 
     /// Makes the handler's calls return an error, and lets the handler run until it returns or blocks. It is then dropped.

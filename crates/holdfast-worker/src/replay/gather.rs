@@ -29,6 +29,8 @@ pub(crate) struct PendingGather<'a> {
     id: CallId,
     gather: Arc<CheckedGather>,
     seen: u32,
+    /// Whether the call has yet to add its children.
+    pub(crate) is_new: bool,
 }
 
 impl<'a> PendingGather<'a> {
@@ -43,7 +45,26 @@ impl<'a> PendingGather<'a> {
             id,
             gather: Arc::clone(gather),
             seen: slot.seen,
+            is_new: matches!(slot.stage, Stage::New),
         })
+    }
+
+    /// Returns a call that is to add its children, or to record how they ended.
+    pub(crate) fn next(job: &'a Claimed) -> Option<Self> {
+        let run = job.run();
+        let (&id, _) = run.slots.iter().find(|(_, slot)| {
+            let may_proceed = run.may_proceed(slot) && slot.is_polled() && !slot.needs_path_check;
+            let has_work = slot.is_gather() && matches!(slot.stage, Stage::New | Stage::Due);
+            has_work && (may_proceed || run.outlasts_cancel(slot))
+        })?;
+        drop(run);
+        Self::new(job, id)
+    }
+
+    pub(crate) fn needs_recall(&self) -> bool {
+        let run = self.job.run();
+        let stage = run.slots.get(&self.id).map(|slot| &slot.stage);
+        matches!(stage, Some(Stage::Known(_, KnownPart::Gathered(_))))
     }
 
     /// Adds the child jobs on the server, then waits for the children or records their outcome if all have already

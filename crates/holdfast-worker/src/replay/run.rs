@@ -491,6 +491,10 @@ impl Run {
         calls.map(|slot| slot.poller).max().unwrap_or(Poller::Handler)
     }
 
+    pub(crate) fn any(&self, condition: impl Fn(&Slot) -> bool) -> bool {
+        self.slots.values().any(condition)
+    }
+
     /// Returns the polled calls that may proceed, and that `is_chosen` accepts.
     pub(crate) fn select(&self, is_chosen: impl Fn(&Slot) -> bool) -> Vec<CallId> {
         let slots = self
@@ -501,6 +505,12 @@ impl Run {
             .filter(|(_, slot)| is_chosen(slot))
             .map(|(id, _)| *id)
             .collect()
+    }
+
+    /// Returns the lowest `seen` among the handler's pending calls that may proceed.
+    pub(crate) fn oldest_seen(&self) -> Option<u32> {
+        let pending = self.select(|slot| slot.is_ordered() && slot.is_pending());
+        pending.iter().map(|id| self.slots[id].seen).min()
     }
 
     /// Returns the earliest outcome among the calls that are polled.

@@ -166,6 +166,11 @@ impl Slot {
         matches!(self.request, Request::Gather(_))
     }
 
+    /// Returns whether the call is one of the handler's sleeps, signals, gathers, receives or selects.
+    pub(crate) fn is_handlers_wait(&self) -> bool {
+        self.role == Role::Handler && matches!(self.request, Request::Wait(_) | Request::Gather(_))
+    }
+
     /// Returns whether the call is a `receive` or a `select`.
     pub(crate) const fn takes_message(&self) -> bool {
         matches!(&self.request, Request::Wait(wait) if wait.takes_message())

@@ -9,7 +9,7 @@ use crate::replay::gather::PendingGather;
 use crate::replay::history::Order;
 use crate::replay::path::diverged;
 use crate::replay::run::CallId;
-use crate::replay::slot::{Slot, Stage};
+use crate::replay::slot::Stage;
 use crate::replay::thresholds::{BUSY_TIMEOUT, CATCH_UP_TIMEOUT};
 
 impl Engine<'_> {
@@ -27,27 +27,25 @@ impl Engine<'_> {
     /// Compares the new calls with the recorded path, and continues if all calls may begin.
     pub(super) async fn check_path(&mut self) -> Flow {
         let job = self.job;
-        let (new, is_behind) = {
-            let run = job.run();
-            let pending = run.select(|slot| slot.is_ordered() && slot.is_pending());
-            let Some(seen) = pending.iter().map(|id| run.slots[id].seen).min() else {
-                return Continue(());
-            };
-
-            let may_have_more_waits = job.claim.wait_names.len() >= CLAIMED_WAITS_MAX;
-            let is_new = |slot: &Slot| slot.needs_path_check && slot.is_pending();
-            (
-                run.select(is_new),
-                run.path.unvisited_after(seen).is_some() || may_have_more_waits,
-            )
+        let Some(seen) = job.run().oldest_seen() else {
+            return Continue(());
         };
 
         // A branch in I/O may be on its way to a recorded outcome that wins a race against these calls, or to a pending
-        // wait that would lose its deadline if the waits were sent without it.
+        // wait that would lose its deadline if the waits were sent without it. A claim names only the first waits.
+        let is_behind = job.run().path.unvisited_after(seen).is_some();
         if is_behind && !self.is_overdue {
             self.is_overdue = !self.await_rest(self.extended(CATCH_UP_TIMEOUT)).await?;
+        } else if self.announced.is_empty()
+            && job.claim.wait_names.len() >= CLAIMED_WAITS_MAX
+            && !self.is_overdue
+        {
+            self.is_overdue = !self.await_rest(BUSY_TIMEOUT).await?;
         }
 
+        let new = job
+            .run()
+            .select(|slot| slot.needs_path_check && slot.is_pending());
         for id in new {
             self.check_call(id).await?;
         }

@@ -45,7 +45,9 @@ impl Engine<'_> {
     /// Returns the steps that may begin an attempt in this run.
     fn ready_steps(&self) -> Flow<Vec<CallId>> {
         let mut run = self.job.run();
-        let is_ready = |slot: &Slot| slot.step().is_some() && matches!(slot.stage, Stage::New | Stage::Due);
+        let is_ready = |slot: &Slot| {
+            slot.step().is_some() && matches!(slot.stage, Stage::New | Stage::Due) && !slot.needs_path_check
+        };
 
         let was_interrupted = |slot: &Slot| {
             slot.role == Role::MarkedStep && slot.step().is_some_and(|step| step.earlier.interrupted)
@@ -61,7 +63,7 @@ impl Engine<'_> {
         if !run
             .select(|slot| is_ready(slot) && needs_new_run(slot))
             .is_empty()
-            && !run.slots.values().any(Slot::is_running)
+            && !run.any(Slot::is_running)
         {
             run.run_again();
             return Break(Next::Decide);

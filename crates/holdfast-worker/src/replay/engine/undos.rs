@@ -22,10 +22,8 @@ impl Engine<'_> {
         run.is_cancelled = self.job.lease.is_cancelling();
 
         // A mistake in the code of an undo always stops the run.
-        let may_be_in_branch = run
-            .slots
-            .values()
-            .any(|slot| !slot.is_ordered() && matches!(slot.stage, Stage::Running | Stage::Deferred));
+        let may_be_in_branch =
+            run.any(|slot| !slot.is_ordered() && matches!(slot.stage, Stage::Running | Stage::Deferred));
         if run.is_cancelled
             && !may_be_in_branch
             && run.undos.missing().is_none()
@@ -43,10 +41,11 @@ impl Engine<'_> {
 
     /// Marks the new steps with an undo.
     pub(super) async fn mark_new_steps(&self) -> Flow {
+        let is_new = |slot: &Slot| matches!((&slot.request, &slot.stage), (Request::Marked, Stage::New));
         let new = self
             .job
             .run()
-            .select(|slot| matches!((&slot.request, &slot.stage), (Request::Marked, Stage::New)));
+            .select(|slot| is_new(slot) && !slot.needs_path_check);
         if new.is_empty() {
             return Continue(());
         }
@@ -98,8 +97,6 @@ impl Engine<'_> {
         self.probe().await?;
         if job
             .run()
-            .slots
-            .values()
             .any(|slot| slot.is_running() || slot.role == Role::MarkedStep)
         {
             return Continue(());
