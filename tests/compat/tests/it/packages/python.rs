@@ -179,21 +179,21 @@ fn the_guide_to_workflows_works_as_written() -> Result<()> {
         "published 1500 bytes",
         "resize.1",
         "the order is cancelled",
-        "draft 2 approved",
+        "ordered tea and milk",
         "2 passed",
     ];
     let sections = [
         "Fan-in: a Celery chord",
         "A complete workflow",
         "Compensation: a saga",
-        "A review loop",
+        "A cart: the first of several events",
         "Testing",
     ];
     project.follow_with_server(GUIDE, &sections, &expected)?;
     project.follow_with_server(
         "docs/guides/workflow-patterns.md",
-        &["The first of several events"],
-        &["not rendered: no font"],
+        &["A race of parallel steps"],
+        &["booked air"],
     )?;
     let first = fs::read_to_string(project.path("albums.py"))?;
     ensure!(first.lines().count() <= 20, "the first program should be short");

@@ -159,9 +159,9 @@ const WORKFLOWS: Guide<'_> = (
     &[
         "total: 600",
         "published 1500 bytes",
-        "refunding 20\nthe order is cancelled",
-        "draft 2 approved",
-        "checking the card first\nbilling after a month",
+        "refunding payment-piano\nreleasing lamp\nrefunding payment-lamp\nthe order is cancelled",
+        "ordered tea and milk",
+        "the trial has diverged\nbilling after a month",
         "2 passed",
     ],
 );
@@ -169,8 +169,9 @@ const WORKFLOWS: Guide<'_> = (
 const WORKFLOW_PATTERNS: Guide<'_> = (
     "docs/guides/workflow-patterns.md",
     &[
-        "not rendered: no font",
-        "billing month 1\nbilling month 2\nsub-8 is cancelled",
+        "working on the tests\ndeleting box-1\nthe agent is cancelled",
+        "booked air",
+        "billing month 1\nbilling month 2\nsub-8 has succeeded",
         "published 1500 bytes",
     ],
 );
