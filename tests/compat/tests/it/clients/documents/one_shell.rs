@@ -161,7 +161,7 @@ const WORKFLOWS: Guide<'_> = (
         "published 1500 bytes",
         "refunding payment-piano\nreleasing lamp\nrefunding payment-lamp\nthe order is cancelled",
         "ordered tea and milk",
-        "the trial has diverged\nbilling after a month",
+        "the trial has diverged\nbilling after a month\nchecking the card first",
         "2 passed",
     ],
 );
