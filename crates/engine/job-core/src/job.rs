@@ -39,6 +39,8 @@ pub use wait_reason::{CurrentWait, WaitReason};
 
 /// The error code of an attempt that has exceeded its timeout.
 const TIMEOUT: &str = "timeout";
+/// The error code with which a worker reports that the child process of a handler has crashed.
+const PROCESS_DIED: &str = "process_died";
 
 /// The time of an event on both clocks, and the feature level in force at that time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -572,8 +574,7 @@ impl Job {
             return Ok(self.finish_cancel(now));
         }
 
-        let is_timeout = class == FailureClass::Transient && &*failure.code == TIMEOUT;
-        if !is_timeout {
+        if !(class == FailureClass::Transient && self.cuts_off_steps(&failure.code)) {
             self.withdraw_steps();
         }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use types::WallTime;
 
 use super::steps::STEP_RETRY;
-use super::{Job, Moment, State};
+use super::{Job, Moment, PROCESS_DIED, State, TIMEOUT};
 use crate::name::PartName;
 use crate::timeline::{Event, EventKind};
 use crate::workflow::{Cleanup, Family, Order, PartKey, PartType, RunState, Workflow};
@@ -270,6 +270,12 @@ impl Job {
         }
     }
 
+    /// Returns whether an attempt that fails with this code has ended in the middle of its steps.
+    pub(super) fn cuts_off_steps(&self, code: &str) -> bool {
+        // The 0.4.0 library, which marks no step, records the steps of a dead process itself.
+        code == TIMEOUT || (code == PROCESS_DIED && self.undos().is_some())
+    }
+
     /// Returns whether the last run was interrupted by a crash, a timeout or a forced end. In that case, a step may
     /// have begun without being recorded.
     pub(crate) fn was_cut_off(&self) -> bool {
@@ -290,7 +296,7 @@ impl Job {
             matches!(
                 event.kind,
                 EventKind::Delivered | EventKind::LeaseExpired | EventKind::RetryScheduled
-            ) || (event.kind == EventKind::Failed && event.word == Some("timeout"))
+            ) || (event.kind == EventKind::Failed && event.word.is_some_and(|code| self.cuts_off_steps(code)))
         })
     }
 }
