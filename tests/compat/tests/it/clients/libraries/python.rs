@@ -52,6 +52,11 @@ fn workflows_run_on_a_server_and_under_run_twice() -> Result<()> {
 }
 
 #[test]
+fn python_workflows_undo_their_steps_and_leave_their_handlers() -> Result<()> {
+    pytest("test_{undos,leaving}.py", &[])
+}
+
+#[test]
 fn cached_parts_and_direct_requests_change_no_result() -> Result<()> {
     pytest("test_{cached_parts,shortcut}.py", &[])
 }
