@@ -564,6 +564,8 @@ class Run:
 
         if self._calls.count(State.READY, State.ASKED) or not self._turns.is_quiet():
             return None
+        if any(call.takes_message for call in waits) and not self._turns.may_take_message():
+            return None
         if self._abandoned:
             self._record_abandoned()
             return self._next_request()

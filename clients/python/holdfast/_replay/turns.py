@@ -96,6 +96,10 @@ class Turns:
         self._is_reacting = True
         return part
 
+    def may_take_message(self) -> bool:
+        """Returns false while the branch that received the last outcome is in I/O. It may be about to cancel the receive."""
+        return not self._is_last_busy() or self.seconds_unchanged() >= self._limited(BUSY_SECONDS)
+
     def may_have_caused(self, call: Call) -> bool:
         """Returns whether the handler may have cancelled this call in reaction to an outcome."""
         return call.turn != self.count and (self._is_reacting or time.monotonic() - self._handed_at < QUIET_SECONDS)
@@ -183,8 +187,9 @@ class Turns:
         if time.monotonic() - since >= min(seconds, self._limited(BUSY_SECONDS)):
             return False
 
-        if self._may_hide_mark():
-            return self.busy() != set()
+        return self.busy() != set() if self._may_hide_mark() else self._is_last_busy()
+
+    def _is_last_busy(self) -> bool:
         actor = self._last and self._last[0]
         if not actor or actor in self._calls.actors or (isinstance(actor, asyncio.Task) and actor.done()):
             return False
