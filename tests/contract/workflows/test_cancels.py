@@ -1,5 +1,7 @@
 """A cancel is not an exception: begun steps finish, no new work begins, and the undos run."""
 
+from typing import Any
+
 import pytest
 from deployment import Deployment, Json
 from holdfast import HoldfastError
@@ -62,9 +64,11 @@ def test_an_agent_that_catches_every_error_of_its_tools_stops(shared: Deployment
     assert shared.step_order(id) == ["charge", "model-0", "tool-0", "undo:charge"]
 
 
-def test_a_handler_that_catches_everything_and_returns_has_not_succeeded(shared: Deployment) -> None:
-    id = submit(shared, "cancelled-and-returned", undoable("charge"), {"swallow": sleep("here")})
-    shared.wait_until_suspended(id, "here")
+@pytest.mark.parametrize("place", ["sleep", "gather"])
+def test_a_handler_that_catches_everything_and_returns_has_not_succeeded(shared: Deployment, place: str) -> None:
+    body, waits = PLACES[place]
+    id = submit(shared, f"returned-from-{place}", undoable("charge"), {"swallow": body})
+    shared.wait_until_suspended(id, *waits)
     shared.cancel(id)
 
     shared.wait_until(id, "cancelled")
@@ -242,3 +246,36 @@ def test_a_cancel_after_a_deploy_begins_no_added_part(shared: Deployment) -> Non
     for id in (behind, *in_front):
         shared.wait_until(id, "cancelled")
         assert shared.step_order(id) == ["charge", "undo:charge"], id
+
+
+@pytest.mark.parametrize(
+    ("code", "mistake", "undone"),
+    [
+        ("concurrent_receive", {"race": [receive("item", "cart"), sleep("deadline")]}, []),
+        ("duplicate_step", step("charge"), []),
+        ("invalid_output", {"run": "price", "type": "opaque", "undo": {}}, [("price", None)]),
+    ],
+    ids=["concurrent_receive", "duplicate_step", "invalid_output"],
+)
+def test_the_error_that_has_stopped_a_job_does_not_stop_its_undos(shared: Deployment, code: str, mistake: Json, undone: list[Any]) -> None:
+    id = submit_saga(shared, f"cancelled-after-{code}", mistake)
+    assert shared.permanent_error(id)["code"] == code
+    shared.cancel(id)
+
+    shared.wait_until(id, "cancelled")
+    assert shared.undone(id) == [*undone, ("charge", "charge")]
+
+
+def test_a_step_that_has_lost_a_race_behind_io_is_undone(shared: Deployment) -> None:
+    id = "cancelled-after-race"
+    race = {"race": [do({"pause": 100}, undoable("charge", hold=id)), {"signal": "abort"}], "cancel": True}
+    submit(shared, id, race, step("note"), sleep("here"))
+    shared.wait_for_step(id, "charge")
+    shared.signal(id, "abort")
+    shared.wait_for_step(id, "note")
+    shared.touch(id)
+    shared.wait_until_suspended(id, "here")
+    shared.cancel(id)
+
+    shared.wait_until(id, "cancelled")
+    assert shared.undone(id) == [("charge", "charge")]
