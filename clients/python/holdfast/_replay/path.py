@@ -71,6 +71,8 @@ class Path:
             return error
         if self._claim.get("accepts_divergence") or call.name in self._waits:
             return None
+        if call.is_own and call.name.rpartition(":")[0] in self._asked:  # Version 0.4.0 did not record a second submission of an id.
+            return None
 
         ahead = self.unasked_part(call.seen) or self.unasked_wait()
         if not ahead or call.name in self._unfinished or call.is_resumed():

@@ -64,6 +64,20 @@ def test_the_submissions_of_a_handler_take_effect_once(client):
     assert handles == [handles[0]] * 3
 
 
+def test_an_unrecorded_second_submission_of_an_id_is_not_a_changed_path(client):
+    worker, sent, counts = Worker(client, "q"), [], [1, 2]
+    mail = mail_task(worker, sent)
+
+    @worker.workflow
+    def welcome():
+        for _ in range(counts.pop(0)):
+            mail.options(id="named").submit("bo")
+        current_job().steps.sleep("rest", 3600)
+
+    run_through_sleeps(client, worker, welcome.submit())
+    assert sent == ["bo"]
+
+
 def test_a_shared_pool_records_only_the_submissions_of_the_handler(client):
     worker, sent, pool = Worker(client, "q"), [], ThreadPoolExecutor(1)
     mail = mail_task(worker, sent)
