@@ -486,6 +486,7 @@ impl Engine<'_> {
         let may_be_busy = is_suspension
             && (poller != Poller::Handler || self.task.awaits() > 0 && self.task.awaits_resource().await);
 
+        let awaits = self.task.awaits();
         self.task.take_self_wakeup();
         job.run().close();
         if poller == Poller::Spawned {
@@ -495,13 +496,14 @@ impl Engine<'_> {
         self.task.blocked().await;
 
         let has_returned = job.run().ended.is_some();
+        let has_dropped_rival =
+            (has_returned || self.task.awaits() < awaits) && !self.task.take_self_wakeup();
         let is_busy = may_be_busy
-            && match (poller, has_returned) {
-                // The calls were in a race, and their end released nothing that another branch awaits.
-                (Poller::Handler, true) => !self.task.take_self_wakeup(),
-                (Poller::Handler | Poller::Spawned, false) => self.task.awaits_resource().await,
-                (Poller::Nested, false) => true,
-                (Poller::Nested | Poller::Spawned, true) => false,
+            && match poller {
+                // The calls were in a race with something else, which their end has dropped instead of completing it.
+                Poller::Handler if has_dropped_rival => true,
+                Poller::Handler | Poller::Spawned => !has_returned && self.task.awaits_resource().await,
+                Poller::Nested => !has_returned,
             };
 
         if is_busy {

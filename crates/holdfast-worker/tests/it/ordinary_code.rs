@@ -339,6 +339,23 @@ async fn a_suspension_cuts_off_no_timer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_suspension_cuts_off_no_timer_in_a_branch_that_the_handler_awaits() {
+    let (run, _) = run(async |job, _| {
+        let done = Notify::new();
+        let branch = async {
+            let paid = timeout(60 * SECOND, job.steps().signal::<()>("paid", None)).await;
+            let is_late = paid.map_or(Ok(true), |paid| paid.map(|()| false))?;
+            done.notify_one();
+            Ok(is_late)
+        };
+        join!(branch, done.notified()).0
+    })
+    .await;
+
+    assert_eq!(run.completion.output, true);
+}
+
+#[tokio::test(start_paused = true)]
 async fn branches_may_do_io_side_by_side_if_none_ends_another() {
     let (run, _) = run(async |job, effects| {
         let branch = async |name: &str, seconds: u32| {

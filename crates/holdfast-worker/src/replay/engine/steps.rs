@@ -9,12 +9,14 @@ use crate::replay::lease::refused;
 use crate::replay::lease::running_steps::RunningStep;
 use crate::replay::run::{CallId, Stop};
 use crate::replay::slot::{Attention, Role, Slot, Stage};
+use crate::replay::step_state::StepState;
+use crate::replay::thresholds::BUSY_TIMEOUT;
 
 impl Engine<'_> {
     /// Lets each new step, and each step whose backoff is over, start running its code.
     pub(super) async fn begin_steps(&mut self) -> Flow {
         let job = self.job;
-        let ready = self.ready_steps()?;
+        let ready = self.ready_steps().await?;
         if ready.is_empty() {
             return Continue(());
         }
@@ -43,32 +45,33 @@ impl Engine<'_> {
     }
 
     /// Returns the steps that may begin an attempt in this run.
-    fn ready_steps(&self) -> Flow<Vec<CallId>> {
-        let mut run = self.job.run();
-        let is_ready = |slot: &Slot| {
-            slot.step().is_some() && matches!(slot.stage, Stage::New | Stage::Due) && !slot.needs_path_check
+    async fn ready_steps(&self) -> Flow<Vec<CallId>> {
+        let job = self.job;
+        let select = |is_chosen: fn(&StepState, Role) -> bool| {
+            job.run().select(|slot| {
+                let is_ready = matches!(slot.stage, Stage::New | Stage::Due) && !slot.needs_path_check;
+                is_ready && slot.step().is_some_and(|step| is_chosen(step, slot.role))
+            })
         };
 
-        let was_interrupted = |slot: &Slot| {
-            slot.role == Role::MarkedStep && slot.step().is_some_and(|step| step.earlier.interrupted)
-        };
-        if let Some(id) = run.select(|slot| is_ready(slot) && was_interrupted(slot)).pop() {
+        if let Some(id) = select(|step, role| step.earlier.interrupted && role == Role::MarkedStep).pop() {
+            let mut run = job.run();
             let step = NewStep::interrupted(&run.slots[&id].name);
             run.submit(id, step);
             return Break(Next::Decide);
         }
 
-        // Start the new run before further steps begin, or a branch with many steps would keep postponing the retry.
-        let needs_new_run = |slot: &Slot| slot.step().is_some_and(|step| step.needs_new_run);
-        if !run
-            .select(|slot| is_ready(slot) && needs_new_run(slot))
-            .is_empty()
-            && !run.any(Slot::is_running)
-        {
-            run.run_again();
-            return Break(Next::Decide);
+        let ready = select(|step, _| !step.needs_new_run);
+        if select(|step, _| step.needs_new_run).is_empty() || job.run().any(Slot::is_running) {
+            return Continue(ready);
         }
-        Continue(run.select(|slot| is_ready(slot) && !needs_new_run(slot)))
+
+        // Start the new run before further steps begin, or a branch with many steps would keep postponing the retry.
+        if ready.is_empty() {
+            self.await_rest(BUSY_TIMEOUT).await?;
+        }
+        job.run().run_again();
+        Break(Next::Decide)
     }
 
     /// Sends the names of the steps that are about to begin, if a crash could quarantine the job or a step has its own

@@ -4,8 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 use std::{fs, slice};
@@ -188,7 +187,7 @@ pub(crate) async fn perform_all(
         job,
         cx,
         process: Arc::clone(process),
-        is_frozen: AtomicBool::new(false),
+        blocks_at: OnceLock::new(),
     });
 
     let run = Run {
