@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use types::WallTime;
 
 use super::steps::STEP_RETRY;
-use super::{Job, Moment, State};
+use super::{Job, Moment, PROCESS_DIED, State, TIMEOUT};
 use crate::name::PartName;
 use crate::timeline::{Event, EventKind};
 use crate::workflow::{Cleanup, Family, Order, PartKey, PartType, RunState, Workflow};
@@ -193,6 +193,10 @@ impl Job {
                 workflow.is_cancelling = false;
                 workflow.run = RunState::default();
                 workflow.steps.clear();
+                if let Some(undos) = &mut workflow.undos {
+                    undos.marks.clear();
+                    undos.has_run = false;
+                }
                 // The record of the interruption goes with the parts, so the handler is interrupted again.
                 if workflow.cleanup == Some(Cleanup::Begun) {
                     workflow.cleanup = Some(Cleanup::Requested);
@@ -211,7 +215,7 @@ impl Job {
                 State::Cancelled => self.cleanup() != Some(Cleanup::Begun),
                 State::Discarded => true,
                 State::Queued | State::Running | State::Waiting | State::Quarantined | State::Succeeded => {
-                    self.awaits_interruption()
+                    self.is_stopping_work()
                 }
             };
             if !state.is_open() {
@@ -236,6 +240,9 @@ impl Job {
                     workflow.steps.clear();
                     workflow.step_deadline = None;
                 }
+                if state == State::Succeeded {
+                    workflow.undos = None;
+                }
 
                 let is_earlier_child = workflow
                     .key()
@@ -249,14 +256,24 @@ impl Job {
         }
     }
 
-    /// Allows the next run to depart from the recorded steps, if the job was quarantined with a `diverged` error.
-    /// Called on a replay from quarantine.
-    pub(crate) fn accept_divergence(&mut self) {
-        if self.family().is_some() && self.error_code() == Some(DIVERGED) {
+    /// Returns whether the job's last error is that its handler has left the recorded path.
+    pub(super) fn has_diverged(&self) -> bool {
+        self.error_code() == Some(DIVERGED)
+    }
+
+    /// Allows the next run of a replayed job to depart from the recorded path.
+    pub fn accept_path(&mut self) {
+        if self.family().is_some() {
             self.change_workflow(|Workflow { run, .. }| {
                 (run.woken_by, run.accepts_divergence) = (None, true)
             });
         }
+    }
+
+    /// Returns whether an attempt that fails with this code has ended in the middle of its steps.
+    pub(super) fn cuts_off_steps(&self, code: &str) -> bool {
+        // The 0.4.0 library, which marks no step, records the steps of a dead process itself.
+        code == TIMEOUT || (code == PROCESS_DIED && self.undos().is_some())
     }
 
     /// Returns whether the last run was interrupted by a crash, a timeout or a forced end. In that case, a step may
@@ -279,7 +296,7 @@ impl Job {
             matches!(
                 event.kind,
                 EventKind::Delivered | EventKind::LeaseExpired | EventKind::RetryScheduled
-            ) || (event.kind == EventKind::Failed && event.word == Some("timeout"))
+            ) || (event.kind == EventKind::Failed && event.word.is_some_and(|code| self.cuts_off_steps(code)))
         })
     }
 }

@@ -1,10 +1,10 @@
 """The undos that a run has declared, and the order of the calls that a rollback or a cancel makes."""
 
-from .._values.endings import Permanent
-from .call import Call
-from .delivery import Delivery
-from .history import CANCEL_RECORD, ROLLBACK, History, has_failed_for_good, order_of
-from .mode import ASYNC
+from ..._values.endings import Permanent
+from ..call import Call
+from ..delivery import Delivery
+from ..history import CANCEL_RECORD, ROLLBACK, History, has_failed_for_good, order_of
+from ..mode import ASYNC
 
 
 class Undos:
@@ -35,6 +35,9 @@ class Undos:
     def to_mark_late(self) -> list[Call]:
         """Returns the steps that have begun without a mark, because a deploy has added their undos since."""
         return [step for step in self._unmarked.values() if self._may_have_had_effect(step)] if self._unmarked else []
+
+    def are_declared(self) -> bool:
+        return not self._marks or self._marks <= self._steps.keys()
 
     def undeclared(self) -> Permanent | None:
         """Returns the error for a mark whose step this run has not called with an undo."""
