@@ -242,6 +242,7 @@ fn calls_about_parts_and_their_answers_keep_their_bytes_between_nodes() {
         is_new: kind == PartType::Step,
         error_code: None,
         failed_step: None,
+        selected: None,
         sequence: None,
     };
 
@@ -313,6 +314,7 @@ fn an_answer_with_sequences_and_ended_waits_keeps_its_bytes_between_nodes() {
         sequence: Some(7),
         error_code: None,
         failed_step: None,
+        selected: None,
     };
 
     let reply = Reply::Workflow(Box::new(WorkflowAnswer {

@@ -451,6 +451,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
                     canary: 10,
                     max: Some(400),
                     expected: 399,
+                    accepts_path: false,
                 })),
             },
         ),

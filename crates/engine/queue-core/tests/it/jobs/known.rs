@@ -293,7 +293,9 @@ impl KnownJob {
         match step {
             JobChange::Work(handle, step) => return self.work(queue, *handle, step),
             JobChange::IfUnchanged { action, .. } => return self.call(queue, &JobChange::from(*action)),
-            JobChange::ReplayIfWanted { .. } => return self.call(queue, &JobChange::Replay),
+            JobChange::ReplayIfWanted { .. } | JobChange::ReplayAcceptingPath { .. } => {
+                return self.call(queue, &JobChange::Replay);
+            }
             JobChange::Wake | JobChange::ForgetParts => {}
             _ if self.has_ended() => return Err(EventRefusal::Ended),
             JobChange::Cancel { is_forced: false } if self.state == State::Running => {
@@ -319,6 +321,8 @@ impl KnownJob {
         let is_final = !matches!(step, WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_));
         if !self.accepts(queue, handle) {
             let fits = matches!(step, WorkerReport::Succeed(_)) == (self.state == State::Succeeded);
+            // A cancel can overtake a success, so the repeat of any report may find the job cancelled.
+            let fits = fits || self.state == State::Cancelled;
             let is_repeated = is_final && fits && self.settled_by == Some(handle);
             return is_repeated.then_some(()).ok_or(EventRefusal::LeaseLost);
         }

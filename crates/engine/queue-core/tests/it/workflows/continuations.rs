@@ -319,6 +319,7 @@ fn a_bulk_replay_does_not_wait_for_a_job_that_has_continued() {
         canary: 1,
         max: None,
         expected: 1,
+        accepts_path: false,
     };
     let queue = world.queue(MAIN).unwrap();
     let plan = Some(Box::new(plan));

@@ -90,6 +90,6 @@ fn ordinary_code_in_a_workflow_is_correct() -> Result<()> {
 }
 
 #[test]
-fn steps_retry_and_workflows_receive_and_clean_up() -> Result<()> {
+fn steps_retry_and_workflows_receive_and_undo() -> Result<()> {
     run("primitives", &[])
 }

@@ -24,7 +24,9 @@ impl Model {
 
         let has_it = job.lease == Some(lease);
         let has_succeeded = job.state == State::Succeeded;
-        let is_repeated = job.settled_by == Some(lease) && has_succeeded == matches!(work, Work::Succeed(_));
+        // A cancel can overtake a success, so the repeat of any report may find the job cancelled.
+        let fits = has_succeeded == matches!(work, Work::Succeed(_)) || job.state == State::Cancelled;
+        let is_repeated = job.settled_by == Some(lease) && fits;
 
         match work {
             Work::GiveBack => {
