@@ -122,6 +122,28 @@ async fn a_rollback_overtakes_other_calls_and_undoes_a_quarantined_child_first()
     assert_eq!(child.state, "cancelled");
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_same_overtaken_call_wins_a_select_in_every_run() {
+    let order = Handler::workflow(async |job: Job<()>, _| {
+        let steps = job.steps();
+        let winner = select! {
+            _ = steps.rollback() => "rollback",
+            _ = steps.sleep("b", HOUR) => "b",
+            _ = steps.sleep("a", HOUR) => "a",
+        };
+        for round in 0..20 {
+            steps.sleep(&format!("{winner}-{round}"), HOUR).await?;
+        }
+        Ok(winner)
+    });
+
+    let run = WorkflowTest::new()
+        .handle("order", order)
+        .run_twice("order", ())
+        .await;
+    assert_eq!(run.completion.output, "a");
+}
+
 async fn pause(time: Duration) {
     sleep_until(Instant::now() + time).await;
 }

@@ -11,7 +11,7 @@ use crate::client::part::{ROLLBACK, UNDO, Wait, WaitKind};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::PendingCall;
 use crate::replay::run::{Branch, CallId, Stop};
-use crate::replay::slot::{KnownPart, Request, Role, Stage};
+use crate::replay::slot::{KnownPart, Request, Role, Slot, Stage};
 use crate::replay::step_state::StepOptions;
 use crate::values::error::JobError;
 
@@ -58,14 +58,21 @@ async fn roll_back(step: PendingCall<'_>, call: CallId) -> Result<(), JobError> 
     }
 
     let mut run = job.run();
-    for slot in run.slots.values_mut() {
-        if slot.role == Role::Handler && !matches!(slot.request, Request::RolledBack) {
-            let error = JobError::permanent("rolled_back", format!("{name} has overtaken this call"));
-            slot.stage = Stage::Known((0, 0), KnownPart::Ready(Err(error.in_step(&slot.name))));
-        }
+    let is_overtaken =
+        |slot: &&mut Slot| slot.role == Role::Handler && !matches!(slot.request, Request::RolledBack);
+    let mut overtaken: Vec<_> = run.slots.values_mut().filter(is_overtaken).collect();
+
+    // The order of the calls themselves differs between runs, because `select!` polls its branches in a random order.
+    overtaken.sort_by(|a, b| a.name.cmp(&b.name));
+    for (position, slot) in overtaken.into_iter().enumerate() {
+        let error = JobError::permanent("rolled_back", format!("{name} has overtaken this call"));
+        slot.stage = Stage::Known((0, position), KnownPart::Ready(Err(error.in_step(&slot.name))));
     }
 
-    run.set_stage(call, Stage::Known((0, 1), KnownPart::Ready(Ok(Vec::new()))));
+    run.set_stage(
+        call,
+        Stage::Known((0, usize::MAX), KnownPart::Ready(Ok(Vec::new()))),
+    );
     run.is_undoing = false;
     run.open_rollbacks -= 1;
     Ok(())
