@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::task::Poll;
 use std::time::Duration;
 use std::{fs, slice};
@@ -187,7 +188,7 @@ pub(crate) async fn perform_all(
         job,
         cx,
         process: Arc::clone(process),
-        blocks_at: OnceLock::new(),
+        is_frozen: AtomicBool::new(false),
     });
 
     let run = Run {
