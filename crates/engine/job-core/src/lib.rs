@@ -73,6 +73,6 @@ pub use timeline::{Event, EventKind, Timeline};
 pub use timing::{MissedTicks, Overlap, Rule, Timing};
 pub use workflow::{
     CANCELLED, EventSource, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType, PathChange,
-    PendingWait, ROLLBACK_PREFIX, RunState, SendId, Seniority, StepReport, StepRetry, StepState, UNDO_PREFIX,
-    UndoReport, Wait, WaitFor, Workflow,
+    PendingWait, ROLLBACK_OF_CANCEL, ROLLBACK_PREFIX, RunState, SendId, Seniority, StepReport, StepRetry,
+    StepState, UNDO_PREFIX, UndoReport, Wait, WaitFor, Workflow,
 };

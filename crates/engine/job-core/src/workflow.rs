@@ -22,8 +22,8 @@ pub(crate) use select::Arrival;
 pub use select::EventSource;
 pub(crate) use steps::RetryDate;
 pub use steps::{PathChange, StepReport, StepRetry, StepState};
-pub(crate) use undos::{CancelPhase, ROLLBACK_OF_CANCEL, Undos};
-pub use undos::{ROLLBACK_PREFIX, UNDO_PREFIX, UndoReport};
+pub(crate) use undos::{CancelPhase, Undos};
+pub use undos::{ROLLBACK_OF_CANCEL, ROLLBACK_PREFIX, UNDO_PREFIX, UndoReport};
 pub(crate) use waits::WaitSet;
 pub use waits::{PendingWait, Wait, WaitFor};
 

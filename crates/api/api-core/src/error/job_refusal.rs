@@ -34,7 +34,7 @@ pub enum JobRefusal {
     NotWanted,
     /// A replay would drop the parts of a job whose undos are due.
     #[error(
-        "The job has undos that are due, which this replay would drop. Cancel the job first, or keep its steps."
+        "The job or a child has undos that are due, which this replay would drop. Cancel the job first, or keep its steps."
     )]
     UndosDue,
     /// A replay would keep steps that were undone.

@@ -3,7 +3,7 @@
 
 use types::Timestamp;
 
-use super::{EventRefusal, Job, Moment, State, Verdict};
+use super::{Job, Moment, State, Verdict};
 use crate::timeline::EventKind;
 use crate::workflow::{CancelPhase, Cleanup, ROLLBACK_OF_CANCEL, ROLLBACK_PREFIX, UNDO_PREFIX, Undos};
 use crate::{Failure, FailureClass, Lineage, PartName, SAFE_DEFAULTS_LEVEL, Word};
@@ -155,17 +155,6 @@ impl Job {
     pub(super) fn abort_undos(&mut self) {
         if self.undos().is_some() {
             self.change_undos(|undos| undos.cancel = None);
-        }
-    }
-
-    /// Rejects a replay that would lose an undo that is due, or would go on from steps that a cancel has undone.
-    pub fn check_replay(&self, drops_parts: bool) -> Result<(), EventRefusal> {
-        if drops_parts && (self.has_due_undos() || self.is_undoing_cancel()) {
-            Err(EventRefusal::UndosDue)
-        } else if !drops_parts && self.has_ended() && self.has_run_undo() {
-            Err(EventRefusal::Undone)
-        } else {
-            Ok(())
         }
     }
 

@@ -15,7 +15,7 @@ use crate::families::{Chore, PartSearch};
 use crate::name::PartName;
 use crate::row::Mark;
 use crate::workflow::{Family, Order, Parent, PartKey, PartTotals, PartType, Wait};
-use crate::{CANCELLED, Failure, Home, Job, Record, Row, RowId, State};
+use crate::{CANCELLED, EventRefusal, Failure, Home, Job, Record, Row, RowId, State};
 
 /// The follow-up for the caller after one step of background work on workflows. The caller owns the messages, so the
 /// ledger cannot do this work itself.
@@ -129,19 +129,36 @@ impl Ledger {
             .collect()
     }
 
-    /// Returns whether a job that drops its parts needs new idempotency keys, because an undo has run or will run. The
-    /// undos of children count too, because their keys derive from the job's.
-    pub fn needs_new_keys(&self, job: &Job) -> bool {
-        let is_undone = |row| {
+    /// Returns whether `holds` is true of a job, or of a job below it. Children that have succeeded are left out, because
+    /// they are never undone.
+    fn any_undoable(&self, job: &Job, holds: fn(&Job) -> bool) -> bool {
+        let holds_below = |row| {
             let child = self.read(row).job;
-            let will_be_undone = child.has_due_undos() && (child.state.is_open() || child.is_cancelling());
-            child.state != State::Succeeded && (will_be_undone || self.needs_new_keys(&child))
+            child.state != State::Succeeded && self.any_undoable(&child, holds)
         };
-        job.has_run_undo()
+        holds(job)
             || self
                 .parts_of_type(job, PartType::Child)
                 .into_iter()
-                .any(is_undone)
+                .any(holds_below)
+    }
+
+    /// Returns whether a job that drops its parts needs new idempotency keys, because an undo has run. The undos of
+    /// children count too, because their keys derive from the job's.
+    pub fn needs_new_keys(&self, job: &Job) -> bool {
+        self.any_undoable(job, Job::has_run_undo)
+    }
+
+    /// Rejects a replay that would drop the parts while an undo of the job or of a child is due, or would go on from
+    /// steps that a cancel has undone.
+    pub fn check_replay(&self, job: &Job, drops_parts: bool) -> Result<(), EventRefusal> {
+        if drops_parts && self.any_undoable(job, |job| job.has_due_undos() || job.is_undoing_cancel()) {
+            Err(EventRefusal::UndosDue)
+        } else if !drops_parts && job.has_ended() && job.has_run_undo() {
+            Err(EventRefusal::Undone)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the children of a gather (group of children), each with its creation time.

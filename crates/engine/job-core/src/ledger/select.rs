@@ -72,6 +72,7 @@ impl Ledger {
         self.rewrite(signal, |record| {
             record.change_workflow(|workflow| workflow.arrival = Some(arrival));
         });
+        self.changed_queues.push(self.home(signal));
     }
 
     /// Ends `wait` with an event. A message becomes the wait's record. A signal stays a part of its own, and the wait's

@@ -9,8 +9,8 @@ use super::PartName;
 pub const UNDO_PREFIX: &str = "undo:";
 /// The start of the names of the steps that record the beginning and the end of a rollback.
 pub const ROLLBACK_PREFIX: &str = "rollback:";
-/// The name of the step that a worker records before the first undo of a cancel.
-pub(crate) const ROLLBACK_OF_CANCEL: &str = "rollback:cancel";
+/// The name of the step that is recorded before the first undo of a cancel. The job can then no longer succeed.
+pub const ROLLBACK_OF_CANCEL: &str = "rollback:cancel";
 
 /// The undos of a job's current round.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

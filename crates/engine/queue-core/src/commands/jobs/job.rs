@@ -241,7 +241,8 @@ pub(super) fn holds_lease(partition: &Partition, slot: Slot, job: &Job, handle: 
     let header = partition.slab.header(slot);
     let is_over = partition.queues[&header.queue].is_fifo() && header.delivery != Delivery::InFlight;
     // A job that is due to run again immediately keeps the token of its last lease, so the token alone is not enough.
-    let is_settled = job.state == State::Waiting;
+    let is_settled = job.state == State::Waiting
+        || (job.is_undoing_cancel() && job.is_settled_by(Lease::from(handle.token)));
     !is_over && !is_settled && partition.has_job(slot, job, handle)
 }
 
@@ -465,7 +466,7 @@ impl Partition {
     fn replay_job_afresh(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {
         let job = self.jobs.read(row).job;
         if job.state == State::Quarantined {
-            job.check_replay(true)?;
+            self.jobs.check_replay(&job, true)?;
         }
 
         self.replay_job(row, queue)?;

@@ -200,7 +200,7 @@ impl Partition {
         match self.jobs.state(row) {
             State::Quarantined | State::Cancelled | State::Discarded => {
                 let job = self.jobs.read(row).job;
-                match job.check_replay(drops_parts(&job.spec, new)) {
+                match self.jobs.check_replay(&job, drops_parts(&job.spec, new)) {
                     Ok(()) => self.has_lost_key(queue, row).then_some(QueueError::JobConflict),
                     Err(refusal) => Some(QueueError::NotReplayed(refusal)),
                 }

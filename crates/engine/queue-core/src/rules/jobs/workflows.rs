@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use job_core::limits::{CHORES_MAX, OUTPUT_SLOT_BYTES};
 use job_core::{
-    EventRefusal, FamilyWork, Order, PartKey, PartSearch, PartState, PartType, Record, Row, RowId,
-    SAFE_DEFAULTS_LEVEL, State,
+    EventRefusal, FamilyWork, Order, PartKey, PartName, PartSearch, PartState, PartType, ROLLBACK_OF_CANCEL,
+    Record, Row, RowId, SAFE_DEFAULTS_LEVEL, State,
 };
 use types::{QueueId, TenantId, WallTime};
 
@@ -134,8 +134,28 @@ impl Partition {
             && let Some(slot) = slot
         {
             self.replay(slot, home.queue);
+            if job.is_undoing_cancel() {
+                self.begin_undos(row);
+            }
         }
         Ok(())
+    }
+
+    /// Records that a cancelled job can only be undone. Otherwise a job that has failed would succeed if its handler
+    /// returned this time.
+    fn begin_undos(&mut self, row: RowId) {
+        let kind = PartType::Step;
+        let name = PartName::known(ROLLBACK_OF_CANCEL);
+        if !self.jobs.has_step(&self.jobs.read(row).job, &name) {
+            let order = self.take_sequences(row, 1).next().map(Order::new);
+            self.record_part(
+                row,
+                (PartKey { kind, name }, order),
+                Record::Value([0; 8]),
+                self.wall,
+            );
+        }
+        self.update_job(row, |job, _| job.follow_undo_record(ROLLBACK_OF_CANCEL));
     }
 
     /// Cancels a child that has not ended, in this command. A child whose queue or quarantine was purged is left to the

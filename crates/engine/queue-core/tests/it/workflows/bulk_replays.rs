@@ -56,10 +56,6 @@ fn a_child_is_skipped_once_its_parent_has_ended_or_gone_on_but_can_be_replayed_b
         ("is deciding", vec![]),
         ("succeeded", vec![work(Work::Succeed(None))]),
         (
-            "was cancelled",
-            vec![Op::Decide(PARENT, CANCEL), work(Work::Retry(1))],
-        ),
-        (
             "was discarded",
             vec![work(Work::FailForGood), Op::Decide(PARENT, Decision::Discard)],
         ),

@@ -185,11 +185,16 @@ fn the_open_descendants_of_a_parent_that_is_given_up_are_cancelled() {
         world.apply(&op);
         world.settle();
         let states = [(OTHER, 1), (OTHER, 2), (OTHER, 3), (THIRD, 5)].map(|name| world.state(name));
+        let is_cancel = op == Op::Decide(PARENT, CANCEL);
         assert_eq!(
             states,
             [
                 State::Succeeded,
-                State::Quarantined,
+                if is_cancel {
+                    State::Cancelled
+                } else {
+                    State::Quarantined
+                },
                 State::Cancelled,
                 State::Cancelled
             ],

@@ -327,11 +327,7 @@ impl Model {
                     .get(child)
                     .is_some_and(|job| job.state == State::Quarantined)
             };
-            let children: Vec<_> = self.jobs[&name]
-                .children()
-                .into_iter()
-                .filter(is_quarantined)
-                .collect();
+            let children: Vec<_> = self.jobs[&name].children().filter(is_quarantined).collect();
             for child in children {
                 self.leave(child, State::Cancelled);
             }

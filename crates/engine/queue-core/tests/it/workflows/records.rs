@@ -158,7 +158,8 @@ fn a_replay_keeps_a_failure_after_a_crash_or_a_timeout() {
 
 #[test]
 fn a_replay_accepts_a_divergence_until_the_job_gets_further() {
-    let mut world = World::running();
+    // From level 27 on, only a replay that asks for it accepts a divergence.
+    let mut world = World::running_at_level(queue_core::legacy::LEVEL_26);
     let run = |world: &World| {
         let run = world.job(PARENT).unwrap().workflow().unwrap().run.clone();
         (run.woken_by.is_some(), run.accepts_divergence)

@@ -49,7 +49,7 @@ fn a_cancel_names_the_undos_that_it_waits_for_and_becomes_a_finding() -> Result<
         &json!([claim.job["cancelling"], claim.job["undos"]]),
         &json!([true, ["charge"]]),
     )?;
-    claim.add(&[step("rollback:cancel", 1), step("undo:charge", 1)])?;
+    claim.add(&[step("undo:charge", 1)])?;
     let ended = claim.tell("fail", json!({ "class": "permanent", "code": "cancelled" }))?;
     check_equal(&ended["state"], &json!("cancelled"))
 }

@@ -190,10 +190,21 @@ fn a_failure_does_not_delay_the_undos_whether_it_comes_before_or_after_the_cance
             world.cancel(PARENT);
 
             assert_eq!(world.claim(MAIN), Some(PARENT), "{failure:?}");
-            assert_eq!(world.order(), ["charge", "ship"]);
+            assert_eq!(world.order()[..2], ["charge", "ship"]);
             assert_eq!(world.refund(PARENT), State::Cancelled);
         }
     }
+}
+
+#[test]
+fn a_job_that_is_cancelled_in_quarantine_cannot_succeed() {
+    let mut world = World::charged();
+    world.work(PARENT, Work::FailForGood);
+    world.cancel(PARENT);
+
+    world.claim(MAIN);
+    assert_eq!(world.order(), ["charge", "rollback:cancel"]);
+    assert_eq!(world.work(PARENT, Work::Succeed(None)), State::Quarantined);
 }
 
 #[test]
@@ -318,6 +329,7 @@ fn a_parent_waits_for_the_failed_undo_of_a_job_below_a_child_that_has_ended() {
     world.settle();
     assert_eq!(world.claim(THIRD), Some(grandchild));
     world.refund(grandchild);
+    world.settle();
     assert_eq!(world.claim(MAIN), Some(PARENT));
 }
 
@@ -369,14 +381,20 @@ fn a_job_starts_over_with_new_keys_only_after_an_undo() {
 }
 
 #[test]
-fn a_parent_starts_over_with_new_keys_if_that_undoes_a_child() {
+fn a_parent_starts_over_only_after_the_undos_of_its_children_and_with_new_keys() {
     let mut world = World::running();
     let before = world.parent().key_digest();
     world.add_children(PARENT, OTHER, 1..2);
     world.claim(OTHER);
     world.charge(CHILD);
+    for job in [CHILD, PARENT] {
+        world.work(job, Work::FailForGood);
+    }
+    world.refuses(&Op::Decide(PARENT, FRESH), Answer::Refused);
 
-    world.work(PARENT, Work::FailForGood);
+    world.cancel(CHILD);
+    world.claim(OTHER);
+    world.refund(CHILD);
     world.must(&Op::Decide(PARENT, FRESH));
     assert_ne!(world.parent().key_digest(), before);
 }
