@@ -4,7 +4,7 @@ use job_core::{Replay, ReplayPlan, ReplayStatus, State, WaitFor};
 use queue_core::{Command, JobCall, JobChange, TaskId, TaskStatus, legacy};
 
 use super::ops::{Answer, DEAD, Decision, MAIN, Name, OTHER, Op, THIRD, Work};
-use super::script::{CANCEL, FOREVER, PARENT, REPLAY, add, step, wait};
+use super::script::{FOREVER, PARENT, REPLAY, add, step, wait};
 use super::world::World;
 
 const CHILD: Name = (OTHER, 1);
