@@ -2,8 +2,8 @@
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ::client::jobs::Refusal;
@@ -16,7 +16,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::runtime::{self, Handle};
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 use types::QueueName;
 
@@ -234,20 +233,27 @@ impl Transport {
 
     async fn call_once(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), Error> {
         let runtime = Handle::current().id();
-        let mut idle = self.idle.lock().await;
-        let found = idle.iter().rposition(|(owner, _)| *owner == runtime);
-        let mut connection = found.map_or_else(|| self.connect(), |at| idle.remove(at).1);
-        drop(idle);
+        let mut connection = {
+            let mut idle = self.idle();
+            let found = idle.iter().rposition(|(owner, _)| *owner == runtime);
+            found.map_or_else(|| self.connect(), |at| idle.remove(at).1)
+        };
 
         let answer = connection.rest(method, path, body).await;
         let (status, body) = answer.map_err(|error| self.failed(&error))?;
 
-        let mut idle = self.idle.lock().await;
+        let mut idle = self.idle();
         if idle.len() == IDLE_CONNECTIONS_MAX {
             idle.remove(0);
         }
         idle.push((runtime, connection));
         Ok((status, body))
+    }
+
+    /// Locks the idle connections. An async lock could be granted to a handler that then blocks its thread, which would
+    /// stall the calls of all other jobs.
+    fn idle(&self) -> MutexGuard<'_, Vec<(runtime::Id, ::client::Client)>> {
+        self.idle.lock().expect("no call runs under this lock")
     }
 
     fn connect(&self) -> ::client::Client {

@@ -4,8 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 use std::{fs, slice};
@@ -188,7 +187,7 @@ pub(crate) async fn perform_all(
         job,
         cx,
         process: Arc::clone(process),
-        is_frozen: AtomicBool::new(false),
+        blocks_at: OnceLock::new(),
     });
 
     let run = Run {
@@ -250,16 +249,8 @@ impl Run<'_> {
             Op::Parallel { parallel, cancel } => {
                 self.join(parallel, *cancel, ending).await.into_iter().collect()
             }
-            Op::Settle { settle } => {
-                let results = self.join(settle, false, ending).await.into_iter();
-                Ok(results
-                    .map(|result| result.unwrap_or_else(|_| "rejected".into()))
-                    .collect())
-            }
-            Op::Event { event } => self
-                .queue(slice::from_ref(event), 1, ending)
-                .await
-                .map(|mut all| all[0].take()),
+            Op::Settle { settle } => Ok(self.settle(settle, ending).await),
+            Op::Event { event } => Ok(self.queue(slice::from_ref(event), 1, ending).await?[0].take()),
             Op::Queue { queue, workers } => self.queue(queue, workers.unwrap_or(1), ending).await,
             Op::Race(race) => self.race(race, ending).await,
             Op::If { r#if, then, r#else } => {
@@ -371,6 +362,13 @@ impl Run<'_> {
 
     async fn join(&self, ops: &[Op], cancel: bool, ending: &str) -> Vec<Result<Value, JobError>> {
         join_all(ops.iter().map(|op| self.perform(Some(op), ending)), cancel).await
+    }
+
+    async fn settle(&self, ops: &[Op], ending: &str) -> Value {
+        let results = self.join(ops, false, ending).await.into_iter();
+        results
+            .map(|result| result.unwrap_or_else(|_| "rejected".into()))
+            .collect()
     }
 
     /// Lets workers take the operations in order. Only a notification tells the main line that all are done, and a worker

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::process;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
+use std::{process, thread};
 
 use holdfast_worker::{Backoff, Client, Job, JobError, JobHandle, NewJob, StepBuilder, Steps};
 use serde::de::DeserializeOwned;
@@ -17,6 +16,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::files::{Broken, append, wait_for_file};
 
 const FOREVER: Duration = Duration::from_secs(86_400);
+/// Time for which the other branches of a frozen run go on. Its thread then blocks, or the library would take the run to
+/// be busy, and start another before the worker is killed.
+const FREEZING_TIME: Duration = Duration::from_secs(1);
 /// 2030-05-17 at 12:00 UTC.
 const SAMPLE_TIME: Duration = Duration::from_secs(1_905_249_600);
 
@@ -76,7 +78,8 @@ pub(crate) struct Context {
     pub(crate) job: Job<Value>,
     pub(crate) cx: Steps,
     pub(crate) process: Arc<Process>,
-    pub(crate) is_frozen: AtomicBool,
+    /// The time from which a frozen run blocks its thread.
+    pub(crate) blocks_at: OnceLock<Instant>,
 }
 
 impl Context {
@@ -267,15 +270,16 @@ impl Context {
         let id = self.job.id();
         if code.crash.as_deref() == Some(place) && File::create_new(format!("{id}.{name}.crashed")).is_ok() {
             append(&format!("{}.frozen", self.process.name), id)?;
-            self.is_frozen.store(true, Ordering::Relaxed);
+            self.blocks_at.get_or_init(|| Instant::now() + FREEZING_TIME);
             self.stay_frozen().await;
         }
         Ok(())
     }
 
     pub(crate) async fn stay_frozen(&self) {
-        if self.is_frozen.load(Ordering::Relaxed) {
-            pause(FOREVER).await;
+        if let Some(time) = self.blocks_at.get() {
+            sleep_until(*time).await;
+            thread::sleep(FOREVER);
         }
     }
 }
