@@ -284,7 +284,7 @@ class _Rules:
     def compensate(self, state: _State, calls: _Calls) -> _Next:
         """Runs the due undos one at a time, and then ends the rollback or the cancelled job."""
         if not state.due:
-            yield self.end_rollback(state, calls) if calls.is_undoing else state.outcome(CANCELLED)
+            yield from self.end_rollback(state, calls) if calls.is_undoing else [state.outcome(CANCELLED)]
             return
 
         undo = state.undo or state.due[-1]
@@ -301,14 +301,17 @@ class _Rules:
         else:
             yield state._replace(undo=None, due=state.due[:-1])
 
-    def end_rollback(self, state: _State, calls: _Calls) -> _State:
-        threads = state.threads
-        for path, leaf in calls.all:
-            if isinstance(leaf, Rollback) and leaf.phase == "undoing":
-                threads = put(threads, path, Ready(ABORTED if leaf.is_aborted else NULL))
-            elif isinstance(leaf, (Step, Wait, Stuck)):
+    def end_rollback(self, state: _State, calls: _Calls) -> _Next:
+        """Makes the other calls raise, also those that the handler makes in response. The rollback returns once the handler is at rest."""
+        if overtaken := [(path, leaf) for path, leaf in calls.all if isinstance(leaf, (Step, Wait, Stuck))]:
+            threads = state.threads
+            for path, leaf in overtaken:
                 threads = put(threads, path, Ready(ABORTED if leaf == Stuck(is_aborted=True) else ROLLED_BACK))
-        return self.run(state, threads)
+            yield self.run(state, threads)
+        elif all(isinstance(leaf, Rollback) for _, leaf in calls.all):
+            for path, leaf in calls.all:
+                if isinstance(leaf, Rollback) and leaf.phase == "undoing":
+                    yield self.resume(state, path, Ready(ABORTED if leaf.is_aborted else NULL))
 
     def quarantine(self, state: _State, error: Raised) -> _Next:
         if not self.is_cancelled_in_quarantine(state):

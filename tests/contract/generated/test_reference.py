@@ -167,6 +167,12 @@ def test_a_rollback_overtakes_other_branches_and_waits_for_their_steps_with_undo
     assert found == {(returned([["rejected", "rejected", [None, None]]]), 2, "charge@0 charge@2 undo:charge@2")}
 
 
+def test_a_rollback_returns_last_and_overtakes_the_calls_that_are_made_until_then() -> None:
+    stubborn = {"swallow": sleep(3), "then": step("wrong", undo={})}
+    found = possible({"settle": [stubborn, {"do": [sleep(1), ROLLBACK, step("mail")]}]})
+    assert found == {(returned([["rejected", [None, None, "mail"]]]), 1, "mail@1")}
+
+
 def test_a_continuation_leaves_the_handler_and_its_undos() -> None:
     again = {"swallow": {"continue": [step("b", undo={}), ROLLBACK]}, "then": step("wrong")}
     assert possible(step("a", undo={}), again, step("wrong")) == {(returned(["b", None]), 0, "a@0 b@0 undo:b@0")}

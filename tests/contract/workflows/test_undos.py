@@ -71,6 +71,42 @@ def test_a_rollback_lets_a_begun_step_finish_and_its_branch_goes_no_further(shar
     assert shared.step_order(id) == ["charge", "pack", "undo:pack", "undo:charge"]
 
 
+def test_a_rollback_overtakes_the_branches_that_queue_for_a_limiter(shared: Deployment) -> None:
+    id = "queued-legs"
+    legs = [overtaken({"limit": undoable(leg, hold=id)}) for leg in ("hotel", "flight", "car")]
+    submit(shared, id, {"parallel": [*legs, ABORT]}, step("mail"), {"signal": "end"})
+    [first] = wait_for("the first leg", lambda: shared.step_order(id))
+    shared.signal(id, "abort")
+    wait_for("the record of the rollback", lambda: "rollback:0" in shared.parts(id, "step"))
+    shared.touch(id)
+
+    # The last run must overtake the queued branches too.
+    shared.wait_until_suspended(id, "end")
+    shared.signal(id, "end")
+    assert shared.output(id) == [[ROLLED_BACK, ROLLED_BACK, ROLLED_BACK, [None, None]], "mail", None]
+    assert shared.step_order(id) == [first, f"undo:{first}", "mail"]
+
+
+@pytest.mark.parametrize("trigger", ["cancel", "rollback"])
+def test_a_branch_gives_up_its_limiter_when_an_undo_takes_a_third_of_its_timeout(shared: Deployment, trigger: str) -> None:
+    id = f"limited-undo-{trigger}"
+    holder = {"limit": do(undoable("charge", {"hold": id}, timeout=5, max_attempts=1), sleep("here"))}
+    submit(shared, id, undoable("reserve"), {"parallel": [overtaken(holder), ABORT]})
+    shared.wait_until_suspended(id, "here", "abort")
+    if trigger == "cancel":
+        shared.cancel(id)
+    else:
+        shared.signal(id, "abort")
+
+    # The undo ends only after another job has had the limiter, as if the undo itself were queued for it.
+    shared.wait_for_step(id, "undo:charge")
+    shared.wait_until(submit(shared, f"{id}-neighbour", {"limit": step("pass")}), "succeeded")
+    shared.touch(id)
+
+    shared.wait_until(id, "cancelled" if trigger == "cancel" else "succeeded")
+    assert shared.step_order(id) == ["reserve", "charge", "undo:charge", "undo:reserve"]
+
+
 def test_a_rollback_cancels_the_open_children_and_waits_until_they_have_ended(shared: Deployment) -> None:
     fan = gather("fan", child(undoable("pack")), child(undoable("load", {"hold": "unloaded"}), sleep("here")))
     id = submit(shared, "rollback-in-child", undoable("charge"), {"parallel": [overtaken(fan), ABORT]})
@@ -246,13 +282,14 @@ def test_a_step_whose_attempts_crash_or_time_out_is_undone_without_a_result_afte
         deployment.expire_leases()
 
     # A step's own timeout is its failure, which the handler could catch.
-    submit(deployment, "own-timeout", undoable("charge"), undoable("ship", hold="never", timeout=1), max_attempts=1)
-    submit_saga("job-timeout", {"hold": "never"}, max_attempts=1, timeout_seconds=2)
+    submit(deployment, "own-timeout", undoable("charge"), undoable("ship", hold="own-timeout", timeout=1), max_attempts=1)
+    submit_saga("job-timeout", {"hold": "job-timeout"}, max_attempts=1, timeout_seconds=2)
 
     for id, attempts in {"crashes": 3, "own-timeout": 1, "job-timeout": 1}.items():
         assert deployment.wait_until(id, "quarantined")["error"]["message"].startswith("step ship: "), id
         assert deployment.undone(id) == [], id
 
+        deployment.touch(id)  # An undo waits for the code of an attempt that has timed out.
         deployment.cancel(id)
         deployment.wait_until(id, "cancelled")
         assert deployment.step_order(id) == ["charge", *["ship"] * attempts, "undo:ship", "undo:charge"], id
@@ -272,6 +309,17 @@ def test_an_uncaught_failure_undoes_nothing_until_the_job_is_cancelled(shared: D
     shared.cancel(cancelled)
     shared.wait_until(cancelled, "cancelled")
     assert shared.step_order(cancelled) == ["charge", "ship", "undo:ship", "undo:charge"]
+
+
+def test_a_job_that_is_cancelled_in_quarantine_is_undone_although_its_handler_would_now_return(shared: Deployment) -> None:
+    id = "fixed-and-cancelled"
+    submit(shared, id, undoable("charge"), deploy(id, step("charge"), None))
+    assert shared.permanent_error(id)["code"] == "duplicate_step"
+    shared.touch(id)
+
+    shared.cancel(id)
+    shared.wait_until(id, "cancelled")
+    assert shared.undone(id) == [("charge", "charge")]
 
 
 def test_a_handler_that_fails_leaves_the_retry_of_a_step_with_an_undo_to_the_cancel(shared: Deployment) -> None:
