@@ -41,9 +41,15 @@ class Call:
     is_in_the_way = False
     # For a step with an undo: returns the call of that undo.
     undo: Callable[[], Call] | None = None
+    undoes: str | None = None  # For an undo, the name of its step.
     # For a step that does not run in its caller: starts an attempt, if possible on the thread that waits for the given event.
     start: Callable[[Event | None], None] | None = None
     task: asyncio.Task[None] | None = None  # The task of such an attempt.
+    host: Event | None = None  # The event whose waiting thread runs such an attempt.
+    began_at = 0.0  # The time at which such an attempt has begun.
+    # Whether the handler is giving up the thread or the event loop of this undo. If that interrupts the undo, it moves to a new thread.
+    may_move = False
+    has_moved = False
     step_state: StepState | None = None
     timeout_seconds: int | None = None
     retry: dict[str, Any] | None = None  # The failed attempt to report.

@@ -153,6 +153,16 @@ class Run:
                 self._calls.move(call, State.RETRYING)
                 self._driver.wake()
 
+    def move(self, undo: Call) -> bool:
+        """Has an interrupted undo begin again on a new thread. Returns false if the run has stopped, or the undo has moved before."""
+        with self._lock:
+            if self._ending.reason or undo.has_moved:
+                return False
+            undo.has_moved = True
+            self._calls.move(undo, State.ASKED)
+            self._driver.wake()
+            return True
+
     def is_unattended(self, call: Call) -> bool:
         """Returns whether the handler has started a step and has ended without awaiting anything, so that the step has lost no race."""
         return self._job._has_ended and call.starts_branch and not call.must_finish and call.turn == self._turns.count
@@ -367,7 +377,10 @@ class Run:
 
         if call.start:
             self._calls.move(call, State.RUNNING)
-            call.start(self._event_of(call.actor))
+            call.began_at = time.monotonic()
+            # Code with a timeout runs on a thread of its own anyway.
+            call.host = None if call.timeout_seconds or call.has_moved else self._event_of(call.actor)
+            call.start(call.host)
         elif call.is_step or call.children:
             self._calls.release(call, State.RUNNING)
         else:
@@ -400,6 +413,7 @@ class Run:
             self._calls.move(call, State.PARKED)
         elif self._compensation.rollbacks and not self._ending.reason:
             self._calls.release(call, State.RELEASED, rolled_back(call))
+            self._compensation.count_late_calls(1)
         else:
             self._ending.rejection = self._ending.rejection or CANCELLED
             self._calls.release(call, State.RELEASED, Suspended())
@@ -416,8 +430,8 @@ class Run:
         job = self._job
         if call.is_rollback:
             return not self._compensation.rollback and (call.state is State.READY or not job._is_cancelling)
-        if call.state is State.READY:
-            return False
+        if call.state is State.READY:  # Only an overtaken call has an error at this point.
+            return bool(call.error) and not job._is_continuing
         if call.must_finish or (call.undo and call.is_resumed()):
             # After the handler's failure, the mark stays, and a replay or a cancel makes the next attempt.
             return not (self._ending.error and call.is_retry) or job._is_cancelling or bool(self._compensation.rollbacks)
@@ -452,6 +466,7 @@ class Run:
 
         self._turns.begin_check()
         self._park_unwanted()
+        self._compensation.unblock_undo()
         preparation = self._begin_asked() if self._hand_over_ready() else None
         if recording := self._calls.having(State.RECORDING):
             return partial(self._record, recording)

@@ -105,7 +105,7 @@ class Steps:
     def rollback(self) -> None:
         """Lets the begun steps finish, cancels the children that have not ended, and runs the due undos, the newest first.
 
-        The pending calls of other branches then raise `Permanent("rolled_back")`.
+        The calls of other branches then raise `Permanent("rolled_back")`, until those branches are at rest and the rollback returns.
         """
         run_now(self._call(BLOCKING, f"rollback:{next(self._rollbacks)}", self._rollback))
 
@@ -240,8 +240,9 @@ class Steps:
 
         call = Call(ASYNC if step.blocked_loop else step.mode, f"undo:{step.name}", step.actor)
         call.is_step = True
+        call.undoes = step.name
         call.timeout_seconds = step.timeout_seconds
-        attempts = Attempts(self._job, self._run, call, code._replace(function=function, convert=lambda _: None, undoes=step.name))
+        attempts = Attempts(self._job, self._run, call, code._replace(function=function, convert=lambda _: None))
         call.start = partial(attempts.start, context)
         return call
 

@@ -47,7 +47,7 @@ class Turns:
         """Returns whether a stalled job cannot keep its slot, and has to come back later."""
         if not self.is_stalled:
             return False
-        return self._job._is_stopping() or self.seconds_unchanged() > self._limited(BUSY_SECONDS)
+        return self._job._is_stopping() or self.seconds_unchanged() > self.limited(BUSY_SECONDS)
 
     def begin_check(self) -> None:
         """Discards the result of `busy`, which all decisions of one check of the run share."""
@@ -98,7 +98,7 @@ class Turns:
 
     def may_take_message(self) -> bool:
         """Returns false while the branch that received the last outcome is in I/O. It may be about to cancel the receive."""
-        return not self._is_last_busy() or self.seconds_unchanged() >= self._limited(BUSY_SECONDS)
+        return not self._is_last_busy() or self.seconds_unchanged() >= self.limited(BUSY_SECONDS)
 
     def may_have_caused(self, call: Call) -> bool:
         """Returns whether the handler may have cancelled this call in reaction to an outcome."""
@@ -128,7 +128,7 @@ class Turns:
         """Returns whether no branch can continue by itself, or the busy branches have had up to `limit` seconds."""
         if not self.is_quiet() or (busy := self.busy()) is None or self.awaits_neighbours(counts_threads):
             return False
-        return not busy or self.seconds_unchanged() >= self._limited(limit)
+        return not busy or self.seconds_unchanged() >= self.limited(limit)
 
     def awaits_neighbours(self, counts_threads: bool = True) -> bool:
         """Returns whether a branch may be queued for a limiter that another job of this process holds.
@@ -163,7 +163,7 @@ class Turns:
         """Schedules another check, the later the longer nothing has changed."""
         self._look_later(min(self.seconds_unchanged() / 4 + sys.getswitchinterval() / 4, QUIET_SECONDS))
 
-    def _limited(self, seconds: float) -> float:
+    def limited(self, seconds: float) -> float:
         """Returns the time that busy branches get, which must leave enough of the job's timeout."""
         return min(seconds, (self._job.timeout_seconds or math.inf) / 3)
 
@@ -184,7 +184,7 @@ class Turns:
             since, seconds = self._handed_at, seconds_between(self._last[1], part)
         else:
             since, seconds = call.asked_at, seconds_between({"ended": part.get("started")}, part) if call.is_step else math.inf
-        if time.monotonic() - since >= min(seconds, self._limited(BUSY_SECONDS)):
+        if time.monotonic() - since >= min(seconds, self.limited(BUSY_SECONDS)):
             return False
 
         return self.busy() != set() if self._may_hide_mark() else self._is_last_busy()

@@ -2,12 +2,16 @@
 
 import asyncio
 import gc
+import itertools
 import sqlite3
-from contextlib import closing
+import threading
+import time
+from contextlib import closing, suppress
 from functools import partial
 
 import pytest
 from holdfast import Permanent, Worker, current_job, run_twice
+from holdfast._replay.undo import compensation
 
 ITEMS = ["a", "b", "c"]
 
@@ -181,6 +185,7 @@ def test_the_same_overtaken_branch_wins_a_race_in_every_run():
         tasks = [asyncio.create_task(call, name=name) for name, call in calls.items()]
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         winners.append([task.get_name() for task in done])
+        await tasks[-1]
         await job.steps.sleep_async("rest", 60)
 
     run_twice(handler, workflow=True)
@@ -201,6 +206,119 @@ def test_an_overtaken_branch_that_nothing_awaits_is_not_logged(client, caplog):
     worker.drain()
     gc.collect()
     assert (job.refresh()["state"], caplog.messages) == ("succeeded", [])
+
+
+def test_a_branch_that_ignores_a_rollback_for_ever_stops_the_job():
+    async def handler(job):
+        async def insist():
+            for attempt in itertools.count():
+                with suppress(Permanent):
+                    await job.steps.signal_async(f"approval-{attempt}")
+
+        await asyncio.gather(insist(), job.steps.rollback_async())
+
+    with pytest.raises(Permanent) as raised:
+        run_twice(handler, workflow=True)
+    assert raised.value.code == "stuck_handler"
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_an_undo_waits_for_the_code_of_an_attempt_that_has_timed_out(client, is_async):
+    worker, effects = Worker(client, "q"), []
+    options = {"undo": lambda key, result: effects.append("undone"), "timeout_seconds": 1, "max_attempts": 1}
+
+    def book(key):
+        time.sleep(1.4)
+        effects.append("booked")
+
+    async def book_async(key):
+        with suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await asyncio.sleep(0.4)
+        effects.append("booked")
+
+    def order():
+        with suppress(TimeoutError):
+            current_job().steps.run("book", book, **options)
+        current_job().steps.rollback()
+
+    async def order_async():
+        with suppress(TimeoutError):
+            await current_job().steps.run_async("book", book_async, **options)
+        await current_job().steps.rollback_async()
+
+    job = worker.workflow(order_async if is_async else order).submit()
+    worker.drain()
+    assert (job.refresh()["state"], effects) == ("succeeded", ["booked", "undone"])
+
+
+def test_an_undo_fails_while_an_attempt_of_an_earlier_delivery_does_not_end(client, monkeypatch):
+    worker, may_end, undone = Worker(client, "q"), threading.Event(), []
+
+    @worker.workflow(max_attempts=1)
+    def order():
+        current_job().steps.run("book", lambda key: may_end.wait(), undo=lambda key, result: undone.append(key), timeout_seconds=1)
+
+    job = order.submit()
+    worker.drain()
+    job.cancel()
+    with monkeypatch.context() as patch:
+        patch.setattr(compensation, "STUCK_SECONDS", 0.1)
+        worker.drain()
+    may_end.set()
+
+    error = job.refresh()["error"]
+    assert (error["code"], undone) == ("undo_failed", [])
+    assert "still running" in error["message"]
+
+    client.replay("q", job.id)
+    worker.drain()
+    assert (job.refresh()["state"], len(undone)) == ("cancelled", 1)
+
+
+@pytest.mark.parametrize("style", ["async", "plain", "own_loop"])
+def test_an_undo_gets_the_semaphore_that_its_handler_holds(client, monkeypatch, style):
+    worker, undone = Worker(client, "q"), []
+    if style == "plain":  # The holder of a thread's semaphore is unknown, so the engine goes by time.
+        monkeypatch.setattr(compensation, "STUCK_SECONDS", 0.1)
+
+    def order():
+        limiter = threading.Semaphore()
+
+        def refund(key, result):
+            with limiter:
+                undone.append(key)
+
+        with limiter:
+            current_job().steps.run("charge", str, undo=refund)
+            current_job().steps.signal("never")
+
+    async def order_async():
+        limiter = asyncio.Semaphore()
+
+        async def refund(key, result):
+            async with limiter:
+                await asyncio.sleep(0.05)
+                undone.append(key)
+
+        async with limiter:
+            await current_job().steps.run_async("charge", str, undo=refund)
+            await current_job().steps.signal_async("never")
+
+    handler = {"async": order_async, "plain": order, "own_loop": lambda: asyncio.run(order_async())}[style]
+    job = worker.workflow(kind="order")(handler).submit()
+    worker.drain()
+    job.cancel()
+    worker.drain()
+    assert (job.refresh()["state"], len(undone)) == ("cancelled", 1)
+
+
+def test_the_failure_of_an_undo_without_a_message_names_only_the_code():
+    def refund(key, result):
+        raise Permanent("no")
+
+    with pytest.raises(Permanent, match=r"has failed: no \(try"):
+        run_twice(lambda job: job.steps.run("charge", str, undo=refund) and job.steps.rollback(), workflow=True)
 
 
 MISTAKES = {

@@ -255,6 +255,10 @@ def _is_queued(state: str, place: Any) -> bool:
     return state == "queued" or (place is not None and is_entering_block(*place))
 
 
+def awaits_semaphore(thread: threading.Thread) -> bool:
+    return _state_of(sys._current_frames().get(thread.ident or 0), has_work=False)[0] == "queued"
+
+
 def is_waiting(task: asyncio.Task[Any]) -> bool:
     """Returns whether the task is waiting for other tasks."""
     waiter = getattr(task, "_fut_waiter", None)

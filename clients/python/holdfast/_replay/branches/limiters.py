@@ -31,6 +31,12 @@ def has_queued_task(tasks: list[asyncio.Task[Any]]) -> bool:
     return any(id(limiter) not in held for limiter in wanted.values())
 
 
+def is_queued_behind(task: asyncio.Task[Any], holders: list[asyncio.Task[Any]]) -> bool:
+    """Returns whether the task waits for a limiter that one of the `holders` holds in an `async with` block."""
+    limiter = _awaited_limiter(task)
+    return limiter is not None and any(each is limiter for holder in holders for each in _context_managers(holder))
+
+
 def is_entering_block(code: CodeType, position: int) -> bool:
     """Returns whether a thread at this position is entering a `with` block, and so may be waiting for a built-in lock."""
     return tuple(code.co_code[position - 2 : position + 2]) == _ENTERING

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from ..._client.errors import HoldfastError
 from ..._client.wire.transport import run_now
-from ..._values.endings import Permanent, RetryAfter, Snooze, Unsupported
+from ..._values.endings import Permanent, RetryAfter, Snooze, Suspended, Unsupported
 from ..._values.failures import Blame, blame, blame_of, code_of, describe, leaves_of
 from ..._values.output import checked_output
 from ..._values.stack import details_of, frames_of, message_of
@@ -22,6 +22,7 @@ from ..delivery import Delivery, Stepping, _current, _stepping, is_last_attempt,
 from ..mode import Event
 from ..run import Run
 from .backoff import DELAY_SECONDS_MAX, delay_seconds
+from .running import tracked
 from .timed import call_with_timeout
 
 log = logging.getLogger("holdfast")
@@ -36,7 +37,6 @@ class Code(NamedTuple):
     convert: Callable[[Any], Any]  # Converts the result to its record.
     max_attempts: int | None = None
     backoff: Mapping[str, Any] | None = None
-    undoes: str | None = None  # For an undo, the name of its step.
 
 
 class Attempts:
@@ -70,7 +70,7 @@ class Attempts:
             with transactions.own_thread():
                 asyncio.run(self._attempt()) if call.mode.is_async else run_now(self._attempt())
 
-        if isinstance(call.actor, asyncio.Task) and call.actor.get_loop().is_running():
+        if isinstance(call.actor, asyncio.Task) and call.actor.get_loop().is_running() and not call.has_moved:
             call.actor.get_loop().call_soon_threadsafe(in_task, context=context.copy())
         elif host:
             host.lend(lambda: context.copy().run(run_now, self._attempt()))
@@ -88,7 +88,7 @@ class Attempts:
             self._run.submit(call, {"output": _INTERRUPTED, "failed": "interrupted"})
             return
 
-        scope = Stepping(job, call.name, self._state, is_undo=bool(self._code.undoes))
+        scope = Stepping(job, call.name, self._state, is_undo=bool(call.undoes))
         job._states.begin(call.name, call.timeout_seconds)
         began = time.monotonic()
         has_returned = False
@@ -104,6 +104,8 @@ class Attempts:
                 raise
             if isinstance(error, KeyboardInterrupt):
                 raise
+            if call.may_move and isinstance(error, (asyncio.CancelledError, Suspended)) and self._run.move(call):
+                return
             entry = self._rejected(error) if has_returned else self._failed(error, scope.has_timed_out)
 
         if entry:
@@ -111,7 +113,7 @@ class Attempts:
 
     async def _execute(self, scope: Stepping) -> Any:
         call = self._call
-        function = self._code.function
+        function = tracked(call.mode, self._code.function) if call.undo else self._code.function
         key = key_of(self._job, call.name)
 
         # A thread that the handler has started does not inherit the current job.
@@ -170,8 +172,9 @@ class Attempts:
 
     def _failure(self, error: Exception, has_timed_out: bool) -> dict[str, Any] | None:
         call = self._call
-        if step := self._code.undoes:  # The failure is not recorded, so that a replay runs the undo again.
-            message = f"the undo of the step {step} has failed: {code_of(error)}: {message_of(error)} (try: fix the cause, and replay)"
+        if step := call.undoes:  # The failure is not recorded, so that a replay runs the undo again.
+            cause = ": ".join(filter(None, (code_of(error), message_of(error))))
+            message = f"the undo of the step {step} has failed: {cause} (try: fix the cause, and replay)"
             self._run.fail(call, blame(Permanent("undo_failed", message), Blame(call.name, details=details_of(error), keeps_message=True)))
             return None
 
