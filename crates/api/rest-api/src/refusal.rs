@@ -225,7 +225,7 @@ static CONFLICTS: [(JobRefusal, &str, &str); 8] = [
     (
         JobRefusal::Cancelling,
         "a cancelled workflow reads no further signal or message",
-        "see its undos with `holdfast jobs show`",
+        "read its state and its undos, and start another job if the work is still wanted",
     ),
     (
         JobRefusal::NotWanted,
