@@ -212,6 +212,9 @@ impl Job {
             if now.level >= legacy::LEVEL_23 {
                 self.change_workflow(|workflow| workflow.run.woken_by = Some(cause.name.clone()));
             }
+        } else if cause.is_for_retry() && self.marks().contains(&cause.name) {
+            // The step may have had its effect, so a run that does not reach it has changed its path.
+            self.change_workflow(|workflow| workflow.run.woken_by = Some(cause.name.clone()));
         }
 
         Verdict::Show
