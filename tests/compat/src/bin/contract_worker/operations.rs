@@ -262,13 +262,7 @@ impl Run<'_> {
                 Ok(Value::Null)
             }
             Op::Hold { hold } => Ok(wait_for_file(hold, true).await?.into()),
-            Op::Swallow { swallow, then } => match self.perform(Some(swallow), ending).await {
-                Ok(result) => Ok(result),
-                Err(_) => self
-                    .perform(then.as_deref(), ending)
-                    .await
-                    .map(|_| "swallowed".into()),
-            },
+            Op::Swallow { swallow, then } => self.swallow(swallow, then.as_deref(), ending).await,
             Op::Nested { nested } => {
                 let code = async |_: &str| steps.run("inner", async |_| Ok(Value::Null)).await;
                 steps.run(nested, code).await
@@ -283,6 +277,14 @@ impl Run<'_> {
             results.push(self.perform(Some(op), &ending).await?);
         }
         Ok(results.into())
+    }
+
+    async fn swallow(&self, op: &Op, then: Option<&Op>, ending: &str) -> Result<Value, JobError> {
+        if let Ok(result) = self.perform(Some(op), ending).await {
+            return Ok(result);
+        }
+        self.perform(then, ending).await?;
+        Ok("swallowed".into())
     }
 
     async fn receive(&self, receive: &Receive, ending: &str) -> Result<Value, JobError> {
