@@ -260,7 +260,7 @@ impl<L: Ledger> WorkflowTest<L> {
 
             if wait.awaited == WaitKind::CancelledChildren {
                 for (part, child) in job.children.take() {
-                    child.memory.parts().cancel();
+                    child.memory.parts().cancel_in_quarantine();
                     child
                         .memory
                         .requeue(child.submission["body"].as_str().unwrap_or_default());

@@ -14,6 +14,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep_until};
 
@@ -46,6 +47,8 @@ type Flow<T = ()> = ControlFlow<Next, T>;
 struct Engine<'a> {
     job: &'a Claimed,
     task: &'a HandlerTask,
+    /// The notification on which the handler is dropped while the undos of a cancel go on.
+    left: &'a Notify,
     /// The run's count of changes when the current decision began. A spawned task can change the run at any time.
     changes: u64,
     /// The time of the handler's last progress.
@@ -75,9 +78,11 @@ pub(crate) async fn drive(
     }
 
     let task = HandlerTask::default();
+    let left = Notify::new();
     let mut engine = Engine {
         job,
         task: &task,
+        left: &left,
         changes: 0,
         quiet_since: Instant::now(),
         held_until: 0,
@@ -90,11 +95,21 @@ pub(crate) async fn drive(
         let run = &mut *job.run();
         let handed = run.turn.as_ref().map(|(_, name)| name.as_str());
         run.path.follow(&awaits, handed, &run.history);
+
+        // A rollback may be waiting for the end of this I/O.
+        if run.is_releasing && awaits.after < awaits.before {
+            run.change();
+        }
     };
     let handled = async {
-        let result = task.run(handler, observe).await;
-        let is_final = result.as_ref().err().is_none_or(|error| job.is_final(error));
-        job.run().end_handler(result, is_final);
+        tokio::select! {
+            biased;
+            () = left.notified() => {}
+            result = task.run(handler, observe) => {
+                let is_final = result.as_ref().err().is_none_or(|error| job.is_final(error));
+                job.run().end_handler(result, is_final);
+            }
+        }
         pending().await
     };
 
@@ -155,6 +170,7 @@ impl Engine<'_> {
 
         self.note_cancel();
         self.publish_running_steps();
+        self.unblock_undo()?;
         if job.run().is_stopping() {
             self.await_steps().await?;
             self.mark_late().await?;
@@ -163,6 +179,7 @@ impl Engine<'_> {
         }
 
         self.reject_concurrent_receive()?;
+        self.overtake_calls()?;
         self.hand_over().await?;
         self.mark_late().await?;
         self.check_path().await?;
@@ -171,6 +188,7 @@ impl Engine<'_> {
         self.announce().await?;
         self.mark_new_steps().await?;
         self.begin_steps().await?;
+        self.finish_rollback().await?;
         self.rest().await
     }
 
@@ -424,7 +442,9 @@ impl Engine<'_> {
     async fn await_steps(&self) -> Flow {
         if self.job.run().any(Slot::is_running) {
             self.probe().await?;
-            return Break(Next::Idle(Some(Instant::now() + POLL_INTERVAL)));
+            let next_poll = Instant::now() + POLL_INTERVAL;
+            let release = self.job.run().release_deadline().unwrap_or(next_poll);
+            return Break(Next::Idle(Some(next_poll.min(release))));
         }
         self.check_unchanged()
     }

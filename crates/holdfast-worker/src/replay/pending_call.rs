@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use job_core::limits::{MAX_ATTEMPTS_DEFAULT, OUTPUT_BYTES_MAX};
 use serde_json::value::RawValue;
@@ -18,6 +19,7 @@ use crate::replay::job::Claimed;
 use crate::replay::run::{CallId, FailedAttempt, Stop, Turn};
 use crate::replay::slot::{Outcome, Request, Role, Stage};
 use crate::replay::step_state::{INSIDE_STEP, StepAttempt, StepOptions};
+use crate::replay::thresholds::CATCH_UP_TIMEOUT;
 use crate::values::backoff::random;
 use crate::values::error::JobError;
 use crate::values::recorded::{Recordable, mark_handles};
@@ -92,6 +94,12 @@ impl<'a> PendingCall<'a> {
         }
 
         let began = Instant::now();
+        if role == Role::Undo {
+            // An undo that was blocked keeps two thirds of its timeout for its work.
+            let limit = options.timeout.or(job.timeout()).unwrap_or(Duration::MAX);
+            job.run().undos.blocked_at = Some(began + CATCH_UP_TIMEOUT.min(limit / 3));
+        }
+
         let limited = async {
             let Some(limit) = options.timeout else {
                 return code.await;
@@ -237,7 +245,7 @@ impl Drop for PendingCall<'_> {
 /// Fails if the handler's call `name` is inside a step, or if the run is over.
 pub(crate) async fn admit(job: &Claimed, name: &str) -> Result<(), JobError> {
     job.reject_inside_step(&format_args!("the step or wait {name}"))?;
-    if job.run().is_open {
+    if job.run().accepts_calls() {
         return Ok(());
     }
 

@@ -11,6 +11,7 @@ use job_core::limits::{CHILDREN_MAX, OTHER_PARTS_MAX};
 use serde_json::json;
 use serde_json::value::to_raw_value;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::client::part::{ABANDONED, NewStep, Part, PartType, ROLLBACK, Wait, WaitKind, Waits};
 use crate::client::transport::Transport;
@@ -44,6 +45,15 @@ pub(crate) enum Branch {
     Rollback { record: CallId, call: CallId },
     /// The undos of a cancel.
     Cancel,
+}
+
+/// The rollback that has had its turn, and has not returned.
+pub(crate) struct ActiveRollback {
+    pub(crate) name: String,
+    pub(crate) call: CallId,
+    pub(crate) has_run_undos: bool,
+    /// Number of calls that have failed as `rolled_back`.
+    pub(crate) overtaken: usize,
 }
 
 /// The next action of a call: run the step's code, or return an outcome.
@@ -95,6 +105,10 @@ pub(crate) struct Run {
     pub(crate) open_rollbacks: u32,
     /// Whether a rollback has had its turn, or the cancel has reached the undos. The handler then gets no outcome.
     pub(crate) is_undoing: bool,
+    pub(crate) rollback: Option<ActiveRollback>,
+    /// Whether the handler's calls fail although the run goes on, so that their branches free what they hold. They fail
+    /// as `rolled_back` in a rollback, and as at a wait in a cancel.
+    pub(crate) is_releasing: bool,
     pub(crate) is_cancelled: bool,
     pub(crate) stop: Option<Stop>,
     /// Whether the engine is serving the handler's calls.
@@ -260,7 +274,8 @@ impl Run {
     /// Polls a call. Only the engine makes a call ready, so all branches of a `select!` have registered before any
     /// branch wins.
     pub(crate) fn poll(&mut self, id: CallId, waker: &Waker) -> Poll<Turn> {
-        if !self.is_open {
+        let is_handlers = self.slots.get(&id).is_some_and(|slot| slot.role == Role::Handler);
+        if !self.is_open || is_handlers && self.has_left_handler() {
             return Poll::Ready(Turn::End(Err(self.closed())));
         }
 
@@ -313,7 +328,7 @@ impl Run {
             return;
         };
         self.change();
-        if !self.is_open || matches!(slot.request, Request::RolledBack | Request::Rejected) {
+        if !self.accepts_calls() || matches!(slot.request, Request::RolledBack | Request::Rejected) {
             return;
         }
 
@@ -451,6 +466,24 @@ impl Run {
         self.ended.is_none() && !self.is_undoing
     }
 
+    /// Returns whether a cancel has left the handler before the end of the undos.
+    pub(crate) const fn has_left_handler(&self) -> bool {
+        self.is_releasing && self.rollback.is_none()
+    }
+
+    pub(crate) const fn accepts_calls(&self) -> bool {
+        self.is_open && !self.has_left_handler()
+    }
+
+    /// Returns the time at which the running undo counts as blocked by the handler's branches.
+    pub(crate) fn release_deadline(&self) -> Option<Instant> {
+        let is_undo_running = self.any(|slot| slot.role == Role::Undo && slot.is_running());
+        if self.is_releasing || !is_undo_running {
+            return None;
+        }
+        self.undos.blocked_at
+    }
+
     /// Returns whether the call may begin, wait or be retried. This is the rule that keeps new work from beginning after
     /// a cancel, during a rollback and after the handler's end.
     pub(crate) fn may_proceed(&self, slot: &Slot) -> bool {
@@ -516,6 +549,9 @@ impl Run {
     /// Returns the earliest outcome among the calls that are polled.
     pub(crate) fn next_outcome(&self) -> Option<(CallId, Order)> {
         let takes_outcome = |slot: &Slot| match slot.role {
+            Role::Handler if self.is_releasing => {
+                self.ended.is_none() && slot.is_overtaken && slot.is_polled()
+            }
             Role::Handler => self.serves_handler() && slot.is_polled(),
             Role::Rollback => !self.is_undoing,
             Role::MarkedStep | Role::Undo => false,
@@ -564,6 +600,7 @@ impl Run {
         match &self.stop {
             Some(Stop::Mistake(error)) => error.duplicate(),
             Some(Stop::Error(_) | Stop::Suspension(_)) => JobError::suspended(),
+            None if self.has_left_handler() => JobError::suspended(),
             None => attempt_ended(),
         }
     }

@@ -94,6 +94,8 @@ pub(crate) struct Slot {
     pub(crate) is_replayed: bool,
     /// Whether the call is new, and the engine has yet to compare it with the recorded path.
     pub(crate) needs_path_check: bool,
+    /// Whether a rollback has replaced the call's outcome with the error `rolled_back`.
+    pub(crate) is_overtaken: bool,
     pub(crate) waker: Waker,
     pub(crate) poller: Poller,
     pub(crate) attention: Attention,
@@ -121,6 +123,7 @@ impl Slot {
             since: Instant::now(),
             is_replayed: false,
             needs_path_check: false,
+            is_overtaken: false,
             waker: Waker::noop().clone(),
             poller: Poller::Handler,
             attention: Attention::Polled,

@@ -16,5 +16,6 @@ pub(crate) const SPAWNED_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time that a busy handler gets to do what an earlier run did, before the run counts as diverged. It is longer than
-/// [`BUSY_TIMEOUT`], because a wrong guess quarantines the job.
+/// [`BUSY_TIMEOUT`], because a wrong guess quarantines the job. It is also the maximum time that an undo runs before
+/// the handler's parked calls are released.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use crate::client::part::{Part, UNDO};
 use crate::replay::history::History;
 use crate::replay::step_state::{StepOptions, StepState};
@@ -25,6 +27,8 @@ pub(crate) struct Undos {
     pub(crate) marks: BTreeSet<String>,
     /// Names of the steps that an earlier run has begun without a mark, for example before a deploy added their undos.
     pub(crate) late_marks: Vec<String>,
+    /// The time from which the latest attempt of an undo is taken to wait for something that the handler holds.
+    pub(crate) blocked_at: Option<Instant>,
 }
 
 impl Undos {

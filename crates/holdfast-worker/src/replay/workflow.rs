@@ -95,9 +95,11 @@ impl<'a> Workflow<'a> {
     }
 
     /// Runs the due [undos](StepBuilder::undo) in reverse order. First the steps that have begun finish, and the open
-    /// children are cancelled and end. Every other pending call fails permanently as `rolled_back`.
+    /// children are cancelled and end. Every other pending call then fails permanently as `rolled_back`, and so do the
+    /// calls that those branches go on to make. The rollback returns last, when the handler is at rest.
     ///
-    /// Dropping the call does not interrupt the rollback. The handler may go on afterwards.
+    /// The handler may go on afterwards. Dropping the call does not interrupt the rollback, so the handler's next calls
+    /// then fail as `rolled_back` too.
     pub async fn rollback(self) -> Result<(), JobError> {
         let job = self.job;
         admit(job, "rollback").await?;

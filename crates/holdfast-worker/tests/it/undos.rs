@@ -1,11 +1,13 @@
 //! Undos, rollbacks and cancels, checked with the test kit. The kit runs each step and each undo twice.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_worker::testing::{State, WorkflowRun, WorkflowTest};
 use holdfast_worker::{Handler, Job, JobError, NewJob, Steps};
 use serde_json::json;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 use tokio::{join, select};
 
@@ -88,9 +90,14 @@ async fn a_dropped_step_goes_on_and_is_undone_although_a_replay_drops_its_branch
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_overtakes_other_calls_and_undoes_a_quarantined_child_first() {
-    let ship = Handler::workflow(async |job: Job<String>, _| {
+    // The child would succeed when it runs again for its undo.
+    let has_failed = AtomicBool::new(false);
+    let ship = Handler::workflow(async move |job: Job<String>, _| {
         book(&job, "van").await?;
-        Err::<(), _>(JobError::permanent("no_driver", ""))
+        if has_failed.swap(true, Ordering::SeqCst) {
+            return Ok(());
+        }
+        Err(JobError::permanent("no_driver", ""))
     });
     let order = Handler::workflow(async |job: Job<String>, _| {
         let steps = job.steps();
@@ -126,11 +133,15 @@ async fn a_rollback_overtakes_other_calls_and_undoes_a_quarantined_child_first()
 async fn the_same_overtaken_call_wins_a_select_in_every_run() {
     let order = Handler::workflow(async |job: Job<()>, _| {
         let steps = job.steps();
-        let winner = select! {
-            _ = steps.rollback() => "rollback",
-            _ = steps.sleep("b", HOUR) => "b",
-            _ = steps.sleep("a", HOUR) => "a",
+        let race = async {
+            select! {
+                _ = steps.sleep("b", HOUR) => "b",
+                _ = steps.sleep("a", HOUR) => "a",
+            }
         };
+        let (rolled_back, winner) = join!(steps.rollback(), race);
+        rolled_back?;
+
         for round in 0..20 {
             steps.sleep(&format!("{winner}-{round}"), HOUR).await?;
         }
@@ -142,6 +153,43 @@ async fn the_same_overtaken_call_wins_a_select_in_every_run() {
         .run_twice("order", ())
         .await;
     assert_eq!(run.completion.output, "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_that_calls_for_ever_after_a_rollback_quarantines_the_job() {
+    let order = Handler::workflow(async |job: Job<()>, _| {
+        let steps = job.steps();
+        let stubborn = async {
+            for round in 0..u64::MAX {
+                drop(steps.sleep(&format!("nap-{round}"), HOUR).await);
+            }
+        };
+        join!(stubborn, steps.rollback()).1
+    });
+
+    let run = WorkflowTest::new()
+        .handle("order", order)
+        .run_twice("order", ())
+        .await;
+    assert_eq!(run.code.as_deref(), Some("too_many_parts"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancel_frees_the_permit_of_a_handler_that_ignores_errors_for_an_undo() {
+    let order = Handler::workflow(async |job: Job<String>, _| {
+        let steps = job.steps();
+        let limiter = Arc::new(Semaphore::new(1));
+        let _permit = Arc::clone(&limiter).acquire_owned().await?;
+
+        let refund = async move |_: &str, _: Option<()>| Ok(limiter.acquire().await.map(drop)?);
+        steps.step("charge").undo(refund).run(async |_| Ok(())).await?;
+        while steps.sleep("cool-off", HOUR).await.is_err() {}
+        Ok(())
+    });
+
+    let run = cancel(order, "").await;
+    assert_eq!(run.state, State::Cancelled);
+    assert_eq!(run.crashed, ["charge", "undo:charge"]);
 }
 
 async fn pause(time: Duration) {

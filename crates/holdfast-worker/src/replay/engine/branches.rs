@@ -10,8 +10,8 @@ use std::task::Poll;
 use crate::client::part::{ROLLBACK, UNDO, Wait, WaitKind};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::PendingCall;
-use crate::replay::run::{Branch, CallId, Stop};
-use crate::replay::slot::{KnownPart, Request, Role, Slot, Stage};
+use crate::replay::run::{ActiveRollback, Branch, CallId, Stop};
+use crate::replay::slot::{Request, Role};
 use crate::replay::step_state::StepOptions;
 use crate::values::error::JobError;
 
@@ -44,13 +44,19 @@ async fn run(job: &Claimed, branch: Branch) -> Result<(), JobError> {
     }
 }
 
-/// Records a rollback, runs the undos at the record's turn, and then ends the handler's calls. `call` returns last.
+/// Records a rollback, and runs the undos at the record's turn. The engine then ends the handler's calls, and `call` last.
 async fn roll_back(step: PendingCall<'_>, call: CallId) -> Result<(), JobError> {
     let job = step.job;
     let name = step.run(async |_| Ok(())).await?.remove(0).name;
-    job.run().is_undoing = true;
-
     let done = format!("{name}:done");
+    job.run().is_undoing = true;
+    job.run().rollback = Some(ActiveRollback {
+        name,
+        call,
+        has_run_undos: false,
+        overtaken: 0,
+    });
+
     if job.run().history.step(&done).is_none() {
         await_children(job).await?;
         run_undos(job).await?;
@@ -58,23 +64,11 @@ async fn roll_back(step: PendingCall<'_>, call: CallId) -> Result<(), JobError> 
     }
 
     let mut run = job.run();
-    let is_overtaken =
-        |slot: &&mut Slot| slot.role == Role::Handler && !matches!(slot.request, Request::RolledBack);
-    let mut overtaken: Vec<_> = run.slots.values_mut().filter(is_overtaken).collect();
-
-    // The order of the calls themselves differs between runs, because `select!` polls its branches in a random order.
-    overtaken.sort_by(|a, b| a.name.cmp(&b.name));
-    for (position, slot) in overtaken.into_iter().enumerate() {
-        let error = JobError::permanent("rolled_back", format!("{name} has overtaken this call"));
-        slot.stage = Stage::Known((0, position), KnownPart::Ready(Err(error.in_step(&slot.name))));
+    if let Some(rollback) = &mut run.rollback {
+        rollback.has_run_undos = true;
     }
-
-    run.set_stage(
-        call,
-        Stage::Known((0, usize::MAX), KnownPart::Ready(Ok(Vec::new()))),
-    );
-    run.is_undoing = false;
-    run.open_rollbacks -= 1;
+    run.is_releasing = true;
+    run.change();
     Ok(())
 }
 

@@ -1,9 +1,10 @@
-//! The engine's side of undos and cancels: marking steps, deciding when the undos may begin, and ending a cancelled job.
+//! The engine's side of undos and cancels: marking steps, deciding when the undos may begin, and ending a rollback or a
+//! cancelled job.
 
 use std::mem;
 use std::ops::ControlFlow::{Break, Continue};
 
-use job_core::limits::PARTS_PER_CALL_MAX;
+use job_core::limits::{OTHER_PARTS_MAX, PARTS_PER_CALL_MAX};
 use tokio::time::Instant;
 
 use super::{Engine, Flow, Next, POLL_INTERVAL};
@@ -119,6 +120,81 @@ impl Engine<'_> {
             run.set_stage(id, Stage::Known((0, 0), KnownPart::Ready(Ok(Vec::new()))));
         }
         Break(Next::Decide)
+    }
+
+    /// Releases the handler's calls if an undo takes long, because their branches may hold a limiter that the undo needs.
+    pub(super) fn unblock_undo(&self) -> Flow {
+        let mut run = self.job.run();
+        if run
+            .release_deadline()
+            .is_none_or(|deadline| Instant::now() < deadline)
+        {
+            return Continue(());
+        }
+
+        run.is_releasing = true;
+        if run.has_left_handler() {
+            run.slots.values().for_each(Slot::wake);
+            self.left.notify_one();
+        }
+        Break(Next::Decide)
+    }
+
+    /// Fails the handler's calls as `rolled_back`, from their release until the rollback returns.
+    pub(super) fn overtake_calls(&self) -> Flow {
+        let run = &mut *self.job.run();
+        let (true, Some(rollback)) = (run.is_releasing, &mut run.rollback) else {
+            return Continue(());
+        };
+
+        let is_new = |slot: &&mut Slot| {
+            slot.role == Role::Handler && !slot.is_overtaken && !matches!(slot.request, Request::RolledBack)
+        };
+        let mut calls: Vec<_> = run.slots.values_mut().filter(is_new).collect();
+
+        // The order of the calls themselves differs between runs, because `select!` polls its branches in a random order.
+        calls.sort_by(|a, b| a.name.cmp(&b.name));
+        for slot in calls {
+            let message = format!("{} has overtaken this call", rollback.name);
+            let error = JobError::permanent("rolled_back", message).in_step(&slot.name);
+            slot.stage = Stage::Known((0, rollback.overtaken), KnownPart::Ready(Err(error)));
+            slot.is_overtaken = true;
+            rollback.overtaken += 1;
+        }
+
+        if rollback.overtaken <= OTHER_PARTS_MAX as usize || run.ended.is_some() {
+            return Continue(());
+        }
+        let message = format!(
+            "{} has overtaken more than {OTHER_PARTS_MAX} calls; a branch that catches `rolled_back` must end",
+            rollback.name
+        );
+        run.mistake(JobError::permanent("too_many_parts", message));
+        Break(Next::Decide)
+    }
+
+    /// Lets a rollback return, once its undos have run and the handler has no more calls to make in other branches.
+    pub(super) async fn finish_rollback(&mut self) -> Flow {
+        let job = self.job;
+        if !job
+            .run()
+            .rollback
+            .as_ref()
+            .is_some_and(|rollback| rollback.has_run_undos)
+        {
+            return Continue(());
+        }
+        self.await_rest(self.extended(BUSY_TIMEOUT)).await?;
+
+        let mut run = job.run();
+        if let Some(rollback) = run.rollback.take() {
+            let returned = Stage::Known((0, usize::MAX), KnownPart::Ready(Ok(Vec::new())));
+            run.set_stage(rollback.call, returned);
+        }
+        run.is_undoing = false;
+        run.is_releasing = false;
+        run.open_rollbacks -= 1;
+        self.progressed()
     }
 
     /// Ends a cancelled job in which no step or wait can move any more.

@@ -109,6 +109,14 @@ impl MemoryParts {
         self.woken_by = None;
     }
 
+    /// Cancels a quarantined job. If the job has marks, the record of the cancel's rollback keeps it from succeeding.
+    pub(crate) fn cancel_in_quarantine(&mut self) {
+        self.cancel();
+        if !self.marks.is_empty() {
+            self.put(PartType::Step, &format!("{ROLLBACK}:cancel"), "succeeded", None);
+        }
+    }
+
     /// Returns the names of the pending waits, and of the wait that woke the job.
     pub(crate) fn wait_names(&self) -> Vec<String> {
         let pending = self.waits.iter().map(|(wait, _)| &wait.name);

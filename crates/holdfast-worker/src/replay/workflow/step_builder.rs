@@ -59,6 +59,9 @@ impl<'a> StepBuilder<'a> {
     /// `undo:NAME`, with the options that were set before. It does not run if the step has failed permanently.
     ///
     /// `undo` gets its own idempotency key, and the step's result. There is none if the step ran out of attempts.
+    ///
+    /// The handler's pending calls stay pending during the undos. If an undo runs for 10 seconds or a third of its
+    /// timeout, they fail, so that their branches free a semaphore or lock that the undo may need.
     pub fn undo<T: DeserializeOwned + 'static>(
         self,
         undo: impl AsyncFn(&str, Option<T>) -> Result<(), JobError> + Send + Sync + 'static,
