@@ -21,5 +21,4 @@ pub(crate) mod run;
 pub(crate) mod slot;
 pub(crate) mod step_state;
 pub(crate) mod thresholds;
-pub(crate) mod undo;
 pub(crate) mod workflow;

@@ -1,6 +1,8 @@
 //! The state that one run of a handler shares with the engine: pending calls, step results, and the reason for a stop.
 //! This module does no I/O.
 
+pub(crate) mod undo;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
@@ -19,9 +21,9 @@ use crate::replay::child::check_name;
 use crate::replay::handler_task::{Poller, uncounted};
 use crate::replay::history::{History, Order};
 use crate::replay::path::Path;
+use crate::replay::run::undo::{StepCode, UndoCode, Undos, is_due};
 use crate::replay::slot::{Attention, KnownPart, Outcome, Request, Role, Slot, Stage, marker_name};
 use crate::replay::step_state::StepState;
-use crate::replay::undo::{StepCode, UndoCode, Undos, is_due};
 use crate::values::error::JobError;
 
 pub(crate) type CallId = u64;

@@ -3,6 +3,7 @@
 //! Each delivery runs the handler from the first line. A step or wait that is already recorded returns its recorded
 //! outcome instead of running again.
 
+mod output;
 mod own_calls;
 pub(crate) mod step_builder;
 
@@ -14,13 +15,13 @@ use job_core::limits::DELAY_SECONDS_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::handle_scope::HandleSource;
 use crate::client::part::{Part, PartType, Wait, WaitKind};
-use crate::replay::child::{CheckedGather, Child, ChildError, check_name, child_failed, reject_lost};
+use crate::replay::child::{CheckedGather, Child, ChildError, check_name, child_failed};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::{PendingCall, admit};
 use crate::replay::slot::{Outcome, Request, timed_out};
 use crate::replay::step_state::StepOptions;
+use crate::replay::workflow::output::decode;
 use crate::replay::workflow::step_builder::StepBuilder;
 use crate::values::error::{JobError, whole_seconds};
 
@@ -381,15 +382,6 @@ impl fmt::Debug for Workflow<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Workflow({}/{})", self.job.queue(), self.job.id())
     }
-}
-
-fn decode<T: DeserializeOwned>(part: &Part, handles: &HandleSource) -> Result<T, JobError> {
-    reject_lost(part)?;
-    let (output, _) = handles.enter(|| part.output());
-    output.map_err(|error| {
-        let message = format!("cannot decode the {} {}: {error}", part.part_type, part.name);
-        JobError::permanent("invalid_output", message)
-    })
 }
 
 fn new_wait(name: &str, awaited: WaitKind, limit: Option<Duration>) -> Result<Wait, JobError> {

@@ -11,9 +11,10 @@ use serde::de::DeserializeOwned;
 use crate::client::part::{Part, UNDO};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::{PendingCall, admit};
+use crate::replay::run::undo::{StepCode, UndoCode};
 use crate::replay::slot::{Request, Role};
 use crate::replay::step_state::StepOptions;
-use crate::replay::undo::{StepCode, UndoCode};
+use crate::replay::workflow::output::decode;
 use crate::values::error::JobError;
 use crate::values::recorded::Recordable;
 use crate::values::retry::Backoff;
@@ -71,10 +72,7 @@ impl<'a> StepBuilder<'a> {
             let shared = Arc::clone(&shared);
             Box::pin(async move {
                 let (undo, handles) = &*shared;
-                let result = step
-                    .recorded_failure()
-                    .is_none()
-                    .then(|| super::decode(&step, handles));
+                let result = step.recorded_failure().is_none().then(|| decode(&step, handles));
                 undo(&key, result.transpose()?).await
             })
         });
