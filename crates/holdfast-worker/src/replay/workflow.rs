@@ -3,6 +3,7 @@
 //! Each delivery runs the handler from the first line. A step or wait that is already recorded returns its recorded
 //! outcome instead of running again.
 
+mod output;
 mod own_calls;
 pub(crate) mod step_builder;
 
@@ -14,13 +15,13 @@ use job_core::limits::DELAY_SECONDS_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::handle_scope::HandleSource;
 use crate::client::part::{Part, PartType, Wait, WaitKind};
-use crate::replay::child::{CheckedGather, Child, ChildError, check_name, child_failed, reject_lost};
+use crate::replay::child::{CheckedGather, Child, ChildError, check_name, child_failed};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::{PendingCall, admit};
 use crate::replay::slot::{Outcome, Request, timed_out};
 use crate::replay::step_state::StepOptions;
+use crate::replay::workflow::output::decode;
 use crate::replay::workflow::step_builder::StepBuilder;
 use crate::values::error::{JobError, whole_seconds};
 
@@ -95,9 +96,11 @@ impl<'a> Workflow<'a> {
     }
 
     /// Runs the due [undos](StepBuilder::undo) in reverse order. First the steps that have begun finish, and the open
-    /// children are cancelled and end. Every other pending call fails permanently as `rolled_back`.
+    /// children are cancelled and end. Every other pending call then fails permanently as `rolled_back`, and so do the
+    /// calls that those branches go on to make. The rollback returns last, when the handler is at rest.
     ///
-    /// Dropping the call does not interrupt the rollback. The handler may go on afterwards.
+    /// The handler may go on afterwards. Dropping the call does not interrupt the rollback, so the handler's next calls
+    /// then fail as `rolled_back` too.
     pub async fn rollback(self) -> Result<(), JobError> {
         let job = self.job;
         admit(job, "rollback").await?;
@@ -379,15 +382,6 @@ impl fmt::Debug for Workflow<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Workflow({}/{})", self.job.queue(), self.job.id())
     }
-}
-
-fn decode<T: DeserializeOwned>(part: &Part, handles: &HandleSource) -> Result<T, JobError> {
-    reject_lost(part)?;
-    let (output, _) = handles.enter(|| part.output());
-    output.map_err(|error| {
-        let message = format!("cannot decode the {} {}: {error}", part.part_type, part.name);
-        JobError::permanent("invalid_output", message)
-    })
 }
 
 fn new_wait(name: &str, awaited: WaitKind, limit: Option<Duration>) -> Result<Wait, JobError> {

@@ -11,9 +11,10 @@ use serde::de::DeserializeOwned;
 use crate::client::part::{Part, UNDO};
 use crate::replay::job::Claimed;
 use crate::replay::pending_call::{PendingCall, admit};
+use crate::replay::run::undo::{StepCode, UndoCode};
 use crate::replay::slot::{Request, Role};
 use crate::replay::step_state::StepOptions;
-use crate::replay::undo::{StepCode, UndoCode};
+use crate::replay::workflow::output::decode;
 use crate::values::error::JobError;
 use crate::values::recorded::Recordable;
 use crate::values::retry::Backoff;
@@ -59,6 +60,9 @@ impl<'a> StepBuilder<'a> {
     /// `undo:NAME`, with the options that were set before. It does not run if the step has failed permanently.
     ///
     /// `undo` gets its own idempotency key, and the step's result. There is none if the step ran out of attempts.
+    ///
+    /// The handler's pending calls stay pending during the undos. If an undo runs for 10 seconds or a third of its
+    /// timeout, they fail, so that their branches free a semaphore or lock that the undo may need.
     pub fn undo<T: DeserializeOwned + 'static>(
         self,
         undo: impl AsyncFn(&str, Option<T>) -> Result<(), JobError> + Send + Sync + 'static,
@@ -68,10 +72,7 @@ impl<'a> StepBuilder<'a> {
             let shared = Arc::clone(&shared);
             Box::pin(async move {
                 let (undo, handles) = &*shared;
-                let result = step
-                    .recorded_failure()
-                    .is_none()
-                    .then(|| super::decode(&step, handles));
+                let result = step.recorded_failure().is_none().then(|| decode(&step, handles));
                 undo(&key, result.transpose()?).await
             })
         });
