@@ -366,6 +366,27 @@ describe("a step with an undo", { concurrency: true }, () => {
     });
   }
 
+  const timeouts = { step: [{ timeoutSeconds: 1 }, {}], job: [{}, { timeoutSeconds: 1 }] };
+  for (const [owner, [ofStep, ofJob]] of Object.entries(timeouts)) {
+    test(`is undone only after an attempt that has outlasted the ${owner}'s timeout has ended`, async (t) => {
+      const [booked, effects] = [gate(), []];
+      const proxy = await behindProxy((call, forward) => {
+        if (call.fields.steps?.includes("undo:book")) sleep(100).then(booked.open);
+        return forward();
+      });
+
+      const { job, start } = await submitted(t, async ({ steps, attempt }) => {
+        const book = () => (attempt === 1 ? booked.then(() => effects.push("book")) : undefined);
+        await steps.run("book", book, { ...ofStep, maxAttempts: 1, undo: () => effects.push("undo") }).catch(() => {});
+        await steps.rollback();
+      }, ofJob, { client: proxy.client });
+      start();
+      await job.result(LIMIT);
+
+      assert.deepEqual(effects, ["book", "undo"]);
+    });
+  }
+
   test("shares the request for its mark with the steps that begin beside it", async (t) => {
     const proxy = await behindProxy();
     const { worker } = await submitted(t, ({ steps }) => Promise.all(["a", "b"].map((name) => steps.run(name, () => {}, { undo() {} }))), {}, { client: proxy.client });
@@ -373,6 +394,18 @@ describe("a step with an undo", { concurrency: true }, () => {
 
     assert.deepEqual(proxy.calls.filter(({ fields }) => fields.mark).map(({ fields }) => fields.mark), [["a", "b"]]);
   });
+});
+
+test("a branch that catches rolled_back for ever stops the job", async (t) => {
+  const { worker, job } = await submitted(t, async ({ steps }) => {
+    const insist = async () => {
+      for (let turn = 0; ; turn++) await steps.signal(`answer-${turn}`).catch(() => {});
+    };
+    await Promise.all([insist(), steps.rollback()]);
+  });
+  await worker.drain();
+
+  await assert.rejects(job.result(0), { code: "stuck_handler" });
 });
 
 test("a workflow with an unknown option fails when it is registered", () => {

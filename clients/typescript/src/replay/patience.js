@@ -108,3 +108,13 @@ export function suspensionDelayMillis(late, { hasReachedLate, isInIo }) {
   if (late && !hasReachedLate) return 2 * late.millis + IDLE_MILLIS;
   return late || isInIo ? IDLE_MILLIS : 0;
 }
+
+/**
+ * Returns how long an undo runs before the parked calls are released, because it may be queued for a limiter that their branches hold.
+ * @param {import("./link.js").Attempt} attempt
+ * @param {number} [timeoutSeconds] The step's own timeout.
+ */
+export function undoDelayMillis({ claim, timeout }, timeoutSeconds) {
+  const jobMillis = timeout?.leftMillis() ?? (claim.timeout_seconds ?? Infinity) * 1000;
+  return Math.max(Math.min(CATCH_UP_MILLIS, jobMillis / 3, ((timeoutSeconds ?? Infinity) * 1000) / 3), 0);
+}

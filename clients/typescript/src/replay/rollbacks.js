@@ -1,8 +1,10 @@
 // Runs the due undos of a job, for `steps.rollback` or after a cancel.
 
+import { clearTimeout, setTimeout } from "node:timers";
 import { Permanent, Suspended } from "../values/errors.js";
 import { at, placeOf } from "./order.js";
-import { CANCEL_RECORD, UNDO_PREFIX, outputOf, restore } from "./parts.js";
+import { CANCEL_RECORD, UNDO_PREFIX, keyOf, outputOf, restore } from "./parts.js";
+import { CATCH_UP_MILLIS, undoDelayMillis } from "./patience.js";
 import { Step } from "./step.js";
 
 /** @type {import("./parts.js").Wait} */
@@ -35,8 +37,13 @@ export class Rollbacks {
     this.#run.overtakers++;
 
     await (this.#last = this.#last.then(async () => {
-      if (!this.#parts.get("step", done)) await this.#undoAll();
+      const release = () => this.#run.release(call);
+      // A replay releases the calls at once, because a branch that an earlier run released early may have recorded another rollback.
+      if (this.#parts.get("step", done)) release();
+      else await this.#undoAll(release);
+
       await this.#record(done);
+      await this.#run.releaseUntilRest(call);
     }));
     return { place: -Infinity };
   }
@@ -44,8 +51,10 @@ export class Rollbacks {
   /** Runs the due undos of a cancelled job while its handler is parked, and then ends the run. */
   async cancel() {
     const message = "the job was cancelled";
-    if (this.#parts.marks.size > 0) await this.#undoAll(CANCEL_RECORD);
-    this.#run.halt({ error: new Permanent("cancelled", message), raised: new Suspended(message) });
+    const raised = new Suspended(message);
+
+    if (this.#parts.marks.size > 0) await this.#undoAll(() => this.#run.leave(raised), CANCEL_RECORD);
+    this.#run.halt({ error: new Permanent("cancelled", message), raised });
   }
 
   /** Resolves when no step runs, each marked step has its outcome, and the job's children have been cancelled and have ended. */
@@ -60,8 +69,11 @@ export class Rollbacks {
     })());
   }
 
-  /** @param {string} [record] The step to record before the first undo. */
-  async #undoAll(record) {
+  /**
+   * @param {() => void} release Rejects the parked calls, whose branches may hold a limiter that an undo needs.
+   * @param {string} [record] The step to record before the first undo.
+   */
+  async #undoAll(release, record) {
     const run = this.#run;
     await run.until(() => run.undos.undeclared === undefined || !run.isCatchingUp());
     const { undeclared } = run.undos;
@@ -73,17 +85,54 @@ export class Rollbacks {
     if (record) await this.#record(record);
 
     const steps = [...this.#parts.marks].flatMap((name) => this.#parts.get("step", name) ?? []);
-    for (const step of steps.sort((a, b) => placeOf(b) - placeOf(a))) await this.#undo(step);
+    for (const step of steps.sort((a, b) => placeOf(b) - placeOf(a))) {
+      await this.#awaitCodeOf(step.name);
+      await this.#undo(step, release);
+    }
   }
 
-  /** @param {import("../index.js").PartRecord} step */
-  #undo(step) {
+  /**
+   * Resolves when no attempt of a step is running in this worker. An attempt that has timed out could have its effect after the undo.
+   * @param {string} name
+   */
+  async #awaitCodeOf(name) {
+    const { attempt, states } = this.#delivery;
+    const key = keyOf(attempt.claim, name);
+    const running = () => attempt.handling.runningCode?.of(key) ?? [];
+    if (running().length === 0) return;
+    Promise.allSettled(running()).then(this.#run.wake);
+
+    // The wait counts as a step with a timeout of its own, so that a shorter timeout of the job does not end it.
+    states.begin(UNDO_PREFIX + name, CATCH_UP_MILLIS / 1000);
+    try {
+      await this.#run.hold(() => states.announce());
+      if (await this.#run.within(() => running().length === 0, CATCH_UP_MILLIS)) return;
+    } finally {
+      states.end(UNDO_PREFIX + name);
+    }
+
+    const advice = "replay once it has ended, and make the step end on job.signal";
+    throw new Permanent("undo_failed", `the undo of ${name} cannot begin, because an earlier attempt of the step is still running (try: ${advice})`);
+  }
+
+  /**
+   * @param {import("../index.js").PartRecord} step
+   * @param {() => void} release
+   */
+  #undo(step, release) {
+    const { attempt } = this.#delivery;
     const { undo, settings } = /** @type {import("./undos.js").Declaration} */ (this.#run.undos.declared.get(step.name));
 
     /** @param {string} key */
     const code = async (key) => {
-      await undo(key, step.state === "failed" ? undefined : restore(step, outputOf(step), this.#delivery.attempt.handling.toHandle));
-      return null;
+      const result = step.state === "failed" ? undefined : restore(step, outputOf(step), attempt.handling.toHandle);
+      const timer = setTimeout(release, undoDelayMillis(attempt, settings.timeoutSeconds));
+      try {
+        await undo(key, result);
+        return null;
+      } finally {
+        clearTimeout(timer);
+      }
     };
     return this.#run.ask(UNDO_PREFIX + step.name, "undo", async (call) => at(await new Step(this.#run, this.#delivery, call, code, settings).finish()));
   }

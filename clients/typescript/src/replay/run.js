@@ -94,7 +94,11 @@ export class Run {
   #loaded;
   /** @type {Error | undefined} The error that a new call gets, once the run is stopped or over. */
   #rejection;
+  /** @type {Error | undefined} The error that the handler's new calls get, once it was left while its undos go on. */
+  #leftWith;
   #rejectedCalls = 0;
+  /** @type {Map<Call, number>} The rollbacks that reject the calls they overtake, each with the number of calls it has rejected. */
+  #releasing = new Map();
   #hasEndedUncancelled = false;
   /** Remaining time for which outcomes may be held back in vain. */
   #spareMillis = IO_MILLIS;
@@ -229,7 +233,8 @@ export class Run {
     if (kind !== "undo") this.#noteIfLate(name);
 
     outsideHandler(() => {
-      if (this.#rejection) return void (++this.#rejectedCalls <= REJECTED_CALLS_MAX && this.#reject(call, unwinding(this.#rejection)));
+      const rejection = this.#rejection ?? (kind === "undo" ? undefined : this.#leftWith);
+      if (rejection) return void (++this.#rejectedCalls <= REJECTED_CALLS_MAX && this.#reject(call, unwinding(rejection)));
       this.#noteActivity();
       if (this.ending) call.isAwaited = call.isLate = true;
       work(call).then((outcome) => this.#accept(call, outcome), (error) => this.#fail(call, error));
@@ -337,6 +342,51 @@ export class Run {
   }
 
   /**
+   * Resolves to whether a condition has come true within `millis`. The condition's owner must call `wake` when it does.
+   * @param {() => boolean} condition
+   * @param {number} millis
+   */
+  async within(condition, millis) {
+    const deadline = performance.now() + millis;
+    await this.until(() => {
+      this.#patience.wakeIn(POLL_MILLIS);
+      return condition() || this.stop !== undefined || performance.now() > deadline;
+    });
+    return condition();
+  }
+
+  /**
+   * Rejects the calls that a rollback has overtaken, and every further call until the rollback returns.
+   * @param {Call} rollback
+   */
+  release(rollback) {
+    if (rollback.isPending && !this.#releasing.has(rollback)) this.#releasing.set(rollback, 0);
+    this.wake();
+  }
+
+  /**
+   * Releases the overtaken calls, and resolves when the handler is at rest. A branch that was queued for a limiter has then made its call too.
+   * @param {Call} rollback
+   */
+  async releaseUntilRest(rollback) {
+    const deadline = performance.now() + CATCH_UP_MILLIS;
+    this.release(rollback);
+
+    const isAtRest = () => this.ending !== undefined || this.#activity.ios === 0 || !this.#patience.waitsFor(IDLE_MILLIS);
+    await this.until(() => isAtRest() || performance.now() > deadline);
+    if (!isAtRest()) this.#giveUpReleasing(rollback);
+  }
+
+  /**
+   * Unwinds the handler of a cancelled job, while its undos go on.
+   * @param {Error} error
+   */
+  leave(error) {
+    this.#leftWith ??= error;
+    for (const call of this.#calls) if (call.kind !== "undo") this.#reject(call, unwinding(this.#leftWith));
+  }
+
+  /**
    * Ends the run with an error, whatever the handler does from now on.
    * @param {Stop} stop
    */
@@ -415,6 +465,7 @@ export class Run {
 
   #turn() {
     if (this.order.next) return this.#handOver();
+    if (this.#releaseOvertaken()) return;
     if (this.#abandoned.length > 0) return this.#recordAbandoned();
     if (!this.#checkReceives()) return;
 
@@ -443,7 +494,7 @@ export class Run {
 
   #handOver() {
     const { call, outcome } = /** @type {NonNullable<Order["next"]>} */ (this.order.next);
-    if (!this.#checkReceives() || (!this.ending && this.#holdsBack(call, outcome))) return;
+    if (this.#releaseOvertaken() || !this.#checkReceives() || (!this.ending && this.#holdsBack(call, outcome))) return;
 
     this.order.advance();
     this.#noteActivity();
@@ -454,7 +505,7 @@ export class Run {
 
     this.#activity.outcomes.push(call.name);
     if (outcome.part?.type === "signal" && !this.ending) this.readSignals.add(outcome.part.name);
-    if (call.kind === "rollback") this.#endRollback();
+    if (call.kind === "rollback") this.overtakers--;
     if ("error" in outcome) return this.#reject(call, outcome.error, outcome.code);
 
     this.#remove(call);
@@ -499,13 +550,33 @@ export class Run {
     });
   };
 
-  #endRollback() {
-    this.overtakers--;
-    for (const call of this.#calls) {
-      if (call.isUndoing) continue;
+  /** Rejects the overtaken calls, if a rollback is releasing them. Returns whether there were any. */
+  #releaseOvertaken() {
+    if (this.#releasing.size === 0 || this.#rejection) return false;
+    const [[rollback, count]] = this.#releasing;
+    const overtaken = [...this.#calls].filter((call) => !call.isUndoing);
+    if (overtaken.length === 0) return false;
+
+    this.#noteActivity();
+    if (count > REJECTED_CALLS_MAX) {
+      this.#giveUpReleasing(rollback);
+      return true;
+    }
+
+    this.#releasing.set(rollback, count + overtaken.length);
+    this.#drive();
+    for (const call of overtaken) {
       call.isAwaited = true;
       this.#reject(call, unwinding(new Permanent("rolled_back", `a rollback has overtaken the call ${call.name}`)));
     }
+    return true;
+  }
+
+  /** @param {Call} rollback */
+  #giveUpReleasing(rollback) {
+    const message = `a branch keeps making calls after rolled_back, so ${rollback.name} cannot return (try: let that error end the branch)`;
+    this.#releasing.delete(rollback);
+    this.forbid(rollback.name, new Permanent("stuck_handler", message));
   }
 
   /** Stops a run in which a message could overtake another event, or go to the loser of a race. Returns whether the run goes on. */
@@ -751,6 +822,7 @@ export class Run {
   #remove(call) {
     this.#calls.delete(call);
     if (call.kind === "rollback") this.#rollbacks--;
+    this.#releasing.delete(call);
     call.isPending = false;
     call.onSettled();
   }

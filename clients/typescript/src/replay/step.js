@@ -137,15 +137,20 @@ export class Step {
   /** @param {string} key */
   async #execute(key) {
     const { attempt } = this.#delivery;
-    const { timeoutSeconds, signal } = this.#settings;
+    const { timeoutSeconds, signal, hasUndo } = this.#settings;
     const { name, attempts, checkpoint = null } = this.#state;
 
     const controller = timeoutSeconds ? new AbortController() : undefined;
     const signals = [controller?.signal, signal].filter((each) => each !== undefined);
     const step = { name, hasEnded: false, attempt: attempts + 1, checkpoint, signal: signals.length > 0 ? AbortSignal.any([attempt.signal, ...signals]) : undefined };
 
+    const start = () => {
+      const running = inScope({ attempt, run: this.#run, step }, () => this.#code.call(undefined, key));
+      if (hasUndo) attempt.handling.runningCode?.add(key, running);
+      return running;
+    };
+
     try {
-      const start = () => inScope({ attempt, run: this.#run, step }, () => this.#code.call(undefined, key));
       return await (controller && timeoutSeconds ? this.#withinTimeout(start, timeoutSeconds, controller) : start());
     } finally {
       step.hasEnded = true;

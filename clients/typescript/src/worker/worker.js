@@ -6,6 +6,7 @@ import { toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { Task } from "../client/task.js";
 import { Kept } from "../replay/kept.js";
+import { RunningCode } from "../replay/undos.js";
 import { checkFields, checkOptions } from "../values/rules.js";
 import { word } from "../values/text.js";
 import { toSeconds } from "../values/time.cjs";
@@ -31,6 +32,7 @@ export class Worker {
   #keptResults = new Kept();
   /** @type {Kept<import("../index.js").PartRecord[]>} */
   #keptParts = new Kept();
+  #runningCode = new RunningCode();
   /** @type {import("../values/recorded.js").ToHandle} */
   #toHandle = (job) => handleOf(this.#client, job);
   /** @type {import("./engine.js").Options} */
@@ -132,7 +134,7 @@ export class Worker {
     checkFields({ max_attempts: maxAttempts });
     checkVersions(kind, versions, routes);
 
-    const kept = { keptResults: this.#keptResults, keptParts: this.#keptParts };
+    const kept = { keptResults: this.#keptResults, keptParts: this.#keptParts, runningCode: this.#runningCode };
     const handling = { isWorkflow, output, bigints, ...kept, toHandle: this.#toHandle };
     routes.push({ kind, handler, versions, decode, timeoutSeconds, maxAttempts, backoff: backoff && toFields(backoff), ...handling });
   }
