@@ -5,9 +5,9 @@
 // the two: code that runs because of a rejection is a "reaction", and any other code that still awaits a promise is
 // running independently.
 //
-// Before the rejection there are only signs of I/O: a `fetch` request, or a promise that is awaited right after its
-// creation. The promise of an async function or of `Promise.all` shows no such sign, because other promises are created
-// inside the call first.
+// Before the rejection there are only signs of I/O: a `fetch` request, or a promise that is the first to be awaited
+// since its creation. The promise of an async function or of `Promise.all` shows no such sign, because other promises
+// are awaited inside the call first.
 //
 // A race is a promise that is settled by the reaction to one of several older promises, while the others are pending.
 
@@ -21,7 +21,7 @@ import * as v8 from "node:v8";
  * @property {boolean} [isCounted] Whether the promise is counted in `activity.awaits`.
  * @property {boolean} [isIo] Whether the promise awaits another promise that shows a sign of I/O.
  * @property {any} [parent]
- * @property {Origin} [awaiter] The origin of the promise that awaited this promise right after its creation.
+ * @property {Origin} [awaiter] The origin of the promise that awaits this promise as I/O.
  * @property {number} [serial] The promise's position in the order of creation.
  * @property {Origin} [combinator] The origin of the promise, such as that of `Promise.race`, which this reaction may settle.
  * @property {number} [inputs] Number of pending reactions that may settle the promise.
@@ -37,6 +37,8 @@ let newest;
 /** @type {[Origin?, Origin?]} The origins of the two most recent promises without a parent in the running code, the latest first. */
 const roots = [];
 let created = 0;
+/** The value of `created` when a promise was last awaited. */
+let awaitedAt = 0;
 let followed = 0;
 /** @type {Function | undefined} */
 let removeHooks;
@@ -53,12 +55,13 @@ const HOOKS = {
     const { activity, isReaction } = current;
     // A promise with a parent stands for an `await` or a `then`.
     const isCounted = parent !== undefined && !isReaction;
-    const isIo = isAwaitedAtOnce;
+    const isIo = /** @type {any} */ (parent)?.[ORIGIN]?.serial > awaitedAt;
     activity.awaits += Number(isCounted);
     activity.ios += Number(isIo);
 
     const origin = { activity, isReaction, isCounted, isIo, parent, awaiter: undefined, serial: ++created, combinator: undefined, inputs: 0, outcomes: activity.outcomes.length };
     promise[ORIGIN] = origin;
+    if (parent) awaitedAt = created;
     if (isIo) /** @type {any} */ (parent)[ORIGIN].awaiter = origin;
     linkInput(origin, isAwaitedAtOnce);
   },
@@ -73,6 +76,7 @@ const HOOKS = {
     current.parent = undefined;
   },
   after() {
+    awaitedAt = created;
     current = newest = roots[0] = roots[1] = undefined;
   },
   settled(/** @type {any} */ promise) {
@@ -131,6 +135,7 @@ function followRequests() {
 /** Records that the running code is about to await a library call, which must not count as the handler's I/O. */
 export function noteAwaitOfCall() {
   newest = undefined;
+  awaitedAt = created;
   endIo(current);
 }
 
