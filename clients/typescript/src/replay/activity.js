@@ -61,7 +61,7 @@ const HOOKS = {
 
     const origin = { activity, isReaction, isCounted, isIo, parent, awaiter: undefined, serial: ++created, combinator: undefined, inputs: 0, outcomes: activity.outcomes.length };
     promise[ORIGIN] = origin;
-    if (parent) awaitedAt = created;
+    if (parent !== undefined) awaitedAt = created;
     if (isIo) /** @type {any} */ (parent)[ORIGIN].awaiter = origin;
     linkInput(origin, isAwaitedAtOnce);
   },

@@ -338,7 +338,15 @@ export class Run {
     if (this.#activity.awaits === 0) return false;
 
     const mayBeBusy = this.#activity.ios + this.runningSteps.size > 0 || this.#calls.values().some((call) => call.awaitsAbort);
-    return this.#patience.waitsFor(mayBeBusy || this.#patience.areNeighboursWorking ? CATCH_UP_MILLIS : IDLE_MILLIS);
+    if (mayBeBusy) return this.#patience.waitsFor(CATCH_UP_MILLIS);
+
+    const mayBeQueued = this.#patience.areNeighboursWorking;
+    if (this.#patience.waitsFor(IDLE_MILLIS)) return true;
+    if (!mayBeQueued || !this.#patience.waitsFor(CATCH_UP_MILLIS)) return false;
+
+    // A stopping worker hands the job over, instead of waiting for other jobs to release a limiter.
+    if (this.#attempt.isStopping) this.halt({ error: new Snooze(0), raised: new Suspended("the job goes on in another delivery") });
+    return true;
   }
 
   /**
