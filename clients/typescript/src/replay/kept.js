@@ -1,5 +1,5 @@
-// What a worker keeps for jobs that may return to it: their recorded parts, and step results that the server had no
-// capacity to store.
+// What a worker keeps for jobs that may return to it: their recorded parts, step results that the server had no
+// capacity to store, and the code of steps that is still running.
 
 const BYTES_MAX = 64 * 1024 * 1024;
 /** Bytes counted for each entry in addition to its JSON, which limits the number of small entries. */
@@ -35,5 +35,32 @@ export class Kept {
     this.#entries.delete(key);
     this.#bytes -= entry?.bytes ?? 0;
     return entry?.value;
+  }
+}
+
+/** The running code of steps with undos. JavaScript cannot stop a function, so the code may outlast its attempt and its delivery. */
+export class RunningCode {
+  /** @type {Map<string, Set<Promise<unknown>>>} By the step's idempotency key. */
+  #running = new Map();
+
+  /** @param {string} key */
+  of(key) {
+    return [...(this.#running.get(key) ?? [])];
+  }
+
+  /**
+   * Lists an attempt's code until its promise settles.
+   * @param {string} key
+   * @param {Promise<unknown>} code
+   */
+  add(key, code) {
+    const attempts = this.#running.get(key) ?? new Set();
+    this.#running.set(key, attempts.add(code));
+
+    const forget = () => {
+      attempts.delete(code);
+      if (attempts.size === 0) this.#running.delete(key);
+    };
+    code.then(forget, forget);
   }
 }

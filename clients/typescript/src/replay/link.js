@@ -75,7 +75,7 @@
  * @property {import("../values/recorded.js").ToHandle} [toHandle]
  * @property {import("./kept.js").Kept<import("./kept.js").Result>} [keptResults] By the step's key.
  * @property {import("./kept.js").Kept<import("../index.js").PartRecord[]>} [keptParts] By the job's queue, id and digest.
- * @property {import("./undos.js").RunningCode} [runningCode]
+ * @property {import("./kept.js").RunningCode} [runningCode]
  */
 
 /**

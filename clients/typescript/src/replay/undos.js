@@ -3,34 +3,7 @@
 import { UNDO_PREFIX } from "./parts.js";
 
 /** @typedef {import("./call.js").Call} Call */
-/** @typedef {{ undo(key: string, result: any): unknown, settings: import("./step.js").Settings }} Declaration `settings` are those of the step. */
-
-/** The running code of steps with undos. JavaScript cannot stop a function, so the code may outlast its attempt and its delivery. */
-export class RunningCode {
-  /** @type {Map<string, Set<Promise<unknown>>>} By the step's idempotency key. */
-  #running = new Map();
-
-  /** @param {string} key */
-  of(key) {
-    return [...(this.#running.get(key) ?? [])];
-  }
-
-  /**
-   * Lists an attempt's code until its promise settles.
-   * @param {string} key
-   * @param {Promise<unknown>} code
-   */
-  add(key, code) {
-    const attempts = this.#running.get(key) ?? new Set();
-    this.#running.set(key, attempts.add(code));
-
-    const forget = () => {
-      attempts.delete(code);
-      if (attempts.size === 0) this.#running.delete(key);
-    };
-    code.then(forget, forget);
-  }
-}
+/** @typedef {{ undo(key: string, result: any): unknown, settings: { timeoutSeconds?: number } }} Declaration `settings` are those of the step. */
 
 export class Undos {
   /** @type {Map<string, Declaration>} By the name of the step. */
