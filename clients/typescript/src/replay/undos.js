@@ -3,7 +3,7 @@
 import { UNDO_PREFIX } from "./parts.js";
 
 /** @typedef {import("./call.js").Call} Call */
-/** @typedef {{ undo(key: string, result: any): unknown, settings: object }} Declaration `settings` are those of the step. */
+/** @typedef {{ undo(key: string, result: any): unknown, settings: { timeoutSeconds?: number } }} Declaration `settings` are those of the step. */
 
 export class Undos {
   /** @type {Map<string, Declaration>} By the name of the step. */
