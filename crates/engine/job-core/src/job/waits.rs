@@ -9,7 +9,7 @@ use super::{EventRefusal, Job, Moment, State, Verdict};
 use crate::limits::CLAIMED_WAITS_MAX;
 use crate::timeline::EventKind;
 use crate::workflow::WaitSet;
-use crate::{PartName, PendingWait, Wait, WaitFor, Word, legacy};
+use crate::{PartName, PendingWait, SAFE_DEFAULTS_LEVEL, Wait, WaitFor, Word, legacy};
 
 /// Minimum amount by which the state clock must outrun the wall clock before wait deadlines are moved earlier. A
 /// smaller difference is treated as rounding, or as clock skew between two nodes.
@@ -212,8 +212,9 @@ impl Job {
             if now.level >= legacy::LEVEL_23 {
                 self.change_workflow(|workflow| workflow.run.woken_by = Some(cause.name.clone()));
             }
-        } else if cause.is_for_retry() && self.marks().contains(&cause.name) {
-            // The step may have had its effect, so a run that does not reach it has changed its path.
+        } else if cause.is_for_retry() && now.level >= SAFE_DEFAULTS_LEVEL {
+            // A failed attempt may have had its effect, so a run that does not reach the step has changed its path.
+            // Below level 27, a job does not store the step.
             self.change_workflow(|workflow| workflow.run.woken_by = Some(cause.name.clone()));
         }
 

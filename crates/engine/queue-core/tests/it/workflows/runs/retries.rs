@@ -197,3 +197,17 @@ fn a_path_change_is_reported_once_for_each_pair() {
 
     assert_eq!(world.events(EventKind::PathChanged), 2);
 }
+
+#[test]
+fn the_next_run_must_reach_the_step_whose_retry_has_woken_the_job() {
+    for (level, expected) in [
+        (queue_core::legacy::LEVEL_26, None),
+        (queue_core::LEVEL, Some("book")),
+    ] {
+        let mut world = World::running_at_level(level);
+        world.report(retry("book", 1, 60));
+        world.wait_for(&[for_retry("book")]);
+        world.apply(&Op::Pass(60));
+        assert_eq!(world.see(PARENT).unwrap().woken_by.as_deref(), expected);
+    }
+}

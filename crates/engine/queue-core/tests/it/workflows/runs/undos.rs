@@ -248,19 +248,6 @@ fn an_undo_that_keeps_crashing_quarantines_the_job() {
 }
 
 #[test]
-fn the_next_run_must_reach_a_marked_step_whose_retry_has_woken_the_job() {
-    for (mut world, expected) in [(World::charged(), Some("book")), (World::running(), None)] {
-        if expected.is_some() {
-            world.mark(PARENT, &["book"]);
-        }
-        world.report(retry("book", 1, 60));
-        world.wait_for(&[for_retry("book")]);
-        world.apply(&Op::Pass(60));
-        assert_eq!(world.see(PARENT).unwrap().woken_by.as_deref(), expected);
-    }
-}
-
-#[test]
 fn no_wait_of_the_handler_ends_after_the_cancel() {
     let mut world = World::charged();
     world.cancel(PARENT);
