@@ -222,7 +222,7 @@ export type ChosenIssuer = {
 
 /** A job that is leased to a worker. A plain message has only the required fields and the payload. */
 export type ClaimedJob = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   attempt: number;
   /** The waits between attempts. */
@@ -242,12 +242,12 @@ export type ClaimedJob = {
   body?: string;
   /** Whether the worker should stop */
   cancel: boolean;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   checkpoint: string | null;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   /** Number of times the job has continued with a follow-up of its own id */
   continuations?: number | null;
@@ -323,10 +323,14 @@ export type ClaimedJob = {
   schedule?: string | null;
   /** The time of the tick that submitted it, or of the call that ran the schedule */
   scheduled_at?: string | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   /** The steps that have begun and have no outcome yet */
   steps?: ClaimedStep[];
   timeout_seconds?: number | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
@@ -783,7 +787,7 @@ export type Finding = {
 };
 
 /** The kind of problem that a finding reports; later versions add codes */
-export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_expired" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "deliveries_dropped" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "path_changed" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
+export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_expired" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "deliveries_dropped" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "long_cancel" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
 
 /** The severity of a finding. critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
@@ -935,7 +939,7 @@ export type IssuerList = {
 
 /** A job and its current state. */
 export type Job = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   attempt: number;
   /** The waits between attempts. */
@@ -951,11 +955,11 @@ export type Job = {
   } | null;
   /** Submissions that ran nothing, because this job holds their unique key in quarantine */
   blocked_submissions?: number | null;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   /** Number of times the job has continued with a follow-up of its own id */
   continuations?: number | null;
@@ -1017,8 +1021,12 @@ export type Job = {
   schedule?: string | null;
   /** The time of the tick that submitted it, or of the call that ran the schedule */
   scheduled_at?: string | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeout_seconds?: number | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
@@ -1040,6 +1048,8 @@ export type JobAction = "run" | "cancel" | "replay" | "discard";
 
 /** An action on `jobs`, or on all jobs that match `filter` */
 export type JobActionRequest = {
+  /** Makes a replay let the next run of each workflow depart from its recorded path */
+  accept_path?: boolean | null;
   /** The action to apply to the jobs */
   action: BulkJobAction;
   /** The filter that was counted */
@@ -1122,7 +1132,7 @@ export type JobCriteria = {
 
 /** The fields of a job that only a parent or a child has. */
 export type JobDetail = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   account: string;
   /** The actions that the job's state allows */
@@ -1141,13 +1151,13 @@ export type JobDetail = {
     /** The longest wait, up to 7 days; by default 900, or the first if that is longer */
     max_seconds?: number | null;
   } | null;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Seconds since the job's last event */
   changed_seconds_ago: number;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   created: string;
   /** The code of the job's last error, even if `reason` is `max_attempts` */
@@ -1190,6 +1200,8 @@ export type JobDetail = {
   running?: RunningAttempt | null;
   /** The schedule that submitted the job */
   schedule?: string | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: JobState;
   /** The name of the account, if it is managed */
   tenant?: string | null;
@@ -1197,6 +1209,8 @@ export type JobDetail = {
   timeout_seconds?: number | null;
   /** Time from the job's creation to its end */
   took_millis?: number | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
@@ -1317,18 +1331,18 @@ export type JobResultState = "reserved" | "saved";
 
 /** The fields of a job that only a parent or a child has. */
 export type JobRow = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   account: string;
   age_seconds: number;
   attempt: number;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Seconds since the job's last event */
   changed_seconds_ago: number;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   created: string;
   /** The code of the job's last error, even if `reason` is `max_attempts` */
@@ -1350,9 +1364,13 @@ export type JobRow = {
   /** Only with `reveal` */
   revealed?: JobExcerpt | null;
   running?: RunningAttempt | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: JobState;
   /** The name of the account, if it is managed */
   tenant?: string | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
@@ -1382,7 +1400,7 @@ export type JobStretchState = "waits" | "holds" | "silent" | "delayed" | "quaran
 
 /** A job with its history. */
 export type JobWithTimeline = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   attempt: number;
   /** The waits between attempts. */
@@ -1400,11 +1418,11 @@ export type JobWithTimeline = {
   blocked_submissions?: number | null;
   /** The payload, if it is any other text */
   body?: string;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   /** Number of times the job has continued with a follow-up of its own id */
   continuations?: number | null;
@@ -1474,9 +1492,13 @@ export type JobWithTimeline = {
   schedule?: string | null;
   /** The time of the tick that submitted it, or of the call that ran the schedule */
   scheduled_at?: string | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeline: TimelineEvent[];
   timeout_seconds?: number | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
@@ -2106,6 +2128,8 @@ export type ParentJob = {
 
 /** A step, a child, a signal, a timer or a read message of a job. */
 export type Part = {
+  /** The channel of the message that has ended a select */
+  channel?: string | null;
   /** Null for a child that is queued, running or waiting */
   ended: string | null;
   /** The last error of a child, or the error of a failed step */
@@ -2130,6 +2154,8 @@ export type Part = {
   queue?: string | null;
   /** The order in which steps, signals and timers were recorded, from 1; none if the stored part has no position */
   sequence?: number | null;
+  /** The signal that has ended a select. The value is the output of the signal's own part */
+  signal?: string | null;
   /** The time at which a step's code or a wait began, a child was added, or a signal arrived */
   started: string;
   /** The state of a child; `succeeded` or `failed` for a step, and `succeeded` for a signal that was received */
@@ -2684,7 +2710,7 @@ export type ReplayProgress = {
 
 /** A job that runs again */
 export type ReplayedJob = {
-  /** True from a replay after the error `diverged` until it next records or waits */
+  /** True from a replay with `accept_path` until the job next records or waits */
   accepts_divergence?: boolean | null;
   attempt: number;
   /** The waits between attempts. */
@@ -2700,11 +2726,11 @@ export type ReplayedJob = {
   } | null;
   /** Submissions that ran nothing, because this job holds their unique key in quarantine */
   blocked_submissions?: number | null;
-  /** True from the cancel of a job with `cleanup` until the job ends */
+  /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
   children?: ChildCounts | null;
-  /** True if a cancel without `force` lets the job's handler clean up */
+  /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   /** Number of times the job has continued with a follow-up of its own id */
   continuations?: number | null;
@@ -2774,8 +2800,12 @@ export type ReplayedJob = {
   schedule?: string | null;
   /** The time of the tick that submitted it, or of the call that ran the schedule */
   scheduled_at?: string | null;
+  /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
+  skipped_undos?: string[] | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeout_seconds?: number | null;
+  /** The steps whose undos a cancel would run, or has yet to run. Empty if a cancelled job has nothing left to undo; not in lists */
+  undos?: string[] | null;
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
@@ -3326,8 +3356,10 @@ export type SourceList = {
 export type StoredParts = {
   /** True if the job was cancelled: no further step should begin */
   cancel?: boolean | null;
-  /** True if the job was cancelled, and its handler should clean up */
+  /** True if the job was cancelled, and its undos must run */
   cancelling?: boolean | null;
+  /** The steps in `mark` that are marked now. A cancelled job marks no step that has not begun */
+  marked?: string[] | null;
   parts: Part[];
 };
 
@@ -3541,7 +3573,7 @@ export type UnmanagedAccount = {
 export type WaitState = {
   /** True if the lease stays although the job was cancelled */
   cancel?: boolean | null;
-  /** True if the job was cancelled, and its handler should clean up */
+  /** True if the job was cancelled, and its undos must run */
   cancelling?: boolean | null;
   /** The names of the waits of a set that are over */
   over?: string[] | null;
@@ -3553,10 +3585,14 @@ export type WaitState = {
 
 /** A wait of a suspended job */
 export type WaitingFor = {
-  for: "time" | "signal" | "children" | "room" | "retry" | "message";
+  /** The channels of a select */
+  channels?: string[] | null;
+  for: "time" | "signal" | "children" | "room" | "retry" | "message" | "select";
   name: string;
   /** The awaited signal, if its name differs from the wait's name, or the channel of a message */
   of?: string | null;
+  /** The signals of a select */
+  signals?: string[] | null;
   since: string;
   /** The time at which the wait times out. For a wait that is not in a set, server downtime extends this time */
   until: string;

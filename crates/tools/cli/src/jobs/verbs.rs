@@ -243,7 +243,11 @@ impl Verb {
                 Some(job) => {
                     job.confirm_end(session, "cancel", !*force, targets.yes)?;
                     let job = job.send::<CancelJob>(session, &CancelInput { force: *force })?;
-                    let text = printed::cancelled(&job, &tenant_option(session));
+                    let text = if *force {
+                        printed::with_skipped_undos(&job)
+                    } else {
+                        printed::cancelled(&job, &tenant_option(session))
+                    };
                     Ok(Output::new("jobs.cancel", text, job.document))
                 }
                 None if *force => Err(usage("--force applies to one job", "name it as QUEUE/ID")),

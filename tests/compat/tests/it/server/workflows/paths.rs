@@ -45,5 +45,12 @@ fn each_form_of_replay_accepts_a_changed_path_only_with_the_option() -> Result<(
             check_equal(&claim.job["accepts_divergence"], &expected)?;
         }
     }
-    Ok(())
+
+    let both = json!({ "accept_path": true, "fresh": true });
+    caller.refused(
+        "POST /jobs/flows/a/replay",
+        &both,
+        "400 invalid",
+        "cannot be combined",
+    )
 }

@@ -39,7 +39,6 @@ POST a/wait | {"any":[{"name":"x","for":"select"}]} | 400 invalid | A select nam
 POST a/wait | {"any":[{"name":"x","for":"select","channels":["y"],"signals":["y"]}]} | 400 invalid | and no name twice
 POST a/wait | {"any":[{"name":"x","for":"select","signals":["y"]},{"name":"z","for":"time"}]} | 400 invalid | A select cannot be combined
 POST a/wait | {"any":[{"name":"x","for":"time","signals":["y"]}]} | 400 invalid | Only a select has
-POST a/replay | {"accept_path":true,"fresh":true} | 400 invalid | accept_path cannot be combined
 POST a/heartbeat | {"checkpoint_step":"x"} | 400 invalid | checkpoint_step needs a checkpoint.
 POST a/heartbeat | {"step_timeout_seconds":0} | 400 invalid | step_timeout_seconds must be
 POST a/succeed | {"keep_options":true} | 400 invalid | keep_options needs "continue": true.

@@ -109,7 +109,7 @@ fn a_failed_step_is_read_back_until_a_replay_clears_it() -> Result<()> {
             "fail",
             json!({ "class": "permanent", "code": "diverged", "message": "why" }),
         )?;
-        caller.done("POST /jobs/flows/a/replay", &json!({}))?;
+        caller.done("POST /jobs/flows/a/replay", &json!({ "accept_path": true }))?;
     }
     server.kill()?;
     server.restart()?;

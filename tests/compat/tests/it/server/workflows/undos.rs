@@ -98,7 +98,7 @@ fn the_undos_of_a_quarantined_job_run_although_another_job_has_taken_its_unique_
     let submit = |id: &str| {
         caller.done(
             &format!("PUT /jobs/flows/{id}"),
-            &json!({ "payload": 1, "unique_key": "order-7" }),
+            &json!({ "payload": 1, "unique_key": "order-7", "unique_until": "failed" }),
         )
     };
     submit("a")?;
