@@ -1,4 +1,4 @@
-//! What the API, the command line and the findings show of a job's undos.
+//! The undos of a job, as the API, the command line and the findings show them.
 
 use std::time::Duration;
 
