@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::jobs_snapshot::{Detail, contains};
 use crate::row::{Head, Mark};
-use crate::{Home, Job, JobsSnapshot, Row, Selection, State};
+use crate::{Home, Job, JobsSnapshot, Row, Search, Selection, State};
 
 /// An operator's action on many jobs. Variants are stored by index, so their order must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +81,9 @@ impl JobsSnapshot {
                 && contains(head.id, selection.text.as_bytes())
                 && Detail::read(rest).matches(&selection.filter);
             let found = matches.then(|| Row::read(bytes))?;
+            if !selection.filter.matches_group(&found.job) {
+                return None;
+            }
 
             let order = if let Mark::Quarantined(number) = found.mark {
                 number
@@ -89,6 +92,22 @@ impl JobsSnapshot {
             };
             let stamp = found.job.stamp();
             Some((Pick { order, row, stamp }, found))
+        })
+    }
+
+    /// Returns the unfinished jobs of one queue that match `search`, with their row numbers, from the row `from` on.
+    pub fn unfinished(&self, home: Home, search: &Search, from: usize) -> impl Iterator<Item = (usize, Job)> {
+        (from..self.rows.len()).filter_map(move |row| {
+            let bytes = self.rows.get(row)?.as_ref()?;
+            let (head, rest) = Head::read(bytes);
+            let matches = head.home == home
+                && !head.state.has_ended()
+                && search.state.is_none_or(|state| state == head.state)
+                && head.id.starts_with(search.prefix.as_bytes())
+                && Detail::read(rest).matches(&search.filter);
+
+            let job = matches.then(|| Row::read(bytes).job)?;
+            search.filter.matches_group(&job).then_some((row, job))
         })
     }
 

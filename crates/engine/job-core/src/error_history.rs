@@ -70,7 +70,7 @@ pub(crate) fn error_code<'a>(reason: &'a str, events: impl Iterator<Item = Event
     for event in events {
         if matches!(event.kind, EventKind::Failed | EventKind::LeaseExpired) {
             last = event.word.unwrap_or(event.kind.name());
-        } else if event.kind == EventKind::Quarantined {
+        } else if matches!(event.kind, EventKind::Quarantined | EventKind::HookDue) {
             at_quarantine = last;
         }
     }

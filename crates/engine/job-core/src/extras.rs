@@ -10,8 +10,8 @@ use types::{FreeText, Slot, Timestamp, WallTime};
 
 use crate::workflow::{Arrival, CancelledGroup, Cleanup, EventSource, Inbox, Undos};
 use crate::{
-    Backoff, Carryover, EarlierError, ErrorDetail, ForgetPhase, KeptChild, Lineage, Order, PartName,
-    PathChange, RunState, Seniority, StepState, Word, Workflow,
+    Backoff, Carryover, EarlierError, ErrorDetail, Expiry, Failing, ForgetPhase, KeptChild, Lineage, Order,
+    PartName, PathChange, RunState, Seniority, StepState, Word, Workflow,
 };
 
 /// The optional fields of a job or of its submission.
@@ -67,12 +67,40 @@ pub struct Extras {
     /// End of the message's delay, if the delay does not come from `run_at`. For display only: the message holds the
     /// actual timer.
     pub delayed_until: Option<WallTime>,
+    /// The group of the job's message, kept for lists and filters. This field and the fields below require feature
+    /// level 27.
+    pub group: Option<Box<str>>,
+    /// Time after which no attempt starts, counted from when the job is first due.
+    pub expires_seconds: Option<u32>,
+    /// The end of the lifetime that `expires_seconds` sets. Not set in a submission.
+    pub expiry: Option<Expiry>,
+    /// Whether the job's last worker, or before that its sender, has declared a failure hook for the job's kind.
+    pub has_hook: bool,
+    /// Set while only the failure hook is left to run.
+    pub failing: Option<Failing>,
+    /// State clock time at which the job was quarantined.
+    pub quarantined_at: Option<Timestamp>,
+    /// Set only in a submission that replaces the holder of its unique key.
+    pub replacement: Option<Replacement>,
+}
+
+/// The target of a submission with `replace`.
+///
+/// The message of a job contains the job's id, so a submission can replace only the job whose id it has. If another job
+/// holds the key, the submission is rejected as a conflict, and is then made again with the id of that job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Replacement {
+    /// The submission has the id that its sender chose, and adds a job if the key is free.
+    OwnId,
+    /// The submission has the id of the holder, and is rejected if that job no longer holds the key.
+    HolderId,
 }
 
 /// The point at which a job releases its unique key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UniqueUntil {
-    /// The job holds the key until the job succeeds, is cancelled or is discarded.
+    /// The job holds the key until the job succeeds, is cancelled or is discarded. A job that stores no value has this
+    /// one.
     #[default]
     Ended,
     /// The job releases the key at the latest when first delivered or quarantined, and never takes the key again.
@@ -169,6 +197,13 @@ enum ExtraField {
     Undos(Box<Undos>),
     Arrival(Arrival),
     Selected(EventSource),
+    Group(Box<str>),
+    Expires(u32),
+    Expiry(Expiry),
+    Hook,
+    Failing(Failing),
+    QuarantinedAt(Timestamp),
+    Replacement(Replacement),
 }
 
 /// Returns the stored form of the workflow fields that require feature level 26 or later.
@@ -230,6 +265,11 @@ impl Extras {
             || self.workflow.as_deref().is_some_and(Workflow::needs_workflows_3)
     }
 
+    /// Returns whether a submission has an option that requires feature level 27.
+    pub const fn needs_safe_defaults(&self) -> bool {
+        self.expires_seconds.is_some() || self.has_hook || self.replacement.is_some()
+    }
+
     fn workflow_mut(&mut self) -> &mut Workflow {
         self.workflow.get_or_insert_default()
     }
@@ -241,6 +281,9 @@ impl Extras {
         self.blocked_submissions = 0;
         self.earlier_errors.clear();
         self.delayed_until = None;
+        self.has_hook = false;
+        self.failing = None;
+        self.quarantined_at = None;
     }
 }
 
@@ -288,7 +331,16 @@ impl Serialize for Extras {
         ];
 
         let newer = workflow.map(newer_workflow_fields);
-        let fields = fields.iter().chain(newer.iter().flatten());
+        let newest = [
+            self.group.clone().map(ExtraField::Group),
+            self.expires_seconds.map(ExtraField::Expires),
+            self.expiry.map(ExtraField::Expiry),
+            self.has_hook.then_some(ExtraField::Hook),
+            self.failing.map(ExtraField::Failing),
+            self.quarantined_at.map(ExtraField::QuarantinedAt),
+            self.replacement.map(ExtraField::Replacement),
+        ];
+        let fields = fields.iter().chain(newer.iter().flatten()).chain(&newest);
         fields.flatten().collect::<Vec<_>>().serialize(serializer)
     }
 }
@@ -334,6 +386,13 @@ impl<'de> Deserialize<'de> for Extras {
                 ExtraField::Selected(source) => extras.workflow_mut().selected = Some(source),
                 ExtraField::PathChanges(changes) => extras.workflow_mut().path_changes = changes,
                 ExtraField::CancelledGroups(groups) => extras.workflow_mut().cancelled_groups = groups,
+                ExtraField::Group(group) => extras.group = Some(group),
+                ExtraField::Expires(seconds) => extras.expires_seconds = Some(seconds),
+                ExtraField::Expiry(expiry) => extras.expiry = Some(expiry),
+                ExtraField::Hook => extras.has_hook = true,
+                ExtraField::Failing(failing) => extras.failing = Some(failing),
+                ExtraField::QuarantinedAt(at) => extras.quarantined_at = Some(at),
+                ExtraField::Replacement(target) => extras.replacement = Some(target),
                 ExtraField::OutputOverhead(overhead_bytes) => {
                     extras.output = extras.output.map(|output| Output {
                         overhead_bytes,

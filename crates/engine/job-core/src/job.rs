@@ -7,8 +7,11 @@
 mod cleanup;
 mod continuation;
 mod inbox;
+mod last_failure;
+mod lifetime;
 mod parts;
 mod setback;
+mod state;
 mod steps;
 mod undos;
 mod wait_reason;
@@ -22,8 +25,8 @@ use crate::error_history::{EarlierError, OUT_OF_ATTEMPTS, error_code};
 use crate::flags::Flags;
 use crate::lease::Lease;
 use crate::limits::{
-    CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, SHARED_CLAIM_STEP_BYTES_MAX, UNSUPPORTED_GRACE_SECONDS,
-    UNSUPPORTED_MAX, UNSUPPORTED_SECONDS,
+    CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, HOOK_TIMEOUT_SECONDS, SHARED_CLAIM_STEP_BYTES_MAX,
+    UNSUPPORTED_GRACE_SECONDS, UNSUPPORTED_MAX, UNSUPPORTED_SECONDS,
 };
 use crate::tail::Tail;
 use crate::timeline::{Event, EventKind, Timeline};
@@ -32,9 +35,12 @@ use crate::{
     Backoff, CANCELLED, Checkpoint, ErrorDetail, Extras, Failure, FailureClass, NewJob, SAFE_DEFAULTS_LEVEL,
     Spec, UniqueKey, UniqueUntil, Word, legacy,
 };
+pub use last_failure::{Failing, Hooks};
+pub use lifetime::{EXPIRED, Expiry};
 pub use parts::{PartState, Record};
 pub use setback::LEASE_EXPIRED;
 pub(crate) use setback::Setback;
+pub use state::State;
 pub use wait_reason::{CurrentWait, WaitReason};
 
 /// The error code of an attempt that has exceeded its timeout.
@@ -52,62 +58,6 @@ pub struct Moment {
     pub wall: WallTime,
     /// The feature level, which determines the rules that apply.
     pub level: u32,
-}
-
-/// The lifecycle state of a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum State {
-    /// The job is in its queue, and goes to a worker once it is due.
-    Queued,
-    /// A worker is running the job.
-    Running,
-    /// The job is paused, and is queued again when the wait ends.
-    Waiting,
-    /// The job was set aside, for example after a permanent failure or too many attempts, and does not run again unless
-    /// it is replayed.
-    Quarantined,
-    /// The job completed successfully.
-    Succeeded,
-    /// The job was cancelled.
-    Cancelled,
-    /// The job was discarded, and will not be retried.
-    Discarded,
-}
-
-impl State {
-    /// All states, in the order of their numbers.
-    pub const ALL: [Self; 7] = [
-        Self::Queued,
-        Self::Running,
-        Self::Waiting,
-        Self::Quarantined,
-        Self::Succeeded,
-        Self::Cancelled,
-        Self::Discarded,
-    ];
-
-    /// Returns whether a job in this state has ended, and so no longer has a payload.
-    pub const fn has_ended(self) -> bool {
-        matches!(self, Self::Succeeded | Self::Cancelled | Self::Discarded)
-    }
-
-    /// Returns whether a job in this state is running or will run without manual intervention.
-    pub const fn is_open(self) -> bool {
-        matches!(self, Self::Queued | Self::Running | Self::Waiting)
-    }
-
-    /// Returns the name that clients see.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Queued => "queued",
-            Self::Running => "running",
-            Self::Waiting => "waiting",
-            Self::Quarantined => "quarantined",
-            Self::Succeeded => "succeeded",
-            Self::Cancelled => "cancelled",
-            Self::Discarded => "discarded",
-        }
-    }
 }
 
 /// The action that the queue must take on a job's message after an event.
@@ -158,13 +108,19 @@ pub enum EventRefusal {
     /// The job's unfinished steps have no capacity for another checkpoint.
     #[error("the unfinished steps have too many checkpoints")]
     StepsFull,
-    /// A replay would drop the job's parts while undos are due. This variant and the next are returned since feature
+    /// A replay would drop the job's parts while undos are due. This variant and those below are returned since feature
     /// level 27.
     #[error("undos are due")]
     UndosDue,
     /// A replay would keep the parts of a job that has ended after an undo.
     #[error("the steps were undone")]
     Undone,
+    /// A replay would start an attempt after the job's lifetime.
+    #[error("the job's lifetime is over")]
+    Expired,
+    /// The worker holds the job only to run its failure hook, which has no output and no follow-ups.
+    #[error("only the failure hook is running")]
+    InHook,
 }
 
 /// A background job. Listings decode only the first four fields, see [`JobsSnapshot`](crate::JobsSnapshot).
@@ -252,6 +208,7 @@ impl Job {
             kept_child: None,
             seniority: None,
             forgetting: None,
+            replacement: None,
             ..new.extras
         };
 
@@ -302,7 +259,12 @@ impl Job {
     }
 
     /// Returns the timeout of the current or last attempt: the job's own timeout if set, and otherwise the handler's.
+    /// A failure hook has a fixed timeout.
     pub fn timeout_seconds(&self) -> Option<u32> {
+        if self.is_failing() {
+            return Some(HOOK_TIMEOUT_SECONDS);
+        }
+
         let extras = self.extras();
         extras.timeout_seconds.or(extras.handler_timeout_seconds)
     }
@@ -315,16 +277,15 @@ impl Job {
 
     /// Applies the `max_attempts` of the handler that runs the job, unless the submission set its own limit.
     pub fn limit_attempts(&mut self, of_handler: Option<u16>) {
-        if self.state == State::Running && self.flags.takes_handler_limit {
+        if self.state == State::Running && self.flags.takes_handler_limit && !self.is_failing() {
             self.max_attempts = of_handler.unwrap_or(self.max_attempts);
         }
     }
 
     /// Returns the unique key that the job holds now.
     pub fn held_key(&self) -> Option<&UniqueKey> {
-        let has_failed =
-            self.state == State::Quarantined && self.extras().unique_until == UniqueUntil::Failed;
-        if self.has_ended() || has_failed {
+        let has_failed = self.state == State::Quarantined || self.is_failing();
+        if self.has_ended() || (has_failed && self.extras().unique_until == UniqueUntil::Failed) {
             return None;
         }
 
@@ -449,13 +410,18 @@ impl Job {
         }
 
         self.state = State::Running;
-        self.attempt += 1;
-        self.deliveries = self.deliveries.saturating_add(1);
         self.flags.is_claimed = is_claim;
         self.lost = LeaseLoss::No;
         self.tail.settled_by = None;
-        self.tail.extras.handler_timeout_seconds = None;
         self.is_confirmed = false;
+        if self.is_failing() {
+            self.events.push(EventKind::Delivered, now.wall, 0, worker);
+            return Ok(());
+        }
+
+        self.attempt += 1;
+        self.deliveries = self.deliveries.saturating_add(1);
+        self.tail.extras.handler_timeout_seconds = None;
         self.deliver_steps(now);
 
         // The key stays released even if this delivery is undone, because another job may hold the key by then.
@@ -484,6 +450,9 @@ impl Job {
         self.require_running()?;
 
         self.events.take_back(EventKind::Delivered);
+        if self.is_failing() {
+            return Ok(self.wait_for_hook(0, now));
+        }
         self.attempt -= 1;
         self.deliveries -= 1;
 
@@ -535,6 +504,10 @@ impl Job {
     /// has cleaned up after a cancel, ends as cancelled.
     pub fn succeed(&mut self, result: Option<ResultRef>, now: Moment) -> Result<Verdict, EventRefusal> {
         self.regain(now)?;
+        if self.is_failing() {
+            return Ok(self.end_hook(None, now));
+        }
+
         self.result = result.or(self.result.take());
         self.error = None;
         self.checkpoint = None;
@@ -567,6 +540,9 @@ impl Job {
         now: Moment,
     ) -> Result<Verdict, EventRefusal> {
         self.require_running()?;
+        if self.is_failing() {
+            return Ok(self.fail_hook(&failure, now));
+        }
 
         let class = failure.class;
         let is_cancelled = self.is_cancelling() || self.rejects_new_work(now.level);
@@ -598,6 +574,7 @@ impl Job {
             FailureClass::Unsupported => self.wait_for_other_worker(now),
             FailureClass::Transient => {
                 self.forget_unsupported();
+                self.set_resuming(false);
                 self.failures += 1;
                 if !self.may_try_again(now) && self.interrupt_steps() {
                     return Ok(self.wait(0, EventKind::RetryScheduled, now));
@@ -627,10 +604,16 @@ impl Job {
             return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
         }
 
+        if self.is_failing() {
+            return Ok(self.wait_for_hook(seconds, now));
+        }
+
         self.attempt -= 1;
         self.crashes = 0;
         self.forget_unsupported();
         self.withdraw_steps();
+        // A workflow that is handed over or postponed in the middle of its steps goes on with the same attempt.
+        self.set_resuming(self.has_begun_steps());
 
         // Below level 21, a snooze counts against the limit on deliveries, as a retry does.
         Ok(if now.level >= legacy::LEVEL_21 {
@@ -644,6 +627,11 @@ impl Job {
     /// message.
     pub fn lapse(&mut self, now: Moment) -> Result<Verdict, EventRefusal> {
         self.require_running()?;
+        if self.is_failing() {
+            return Ok(self.lapse_hook(now));
+        }
+
+        self.set_resuming(false);
         self.events
             .push(EventKind::LeaseExpired, now.wall, u64::from(self.attempt), None);
 
@@ -692,7 +680,7 @@ impl Job {
     /// Records that the attempt exceeded its timeout. A timeout is an ordinary transient failure, not a crash.
     pub fn time_out(&mut self, now: Moment) -> Result<Verdict, EventRefusal> {
         let seconds = self.timeout_seconds().unwrap_or_default();
-        let running = self.describe_running_steps();
+        let running = self.describe_running_steps().filter(|_| !self.is_failing());
         let message = match &running {
             Some((steps, _)) if self.step_deadline().is_some() => format!("{steps}: Not finished in time."),
             Some((steps, _)) => format!("{steps}: Not finished within {seconds} s."),
@@ -719,8 +707,10 @@ impl Job {
             State::Succeeded | State::Cancelled | State::Discarded => return Err(EventRefusal::Ended),
         }
 
-        self.state = State::Queued;
-        self.end_backoffs(|_| true);
+        if !self.is_failing() {
+            self.state = State::Queued;
+            self.end_backoffs(|_| true);
+        }
         self.events.push(EventKind::RunRequested, now.wall, 0, None);
         Ok(Verdict::Show)
     }
@@ -797,19 +787,12 @@ impl Job {
         self.failures = 0;
         self.crashes = 0;
         self.forget_unsupported();
+        self.set_resuming(false);
+        self.tail.extras.quarantined_at = None;
 
         self.lost = LeaseLoss::No;
         self.state = State::Queued;
         Verdict::Show
-    }
-
-    /// Quarantines a job that has been in its queue for longer than the retention period.
-    pub fn expire(&mut self, now: Moment) -> Result<Verdict, EventRefusal> {
-        if self.has_ended() {
-            Err(EventRefusal::Ended)
-        } else {
-            Ok(self.quarantine(Some("expired"), now))
-        }
     }
 
     /// Discards the job, with `code` as the reason.
@@ -818,12 +801,16 @@ impl Job {
             return Err(EventRefusal::Ended);
         }
 
+        Ok(self.end_as_discarded(code, now))
+    }
+
+    fn end_as_discarded(&mut self, code: Word, now: Moment) -> Verdict {
         self.events.push(EventKind::Discarded, now.wall, 0, Some(&code));
         self.error = Some(Failure::new(FailureClass::Permanent, code, ""));
         self.state = State::Discarded;
         self.lost = LeaseLoss::No;
         self.tail.extras.trim_for_end();
-        Ok(Verdict::Remove)
+        Verdict::Remove
     }
 
     const fn require_running(&self) -> Result<(), EventRefusal> {
@@ -935,31 +922,6 @@ impl Job {
         self.state = State::Waiting;
         self.events.push(event, now.wall, u64::from(seconds), None);
         Verdict::Delay(seconds)
-    }
-
-    fn quarantine(&mut self, code: Option<&'static str>, now: Moment) -> Verdict {
-        // A cancel takes a job with marks out of quarantine, and so it does if it arrives during the last attempt.
-        if self.state == State::Running && self.has_undelivered_cancel() {
-            return self.requeue();
-        }
-
-        if let Some(code) = code {
-            self.error = Some(Failure {
-                class: FailureClass::Permanent,
-                code: Word::known(code),
-                message: self.error.take().map(|last| last.message).unwrap_or_default(),
-            });
-        }
-
-        self.state = State::Quarantined;
-        // Release a key that is held only until the job starts: a job that expires in its queue never starts, and must
-        // not block later submissions.
-        self.release_key_if_until_started();
-        self.lost = LeaseLoss::No;
-
-        let code = self.error.as_ref().map(|error| &error.code);
-        self.events.push(EventKind::Quarantined, now.wall, 0, code);
-        Verdict::Quarantine
     }
 
     fn end(&mut self, state: State, event: EventKind, now: Moment) -> Verdict {

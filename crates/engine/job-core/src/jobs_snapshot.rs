@@ -204,7 +204,8 @@ impl JobsSnapshot {
                 && (first.len() < max || first.peek().is_some_and(|(last, _)| head.id < *last))
                 && (search.after.is_empty() || head.id > search.after.as_bytes())
                 && (search.prefix.is_empty() || head.id.starts_with(search.prefix.as_bytes()))
-                && (!has_filter || Detail::read(rest).matches(&search.filter));
+                && (!has_filter || Detail::read(rest).matches(&search.filter))
+                && search.filter.matches_group_of(bytes);
 
             if is_wanted {
                 first.push((head.id, bytes));
@@ -254,10 +255,11 @@ impl JobsSnapshot {
         home: Home,
         filter: &Filter,
     ) -> impl Iterator<Item = (&'a [u8], Detail<'a>)> {
-        let heads = self.rows.iter().flatten().map(|bytes| Head::read(bytes));
-        heads
-            .filter(move |(head, _)| head.home == home && head.state == State::Quarantined)
-            .map(|(head, rest)| (head.id, Detail::read(rest)))
-            .filter(|(_, detail)| detail.matches(filter))
+        self.rows.iter().flatten().filter_map(move |bytes| {
+            let (head, rest) = Head::read(bytes);
+            let is_quarantined = head.home == home && head.state == State::Quarantined;
+            let detail = is_quarantined.then(|| Detail::read(rest))?;
+            (detail.matches(filter) && filter.matches_group_of(bytes)).then_some((head.id, detail))
+        })
     }
 }

@@ -14,6 +14,7 @@ mod cancels;
 mod causes;
 mod continuation;
 mod inbox;
+mod lifetimes;
 mod merging;
 mod parts;
 mod purged;
@@ -149,6 +150,7 @@ pub struct Ledger {
     families: Families,
     wait_list: WaitList,
     cancels: cancels::Cancels,
+    lifetimes: lifetimes::Lifetimes,
     setbacks: Setbacks,
     schedule_jobs: ScheduleJobs,
     /// Queues whose rows changed as a side effect of workflow operations, since the last call of `take_changed_queues`.
@@ -158,8 +160,8 @@ pub struct Ledger {
 /// Memory that a row takes in addition to its bytes: the reference counts of the [`Arc`], and the allocator's maximum
 /// padding.
 const ROW_EXTRA_BYTES: usize = 2 * size_of::<usize>() + 8;
-/// Bytes that a row takes in one secondary index: the jobs with a `run_at`, the quarantine list, or the map of unique
-/// keys.
+/// Bytes that a row takes in one secondary index: the jobs with a `run_at`, the quarantine list, a lifetime, or the map of
+/// unique keys.
 const LISTED_BYTES: usize = 48;
 
 impl Ledger {
@@ -395,14 +397,21 @@ impl Ledger {
         self.put(id, &row);
     }
 
-    /// Returns the earliest wall clock time that any job waits for: a `run_at`, or a deadline in a suspended workflow's
-    /// set of waits.
+    /// Returns the earliest wall clock time that any job waits for: a `run_at`, the end of a lifetime, or a deadline in
+    /// a suspended workflow's set of waits.
     pub fn next_start(&self) -> Option<WallTime> {
         let dates = self.scheduled.first().copied().into_iter();
         dates
             .chain(self.families.first_alarm())
+            .chain(self.next_expiry_date())
             .map(|(date, _)| date)
             .min()
+    }
+
+    /// Lists a job whose payload was replaced under its new `run_at`, if it has one.
+    pub fn reschedule(&mut self, id: RowId) {
+        let run_at = self.read(id).job.spec.run_at;
+        self.set_mark(id, run_at.map_or(Mark::None, |_| Mark::Scheduled));
     }
 
     /// Removes and returns the next scheduled job whose `run_at` has passed.
@@ -589,7 +598,8 @@ impl Ledger {
             rows, free, ended, ..
         } = &self.tables;
         let tables = rows.memory_bytes() + free.memory_bytes() + ended.memory_bytes();
-        let lists = (self.scheduled.len() + self.quarantined.len() + self.keys.len()) * LISTED_BYTES;
+        let listed = self.scheduled.len() + self.quarantined.len() + self.keys.len() + self.lifetimes.len();
+        let lists = listed * LISTED_BYTES;
         let outputs = usize::try_from(self.outputs).unwrap_or_default() * OUTPUT_SLOT_BYTES;
         self.bytes + tables + lists + outputs + self.index.memory_bytes() + self.slot_index.memory_bytes()
     }
@@ -706,6 +716,7 @@ impl Ledger {
         }
 
         self.keys.extend(held_key(row).map(|key| (key, id)));
+        self.lifetimes.note(id, row, true);
         if row.job.workflow().is_some() {
             self.families.note(id, row, true);
             self.wait_list.note(id, row, true);
@@ -746,6 +757,7 @@ impl Ledger {
         if let Some(key) = held_key(&row) {
             self.keys.remove(&key);
         }
+        self.lifetimes.note(id, &row, false);
         if row.job.workflow().is_some() {
             self.families.note(id, &row, false);
             self.wait_list.note(id, &row, false);
@@ -799,6 +811,7 @@ impl Ledger {
         assert_eq!(self.families, rebuilt.families, "families");
         assert_eq!(self.wait_list, rebuilt.wait_list, "the wait list");
         assert_eq!(self.cancels, rebuilt.cancels, "the cancelling jobs");
+        assert_eq!(self.lifetimes, rebuilt.lifetimes, "the lifetimes");
         assert_eq!(self.schedule_jobs, rebuilt.schedule_jobs, "jobs of schedules");
 
         let mut uncounted = self.setbacks.clone();

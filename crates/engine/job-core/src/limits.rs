@@ -143,3 +143,12 @@ pub const SEND_IDS_MAX: usize = 256;
 pub const PATH_CHANGES_MAX: usize = 16;
 /// Number of cancellations of children that a job remembers, for a restore of the children's queue. The newest are kept.
 pub const CANCELLED_GROUPS_MAX: usize = 64;
+
+/// The range of a job's `expires_seconds`, and of a queue's `quarantine_seconds`.
+pub const LIFETIME_SECONDS: RangeInclusive<u32> = 1..=400 * 24 * 3_600;
+/// Timeout of a failure hook. The job's own timeout was chosen for other work.
+pub const HOOK_TIMEOUT_SECONDS: u32 = 300;
+/// Maximum number of kinds for which a claim declares failure hooks one by one.
+pub const HOOK_KINDS_MAX: usize = 256;
+/// Maximum time for which a failing job is hidden after a receiver without its hook has passed over it.
+pub const HOOK_PASS_SECONDS_MAX: u32 = 30;

@@ -39,6 +39,16 @@ impl<const BYTES_MAX: usize, const IS_WIDE: bool> Name<BYTES_MAX, IS_WIDE> {
         text.parse().expect("built-in names are valid")
     }
 
+    /// Creates a name from any text: replaces other characters with `_`, and cuts the text to length. Returns `None` if
+    /// no valid name is left.
+    pub fn lossy(text: &str) -> Option<Self> {
+        let is_plain = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
+        let plain = text
+            .chars()
+            .map(|character| if is_plain(character) { character } else { '_' });
+        plain.take(BYTES_MAX).collect::<String>().parse().ok()
+    }
+
     /// Returns whether the name contains `@`, `+`, `:` or `=`, which require feature level 26.
     pub fn is_wide(&self) -> bool {
         self.0.bytes().any(|byte| WIDE_CHARACTERS.contains(&byte))

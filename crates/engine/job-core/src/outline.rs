@@ -118,7 +118,9 @@ impl Outline {
                     && contains(head.id, text.as_bytes())
                     && homes.contains(&head.home);
                 let detail = is_wanted.then(|| Detail::read(rest));
-                let Some(detail) = detail.filter(|detail| detail.matches(filter)) else {
+                let Some(detail) =
+                    detail.filter(|detail| detail.matches(filter) && filter.matches_group_of(bytes))
+                else {
                     continue;
                 };
 

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 
-use crate::{Job, Moment, State, Word, legacy};
+use crate::{Job, Moment, Row, State, Word, legacy};
 
 /// Burst allowance of the rate limit: a replay that has fallen behind may make up at most this much lost time.
 const CATCH_UP_MICROS: u64 = 100_000;
@@ -21,9 +21,22 @@ pub struct Filter {
     pub kind: Option<Word>,
     /// The payload version.
     pub payload_version: Option<u32>,
+    /// The group. Stored in a variant of the enclosing value, from feature level 27 on.
+    #[serde(skip)]
+    pub group: Option<Box<str>>,
 }
 
 impl Filter {
+    /// Returns whether a job is in the filter's group.
+    pub(crate) fn matches_group(&self, job: &Job) -> bool {
+        self.group.is_none() || self.group == job.extras().group
+    }
+
+    /// Returns whether an encoded row is in the filter's group. The group is at the end of a row, so check this last.
+    pub(crate) fn matches_group_of(&self, row: &[u8]) -> bool {
+        self.group.is_none() || self.matches_group(&Row::read(row).job)
+    }
+
     pub(crate) fn matches(&self, code: Option<&str>, kind: Option<&str>, payload_version: u32) -> bool {
         let is = |wanted: &Option<Word>, found: Option<&str>| wanted.is_none() || wanted.as_deref() == found;
         is(&self.code, code)
@@ -98,8 +111,8 @@ pub struct Replay {
     pub quarantined: u64,
     /// Number of replayed jobs that have neither ended nor been quarantined again.
     pending: u64,
-    /// Number of children that were left in quarantine because their parents no longer need them. From feature level 23
-    /// on.
+    /// Number of jobs that were left in quarantine: children that their parents no longer need, and jobs whose lifetime
+    /// is over. From feature level 23 on.
     pub skipped: u64,
     /// The replay's id, drawn from the same counter that numbers quarantined jobs. So a job with a lower number was
     /// quarantined before the replay started.
@@ -157,7 +170,8 @@ impl Replay {
                 .matches(code, job.spec.kind.as_deref(), job.spec.payload_version)
         };
         // Below level 21, a filter selects only by the quarantine reason, and not by the last error code.
-        matches(code) || (level >= legacy::LEVEL_21 && matches(job.error_code()))
+        let has_code = matches(code) || (level >= legacy::LEVEL_21 && matches(job.error_code()));
+        has_code && self.plan.filter.matches_group(job)
     }
 
     /// Counts a job that was returned to its queue.
@@ -215,11 +229,15 @@ enum StoredStatus {
     Stopped,
     WithSkipped(ReplayStatus, u64),
     AcceptingPath(ReplayStatus, u64),
+    InGroup(ReplayStatus, u64, bool, Box<str>),
 }
 
 impl From<Replay> for StoredReplay {
     fn from(replay: Replay) -> Self {
         let status = match (replay.status, replay.skipped) {
+            (status, skipped) if let Some(group) = replay.plan.filter.group.clone() => {
+                StoredStatus::InGroup(status, skipped, replay.plan.accepts_path, group)
+            }
             (status, skipped) if replay.plan.accepts_path => StoredStatus::AcceptingPath(status, skipped),
             (ReplayStatus::Running, 0) => StoredStatus::Running,
             (ReplayStatus::Completed, 0) => StoredStatus::Completed,
@@ -250,6 +268,11 @@ impl From<StoredReplay> for Replay {
             StoredStatus::Cancelled => (ReplayStatus::Cancelled, 0),
             StoredStatus::Stopped => (ReplayStatus::Stopped, 0),
             StoredStatus::WithSkipped(status, skipped) | StoredStatus::AcceptingPath(status, skipped) => {
+                (status, skipped)
+            }
+            StoredStatus::InGroup(status, skipped, accepts_path, group) => {
+                plan.accepts_path = accepts_path;
+                plan.filter.group = Some(group);
                 (status, skipped)
             }
         };

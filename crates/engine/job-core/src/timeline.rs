@@ -106,6 +106,14 @@ kinds! {
     /// A run has left the job's recorded path. The number is the position in [`Job::path_changes`](crate::Job::path_changes),
     /// counted from 1.
     PathChanged = 24 "path_changed",
+    /// A submission with `replace` gave the job a new payload and start time.
+    Replaced = 25 "replaced",
+    /// The job has failed for good, and its failure hook is due. The word is the reason.
+    HookDue = 26 "on_failure_due",
+    /// The failure hook has run.
+    HookRan = 27 "on_failure_ran",
+    /// The failure hook has failed, or was skipped. The word is the error code.
+    HookFailed = 28 "on_failure_failed",
 }
 
 /// The bounded event history of a job: the first events, the latest events, and the number of events dropped in

@@ -64,6 +64,7 @@ pub use base::level::{LEVEL, act_as_version_of, level_max};
 pub use base::vectors::RestoreError;
 pub use error::{QueueError, Quota};
 pub use jobs::call::{JobAnswer, JobCall, JobChange, JobSummary};
+pub use jobs::claimant::Claimant;
 pub use jobs::schedule::{
     JobTemplate, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError,
     ScheduleKey, SchedulePage, ScheduleStep,
@@ -129,7 +130,7 @@ pub use topics::topic::{
 };
 pub use views::archives::{ArchiveView, ReplayView};
 pub use views::blocked_group::{BlockedGroup, HeadState};
-pub use views::job_backlog::{Hold, JobBacklog};
+pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};
 pub use views::sources::{SourceCount, Sources, SubscriberCount};

@@ -38,6 +38,7 @@ async fn configure(broker: Broker) -> Result<JobReply, BrokerError> {
             jobs: RATE,
             per_seconds: 1,
         }),
+        ..JobLimits::default()
     };
     broker.set_limits(key(QUEUES[LIMITED].0), limits).await?;
     let mut entry = job_entry(CHAINED, SCHEDULE, None);

@@ -139,7 +139,7 @@ impl Client {
             visibility_timeout_seconds: Some(LEASE_SECONDS),
             wait_seconds: Some(wait_seconds),
             attempt: None,
-            worker: Some(Word::known("sim")),
+            worker: Some(Word::known("sim").into()),
         };
         let claim = |broker: Broker| async move { broker.receive(key, options).await };
         let received = answer(self.ask(node, claim).await)?;

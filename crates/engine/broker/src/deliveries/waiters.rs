@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use admission::Usage;
-use job_core::Word;
+use queue_core::Claimant;
 use types::{QueueId, TenantId};
 
 use crate::protocol::{Reply, WaiterId};
@@ -27,7 +27,7 @@ pub(crate) struct Waiter<R> {
     pub(crate) max: u32,
     pub(crate) visibility_timeout_seconds: Option<u32>,
     pub(crate) attempt: Option<[u8; 16]>,
-    pub(crate) worker: Option<Word>,
+    pub(crate) worker: Option<Claimant>,
     /// Monotonic time at which the receive ends with an empty response.
     pub(crate) deadline: Duration,
     pub(crate) reply: R,

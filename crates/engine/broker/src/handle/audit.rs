@@ -8,7 +8,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use queue_core::{ArchiveStep, Command, JobChange, QueueAttributes, ScheduleStep, TopicChange, TopicStep};
+use queue_core::{
+    ArchiveStep, Command, JobChange, OperatorChange, QueueAttributes, ScheduleStep, TopicChange, TopicStep,
+};
 use types::{QueueKey, TenantId};
 
 use crate::handle::broker::Broker;
@@ -243,6 +245,11 @@ fn event_of(command: &Command) -> Option<&'static str> {
         }
         Command::Job { call, .. } if matches!(call.step, JobChange::Cancel { .. }) => {
             "job cancellation requested"
+        }
+        Command::Operate(change)
+            if matches!(**change, OperatorChange::PauseQueue { is_paused: true, .. }) =>
+        {
+            "queue paused"
         }
         Command::Topic(change) => match &change.step {
             TopicStep::Delete => "topic deleted",

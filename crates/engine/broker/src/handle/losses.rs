@@ -58,7 +58,7 @@ impl Broker {
     ) -> Result<(), BrokerError> {
         let step = match retry {
             AttemptCount::Counted => failed(FailureClass::Transient, Some(seconds)),
-            AttemptCount::Uncounted => WorkerReport::Snooze { seconds },
+            AttemptCount::Uncounted => WorkerReport::snooze(seconds),
         };
         self.report_webhook_attempt(key, handle, step).await
     }

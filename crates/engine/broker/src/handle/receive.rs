@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use job_core::Word;
+use queue_core::Claimant;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use types::{PartitionId, QueueKey, QueueName, TenantId};
@@ -39,7 +39,7 @@ pub struct ReceiveOptions {
     /// Id of the receive attempt, with which a FIFO queue can repeat its response.
     pub attempt: Option<[u8; 16]>,
     /// The worker that claims the messages as jobs and will report their results. `None` in a plain receive.
-    pub worker: Option<Word>,
+    pub worker: Option<Claimant>,
 }
 
 /// The outcome of sending a receive to one node.

@@ -448,7 +448,13 @@ impl<R> Owner<R> {
         Reply::Enqueued(results)
     }
 
-    fn answer_waiter(&mut self, waiter: Waiter<R>, mut reply: Reply, now: ClockSample, turn: &mut Turn<R>) {
+    fn answer_waiter(
+        &mut self,
+        mut waiter: Waiter<R>,
+        mut reply: Reply,
+        now: ClockSample,
+        turn: &mut Turn<R>,
+    ) {
         let found_nothing = matches!(&reply, Reply::Received(messages) if messages.is_empty());
         let has_others = waiter.choice.as_ref().is_some_and(|choice| !choice.has_tried);
         let is_over = waiter.deadline <= now.monotonic && !has_others;
@@ -466,6 +472,10 @@ impl<R> Owner<R> {
             let reply = self.refusal(&Reply::NotTaken, Some(&waiter));
             turn.replies.push((waiter.reply, reply));
         } else {
+            // The receive may have passed over a job whose failure hook it lacks, so the others come first next time.
+            if self.partition.has_failing_jobs(waiter.queue) {
+                waiter.arrival = self.deliveries.next_arrival();
+            }
             self.deliveries.wait_again(waiter);
         }
     }

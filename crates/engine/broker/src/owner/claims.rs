@@ -4,10 +4,11 @@
 //! to start, every waiting worker would journal a receive. Likewise, a single job in the most urgent queue would draw
 //! every worker away from the next queue.
 
-use queue_core::EntryEncoder;
+use queue_core::{Command, EntryEncoder};
 use types::{QueueId, QueueKey, QueueName, Timestamp, limits};
 
 use crate::deliveries::{Choice, Waiter};
+use crate::owner::batch::Origin;
 use crate::owner::state::{Owner, missing};
 use crate::protocol::Reply;
 use crate::scheduler::COMMAND_WORK;
@@ -37,6 +38,29 @@ impl<R> Owner<R> {
             has_tried: false,
         }));
         Ok(())
+    }
+
+    /// Journals the failure hooks of a claim for each of its queues that does not know them yet. A claim that finds no
+    /// job is not journaled, but a job that expires later has to wait for its hook.
+    pub(super) fn declare_hooks(&mut self, waiter: &Waiter<R>, encoder: &mut EntryEncoder<'_>) {
+        let Some(worker) = &waiter.worker else {
+            return;
+        };
+
+        for &queue in waiter.queues() {
+            if self.partition.lacks_hooks(queue, worker) {
+                let declaration = Command::Receive {
+                    queue,
+                    max: 0,
+                    visibility_timeout_seconds: None,
+                    is_long_poll: true,
+                    attempt: None,
+                    name: 0,
+                    worker: Some(worker.clone()),
+                };
+                self.push(declaration, Origin::Nobody, encoder);
+            }
+        }
     }
 
     /// Sets `waiter.queue` to the first of the receive's queues that may have a message available, and returns whether

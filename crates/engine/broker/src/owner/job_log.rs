@@ -202,6 +202,10 @@ fn count_of(job: &Job, event: EventKind, code: Option<&str>) -> Option<JobCount>
         | EventKind::RunRequested
         | EventKind::WaitEnded
         | EventKind::Continued
+        | EventKind::Replaced
+        | EventKind::HookDue
+        | EventKind::HookRan
+        | EventKind::HookFailed
         | EventKind::AckSent => None,
     }
 }

@@ -265,6 +265,11 @@ impl<R> Owner<R> {
                 Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
             }
             LocalRead::Clock => Reply::Clock(self.clock.now(self.monotonic)),
+            LocalRead::JobHolds(keys) => {
+                let now = self.clock.now(self.monotonic);
+                let holds = |key| self.partition.job_holds(self.partition.queue_id(key)?, now);
+                Reply::JobHolds(keys.iter().map(|key| holds(key).unwrap_or_default()).collect())
+            }
             LocalRead::Jobs => Reply::JobsSnapshot(
                 self.shown
                     .jobs

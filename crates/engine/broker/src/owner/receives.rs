@@ -66,6 +66,8 @@ impl<R> Owner<R> {
             return turn.replies.push((waiter.reply, refused));
         }
 
+        self.declare_hooks(&waiter, encoder);
+
         let is_peeked = !has_choice && self.deliveries.is_peeked(waiter.queue);
         let may_find = if has_limits || has_choice {
             self.choose(&mut waiter, wait.is_zero(), at)
@@ -262,10 +264,12 @@ impl<R> Owner<R> {
         self.partition.has_available(queue) || self.partition.queue(queue).is_some_and(is_due)
     }
 
-    /// Returns whether a due timer may end a delay or a lease in this queue.
+    /// Returns whether a due timer may end a delay, a lease or the block of a group in this queue.
     pub(super) fn has_due_timer(&self, queue: &Queue, at: Timestamp) -> bool {
         let due = self.partition.next_due_of(queue.key().tenant);
-        queue.has_hidden_messages() && due.is_some_and(|due| due <= at)
+        let is_due = |due: Option<Timestamp>| due.is_some_and(|due| due <= at);
+        (queue.has_hidden_messages() && is_due(due))
+            || (queue.has_blocked_groups() && is_due(self.partition.next_throttle_timer()))
     }
 
     fn receive_command(&self, waiter: &Waiter<R>, is_long_poll: bool) -> Command {

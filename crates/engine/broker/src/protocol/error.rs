@@ -84,6 +84,7 @@ impl From<Reply> for BrokerError {
             | Reply::Jobs(_)
             | Reply::Limits(_)
             | Reply::JobsSnapshot(_)
+            | Reply::JobHolds(_)
             | Reply::Restored(_)
             | Reply::Schedule(_)
             | Reply::Schedules(_)

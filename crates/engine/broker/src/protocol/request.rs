@@ -8,10 +8,11 @@ use admission::{Resource, Shortage};
 use job_core::{Job, JobId, JobsSnapshot, PartSearch, Word};
 use journal::File;
 use queue_core::{
-    ArchiveView, AttributeChange, Command, Counters, Delivery, EnqueuedMessage, HostChange, JobAnswer,
-    JobSummary, LimitsStatus, Losses, Mark, MessageView, MoveTask, OperatorChange, OverdueTick, Part,
-    PartitionSnapshot, PeekOptions, PublishOutcome, QueueAttributes, QueueError, QueueView, RestoredQueues,
-    ScheduleAnswer, SchedulePage, TopicStep, TopicTotals, TransferStep, WithheldMessages, WorkflowAnswer,
+    ArchiveView, AttributeChange, Claimant, Command, Counters, Delivery, EnqueuedMessage, HostChange,
+    JobAnswer, JobHolds, JobSummary, LimitsStatus, Losses, Mark, MessageView, MoveTask, OperatorChange,
+    OverdueTick, Part, PartitionSnapshot, PeekOptions, PublishOutcome, QueueAttributes, QueueError,
+    QueueView, RestoredQueues, ScheduleAnswer, SchedulePage, TopicStep, TopicTotals, TransferStep,
+    WithheldMessages, WorkflowAnswer,
 };
 use tokio::sync::oneshot;
 use types::{
@@ -435,6 +436,8 @@ pub enum LocalRead {
     Clock,
     /// All jobs.
     Jobs,
+    /// The pauses, limits and holds of these queues, in the same order. A missing queue has none.
+    JobHolds(Vec<QueueKey>),
     /// The content of a job's message, in the same form as [`LocalRead::Contents`].
     JobContent(QueueKey, JobId),
     /// The output of a job, in the same form as [`LocalRead::Contents`].
@@ -478,6 +481,7 @@ impl LocalRead {
             | Self::Slots(_)
             | Self::Clock
             | Self::Archives(_)
+            | Self::JobHolds(_)
             | Self::Jobs => None,
         }
     }
@@ -545,7 +549,7 @@ pub struct Receive {
     /// Id of the receive attempt, with which a FIFO queue can repeat its response.
     pub attempt: Option<[u8; 16]>,
     /// The worker that claims the messages as jobs, or `None` in a plain receive.
-    pub worker: Option<Word>,
+    pub worker: Option<Claimant>,
 }
 
 /// A query for a job's workflow parts, such as steps, children and signals.
@@ -597,6 +601,7 @@ pub enum Reply {
     Jobs(Box<(LogIndex, JobSummary)>),
     Limits(LimitsStatus),
     JobsSnapshot(SharedView<JobsSnapshot>),
+    JobHolds(Vec<JobHolds>),
     Schedule(Box<ScheduleAnswer>),
     Schedules(SchedulePage),
     OverdueTicks(Vec<OverdueTick>),
@@ -667,6 +672,7 @@ answers! {
     Jobs: Box<(LogIndex, JobSummary)>,
     Limits: LimitsStatus,
     JobsSnapshot: SharedView<JobsSnapshot>,
+    JobHolds: Vec<JobHolds>,
     Schedule: Box<ScheduleAnswer>,
     Schedules: SchedulePage,
     OverdueTicks: Vec<OverdueTick>,

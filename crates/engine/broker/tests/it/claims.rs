@@ -24,8 +24,8 @@ fn node() -> Node {
 fn limit(name: &str, concurrency: Option<u32>, rate: Option<(u32, u32)>) -> Request {
     let limits = JobLimits {
         concurrency,
-        concurrency_per_group: None,
         rate: rate.map(|(jobs, per_seconds)| Rate { jobs, per_seconds }),
+        ..JobLimits::default()
     };
     Request::write(key(name), |queue| Command::LimitJobs { queue, limits })
 }
@@ -34,7 +34,7 @@ fn limit(name: &str, concurrency: Option<u32>, rate: Option<(u32, u32)>) -> Requ
 fn of_both(receive: Receive) -> Request {
     Request::Receive(Receive {
         others: [key("low").name].into(),
-        worker: Some(Word::known("worker")),
+        worker: Some(Word::known("worker").into()),
         ..receive
     })
 }

@@ -367,7 +367,7 @@ async fn work(served: &TestBroker, queue: &QueueKey, step: &WorkerReport) -> Res
         visibility_timeout_seconds: Some(600),
         wait_seconds: Some(0),
         attempt: None,
-        worker: Some("w".repeat(64).parse().unwrap()),
+        worker: Some("w".repeat(64).parse::<job_core::Word>().unwrap().into()),
     };
     let ReceivedBatch { messages, take } = served.broker.receive(queue.clone(), options).await?;
     take.into_iter().for_each(Take::delivered);

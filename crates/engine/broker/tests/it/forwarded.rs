@@ -479,7 +479,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         ..receive.clone()
     };
     let claim = Receive {
-        worker: Some(Word::known("worker-7")),
+        worker: Some(Word::known("worker-7").into()),
         ..named.clone()
     };
 
@@ -638,7 +638,7 @@ fn requests() -> Vec<(&'static str, Request)> {
                 queue,
                 call: Box::new(JobCall {
                     id: "job-1".parse().unwrap(),
-                    step: JobChange::Work(example_handle(), WorkerReport::Snooze { seconds: 7 }),
+                    step: JobChange::Work(example_handle(), WorkerReport::snooze(7)),
                 }),
             }),
         ),

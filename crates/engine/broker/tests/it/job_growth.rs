@@ -157,7 +157,7 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
     assert_eq!(full.work_on_all(&heartbeat(Some(1_024))).await, THROTTLED);
     assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
     assert_eq!(full.change_visibility(0, 60).await, Ok(()));
-    assert_eq!(full.work(1, WorkerReport::Snooze { seconds: 60 }).await, Ok(()));
+    assert_eq!(full.work(1, WorkerReport::snooze(60)).await, Ok(()));
 
     // Releasing a job and extending its lease again adds events to the job's timeline.
     assert_eq!(full.change_visibility(0, 0).await, Ok(()));

@@ -103,7 +103,7 @@ fn waiting() -> (Node, Handle, u64) {
 fn one_entry_ends_a_job_answers_its_waits_and_hands_out_its_follow_up() {
     let (mut node, handle, waits) = waiting();
     let claim = Receive {
-        worker: Some(Word::known("worker")),
+        worker: Some(Word::known("worker").into()),
         ..node.receive("next", 20)
     };
     let claim = node.submit(Request::Receive(claim));

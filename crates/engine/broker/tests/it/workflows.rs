@@ -119,7 +119,7 @@ fn waiting(target: WaitFor, seconds: u32) -> (Node, u64) {
     node.ask(request(wait(handle, target, seconds)));
 
     let claim = Receive {
-        worker: Some(Word::known("worker")),
+        worker: Some(Word::known("worker").into()),
         ..node.receive("q", 20)
     };
     let claim = node.submit(Request::Receive(claim));

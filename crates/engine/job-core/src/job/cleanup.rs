@@ -76,9 +76,8 @@ impl Job {
     pub(super) fn wake_for_cancel(&mut self, now: Moment) -> Verdict {
         self.events.push(EventKind::CancelRequested, now.wall, 0, None);
 
-        // The undos must run even if another job has taken the unique key since this job was quarantined.
         if self.state == State::Quarantined && now.level >= SAFE_DEFAULTS_LEVEL {
-            self.flags.has_released_key |= self.extras().unique_until == UniqueUntil::Failed;
+            self.release_key_for_undos();
         }
 
         if matches!(self.state, State::Running | State::Quarantined) {
@@ -86,6 +85,11 @@ impl Job {
         }
         self.state = State::Queued;
         Verdict::Show
+    }
+
+    /// Lets the undos of a quarantined job run even if another job has taken its unique key since.
+    pub fn release_key_for_undos(&mut self) {
+        self.flags.has_released_key |= self.extras().unique_until == UniqueUntil::Failed;
     }
 
     /// Has the ledger cancel the job's open children in the background.

@@ -145,6 +145,7 @@ impl NewJob {
         let new = &mut self.extras;
         new.timeout_seconds = new.timeout_seconds.or(old.timeout_seconds);
         new.backoff = new.backoff.or(old.backoff);
+        new.expires_seconds = new.expires_seconds.or(old.expires_seconds);
 
         // A key that the job has released may belong to another job by now.
         if new.unique_key.is_none()

@@ -25,7 +25,7 @@ impl Job {
         self.error.as_ref().is_some_and(|error| {
             // Quarantining a job overwrites the error's class, so a quarantined job is recognised by its reason code.
             error.class == FailureClass::Unsupported
-                || (self.state == State::Quarantined && &*error.code == "unsupported")
+                || ((self.state == State::Quarantined || self.is_failing()) && &*error.code == "unsupported")
         })
     }
 

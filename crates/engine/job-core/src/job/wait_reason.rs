@@ -30,15 +30,17 @@ pub enum WaitReason {
     Message,
     /// The workflow is sleeping.
     Sleep,
-    /// The job is due, but its queue has reached a concurrency or rate limit.
+    /// The job is due, but its queue or its group has reached a limit, or its group is held.
     Limit,
     /// The job is due, but its queue is paused.
     Paused,
+    /// The job has failed for good, and waits for a worker that has its failure hook.
+    OnFailure,
 }
 
 impl WaitReason {
     /// All reasons.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Retry,
         Self::Unsupported,
         Self::Snoozed,
@@ -50,6 +52,7 @@ impl WaitReason {
         Self::Sleep,
         Self::Limit,
         Self::Paused,
+        Self::OnFailure,
     ];
 
     /// Returns the name that clients see.
@@ -66,6 +69,7 @@ impl WaitReason {
             Self::Sleep => "sleep",
             Self::Limit => "limit",
             Self::Paused => "paused",
+            Self::OnFailure => "on_failure",
         }
     }
 
@@ -80,7 +84,8 @@ impl WaitReason {
             | Self::Children
             | Self::Signal
             | Self::Message
-            | Self::Sleep => State::Waiting,
+            | Self::Sleep
+            | Self::OnFailure => State::Waiting,
         }
     }
 
@@ -129,6 +134,7 @@ impl Job {
                 Some(at) => Some(CurrentWait::new(WaitReason::Scheduled, Some(at))),
                 None => Some(CurrentWait::new(hold?, None)),
             },
+            State::Waiting if self.is_failing() => Some(CurrentWait::new(WaitReason::OnFailure, None)),
             State::Waiting if self.awaited().is_some() => self.wait_of_workflow(),
             State::Waiting => self.wait_after_attempt(),
             State::Running | State::Quarantined | State::Succeeded | State::Cancelled | State::Discarded => {
@@ -150,7 +156,7 @@ impl Job {
         let at = self.extras().delayed_until.or(self.spec.run_at)?;
         let is_untouched = matches!(
             self.events.iter().last()?.kind,
-            EventKind::Created | EventKind::OutboxPublished | EventKind::Continued
+            EventKind::Created | EventKind::OutboxPublished | EventKind::Continued | EventKind::Replaced
         );
         is_untouched.then_some(at)
     }

@@ -183,6 +183,7 @@ impl Job {
         self.attempt -= 1;
         self.state = State::Waiting;
         self.withdraw_steps();
+        self.set_resuming(true);
         let target = Word::known(target.name());
         self.events
             .push(EventKind::WaitStarted, now.wall, seconds.into(), Some(&target));
@@ -242,8 +243,12 @@ impl Job {
     /// Removes the fields that a worker does not need from a copy of the job, because they could exceed the size limit
     /// of responses between nodes.
     pub fn trim_for_claim(&mut self, level: u32) {
-        self.tail.extras.error_detail = None;
         self.tail.extras.earlier_errors.clear();
+        if self.is_failing() {
+            self.tail.extras.timeout_seconds = self.timeout_seconds();
+        } else {
+            self.tail.extras.error_detail = None;
+        }
 
         // Below level 26, a claim lists no pending waits.
         if level < legacy::LEVEL_26 {

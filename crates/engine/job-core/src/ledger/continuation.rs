@@ -26,7 +26,7 @@ impl Ledger {
             self.change_replay(row.home, |replay| replay.settle(State::Succeeded));
         }
 
-        self.set_mark(id, row.job.spec.run_at.map_or(Mark::None, |_| Mark::Scheduled));
+        self.reschedule(id);
         self.carry_open_children(id, before, level);
         self.carry_signals(id, before, &read.iter().collect::<BTreeSet<_>>());
         self.changed_queues.push(row.home);

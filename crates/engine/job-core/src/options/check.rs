@@ -7,9 +7,10 @@ use std::str::FromStr;
 use types::{QueueName, WallTime, message_text};
 
 use super::table::{
-    BACKOFF_MEMBERS, DELAY, MAX_ATTEMPTS, METADATA, RUN_AT, TIMEOUT, UNIQUE_KEY, UNIQUE_UNTIL,
+    BACKOFF_MEMBERS, DELAY, EXPIRES, MAX_ATTEMPTS, METADATA, REPLACE, RUN_AT, TIMEOUT, UNIQUE_KEY,
+    UNIQUE_UNTIL,
 };
-use crate::{Backoff, JobId, NewJob, NotAName, UniqueKey, UniqueUntil, Word, limits};
+use crate::{Backoff, JobId, NewJob, NotAName, Replacement, UniqueKey, UniqueUntil, Word, limits};
 
 /// Key-value pairs that the sender passes to the handler, as attributes of the job's message.
 pub type Metadata = BTreeMap<String, String>;
@@ -65,6 +66,8 @@ pub struct Options<'a> {
     pub backoff: Option<BackoffOptions>,
     pub unique_key: Option<&'a str>,
     pub unique_until: Option<&'a str>,
+    pub replace: Option<bool>,
+    pub expires_seconds: Option<u32>,
     pub metadata: Option<&'a Metadata>,
     pub group: Option<&'a str>,
 }
@@ -92,8 +95,11 @@ impl Options<'_> {
         let unique_until = self.unique_until()?;
         let fits = |key: &str| (1..=limits::UNIQUE_KEY_BYTES_MAX).contains(&key.len());
         UNIQUE_KEY.require(self.unique_key.is_none_or(fits))?;
+        REPLACE.require(self.replace != Some(true) || unique_until == UniqueUntil::Started)?;
 
         check_timeout(self.timeout_seconds)?;
+        let is_lifetime = |seconds| limits::LIFETIME_SECONDS.contains(&seconds);
+        EXPIRES.require(self.expires_seconds.is_none_or(is_lifetime))?;
         self.metadata.map(check_metadata).transpose()?;
         self.check_group(queue)?;
 
@@ -113,11 +119,15 @@ impl Options<'_> {
         job.extras.backoff = checked.backoff;
         job.extras.unique_key = self.unique_key.map(|key| UniqueKey(key.into()));
         job.extras.unique_until = checked.unique_until;
+        job.extras.replacement = (self.replace == Some(true)).then_some(Replacement::OwnId);
+        job.extras.expires_seconds = self.expires_seconds;
     }
 
     fn unique_until(&self) -> Result<UniqueUntil, InvalidOption> {
         let Some(name) = self.unique_until else {
-            return Ok(UniqueUntil::Ended);
+            return Ok(self
+                .unique_key
+                .map_or(UniqueUntil::Ended, |_| UniqueUntil::Failed));
         };
         let until = UniqueUntil::ALL.into_iter().find(|until| until.name() == name);
         until

@@ -66,6 +66,8 @@ options! {
     BACKOFF: "backoff", Options, "an object with first_seconds, factor, max_seconds or jitter", "{\"first_seconds\": 10}";
     UNIQUE_KEY: "unique_key", Options, "a text of 1 to 256 bytes", "\"report-42\"";
     UNIQUE_UNTIL: "unique_until", Options, "ended, or with a unique_key also started or failed", "\"started\"";
+    REPLACE: "replace", Options, "false, or with a unique_key and the unique_until started also true", "true";
+    EXPIRES: "expires_seconds", Options, "whole seconds from 1 to 34560000 (400 days)", "600";
     METADATA: "metadata", Options, "an object of up to 7 texts that are not empty", "{\"request_id\": \"r-1\"}";
     GROUP: "group", Options, "1 to 128 ASCII letters, digits and punctuation marks", "\"customer-7\"";
 }

@@ -572,8 +572,9 @@ impl Settings {
 
 impl Queue {
     fn own_bytes(&self) -> u64 {
-        let limiter = u64::from(self.has_limits()) * LIMITER_BYTES;
-        self.record.settings.bytes() + self.job_bytes + self.schedule_bytes + limiter
+        let limiter = u64::from(self.record.limiter.is_some()) * LIMITER_BYTES;
+        let of_workers = self.record.worker_state.as_ref().map_or(0, |state| state.bytes());
+        self.record.settings.bytes() + self.job_bytes + self.schedule_bytes + limiter + of_workers
     }
 
     /// Returns the number of deduplication ids that the queue holds. Each receive attempt is weighted as

@@ -2,6 +2,7 @@
 //! `job-core`.
 
 pub(crate) mod call;
+pub(crate) mod claimant;
 pub(crate) mod schedule;
 pub(crate) mod schedule_table;
 pub(crate) mod success;

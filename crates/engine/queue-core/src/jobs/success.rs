@@ -48,6 +48,9 @@ pub enum FollowUpError {
     /// follow-up earlier.
     #[error("it is not a job that its queue can accept")]
     Malformed,
+    /// A job of another kind holds the unique key. Returned since feature level 27.
+    #[error("a job of another kind holds its unique key")]
+    OtherHolder,
 }
 
 impl Success {

@@ -1,6 +1,6 @@
-//! Converts a submission into a schedule's job template, and the template into the message of each job.
+//! Makes the messages of jobs from other submissions: from a schedule's template, and under another id.
 
-use job_core::{JOB_ID_ATTRIBUTE, JobId, SubmissionSource};
+use job_core::{JOB_ID_ATTRIBUTE, JobId, Replacement, SubmissionSource};
 use types::QueueKey;
 
 use super::schedule::{JobTemplate, Schedule};
@@ -40,6 +40,34 @@ impl JobTemplate {
     pub(crate) fn size_bytes(&self, id_bytes: usize) -> u32 {
         let types = STRING.len() * (self.attributes.len() + 1);
         u32::try_from(self.text_bytes() + types + JOB_ID_ATTRIBUTE.len() + id_bytes).unwrap_or(u32::MAX)
+    }
+}
+
+impl EnqueueEntry {
+    /// Returns this submission with the id of `holder`, the job that it replaces. Returns `None` if the entry is not the
+    /// unencrypted message of a job.
+    pub fn for_holder(&self, queue: &QueueKey, holder: &JobId) -> Option<Self> {
+        let mut job = self.job.clone()?;
+        let old_id = std::mem::replace(&mut job.spec.id, holder.clone());
+        job.extras.replacement = Some(Replacement::HolderId);
+
+        let mut content = Content::decode(&self.content).ok()?;
+        content.message_id = job.spec.message_id(queue);
+        content.deduplication_id = content.deduplication_id.map(|_| &**holder);
+        let attribute = content
+            .attributes
+            .iter_mut()
+            .find(|one| one.name == JOB_ID_ATTRIBUTE)?;
+        attribute.value = AttributeValue::Text(holder);
+
+        let size_bytes = self.size_bytes as usize + holder.len() - old_id.len();
+        Some(Self {
+            message_id: content.message_id,
+            content: content.encode().into(),
+            size_bytes: u32::try_from(size_bytes).ok()?,
+            job: Some(job),
+            ..self.clone()
+        })
     }
 }
 

@@ -44,7 +44,23 @@ pub enum WorkerReport {
     Snooze {
         /// The length of the delay.
         seconds: u32,
+        /// Whether no message of the job's group may start before the delay ends. This field and the next require
+        /// feature level 27.
+        holds_group: bool,
+        /// Whether the handler was not called, so that the delivery does not count against a rate.
+        is_unstarted: bool,
     },
+}
+
+impl WorkerReport {
+    /// Returns a snooze that affects only its own job.
+    pub const fn snooze(seconds: u32) -> Self {
+        Self::Snooze {
+            seconds,
+            holds_group: false,
+            is_unstarted: false,
+        }
+    }
 }
 
 /// The stored form of a [`WorkerReport`]. New variants must be added at the end.
@@ -87,6 +103,7 @@ enum StoredReport {
         Option<u16>,
         Box<StepReport>,
     ),
+    FullSnooze(u32, bool, bool),
 }
 
 impl From<WorkerReport> for StoredReport {
@@ -139,7 +156,16 @@ impl From<WorkerReport> for StoredReport {
                 (None, Some(backoff)) => Self::FailWithBackoff(failure, retry_after_seconds, backoff),
                 (None, None) => Self::Fail(failure, retry_after_seconds),
             },
-            WorkerReport::Snooze { seconds } => Self::Snooze(seconds),
+            WorkerReport::Snooze {
+                seconds,
+                holds_group: false,
+                is_unstarted: false,
+            } => Self::Snooze(seconds),
+            WorkerReport::Snooze {
+                seconds,
+                holds_group,
+                is_unstarted,
+            } => Self::FullSnooze(seconds, holds_group, is_unstarted),
         }
     }
 }
@@ -201,7 +227,12 @@ impl From<StoredReport> for WorkerReport {
                 Some(ErrorDetail::in_step(detail, step)),
                 most,
             ),
-            StoredReport::Snooze(seconds) => Self::Snooze { seconds },
+            StoredReport::Snooze(seconds) => Self::snooze(seconds),
+            StoredReport::FullSnooze(seconds, holds_group, is_unstarted) => Self::Snooze {
+                seconds,
+                holds_group,
+                is_unstarted,
+            },
         }
     }
 }

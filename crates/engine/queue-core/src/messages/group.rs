@@ -8,6 +8,7 @@
 //! In a standard queue, a group is an unordered subset of the queue's messages. Groups are served in turn, so that a
 //! flood in one group does not delay the others. See `rules/queues/fair.rs`.
 
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -66,6 +67,8 @@ pub(crate) struct Groups {
     pub(crate) free: CowVec<u32>,
     members: Vec<Members>,
     index: Index,
+    /// The groups that a rate or a hold keeps out of the serving order. Rebuilt on load from the queues' throttles.
+    blocked: BTreeSet<u32>,
 }
 
 impl Groups {
@@ -77,6 +80,7 @@ impl Groups {
             groups,
             free,
             index: Index::default(),
+            blocked: BTreeSet::new(),
         };
 
         for at in 0..restored.groups.len() {
@@ -99,6 +103,30 @@ impl Groups {
     /// groups could take an account far beyond its share of memory.
     pub(crate) fn is_named(&self, index: u32) -> bool {
         index != NO_GROUP && !self.get(index).name.is_empty()
+    }
+
+    /// Returns whether a rate or a hold keeps the group out of the serving order.
+    #[inline]
+    pub(crate) fn is_blocked(&self, index: u32) -> bool {
+        !self.blocked.is_empty() && self.blocked.contains(&index)
+    }
+
+    /// Sets whether the group is blocked. The caller must update the serving order.
+    pub(crate) fn set_blocked(&mut self, index: u32, is_blocked: bool) {
+        if is_blocked {
+            self.blocked.insert(index);
+        } else {
+            self.blocked.remove(&index);
+        }
+    }
+
+    /// Returns the name of a message's group, which is empty for a message without a group.
+    pub(crate) fn name(&self, index: u32) -> Arc<str> {
+        if index == NO_GROUP {
+            Arc::default()
+        } else {
+            Arc::clone(&self.get(index).name)
+        }
     }
 
     pub(crate) fn get_mut(&mut self, index: u32) -> &mut Group {
@@ -258,6 +286,7 @@ impl Groups {
         };
 
         self.index.remove(hash, index);
+        self.blocked.remove(&index);
         self.members[index as usize] = Members::NONE;
         self.free.push(index);
     }

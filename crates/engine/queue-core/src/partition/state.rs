@@ -1,6 +1,6 @@
 //! The [`Partition`] struct, which holds all queues that share one log, and its simple accessors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use job_core::Ledger;
@@ -32,7 +32,7 @@ pub struct Context {
     /// The state clock of the batch.
     pub at: Timestamp,
     /// The wall clock of the batch, used for the times that users see. The only behaviour that depends on this clock is
-    /// the start of jobs with a `run_at`.
+    /// that of jobs with a `run_at`, a lifetime or a set of waits.
     pub wall: WallTime,
     /// The journal entry.
     pub index: LogIndex,
@@ -53,6 +53,10 @@ pub struct Partition {
     pub(crate) timers: Timers,
     /// Background jobs, each with its message.
     pub(crate) jobs: Ledger,
+    /// The timer of each throttle, with its queue and the name of its group. Entries of deleted queues stay until due.
+    pub(crate) throttle_timers: BTreeSet<(Timestamp, QueueId, Arc<str>)>,
+    /// The time at which each queue with `quarantine_seconds` has to discard its next job, by time and by queue.
+    pub(crate) quarantine_timers: (BTreeSet<(Timestamp, QueueId)>, BTreeMap<QueueId, Timestamp>),
     pub(crate) topics: TopicTable,
     pub(crate) schedules: ScheduleTable,
     pub(crate) tasks: MoveTasks,

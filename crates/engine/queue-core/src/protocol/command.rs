@@ -1,13 +1,13 @@
 //! The commands that a partition accepts. Commands are stored: see [`crate::Entry`] for their encoding.
 
-use job_core::{ReplayPlan, Word};
+use job_core::ReplayPlan;
 use types::{BASELINE, QueueId, QueueKey, Timestamp, TopicKey, limits};
 
 use crate::jobs::schedule::ScheduleChange;
 use crate::queues::task::TaskId;
 use crate::{
-    ArchiveStep, AttributeChange, ChosenMessages, Disposal, EnqueueEntry, Handle, HostChange, JobCall,
-    JobLimits, LeaseChange, OperatorChange, PlacementChange, Publish, SAFE_DEFAULTS_LEVEL, Success,
+    ArchiveStep, AttributeChange, ChosenMessages, Claimant, Disposal, EnqueueEntry, Handle, HostChange,
+    JobCall, JobLimits, LeaseChange, OperatorChange, PlacementChange, Publish, SAFE_DEFAULTS_LEVEL, Success,
     TopicChange, TopicStep, WorkflowCall,
 };
 
@@ -66,7 +66,8 @@ pub enum Command {
     Receive {
         /// The queue.
         queue: QueueId,
-        /// Maximum number of messages, from 1 to 10. A claim may request up to 100.
+        /// Maximum number of messages, from 1 to 10. A claim may request up to 100, or 0 if it only
+        /// declares its failure hooks.
         max: u32,
         /// Seconds for which the messages stay invisible; `None` for the queue's default.
         visibility_timeout_seconds: Option<u32>,
@@ -79,9 +80,9 @@ pub enum Command {
         /// The id that the forwarding node assigned to the receive, so that any node can return the messages to the
         /// queue if the response is lost. 0 if the receive was not forwarded.
         name: u64,
-        /// The self-reported name of the worker that claims the messages; `None` for a plain receive. A worker that
-        /// lets its lease expire is considered to have crashed.
-        worker: Option<Word>,
+        /// The worker that claims the messages; `None` for a plain receive. A worker that lets its lease expire is
+        /// considered to have crashed.
+        worker: Option<Claimant>,
     },
     /// Deletes received messages; each has its own outcome.
     Delete {

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use job_core::Hooks;
 use types::Timestamp;
 
 use super::limiter::JobLimits;
-use super::order::Order;
+use super::order::{Order, StandardOrder};
+use super::throttles::Throttles;
+use super::worker_state::WorkerState;
 use crate::Queue;
 use crate::messages::header::{Delivery, Header};
 
@@ -13,9 +16,71 @@ use crate::messages::header::{Delivery, Header};
 pub(crate) const WAITS_IN_FLIGHT: u8 = 4;
 
 impl Queue {
-    /// Returns whether any limit is set.
-    pub const fn has_limits(&self) -> bool {
-        self.record.limiter.is_some()
+    /// Returns whether a limit or the hold of a group can keep a message from starting.
+    #[inline]
+    pub fn has_limits(&self) -> bool {
+        let limiter = self.record.limiter.as_ref();
+        limiter.is_some_and(|limiter| limiter.limits.restricts_starts()) || self.has_blocked_groups()
+    }
+
+    /// Returns the rate windows and holds of the queue's groups.
+    #[inline]
+    pub(crate) fn throttles(&self) -> Option<&Throttles> {
+        Some(&self.record.worker_state.as_ref()?.throttles)
+    }
+
+    /// Returns whether a rate or a hold blocks any group.
+    #[inline]
+    pub fn has_blocked_groups(&self) -> bool {
+        self.throttles().is_some_and(Throttles::has_blocks)
+    }
+
+    /// Returns whether a rate or a hold blocks the group with this name. The empty name stands for the messages without
+    /// a group.
+    #[inline]
+    pub(crate) fn blocks_group(&self, name: &str) -> bool {
+        self.throttles()
+            .is_some_and(|throttles| throttles.is_blocked(name))
+    }
+
+    /// Returns the failure hooks that the queue's workers have declared.
+    pub fn hooks(&self) -> Option<&Hooks> {
+        self.record.worker_state.as_ref()?.hooks.as_ref()
+    }
+
+    /// Changes the state that workers create. The caller must recount the queue's bytes.
+    pub(crate) fn change_worker_state<T>(&mut self, change: impl FnOnce(&mut WorkerState) -> T) -> T {
+        let state = Arc::make_mut(self.record.worker_state.get_or_insert_default());
+        let result = change(state);
+        self.record.worker_state.take_if(|state| state.is_empty());
+        result
+    }
+
+    /// Returns the maximum number of running messages of one group, if a receive has to skip groups at all.
+    pub(crate) fn group_limit(&self) -> Option<u32> {
+        let limits = self.limits();
+        let skips_groups = limits.rate_per_group.is_some() || self.has_blocked_groups();
+        limits.concurrency_per_group.or(skips_groups.then_some(u32::MAX))
+    }
+
+    /// Returns the number of available messages without a group that may start in a standard queue.
+    pub(crate) fn startable_ungrouped(&self, standard: &StandardOrder) -> u64 {
+        if self.blocks_group("") {
+            0
+        } else {
+            self.counters.visible - standard.in_named_groups
+        }
+    }
+
+    /// Returns the number of available messages that no rate or hold of a group blocks. For a FIFO queue, returns all
+    /// available messages.
+    pub(crate) fn unblocked(&self) -> u64 {
+        match &self.order {
+            Order::Standard(standard) => {
+                self.startable_ungrouped(standard) + standard.in_named_groups - standard.in_blocked_groups
+            }
+            Order::Fifo(_) => self.counters.visible,
+        }
     }
 
     /// Returns the limits.
@@ -60,9 +125,9 @@ impl Queue {
 
     /// Returns whether the concurrency limits allow an available message to start.
     pub(crate) fn has_free_slot(&self) -> bool {
-        let has_free_group = match (&self.order, self.limits().concurrency_per_group) {
+        let has_free_group = match (&self.order, self.group_limit()) {
             (Order::Standard(standard), Some(most)) => {
-                self.counters.visible > standard.in_named_groups
+                self.startable_ungrouped(standard) > 0
                     || standard
                         .groups
                         .first()

@@ -71,6 +71,8 @@ pub(crate) struct StandardOrder {
     pub(crate) groups: BTreeSet<GroupPriority>,
     /// Number of available messages whose sender named a group. The per-group limit applies only to these messages.
     pub(crate) in_named_groups: u64,
+    /// The part of `in_named_groups` that is in blocked groups. Those groups are not in `groups`.
+    pub(crate) in_blocked_groups: u64,
 }
 
 /// The order of a FIFO queue.

@@ -16,6 +16,7 @@ use super::page::Page;
 use super::tags::Tags;
 use super::task::MoveProgress;
 use super::totals::Totals;
+use super::worker_state::WorkerState;
 use crate::base::chunked::{ChunkedDeque, RELOCATED_BYTES_MAX};
 use crate::base::level::ends_after;
 use crate::legacy;
@@ -99,6 +100,8 @@ pub(crate) struct Record {
     /// The most recent time until which a limit or a pause held back the queue's jobs. Stored in a separate snapshot
     /// section.
     pub(crate) held_until: Option<Timestamp>,
+    /// The throttles of groups and the declared failure hooks, if any. Stored in a separate snapshot section.
+    pub(crate) worker_state: Option<Arc<WorkerState>>,
     /// The queue's purpose. Derived on load from the archives, which name their queues.
     pub(crate) role: Role,
 }
@@ -118,6 +121,7 @@ impl Record {
             moving: None,
             limiter: None,
             held_until: None,
+            worker_state: None,
             role: Role::Ordinary,
         }
     }

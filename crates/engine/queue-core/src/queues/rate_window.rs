@@ -49,6 +49,11 @@ impl RateWindow {
         Some(leaves_window_at(rate, *time)).filter(|until| *until > at)
     }
 
+    /// Returns the time at which the last delivery leaves the window.
+    pub(crate) fn empty_at(&self, rate: Rate) -> Option<Timestamp> {
+        self.0.back().map(|(time, _)| leaves_window_at(rate, *time))
+    }
+
     /// Records deliveries, and removes the entries that have left the window.
     pub(crate) fn record(&mut self, rate: Rate, at: Timestamp, deliveries: u32) {
         while self

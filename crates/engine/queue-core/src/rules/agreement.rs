@@ -3,7 +3,7 @@
 use types::LogIndex;
 
 use crate::protocol::running_hash::RunningHash;
-use crate::{Outcome, Partition, legacy};
+use crate::{Outcome, Partition, SAFE_DEFAULTS_LEVEL, legacy};
 
 impl Partition {
     /// Adds the hash of an entry to the running hash, before the entry's commands are applied. Nodes therefore compare
@@ -32,9 +32,13 @@ impl Partition {
             }
             // From level 15 on, a job ages only while it is due and unclaimed.
             let pauses_ages = self.level < legacy::LEVEL_15 && level >= legacy::LEVEL_15;
+            let completes_jobs = self.level < SAFE_DEFAULTS_LEVEL && level >= SAFE_DEFAULTS_LEVEL;
             self.level = level;
             if pauses_ages {
                 self.pause_ages();
+            }
+            if completes_jobs {
+                self.complete_old_jobs();
             }
 
             self.accounts.raise_level(level, self.queues.values_mut());

@@ -93,6 +93,8 @@ impl Partition {
         self.check_groups(&groups);
         self.check_tasks();
         self.check_limits();
+        self.check_lifetimes();
+        self.check_throttles();
         self.check_hosting();
         self.check_archives();
     }
@@ -220,6 +222,11 @@ impl Partition {
             if queue.record.generation != group.generation || queue.is_internal() {
                 continue;
             }
+            assert_eq!(
+                self.groups.is_blocked(index),
+                queue.blocks_group(&group.name),
+                "block of group {index}"
+            );
             let fifo = match &queue.order {
                 Order::Standard(standard) => {
                     self.check_share(standard, index, share);
@@ -229,7 +236,7 @@ impl Partition {
             };
 
             let head = self.groups.head(index);
-            let is_held = group.ticket == 0 && queue.holds_group(index);
+            let is_held = (group.ticket == 0 && queue.holds_group(index)) || self.groups.is_blocked(index);
             let is_servable =
                 !is_held && head.is_some_and(|slot| self.slab.header(slot).delivery == Delivery::Available);
             assert_eq!(
@@ -275,7 +282,7 @@ impl Partition {
         };
         assert_eq!(
             standard.groups.contains(&place),
-            available > 0,
+            available > 0 && !self.groups.is_blocked(index),
             "place of group {index}"
         );
     }

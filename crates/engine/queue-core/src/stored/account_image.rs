@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::snapshot::to_postcard;
 use super::snapshot::{group, put_group, read_queues, write_queues};
+use super::worker_states;
 use super::{job_holds, stored_header};
 use crate::base::codec::{
     DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
@@ -226,16 +228,20 @@ impl<'a> SnapshotSubset<'a> {
         let holds = job_holds::stored(self.records.values().copied());
         let pauses = self.pauses();
         let archives = topics.archives();
+        let worker_states = worker_states::stored(self.records.values().copied());
+
         // The format omits empty trailing blocks. `holds` are the times at which jobs were last blocked.
-        if !holds.is_empty() || !pauses.is_empty() || !archives.is_empty() {
-            put_postcard(out, &holds);
-        }
-        if !pauses.is_empty() || !archives.is_empty() {
-            put_postcard(out, &pauses);
-        }
-        if !archives.is_empty() {
-            put_postcard(out, &archives);
-        }
+        let blocks = [
+            (holds.is_empty(), to_postcard(&holds)),
+            (pauses.is_empty(), to_postcard(&pauses)),
+            (archives.is_empty(), to_postcard(&archives)),
+            (worker_states.is_empty(), to_postcard(&worker_states)),
+        ];
+        let count = blocks
+            .iter()
+            .rposition(|(is_empty, _)| !is_empty)
+            .map_or(0, |last| last + 1);
+        out.extend(blocks.iter().take(count).flat_map(|(_, bytes)| bytes));
         Ok(())
     }
 
@@ -354,6 +360,9 @@ impl AccountImage {
                 image
                     .topics
                     .restore_archives(postcard(&mut decoder)?, &mut image.queues)?;
+            }
+            if !decoder.rest().is_empty() {
+                worker_states::restore(&mut image.queues, postcard(&mut decoder)?)?;
             }
             decoder.finish()?;
         }

@@ -9,3 +9,4 @@ mod renumbering;
 mod sections;
 pub(crate) mod snapshot;
 mod stored_header;
+mod worker_states;

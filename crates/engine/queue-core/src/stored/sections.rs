@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use types::QueueId;
 
 use super::job_holds::Holds;
+use super::worker_states::{SharedStates, WorkerStates};
 use crate::base::codec::{
     DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
 };
@@ -49,6 +50,7 @@ const PURGED_QUEUES: u8 = 25;
 const DELETED_SCHEDULES: u8 = 26;
 const ARCHIVES: u8 = 27;
 const SIGN_OUTS: u8 = 28;
+const WORKER_STATES: u8 = 29;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
 /// number.
@@ -68,7 +70,7 @@ pub(crate) fn write(
     topics: &TopicsSnapshot,
     (operations, hosting): (&Operations, Option<&StoredHosting>),
     selections: &BTreeMap<u64, &SelectiveTask>,
-    (limiters, holds): (&BTreeMap<QueueId, &Limiter>, &Holds),
+    (limiters, holds, worker_states): (&BTreeMap<QueueId, &Limiter>, &Holds, &SharedStates<'_>),
     schedules: &StoredSchedules,
 ) -> io::Result<()> {
     if !jobs.rows.is_empty() || jobs.last_number > 0 || jobs.forgotten_second.is_some() {
@@ -134,6 +136,9 @@ pub(crate) fn write(
         write_value(out, DELETED_SCHEDULES, &operations.losses.schedule_names)?;
     }
     write_archives(out, topics)?;
+    if !worker_states.is_empty() {
+        write_value(out, WORKER_STATES, worker_states)?;
+    }
 
     write_block(out, &[END])
 }
@@ -187,7 +192,7 @@ pub(crate) fn read(
     input: &mut dyn Read,
     operations: &mut Operations,
     is_there: impl Fn(Home) -> bool,
-) -> Result<(Sections, Holds, Vec<Archive>), RestoreError> {
+) -> Result<(Sections, (Holds, WorkerStates), Vec<Archive>), RestoreError> {
     let mut jobs = Tables::default();
     let mut topics = TopicTable::default();
     let mut hosting = None;
@@ -195,6 +200,7 @@ pub(crate) fn read(
     let mut selections = BTreeMap::new();
     let mut limiters = Limiters::new();
     let mut holds = Holds::new();
+    let mut worker_states = WorkerStates::new();
     let mut archives = Vec::new();
 
     loop {
@@ -220,29 +226,12 @@ pub(crate) fn read(
             SELECTIONS => selections = read_value(decoder)?,
             LIMITS => limiters = read_value(decoder)?,
             HOLDS => holds = read_value(decoder)?,
+            WORKER_STATES => worker_states = read_value(decoder)?,
             ARCHIVES => archives = read_value(decoder)?,
             LOSSES => operations.losses = Arc::new(read_value(decoder)?),
             // This section follows `LOSSES`, which replaces the whole record.
             DELETED_SCHEDULES => Arc::make_mut(&mut operations.losses).schedule_names = read_value(decoder)?,
-            JOBS => {
-                jobs.ended_before = decoder.u64()?;
-                jobs.swept = decoder.u32()?;
-                (jobs.forgotten_second, jobs.last_number, jobs.replays) = postcard(&mut decoder)?;
-                decoder.finish()?;
-                jobs.rows = read_vec(input, |decoder| {
-                    let row = decoder.block()?;
-                    Ok((!row.is_empty()).then(|| Arc::from(row)))
-                })?;
-                jobs.free = read_vec(input, |decoder| decoder.u32())?;
-                let ended = read_vec(input, |decoder| {
-                    let second = decoder.u32()?;
-                    let row = decoder.u32()?;
-                    Ok(EndedJob { second, row })
-                })?;
-                for ended in ended.iter() {
-                    jobs.ended.push_back(*ended);
-                }
-            }
+            JOBS => read_jobs(input, decoder, &mut jobs)?,
             kind => return Err(DecodeError::UnknownKind { kind, version: 1 }.into()),
         }
     }
@@ -250,9 +239,31 @@ pub(crate) fn read(
     let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
     Ok((
         (jobs, topics, selections, limiters, schedules, hosting),
-        holds,
+        (holds, worker_states),
         archives,
     ))
+}
+
+/// Reads the tables of jobs. `decoder` holds the rest of the section's first block.
+fn read_jobs(input: &mut dyn Read, mut decoder: Decoder<'_>, jobs: &mut Tables) -> Result<(), RestoreError> {
+    jobs.ended_before = decoder.u64()?;
+    jobs.swept = decoder.u32()?;
+    (jobs.forgotten_second, jobs.last_number, jobs.replays) = postcard(&mut decoder)?;
+    decoder.finish()?;
+    jobs.rows = read_vec(input, |decoder| {
+        let row = decoder.block()?;
+        Ok((!row.is_empty()).then(|| Arc::from(row)))
+    })?;
+    jobs.free = read_vec(input, |decoder| decoder.u32())?;
+    let ended = read_vec(input, |decoder| {
+        let second = decoder.u32()?;
+        let row = decoder.u32()?;
+        Ok(EndedJob { second, row })
+    })?;
+    for ended in ended.iter() {
+        jobs.ended.push_back(*ended);
+    }
+    Ok(())
 }
 
 /// Reads a section that consists of one value.

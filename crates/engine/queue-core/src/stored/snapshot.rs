@@ -15,7 +15,7 @@ use types::{LeaseToken, LogIndex, QueueId, QueueKey, Sequence, Slot, Timestamp, 
 
 use super::entry::{handle, put_handle};
 use super::legacy::MissingParts;
-use super::{job_holds, sections, stored_header};
+use super::{job_holds, sections, stored_header, worker_states};
 use crate::accounts::usage::Accounts;
 use crate::base::codec::{
     DecodeError, Decoder, put_block, put_length, put_u32, put_u64, read_block, repeat, write_block,
@@ -363,11 +363,12 @@ fn read_sections(
     operations: &mut Operations,
     queues: &mut BTreeMap<QueueId, Queue>,
 ) -> Result<sections::Sections, RestoreError> {
-    let (mut sections, holds, archives) = sections::read(input, operations, |home| {
+    let (mut sections, (holds, worker_states), archives) = sections::read(input, operations, |home| {
         let queue = queues.get(&home.queue);
         queue.is_some_and(|queue| queue.record.generation == home.generation)
     })?;
     job_holds::restore(queues, holds)?;
+    worker_states::restore(queues, worker_states)?;
 
     let (_, topics, ..) = &mut sections;
     topics.restore_archives(archives, queues)?;
@@ -473,6 +474,7 @@ impl PartitionSnapshot {
             (
                 &self.limiters(),
                 &job_holds::stored(self.queues.iter().map(|(record, ..)| record)),
+                &worker_states::stored(self.queues.iter().map(|(record, ..)| record)),
             ),
             &self.schedules,
         )
@@ -533,6 +535,7 @@ impl From<StoredQueue> for Record {
             moving: stored.moving,
             limiter: None,
             held_until: None,
+            worker_state: None,
             role: Role::Ordinary,
         }
     }
@@ -551,7 +554,7 @@ impl Write for HashWriter {
     }
 }
 
-fn to_postcard<T: Serialize>(value: &T) -> Vec<u8> {
+pub(super) fn to_postcard<T: Serialize>(value: &T) -> Vec<u8> {
     ::postcard::to_vec(value).expect("plain values always encode")
 }
 

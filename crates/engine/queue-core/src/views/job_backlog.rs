@@ -1,9 +1,12 @@
 //! The reasons that a queue's jobs are waiting, and that its visible messages cannot be received. Both views are
 //! computed from counters.
 
-use job_core::{State, WaitReason};
-use types::Timestamp;
+use std::sync::Arc;
 
+use job_core::{Job, State, WaitReason};
+use types::{QueueId, Timestamp};
+
+use crate::queues::worker_state::WorkerState;
 use crate::{Partition, Queue, Quota};
 
 /// The number of a queue's unfinished jobs, by the reason that they are unfinished. Each job is counted once. A job
@@ -18,7 +21,7 @@ pub struct JobBacklog {
     pub scheduled: u64,
     /// Jobs that a worker is running.
     pub running: u64,
-    /// Jobs whose last attempt failed.
+    /// Jobs whose last attempt failed, and that wait for the next one or for their failure hook.
     pub retrying: u64,
     /// Jobs for which the last worker had no handler.
     pub unsupported: u64,
@@ -65,10 +68,33 @@ pub enum Hold {
     InFlightLimit,
     /// The queue has reached its concurrency limit.
     Concurrency,
-    /// The queue has reached its rate limit.
+    /// The queue has reached its rate limit, or the groups of its visible messages are at their rate or held.
     Rate,
     /// Every visible message is waiting for other messages of its group.
     Group,
+}
+
+/// The state of a queue that explains why its queued jobs do not start.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JobHolds {
+    /// Whether the queue is paused.
+    pub is_paused: bool,
+    /// Number of queued jobs whose delay has not ended.
+    pub scheduled: u64,
+    of_queue: Option<WaitReason>,
+    groups: Option<Arc<WorkerState>>,
+}
+
+impl JobHolds {
+    /// Returns the reason that a job of the queue cannot start even if it is due.
+    pub fn reason_for(&self, job: &Job) -> Option<WaitReason> {
+        let group = job.extras().group.as_deref().unwrap_or_default();
+        let is_blocked = self
+            .groups
+            .as_ref()
+            .is_some_and(|state| state.throttles.is_blocked(group));
+        self.of_queue.or(is_blocked.then_some(WaitReason::Limit))
+    }
 }
 
 impl Partition {
@@ -87,9 +113,35 @@ impl Partition {
             Some(Hold::Concurrency)
         } else if queue.starts_allowed(now) == 0 {
             Some(Hold::Rate)
+        } else if queue.has_available() {
+            None
+        } else if queue.has_blocked_groups() && (queue.is_fifo() || queue.unblocked() == 0) {
+            Some(Hold::Rate)
         } else {
-            (!queue.has_available()).then_some(Hold::Group)
+            Some(Hold::Group)
         }
+    }
+
+    /// Returns the pause, limits and holds that keep the due jobs of a queue from starting.
+    pub fn job_holds(&self, id: QueueId, now: Timestamp) -> Option<JobHolds> {
+        let queue = self.queue(id)?;
+        let of_queue = self.hold(queue, now).and_then(|hold| match hold {
+            Hold::Pause => Some(WaitReason::Paused),
+            Hold::InFlightLimit | Hold::Concurrency | Hold::Rate => Some(WaitReason::Limit),
+            // Waiting behind another job of the same group is a limit only if the queue sets one.
+            Hold::Group => queue.limits().concurrency_per_group.map(|_| WaitReason::Limit),
+        });
+
+        Some(JobHolds {
+            is_paused: queue.is_paused,
+            scheduled: queue.scheduled_jobs,
+            of_queue,
+            groups: queue
+                .record
+                .worker_state
+                .clone()
+                .filter(|_| queue.has_blocked_groups()),
+        })
     }
 
     pub(super) fn job_backlog(&self, queue: &Queue, hold: Option<Hold>, now: Timestamp) -> JobBacklog {
@@ -106,6 +158,7 @@ impl Partition {
             // Jobs that only wait for their turn in a FIFO group count as due, not as held.
             Some(Hold::Group) if queue.is_fifo() => ready,
             Some(_) => 0,
+            None if queue.has_blocked_groups() => queue.starts_allowed(now).min(queue.unblocked()),
             None => queue.starts_allowed(now),
         };
 
@@ -114,7 +167,7 @@ impl Partition {
             held: ready.saturating_sub(room),
             scheduled: queue.scheduled_jobs,
             running: states[State::Running as usize],
-            retrying: waits[WaitReason::Retry as usize],
+            retrying: waits[WaitReason::Retry as usize] + waits[WaitReason::OnFailure as usize],
             unsupported: waits[WaitReason::Unsupported as usize],
             snoozed: waits[WaitReason::Snoozed as usize],
             sleeping: waits[WaitReason::Sleep as usize],

@@ -153,7 +153,7 @@ impl Run {
             2..6 => (transient(code), LastEvent::Failed(code), Some(1)),
             6 => (permanent(code), LastEvent::Nothing, Some(1)),
             7..9 => (refusal(), LastEvent::Refused, Some(2)),
-            _ => (WorkerReport::Snooze { seconds: 600 }, LastEvent::Snoozed, None),
+            _ => (WorkerReport::snooze(600), LastEvent::Snoozed, None),
         };
 
         self.queue.work(claimed, step).unwrap();
@@ -394,11 +394,7 @@ fn a_reported_failure_of_a_plain_message_is_no_expired_lease() {
     let mut queue = JobQueue::new(false, false);
     queue.node.send(queue.home, 1, 0, None);
 
-    for step in [
-        Some(transient("HttpError")),
-        Some(WorkerReport::Snooze { seconds: 5 }),
-        None,
-    ] {
+    for step in [Some(transient("HttpError")), Some(WorkerReport::snooze(5)), None] {
         let handle = queue.node.take(queue.home, 1, 30)[0].handle;
         if let Some(step) = step {
             let report = crate::job_calls::command(queue.home, 0, JobChange::Work(handle, step));
@@ -434,7 +430,7 @@ fn a_view_reports_what_holds_due_jobs_back() {
         let limits = JobLimits {
             concurrency,
             rate,
-            concurrency_per_group: None,
+            ..JobLimits::default()
         };
         let queue_id = queue.home;
         let command = Command::LimitJobs {
@@ -495,7 +491,7 @@ fn messages_behind_the_first_job_of_a_group_are_due_only_while_it_runs() {
     assert_eq!(view(&mut queue).hold, Some(Hold::Group));
     queue.work(claimed, HEARTBEAT).unwrap();
     assert_eq!(blocked(&mut queue), (HeadState::Renewed, 0, Some(10)));
-    queue.work(claimed, WorkerReport::Snooze { seconds: 20 }).unwrap();
+    queue.work(claimed, WorkerReport::snooze(20)).unwrap();
     assert_eq!(blocked(&mut queue), (HeadState::Asleep, 0, None));
 
     queue.node.tick(21_000);

@@ -301,7 +301,7 @@ impl Client {
             is_long_poll: false,
             attempt: (!is_claim && rng.percent(50)).then(|| [rng.pick(&[0, 1, 2]); 16]),
             name: 0,
-            worker: is_claim.then(|| Word::known("worker")),
+            worker: is_claim.then(|| Word::known("worker").into()),
         }
     }
 
@@ -328,7 +328,7 @@ impl Client {
                 let chosen = ChosenMessages::Listed(vec![(handle.sequence, handle.slot)]);
                 return self.dispose(queue, DisposalAction::Delete, chosen);
             }
-            8 => WorkerReport::Snooze { seconds },
+            8 => WorkerReport::snooze(seconds),
             step => WorkerReport::Fail {
                 failure: failure(step > 9),
                 retry_after_seconds: Some(seconds),
@@ -474,6 +474,11 @@ impl Client {
                         jobs: 2,
                         per_seconds: 8,
                     }),
+                    rate_per_group: self.rng.percent(40).then_some(Rate {
+                        jobs: 1,
+                        per_seconds: 4,
+                    }),
+                    quarantine_seconds: self.rng.percent(30).then_some(20),
                 };
                 Command::LimitJobs { queue, limits }
             }

@@ -58,7 +58,7 @@ impl Workers {
             is_long_poll: false,
             attempt: None,
             name: 0,
-            worker: Some(Word::known("worker-7")),
+            worker: Some(Word::known("worker-7").into()),
         };
 
         match self.node.apply(&claim).outcome {
@@ -224,7 +224,7 @@ fn a_workers_report_decides_when_a_job_runs_again() {
     let mut workers = Workers::with_jobs(1);
 
     for (step, seconds, attempt) in [
-        (WorkerReport::Snooze { seconds: 7 }, 7, 0),
+        (WorkerReport::snooze(7), 7, 0),
         (fail(FailureClass::Transient, Some(9)), 9, 1),
         (fail(FailureClass::Unsupported, None), 5, 1),
     ] {
@@ -257,7 +257,7 @@ fn jobs_that_kill_their_workers_are_claimed_alone_and_quarantined() {
         let taken = workers.claim(10);
         assert_eq!(taken.len(), 1 + others);
         for delivery in &taken[1..] {
-            let put_off = JobChange::Work(delivery.handle, WorkerReport::Snooze { seconds: 0 });
+            let put_off = JobChange::Work(delivery.handle, WorkerReport::snooze(0));
             let id = job_of(delivery).spec.id.as_bytes()[4] - b'0';
             assert_eq!(workers.tell(id, put_off), Ok((State::Waiting, 0)));
         }
@@ -426,7 +426,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         is_long_poll: true,
         attempt: None,
         name: 5,
-        worker: Some(Word::known("worker-7")),
+        worker: Some(Word::known("worker-7").into()),
     };
     let failed = JobChange::Work(handle, fail(FailureClass::Permanent, Some(9)));
 

@@ -24,6 +24,8 @@ const ALL: JobLimits = JobLimits {
         jobs: 300,
         per_seconds: 60,
     }),
+    rate_per_group: None,
+    quarantine_seconds: None,
 };
 
 /// Returns the commands that have golden files.
@@ -235,6 +237,7 @@ impl Run {
             concurrency: self.rng.pick(&most),
             concurrency_per_group: self.rng.pick(&most),
             rate: self.rng.percent(40).then_some(Rate { jobs, per_seconds }),
+            ..JobLimits::default()
         };
 
         if self.limits.rate.is_none() {
@@ -321,7 +324,7 @@ impl Run {
             is_long_poll: false,
             attempt: None,
             name: 0,
-            worker: is_claim.then(|| Word::known("worker")),
+            worker: is_claim.then(|| Word::known("worker").into()),
         });
         let Ok(Outcome::Received(taken)) = applied.outcome else {
             panic!("{applied:?}");
@@ -401,7 +404,7 @@ fn a_lapsed_lease_is_regained_only_while_a_slot_is_free() {
     jobs.submit(grouped(2, Some("a")));
 
     let first = jobs.claim(10)[0];
-    jobs.work(first, WorkerReport::Snooze { seconds: 1 }).unwrap();
+    jobs.work(first, WorkerReport::snooze(1)).unwrap();
     let second = jobs.claim(10)[0];
     jobs.work(second, heartbeat()).unwrap();
 

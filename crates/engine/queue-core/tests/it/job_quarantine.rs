@@ -71,6 +71,7 @@ fn draw_filter(rng: &mut Rng) -> Filter {
         code: rng.percent(30).then(|| Word::known(rng.pick(&CODES))),
         kind: rng.pick(&KINDS).filter(|_| rng.percent(40)).map(Word::known),
         payload_version: rng.percent(30).then(|| rng.pick(&[1, 2])),
+        group: None,
     }
 }
 
@@ -191,7 +192,7 @@ impl Model {
                 self.end(ReplayStatus::Stopped);
             }
             1 => {
-                queue.work(job, WorkerReport::Snooze { seconds: 0 }).unwrap();
+                queue.work(job, WorkerReport::snooze(0)).unwrap();
                 self.running.extend(queue.claim(1));
             }
             2 => assert!(queue.call(job.0, JobChange::Cancel { is_forced: true }).is_ok()),

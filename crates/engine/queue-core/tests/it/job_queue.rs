@@ -67,7 +67,7 @@ impl JobQueue {
             is_long_poll: false,
             attempt: None,
             name: 0,
-            worker: Some(Word::known("worker")),
+            worker: Some(Word::known("worker").into()),
         };
 
         let outcome = self.node.apply(&claim).outcome;

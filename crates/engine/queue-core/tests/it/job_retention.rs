@@ -326,7 +326,7 @@ fn only_the_time_since_a_message_became_due_counts_for_the_oldest_due_one() {
     };
     let home = queue.home;
     let dead = queue.dead;
-    queue.run(entry(1, |_| {}), WorkerReport::Snooze { seconds: 3_600 });
+    queue.run(entry(1, |_| {}), WorkerReport::snooze(3_600));
     queue.run(entry(2, |_| {}), permanent("broken"));
     queue.submit(entry(3, |_| {}));
     assert_eq!(queue.claim_ids(), [3]);
@@ -411,7 +411,7 @@ fn jobs_that_pass_a_quarantined_one_leave_no_memory_behind() {
 
     let mut run = |ids: std::ops::Range<usize>| {
         for id in ids {
-            queue.run(entry(id, |_| {}), WorkerReport::Snooze { seconds: 0 });
+            queue.run(entry(id, |_| {}), WorkerReport::snooze(0));
             let claimed = queue.claim(1)[0];
             queue.work(claimed, WorkerReport::Succeed(None)).unwrap();
         }

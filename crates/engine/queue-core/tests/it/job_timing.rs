@@ -78,7 +78,7 @@ fn a_run_at_does_not_cut_a_later_wait_short() {
     // The wall clock is behind, so the delay ends first.
     queue.node.tick(5_001);
     let claimed = queue.claim(1)[0];
-    queue.work(claimed, WorkerReport::Snooze { seconds: 60 }).unwrap();
+    queue.work(claimed, WorkerReport::snooze(60)).unwrap();
     queue.node.wall = run_at;
     queue.node.tick(0);
     assert_eq!(queue.claim(1), []);
@@ -159,10 +159,7 @@ fn a_held_job_blocks_its_message_group_and_a_dead_letter_does_not() {
 #[test]
 fn a_report_without_a_wait_counts_once_and_ends_the_lease() {
     for is_fifo in [false, true] {
-        for step in [
-            WorkerReport::Snooze { seconds: 0 },
-            fail(FailureClass::Transient, Some(0)),
-        ] {
+        for step in [WorkerReport::snooze(0), fail(FailureClass::Transient, Some(0))] {
             let mut queue = pair(is_fifo, true);
             let claimed = queue.claim(1)[0];
             assert_eq!(queue.work(claimed, step.clone()), Ok(State::Waiting));

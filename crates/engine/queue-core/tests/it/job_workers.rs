@@ -194,10 +194,7 @@ fn an_unsupported_job_waits_a_day_in_growing_pauses() {
 
 #[test]
 fn snoozes_and_unsupported_deliveries_count_towards_no_limit() {
-    for step in [
-        WorkerReport::Snooze { seconds: 0 },
-        fail(FailureClass::Unsupported, None),
-    ] {
+    for step in [WorkerReport::snooze(0), fail(FailureClass::Unsupported, None)] {
         let mut queue = JobQueue::new(false, true);
         queue.submit(limited(0, Some(2)));
 
@@ -224,7 +221,7 @@ fn runs(queue: &mut JobQueue, step: &WorkerReport) -> usize {
 fn the_old_limit_holds_below_the_level() {
     let mut queue = JobQueue::at_level(legacy::LEVEL_15, false, false);
     queue.submit(limited(0, None));
-    assert_eq!(runs(&mut queue, &WorkerReport::Snooze { seconds: 0 }), 1_000);
+    assert_eq!(runs(&mut queue, &WorkerReport::snooze(0)), 1_000);
 }
 
 #[test]

@@ -419,7 +419,7 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
             is_long_poll: false,
             attempt: None,
             name: 0,
-            worker: Some(Word::known("w")),
+            worker: Some(Word::known("w").into()),
         },
         _ => Command::Job {
             queue,
@@ -506,7 +506,7 @@ fn job_change(rng: &mut Rng, known: &[Handle]) -> JobChange {
                     detail: job_core::ErrorDetail::new(None, rng.pick(&[None, Some("at main")])),
                     max_attempts: rng.pick(&[None, Some(0), Some(1), Some(u16::MAX)]),
                 },
-                _ => WorkerReport::Snooze { seconds },
+                _ => WorkerReport::snooze(seconds),
             },
         ),
     }
@@ -702,6 +702,6 @@ fn lead_to_claim(rng: &mut Rng) -> Command {
         is_long_poll: false,
         attempt: None,
         name: 0,
-        worker: rng.percent(90).then(|| Word::known("w")),
+        worker: rng.percent(90).then(|| Word::known("w").into()),
     }
 }

@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use admission::Permit;
 use job_core::{JobId, JobsSnapshot, ReplayPlan, SAFE_DEFAULTS_LEVEL};
-use queue_core::{Command, EnqueueEntry, JobAnswer, JobCall, JobChange, JobLimits, JobSummary, LimitsStatus};
+use queue_core::{
+    Command, EnqueueEntry, JobAnswer, JobCall, JobChange, JobHolds, JobLimits, JobSummary, LimitsStatus,
+    WorkerReport,
+};
 use tokio::time::timeout;
 use types::{LogIndex, QueueKey};
 
@@ -46,7 +49,17 @@ impl Broker {
 
     /// Applies one state change to a job, such as a cancellation or a worker's report.
     pub async fn update_job(&self, key: QueueKey, call: JobCall) -> Result<JobAnswer, BrokerError> {
-        if matches!(call.step, JobChange::ReplayAcceptingPath { .. }) {
+        let holds_group = matches!(
+            call.step,
+            JobChange::Work(
+                _,
+                WorkerReport::Snooze {
+                    holds_group: true,
+                    ..
+                }
+            )
+        );
+        if holds_group || matches!(call.step, JobChange::ReplayAcceptingPath { .. }) {
             self.require_level(SAFE_DEFAULTS_LEVEL)?;
         }
 
@@ -65,7 +78,10 @@ impl Broker {
 
     /// Starts a bulk replay of a queue's quarantined jobs; without a plan, cancels it.
     pub async fn replay_jobs(&self, key: QueueKey, plan: Option<ReplayPlan>) -> Result<(), BrokerError> {
-        if plan.as_ref().is_some_and(|plan| plan.accepts_path) {
+        if plan
+            .as_ref()
+            .is_some_and(|plan| plan.accepts_path || plan.filter.group.is_some())
+        {
             self.require_level(SAFE_DEFAULTS_LEVEL)?;
         }
 
@@ -75,6 +91,10 @@ impl Broker {
 
     /// Replaces the job limits of a queue. The default value removes all limits.
     pub async fn set_limits(&self, key: QueueKey, limits: JobLimits) -> Result<(), BrokerError> {
+        if limits.needs_safe_defaults() {
+            self.require_level(SAFE_DEFAULTS_LEVEL)?;
+        }
+
         self.write(key, |queue| Command::LimitJobs { queue, limits })
             .await
     }
@@ -104,6 +124,11 @@ impl Broker {
     pub async fn jobs_snapshot(&self) -> Result<Arc<JobsSnapshot>, BrokerError> {
         let SharedView(snapshot) = self.route().read_local(LocalRead::Jobs).await?;
         Ok(snapshot)
+    }
+
+    /// Returns the pauses, limits and holds of queues in this handle's partition, as this node has applied them.
+    pub async fn job_holds(&self, keys: Vec<QueueKey>) -> Result<Vec<JobHolds>, BrokerError> {
+        self.route().read_local(LocalRead::JobHolds(keys)).await
     }
 
     /// Returns the decrypted content of a job's message. Returns `None` once the job has ended, or if the content is

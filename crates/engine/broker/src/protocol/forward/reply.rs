@@ -94,6 +94,7 @@ fn kind_of(reply: &Reply) -> u8 {
         | Reply::Range(_)
         | Reply::Withheld(_)
         | Reply::Parts(_)
+        | Reply::JobHolds(_)
         | Reply::JobsSnapshot(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
@@ -187,6 +188,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::Range(_)
         | Reply::Withheld(_)
         | Reply::Parts(_)
+        | Reply::JobHolds(_)
         | Reply::JobsSnapshot(_) => {}
     }
 

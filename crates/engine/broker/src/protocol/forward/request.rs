@@ -1,12 +1,12 @@
 //! The binary encoding of a request.
 
 use job_core::limits::CLAIM_QUEUES_MAX;
-use queue_core::Command;
 use queue_core::codec::{
     DecodeError, Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64,
     repeat,
 };
 use queue_core::entry::{command, kind as stored, kind_of as kind_of_command, put_command};
+use queue_core::{Claimant, Command};
 use types::LogIndex;
 
 use crate::protocol::forward::fence::fence_prefix;
@@ -352,7 +352,8 @@ fn put_receive(out: &mut Vec<u8>, receive: &Receive) {
 
     match &receive.worker {
         Some(worker) => {
-            put_postcard(out, &(receive.sent_as.0, worker));
+            put_postcard(out, &receive.sent_as.0);
+            worker.put(out);
             if !receive.others.is_empty() {
                 put_postcard(out, &receive.others);
             }
@@ -364,9 +365,8 @@ fn put_receive(out: &mut Vec<u8>, receive: &Receive) {
 
 fn claim(kind: u8, decoder: &mut Decoder<'_>) -> Result<Receive, DecodeError> {
     let mut claim = receive(decoder)?;
-    let (sent_as, worker) = postcard(decoder)?;
-    claim.sent_as = WaiterId(sent_as);
-    claim.worker = Some(worker);
+    claim.sent_as = WaiterId(postcard(decoder)?);
+    claim.worker = Some(Claimant::read(decoder)?);
 
     if kind == kind::CLAIM_FROM_QUEUES {
         claim.others = postcard(decoder)?;

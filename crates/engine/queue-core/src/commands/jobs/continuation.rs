@@ -126,7 +126,7 @@ impl<'a> Continuation<'a> {
             let ordinal = PayloadId::place(ordinal);
             partition.effects.push(Effect::Stored { slot, ordinal });
             partition.jobs.carry(self.row, slot);
-            partition.swap_messages(Some(self.message), slot);
+            partition.swap_messages(self.row, Some(self.message), slot);
             partition.note_delay(self.row, slot);
             partition.recount_jobs(self.queue);
         }

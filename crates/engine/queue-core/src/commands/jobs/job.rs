@@ -165,7 +165,10 @@ fn work(
     }
 
     if job.state == State::Running {
-        refund_if_unsupported(partition, slot, report);
+        if !job.is_failing() {
+            refund_if_unstarted(partition, slot, report);
+        }
+        hold_group_if_requested(partition, slot, report);
     }
     let current = without_recorded_steps(partition, &job, report);
     let result = partition.change_job(row, |job, now| {
@@ -192,7 +195,7 @@ fn work(
         let seconds = seconds.unwrap_or(default_lease_seconds(partition, queue));
         answer.lease_until = Some(partition.hide_for_worker(slot, job, seconds));
         partition.count_renewal(slot);
-    } else if let WorkerReport::Succeed(_) = report {
+    } else if matches!(report, WorkerReport::Succeed(_)) && !job.is_failing() {
         count_deleted(partition, queue);
         if job.was_snoozed() {
             partition.count(queue, |totals, _| totals.snoozed_successes += 1);
@@ -228,11 +231,33 @@ fn without_recorded_steps(partition: &Partition, job: &Job, report: &WorkerRepor
     Some(report)
 }
 
-/// Stops counting this delivery against the queue's rate limit if the worker has no handler for the job, because no
-/// work was done.
-fn refund_if_unsupported(partition: &mut Partition, slot: Slot, report: &WorkerReport) {
-    if matches!(report, WorkerReport::Fail { failure, .. } if failure.class == FailureClass::Unsupported) {
+/// Stops counting this delivery against the rate limits if the worker has called no handler, because no work was done.
+fn refund_if_unstarted(partition: &mut Partition, slot: Slot, report: &WorkerReport) {
+    let is_unsupported =
+        matches!(report, WorkerReport::Fail { failure, .. } if failure.class == FailureClass::Unsupported);
+    if is_unsupported
+        || matches!(
+            report,
+            WorkerReport::Snooze {
+                is_unstarted: true,
+                ..
+            }
+        )
+    {
         partition.refund_start(slot);
+    }
+}
+
+fn hold_group_if_requested(partition: &mut Partition, slot: Slot, report: &WorkerReport) {
+    if let WorkerReport::Snooze {
+        seconds,
+        holds_group: true,
+        ..
+    } = report
+    {
+        let header = partition.slab.header(slot);
+        let name = partition.groups.name(header.group);
+        partition.hold_group_for(header.queue, &name, *seconds);
     }
 }
 
@@ -289,11 +314,14 @@ fn apply_report(
         } => end_attempt(job, lease, |job| {
             // A worker that does not support the job has no handler, so its attempt limit is ignored.
             job.limit_attempts(max_attempts.filter(|_| failure.class != FailureClass::Unsupported));
+            let is_of_hook = job.is_failing();
             let verdict = job.fail_with_backoff(failure.clone(), *retry_after_seconds, *backoff, now)?;
-            job.extras_mut().error_detail = detail.clone().filter(|_| !job.has_ended());
+            if !is_of_hook {
+                job.extras_mut().error_detail = detail.clone().filter(|_| !job.has_ended());
+            }
             Ok(verdict)
         }),
-        WorkerReport::Snooze { seconds } => end_attempt(job, lease, |job| job.snooze(*seconds, now)),
+        WorkerReport::Snooze { seconds, .. } => end_attempt(job, lease, |job| job.snooze(*seconds, now)),
     }
 }
 
@@ -318,7 +346,9 @@ pub(super) fn answer_after_lease(
     let job = partition.jobs.read(row).job;
     let fits = match report {
         WorkerReport::Succeed(_) => {
-            job.state == State::Succeeded || job.has_cancel_overtaken_success(partition.level)
+            job.state == State::Succeeded
+                || job.has_cancel_overtaken_success(partition.level)
+                || job.has_run_hook()
         }
         WorkerReport::Fail { .. } | WorkerReport::Snooze { .. } => job.state != State::Succeeded,
         WorkerReport::Heartbeat { .. } | WorkerReport::SetResult(_) => false,
@@ -360,7 +390,8 @@ fn work_on_message(
         return Ok(answer);
     }
 
-    refund_if_unsupported(partition, slot, report);
+    refund_if_unstarted(partition, slot, report);
+    hold_group_if_requested(partition, slot, report);
     count_report(partition, queue, slot, report);
 
     let receives = partition.slab.history(slot).receives_here;
@@ -377,7 +408,7 @@ fn work_on_message(
             partition.remove_finished(slot, "deleted");
             count_deleted(partition, queue);
         }
-        WorkerReport::Snooze { seconds } => {
+        WorkerReport::Snooze { seconds, .. } => {
             partition.slab.history_mut(slot).receives_here = receives.saturating_sub(1);
             partition.hide_until_retry(slot, *seconds);
         }
@@ -478,6 +509,9 @@ impl Partition {
     fn replay_job(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {
         let found = self.jobs.read(row);
         match (found.job.state, found.slot) {
+            (State::Quarantined, _) if found.job.is_too_old_to_replay(self.moment()) => {
+                Err(EventRefusal::Expired)
+            }
             (State::Quarantined, Some(slot)) => {
                 self.replay(slot, queue);
                 Ok(())

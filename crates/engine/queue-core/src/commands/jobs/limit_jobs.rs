@@ -43,6 +43,11 @@ pub(in crate::commands) fn apply(
         }
     }
 
+    if limits.rate_per_group != before.limits.rate_per_group {
+        partition.settle_throttles(id);
+    }
+    partition.time_quarantine(id);
+
     partition.note_hold(id);
     if partition.has_available(id) {
         partition.effects.push(Effect::Available(id));

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use job_core::{CANCELLED, Failure, FailureClass, Job, Lease, State, Word};
+use job_core::{CANCELLED, EventRefusal, Failure, FailureClass, Job, Lease, State, Word};
 use types::{QueueId, QueueKey, TenantId};
 
 use super::continuation::Continuation;
@@ -28,9 +28,22 @@ pub(in crate::commands) fn apply(
         return job::apply(partition, context, queue, &call);
     };
 
+    let held = partition.job_in_hand(message);
+    if let Some(row) = partition.job_at_home(message)
+        && held
+            .as_ref()
+            .is_some_and(|job| job.is_failing() && job::holds_lease(partition, message, job, &success.handle))
+    {
+        return Ok(Outcome::Job(Box::new(job::answer(
+            partition,
+            row,
+            Err(EventRefusal::InHook),
+        ))));
+    }
+
     // Follow-ups and continuations are new work, which a cancelled workflow does not begin.
-    let rejects_new_work = |job: Job| job.rejects_new_work(partition.level);
-    if !success.follow_ups.is_empty() && partition.job_in_hand(message).is_some_and(rejects_new_work) {
+    let rejects_new_work = |job: &Job| job.rejects_new_work(partition.level);
+    if !success.follow_ups.is_empty() && held.as_ref().is_some_and(rejects_new_work) {
         return job::apply(partition, context, queue, &as_cancelled(success));
     }
 
@@ -42,10 +55,7 @@ pub(in crate::commands) fn apply(
             .as_ref()
             .is_some_and(|next| job.passes_cleanup_to(next.new))
     };
-    if partition
-        .job_in_hand(message)
-        .is_some_and(|job| job.is_cancelling() && !job.is_undoing_cancel() && !cleans_up_later(&job))
-    {
+    if held.is_some_and(|job| job.is_cancelling() && !job.is_undoing_cancel() && !cleans_up_later(&job)) {
         return job::apply(partition, context, queue, &call);
     }
 
@@ -59,6 +69,7 @@ pub(in crate::commands) fn apply(
         (&success.follow_ups, continuation.as_ref()),
         freed_bytes,
     )?;
+    check_keys(partition, (queue, success), &targets)?;
 
     if let Some(continuation) = continuation {
         let answer = continuation.apply(partition, context)?;
@@ -180,6 +191,36 @@ fn check(
     partition.check_quota(tenant, Quota::Messages, messages.saturating_sub(1))?;
     partition.check_quota(tenant, Quota::Bytes, bytes.saturating_sub(freed_bytes.into()))?;
     Ok(targets)
+}
+
+/// Rejects a follow-up whose unique key belongs to a job or an earlier follow-up of another kind. The key of the job that
+/// succeeds is about to be free.
+fn check_keys(
+    partition: &Partition,
+    (queue, success): (QueueId, &Success),
+    targets: &[QueueId],
+) -> Result<(), QueueError> {
+    let mut holders = BTreeMap::new();
+    for ((position, follow_up), &target) in (0..).zip(&success.follow_ups).zip(targets) {
+        let Some(new) = follow_up.entry.job.as_deref() else {
+            continue;
+        };
+        let is_repeat = || new.read_signals().is_none() && partition.job_row(target, &new.spec.id).is_some();
+        let Some(key) = new.extras.unique_key.as_ref().filter(|_| !is_repeat()) else {
+            continue;
+        };
+
+        let holder = holders.entry((target, &key.0)).or_insert_with(|| {
+            let holder = partition.key_holder(target, key).map(|holder| holder.spec);
+            let other = holder.filter(|holder| (target, &holder.id) != (queue, &success.id));
+            other.unwrap_or_else(|| new.spec.clone())
+        });
+        if holder.id != new.spec.id && partition.conflicts_with_holder(holder, new) {
+            let reason = FollowUpError::OtherHolder;
+            return Err(QueueError::FollowUp { position, reason });
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn check_entry(

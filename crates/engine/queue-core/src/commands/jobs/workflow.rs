@@ -183,6 +183,11 @@ fn require_lease(
     subject: &Subject,
     handle: &Handle,
 ) -> Result<(), Refusal> {
+    // A failure hook has no steps.
+    if subject.job.is_failing() {
+        return Err(WorkflowError::LeaseLost.into());
+    }
+
     let has_it = partition.resolve(handle).is_some_and(|slot| {
         subject.job.state == State::Running
             && partition.job_at_home(slot) == Some(subject.row)

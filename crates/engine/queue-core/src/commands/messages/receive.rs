@@ -2,15 +2,18 @@
 //!
 //! `apply` works out how many messages the limits allow, and `Take` selects and leases them.
 
+use job_core::Verdict;
 use job_core::limits::CLAIM_BYTES;
-use job_core::{Verdict, Word};
 use types::{QueueId, Slot, Timestamp, limits};
 
 use crate::messages::header::Delivery as State;
 use crate::messages::slab::LineOwner;
 use crate::queues::attempts::{Attempt, Key};
 use crate::queues::order::Order;
-use crate::{Claim, Context, Delivery, Handle, Outcome, Partition, QueueError, Quota, Totals, legacy};
+use crate::rules::jobs::hooks::Offer;
+use crate::{
+    Claim, Claimant, Context, Delivery, Handle, Outcome, Partition, Queue, QueueError, Quota, Totals, legacy,
+};
 
 /// The parameters of one receive.
 pub(in crate::commands) struct Request<'a> {
@@ -18,7 +21,7 @@ pub(in crate::commands) struct Request<'a> {
     visibility_timeout_seconds: Option<u32>,
     is_long_poll: bool,
     attempt: Option<Key>,
-    worker: Option<&'a Word>,
+    worker: Option<&'a Claimant>,
 }
 
 impl<'a> Request<'a> {
@@ -27,7 +30,7 @@ impl<'a> Request<'a> {
         visibility_timeout_seconds: Option<u32>,
         is_long_poll: bool,
         attempt: Option<Key>,
-        worker: Option<&'a Word>,
+        worker: Option<&'a Claimant>,
     ) -> Self {
         Self {
             max: max as usize,
@@ -39,7 +42,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Maximum number of messages that one receive moves to the dead-letter queue.
+/// Maximum number of messages that one receive moves to the dead-letter queue, ends or leaves to other workers.
 const MOVES_MAX: u32 = 100;
 /// Maximum number of due timers that a receive fires in one batch when it finds no message.
 const SETTLE_STEP: u32 = 1_000;
@@ -66,6 +69,13 @@ pub(in crate::commands) fn apply(
     request: &Request<'_>,
 ) -> Result<Outcome, QueueError> {
     partition.mark_as_used(id);
+    if let Some(worker) = request.worker {
+        partition.declare_hooks(id, worker);
+    }
+    if partition.queue(id).is_some_and(Queue::has_blocked_groups) {
+        let fired = partition.release_groups(SETTLE_STEP.min(partition.work_left.on_request()));
+        partition.work_left.spend_on_request(fired);
+    }
 
     let clock = partition.clock;
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
@@ -100,7 +110,7 @@ pub(in crate::commands) fn apply(
     }
 
     let room = allowed.min(queue.in_flight_max - queue.counters.in_flight);
-    let per_group = queue.limits().concurrency_per_group;
+    let per_group = queue.group_limit();
     let account_room = partition.accounts.room(queue.key().tenant, Quota::InFlight);
     if account_room == Some(0) {
         return Err(QueueError::QuotaExceeded(Quota::InFlight));
@@ -126,6 +136,7 @@ pub(in crate::commands) fn apply(
         worker: request.worker,
         per_group,
         claimed_bytes: 0,
+        starts: 0,
     };
     take.run_with_timers();
 
@@ -134,17 +145,23 @@ pub(in crate::commands) fn apply(
     if shares_moves {
         partition.work_left.spend_on_request(moves_max - take.moves_left);
     }
-    record(partition, id, &taken, timeout, attempt);
+    record(partition, id, (&taken, take.starts), timeout, attempt);
     Ok(Outcome::Received(taken))
 }
 
 /// Updates the queue's counters after a receive, and remembers the attempt id so that the receive can be retried.
-fn record(partition: &mut Partition, id: QueueId, taken: &[Delivery], timeout: u32, attempt: Option<Key>) {
+fn record(
+    partition: &mut Partition,
+    id: QueueId,
+    (taken, starts): (&[Delivery], usize),
+    timeout: u32,
+    attempt: Option<Key>,
+) {
     let clock = partition.clock;
     let until = partition.ends_after(timeout);
     if let Some(queue) = partition.queues.get_mut(&id) {
         queue.totals.count_received(taken.len() as u64, clock);
-        queue.count_starts(clock, taken.len());
+        queue.count_starts(clock, starts);
         if let Some(key) = attempt
             && !taken.is_empty()
         {
@@ -223,11 +240,13 @@ struct Take<'a> {
     timeout: u32,
     moves_left: u32,
     taken: Vec<Delivery>,
-    worker: Option<&'a Word>,
-    /// Maximum number of in-flight messages per group.
+    worker: Option<&'a Claimant>,
+    /// Maximum number of in-flight messages per group, if any group may have to be skipped.
     per_group: Option<u32>,
     /// Total content bytes of the messages taken for a worker so far.
     claimed_bytes: u64,
+    /// Number of deliveries that count against the rate, which are all but those for failure hooks.
+    starts: usize,
 }
 
 impl Take<'_> {
@@ -341,7 +360,11 @@ impl Take<'_> {
             }
 
             touched.push(group);
-            if self.take_group(group, room.unwrap_or(self.max), &mut slots) {
+            let by_rate = self.partition.group_room(self.id, group, self.partition.clock);
+            let room = room
+                .unwrap_or(self.max)
+                .min(usize::try_from(by_rate).unwrap_or(usize::MAX));
+            if self.take_group(group, room, &mut slots) {
                 interrupted = Some((group, ticket));
             }
             // Clear the ticket again, because removing messages may have put the group back into the serving order.
@@ -390,7 +413,7 @@ impl Take<'_> {
                     break;
                 }
                 Step::Taken(slot) => slots.push(slot),
-                // A job that is quarantined in its own queue blocks its group.
+                // A job that is quarantined in its own queue, or waits for its failure hook, blocks its group.
                 Step::Gone if self.partition.job_at_home(slot).is_some() => break,
                 Step::Gone => {}
                 Step::Enough => return true,
@@ -417,16 +440,7 @@ impl Take<'_> {
 
         // A job has its own attempt limit, so the redrive policy below does not apply.
         match header.is_job.then(|| self.partition.may_run(slot)).flatten() {
-            // A job that may crash its worker is delivered alone, so that it cannot take other jobs down.
-            Some(true) if self.worker.is_some() && self.partition.is_claimed_alone(slot) => {
-                self.max = self.max.min(1);
-                return if has_others {
-                    Step::Enough
-                } else {
-                    Step::Taken(slot)
-                };
-            }
-            Some(true) => return Step::Taken(slot),
+            Some(true) => return self.step_job(slot, has_others),
             Some(false) => return Step::Gone,
             None => {}
         }
@@ -448,6 +462,48 @@ impl Take<'_> {
         self.moves_left -= 1;
         self.partition.dead_letter(slot, target);
         Step::Gone
+    }
+
+    /// Decides whether one available job ends, is left to another worker, or is delivered.
+    fn step_job(&mut self, slot: Slot, has_others: bool) -> Step {
+        let Some(row) = self.partition.job_at_home(slot) else {
+            return Step::Gone;
+        };
+
+        match self.partition.offer_of(row, self.worker) {
+            Offer::Deliverable { is_alone: false } => Step::Taken(slot),
+            // A job that may crash its worker is delivered alone, so that it cannot take other jobs down.
+            Offer::Deliverable { is_alone: true } => {
+                self.max = self.max.min(1);
+                if has_others {
+                    Step::Enough
+                } else {
+                    Step::Taken(slot)
+                }
+            }
+            Offer::Stale(_) | Offer::ForOthers(_) if self.moves_left == 0 => Step::Enough,
+            Offer::Stale(row) => {
+                self.moves_left -= 1;
+                self.partition.end_lifetime(row);
+                // The job may have a failure hook or undos to run.
+                if self.partition.jobs.state(row).has_ended() {
+                    Step::Gone
+                } else {
+                    self.step_job(slot, has_others)
+                }
+            }
+            Offer::ForOthers(row) => {
+                self.moves_left -= 1;
+                self.partition.leave_to_hook(slot, row);
+                // Undos can take the place of a hook that was given up.
+                let is_queued = self.partition.jobs.state(row) == job_core::State::Queued;
+                if is_queued {
+                    self.step_job(slot, has_others)
+                } else {
+                    Step::Gone
+                }
+            }
+        }
     }
 
     /// Leases one message and appends its [`Delivery`] to the result.
@@ -474,13 +530,22 @@ impl Take<'_> {
 
         let worker = self.worker;
         let mut seconds = self.timeout;
+        let mut is_start = true;
         partition.apply_job_event(slot, |job, now| {
-            job.deliver(worker.is_some(), worker, now)?;
+            job.deliver(worker.is_some(), worker.map(|worker| &worker.name), now)?;
+            job.extras_mut().has_hook =
+                worker.is_some_and(|worker| worker.has_hook_for(job.spec.kind.as_ref()));
+            is_start = !job.is_failing();
             seconds = seconds.min(job.timeout_seconds().unwrap_or(seconds));
             Ok(Verdict::Keep)
         });
         if seconds < self.timeout {
             partition.hide(slot, partition.ends_after(seconds));
+        }
+
+        if is_start {
+            self.starts += 1;
+            partition.count_group_start(slot);
         }
 
         let mut delivery = partition.delivery(self.id, slot);

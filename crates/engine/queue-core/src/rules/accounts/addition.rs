@@ -49,7 +49,7 @@ impl Partition {
             Command::TagQueue { queue, tags } => bytes_of(self.queue(*queue)?, &|settings| settings.tags.set(tags)),
             Command::LimitJobs { queue, limits } => {
                 let queue = self.queue(*queue)?;
-                let is_new = !queue.has_limits() && *limits != JobLimits::default();
+                let is_new = queue.record.limiter.is_none() && *limits != JobLimits::default();
                 is_new.then_some((queue.key().tenant, Footprint::from_memory(LIMITER_BYTES)))
             }
             Command::Schedule { queue, change } => {

@@ -102,6 +102,9 @@ impl Partition {
             return;
         };
         self.accounts.recount_jobs(queue, now, &self.jobs);
+        if queue.limits().quarantine_seconds.is_some() {
+            self.time_quarantine(id);
+        }
     }
 
     /// Returns an error if `added` more bytes would exceed the account's byte quota. Spare copies do not count.

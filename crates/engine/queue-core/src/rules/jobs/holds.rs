@@ -60,7 +60,9 @@ impl Partition {
         // A queue with limits counts as blocked whenever any message is running, because that message may fill its
         // group's concurrency limit.
         let is_limited = queue.has_limits()
-            && (queue.running() > 0 || queue.counters.visible > queue.starts_allowed(self.clock));
+            && (queue.running() > 0
+                || queue.has_blocked_groups()
+                || queue.counters.visible > queue.starts_allowed(self.clock));
 
         is_limited
             || queue.is_paused

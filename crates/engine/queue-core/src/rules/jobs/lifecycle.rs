@@ -8,17 +8,13 @@
 //! A message and its job refer to each other ([`Header::is_job`](crate::messages::header::Header),
 //! [`Ledger::at`](job_core::Ledger::at)). Both references are cleared when the two are separated.
 
-use job_core::limits::MAX_ATTEMPTS_DEFAULT;
-use job_core::{
-    Carryover, EventKind, EventRefusal, Home, Job, Ledger, Moment, NewJob, RowId, Spec, State,
-    SubmissionSource, Verdict, Word,
-};
-use types::{LeaseToken, MessageId, QueueId, Slot, WallTime};
+use job_core::{EventKind, EventRefusal, Home, Job, Ledger, Moment, RowId, State, Verdict, Word};
+use types::{LeaseToken, QueueId, Slot, WallTime};
 
 use super::counting::ending_event;
 use crate::base::codec::DecodeError;
 use crate::messages::header::{Delivery, RetentionState};
-use crate::{Effect, EnqueueEntry, EnqueuedMessage, Handle, LossCause, Partition, QueueError, legacy};
+use crate::{Effect, Handle, LossCause, Partition, legacy};
 
 /// Delay before quarantine is tried again for a job that has no usable dead-letter queue.
 pub(crate) const HELD_SECONDS: u32 = 15 * 60;
@@ -45,7 +41,11 @@ impl Partition {
 
     /// Works like [`Self::update_job`], but does not record a cancelled or discarded job as lost data. Used, for
     /// example, for a job that is removed together with its message.
-    fn update_job_unrecorded<T>(&mut self, row: RowId, change: impl FnOnce(&mut Job, Moment) -> T) -> T {
+    pub(super) fn update_job_unrecorded<T>(
+        &mut self,
+        row: RowId,
+        change: impl FnOnce(&mut Job, Moment) -> T,
+    ) -> T {
         let now = self.moment();
         let mut ending = None;
         let report = |event| {
@@ -111,107 +111,6 @@ impl Partition {
         Some((self.jobs.with_totals(job), slot))
     }
 
-    /// Returns whether an entry's job already exists, by id or by unique key, so that nothing would be added.
-    pub(crate) fn is_known_job(&self, queue: QueueId, entry: &EnqueueEntry) -> bool {
-        let new = entry
-            .job
-            .as_ref()
-            .filter(|new| new.via != SubmissionSource::Replay);
-        new.is_some_and(|new| {
-            self.submitted_job(queue, new).is_some_and(|job| {
-                let key = job.needed_key();
-                !is_moved_back(&job, new) || key.is_some_and(|key| self.key_holder(queue, key).is_some())
-            })
-        })
-    }
-
-    /// Returns whether an entry's job id already belongs to a different job.
-    pub(crate) fn is_other_job(&self, queue: QueueId, entry: &EnqueueEntry) -> bool {
-        entry.job.as_ref().is_some_and(|new| {
-            let known = self.job(queue, &new.spec.id);
-            known.is_some_and(|(job, _)| !job.is_repeated_by(new))
-        })
-    }
-
-    /// Returns the result for a submission whose id or unique key is already in use, or `None` if the message should be
-    /// added.
-    ///
-    /// A repeated submission changes nothing, with one exception. SQS tools redrive a message by receiving it from the
-    /// dead-letter queue, sending it to its home queue and deleting it. Dropping that send as a duplicate would lose
-    /// the job, so the send replays the job.
-    pub(crate) fn submitted_before(
-        &mut self,
-        queue: QueueId,
-        entry: &EnqueueEntry,
-        new: &NewJob,
-    ) -> Option<Result<EnqueuedMessage, QueueError>> {
-        if new.via == SubmissionSource::Replay {
-            return self.replay_error(queue, new).map(Err);
-        }
-
-        let Some(row) = self.known_job(queue, &new.spec.id) else {
-            let holder = self.settled_key_holder(queue, new.extras.unique_key.as_ref())?;
-            self.update_job(holder, Job::count_key_conflict);
-            let holder = self.jobs.read(holder);
-            let message_id = holder.job.spec.message_id(self.queues[&queue].key());
-            return Some(Ok(self.repeated(message_id, holder.slot)));
-        };
-
-        let known = self.jobs.read(row);
-        if !known.job.is_repeated_by(new) {
-            return Some(Err(QueueError::JobConflict));
-        }
-        if is_moved_back(&known.job, new) && !self.has_lost_key(queue, row) {
-            return None;
-        }
-
-        let is_being_moved = |slot: &Slot| {
-            let header = self.slab.header(*slot);
-            header.queue != queue && header.delivery == Delivery::InFlight
-        };
-        match known.slot.filter(is_being_moved) {
-            Some(slot) if new.via == SubmissionSource::Message => {
-                // Return an error, because after a successful send the tool would delete the job from quarantine.
-                if self.has_lost_key(queue, row) {
-                    return Some(Err(QueueError::JobConflict));
-                }
-                self.replay(slot, queue);
-            }
-            Some(_) | None => self.update_job(row, Job::repeat),
-        }
-
-        Some(Ok(self.repeated(entry.message_id, known.slot)))
-    }
-
-    /// Builds the result for a submission that adds nothing. `slot` is the message of the existing job.
-    fn repeated(&self, message_id: MessageId, slot: Option<Slot>) -> EnqueuedMessage {
-        EnqueuedMessage {
-            message_id,
-            sequence: slot.map_or_else(Default::default, |slot| self.slab.header(slot).sequence),
-            slot: None,
-        }
-    }
-
-    /// Returns the error that prevents replaying a job with a new payload, or `None` if the replay is allowed.
-    fn replay_error(&mut self, queue: QueueId, new: &NewJob) -> Option<QueueError> {
-        let Some(row) = self.jobs.find(self.home(queue), &new.spec.id) else {
-            return Some(QueueError::NoSuchJob);
-        };
-        match self.jobs.state(row) {
-            State::Quarantined | State::Cancelled | State::Discarded => {
-                let job = self.jobs.read(row).job;
-                match self.jobs.check_replay(&job, drops_parts(&job.spec, new)) {
-                    Ok(()) => self.has_lost_key(queue, row).then_some(QueueError::JobConflict),
-                    Err(refusal) => Some(QueueError::NotReplayed(refusal)),
-                }
-            }
-            State::Succeeded => Some(QueueError::NotReplayed(EventRefusal::Ended)),
-            State::Queued | State::Running | State::Waiting => {
-                Some(QueueError::NotReplayed(EventRefusal::NotQuarantined))
-            }
-        }
-    }
-
     /// Replays a quarantined job in its home queue.
     pub(crate) fn replay(&mut self, slot: Slot, home: QueueId) {
         if self.slab.header(slot).queue == home {
@@ -233,91 +132,6 @@ impl Partition {
             history.first_received = WallTime::from_millis(0);
         });
         self.catalog.release_origin(origin);
-    }
-
-    /// Creates the job for a message that was just added, or replays the job if its id already exists.
-    pub(crate) fn submit(&mut self, slot: Slot, new: &NewJob) {
-        let home = self.home(self.slab.header(slot).queue);
-        if let Some(row) = self.jobs.find(home, &new.spec.id) {
-            return self.replay_with(row, slot, new);
-        }
-
-        self.slab.header_mut(slot).is_job = true;
-        let job = Job::new(new.clone(), self.default_max_attempts(home.queue), self.moment());
-        let row = self.jobs.add(home, job, slot);
-        let event = EventKind::Enqueued;
-        self.effects.push(Effect::Job { row, event });
-
-        self.recount_jobs(home.queue);
-        self.update_aging(slot);
-        self.count_if_scheduled(slot);
-        if self.slab.header(slot).delivery == Delivery::Delayed {
-            self.note_delay(row, slot);
-        }
-    }
-
-    /// Stores in the job the time at which its new message's delay ends, so that job listings can show the time.
-    #[cold]
-    pub(crate) fn note_delay(&mut self, row: RowId, slot: Slot) {
-        // Below level 23, a job has no field for this time.
-        if self.level >= legacy::LEVEL_23 && self.slab.header(slot).delivery == Delivery::Delayed {
-            let left = self.hidden_until(slot).since(self.clock).as_secs();
-            let until = self.wall.plus_seconds(u32::try_from(left).unwrap_or(u32::MAX));
-            self.update_job_unrecorded(row, |job, _| {
-                job.extras_mut().delayed_until = job.spec.run_at.is_none().then_some(until);
-            });
-        }
-    }
-
-    /// Returns the attempt limit for jobs of a queue that do not set their own limit.
-    pub(crate) fn default_max_attempts(&self, queue: QueueId) -> u16 {
-        let policy = self.queues[&queue].attributes().redrive_policy.as_ref();
-        let max_attempts = policy.and_then(|policy| u16::try_from(policy.max_receive_count).ok());
-        max_attempts.unwrap_or(MAX_ATTEMPTS_DEFAULT)
-    }
-
-    /// Replays a job with a new message.
-    fn replay_with(&mut self, row: RowId, slot: Slot, new: &NewJob) {
-        let known = self.jobs.read(row);
-        let before = known.slot;
-        let stored = known.job.spec;
-        let digest = if new.is_same_as(&stored) {
-            stored.digest
-        } else {
-            new.digest()
-        };
-        let payload = (new.spec.payload_version, digest);
-
-        if drops_parts(&stored, new) {
-            self.renew_keys_after_undo(row);
-        }
-        self.jobs.carry(row, slot);
-        let replayed = self.update_job(row, |job, now| {
-            if new.extras.is_fresh {
-                job.drop_parts();
-            }
-            job.prepare_payload(
-                payload,
-                new.extras.carryover.as_deref() == Some(&Carryover::Parts),
-            );
-            job.replay(Some(payload), now)
-        });
-        debug_assert!(replayed.is_ok(), "it was asked before");
-
-        self.swap_messages(before, slot);
-    }
-
-    /// Marks the message in `slot` as the job's message, and removes the previous message.
-    pub(crate) fn swap_messages(&mut self, before: Option<Slot>, slot: Slot) {
-        self.slab.header_mut(slot).is_job = true;
-        self.update_aging(slot);
-        self.count_if_scheduled(slot);
-        if let Some(before) = before {
-            self.slab.header_mut(before).is_job = false;
-            if self.is_live(before) {
-                self.remove(before);
-            }
-        }
     }
 
     /// Applies an event to the job of a message, and then applies the resulting [`Verdict`] to the message. Returns
@@ -410,7 +224,7 @@ impl Partition {
         }
         self.apply_job_event(slot, Job::lapse);
         let row = self.job_at_home(slot);
-        Some(row.is_some_and(|row| self.jobs.state(row) == State::Queued))
+        Some(row.is_some_and(|row| self.jobs.state(row).is_open()))
     }
 
     /// Checks whether the client with this handle still holds the message's job. Returns `Some(Some(row))` if so,
@@ -437,12 +251,6 @@ impl Partition {
     pub(crate) fn job_in_hand(&self, slot: Slot) -> Option<Job> {
         let row = self.job_at_home(slot)?;
         Some(self.jobs.read(row).job)
-    }
-
-    /// Returns whether the job of a message must be the only job in a worker's receive.
-    pub(crate) fn is_claimed_alone(&self, slot: Slot) -> bool {
-        let row = self.job_at_home(slot);
-        row.is_some_and(|row| self.jobs.read(row).job.is_claimed_alone())
     }
 
     /// Treats a client's delete as the success of the message's job. Returns whether the job succeeded, or `None` if
@@ -534,6 +342,7 @@ impl Partition {
             && !is_held
             && (self.level >= legacy::LEVEL_21 || self.quarantine_of(queue).is_some())
         {
+            row.into_iter().for_each(|row| self.inherit_hook(row));
             self.apply_job_event(slot, Job::expire);
             return false;
         }
@@ -674,18 +483,4 @@ impl Partition {
         self.hide_as(slot, to, self.ends_after(seconds));
         self.wait_in_flight(slot);
     }
-}
-
-/// Returns whether the replay `new` drops the workflow parts of a job that was submitted as `stored`.
-fn drops_parts(stored: &Spec, new: &NewJob) -> bool {
-    let keeps_parts = new.extras.carryover.as_deref() == Some(&Carryover::Parts);
-    new.extras.is_fresh || !(keeps_parts || new.is_same_as(stored))
-}
-
-/// Returns whether an SQS client is resending a job that was deleted or moved out of its dead-letter queue.
-fn is_moved_back(job: &Job, new: &NewJob) -> bool {
-    let code = job.error.as_ref().map(|error| &*error.code);
-    new.via == SubmissionSource::Message
-        && job.state == State::Discarded
-        && matches!(code, Some("deleted" | "moved"))
 }

@@ -38,11 +38,11 @@ impl Partition {
         };
 
         let room = (queue.in_flight_max - queue.counters.in_flight).min(queue.starts_allowed(at));
-        let has_more = match (&queue.order, queue.limits().concurrency_per_group) {
+        let has_more = match (&queue.order, queue.group_limit()) {
             (Order::Fifo(fifo), _) => fifo.ready.len() as u64 > taken,
             (Order::Standard(_), None) => queue.counters.visible > taken,
             (Order::Standard(standard), Some(most)) => {
-                let mut found = queue.counters.visible - standard.in_named_groups;
+                let mut found = queue.startable_ungrouped(standard);
                 let free = standard.groups.iter().take_while(|place| place.in_flight < most);
                 let mut named = free
                     .filter(|place| self.groups.is_named(place.group))
@@ -50,7 +50,8 @@ impl Partition {
                 found > taken
                     || named.any(|place| {
                         let (available, running) = self.groups.share_counts(place.group);
-                        found += u64::from(available.min(most - running));
+                        let by_rate = self.group_room(id, place.group, at);
+                        found += u64::from(available.min(most - running)).min(by_rate);
                         found > taken
                     })
             }
@@ -71,8 +72,10 @@ impl Partition {
         queue.free_slots() > 0 && most.is_none_or(|most| self.is_below_limit(header.group, most))
     }
 
-    /// Stops counting the last delivery of a message against its queue's rate limit.
+    /// Stops counting the last delivery of a message against the rate limits of its queue and its group.
     pub(crate) fn refund_start(&mut self, slot: Slot) {
+        self.refund_group_start(slot);
+
         let id = self.slab.header(slot).queue;
         let started = self.slab.history(slot).leased_at;
         // Below level 23, every delivery counts.
@@ -169,6 +172,11 @@ impl Partition {
             let queue = queue.ok_or(DecodeError::Invalid("limits of a queue"))?;
             queue.record.limiter = Some(Arc::new(limiter));
             self.accounts.recount_own(queue);
+        }
+
+        for id in self.queues.keys().copied().collect::<Vec<_>>() {
+            self.relist_throttles(id);
+            self.time_quarantine(id);
         }
         Ok(())
     }

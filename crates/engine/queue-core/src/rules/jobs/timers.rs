@@ -1,5 +1,5 @@
-//! Job timers, which run on ticks: they start jobs whose `run_at` has passed, wake sleeping jobs, advance bulk replays,
-//! and remove jobs that ended long ago.
+//! Job timers, which run on ticks: they start jobs whose `run_at` has passed, wake sleeping jobs, release blocked
+//! groups, end lifetimes, advance bulk replays, and remove jobs that ended long ago.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use crate::messages::header::Delivery;
 use crate::{JobSummary, Partition, legacy};
 
 const REMEMBERED: Duration = Duration::from_secs(REMEMBERED_SECONDS as u64);
-/// Maximum number of scheduled jobs that one command starts, and of ended jobs that one command removes.
+/// Maximum number of scheduled jobs that one command starts, of groups that it releases, and of ended jobs that it
+/// removes.
 const JOBS_MAX: u32 = 1_000;
 /// Extra delay before old jobs are removed, so that one tick removes many together.
 const FORGET_AFTER_SECONDS: u32 = 10;
@@ -26,12 +27,16 @@ impl Partition {
         forget
             .into_iter()
             .chain(self.jobs.next_replay().map(|(at, _)| at))
+            .chain(self.next_throttle_timer())
+            .chain(self.next_lifetime_end())
             .min()
     }
 
     pub(crate) fn run_job_timers(&mut self) {
         self.start_scheduled();
         self.wake_sleepers();
+        self.release_groups(JOBS_MAX);
+        self.end_lifetimes();
         self.run_replays();
         self.forget_jobs_before(self.clock.minus(REMEMBERED));
     }
@@ -60,7 +65,12 @@ impl Partition {
                 return;
             };
             let mut row = self.jobs.replay_candidate(home, self.level);
-            if row.take_if(|row| self.is_unwanted(*row)).is_some() {
+            if row
+                .take_if(|row| {
+                    self.is_unwanted(*row) || self.jobs.read(*row).job.is_too_old_to_replay(self.moment())
+                })
+                .is_some()
+            {
                 self.jobs.count_unwanted(home);
             }
             let row = row.filter(|row| !self.has_lost_key(home.queue, *row));

@@ -123,7 +123,12 @@ impl Partition {
 
     /// Cancels a job. A quarantined job that has to compensate is replayed, so that a worker gets it.
     pub(crate) fn cancel_job(&mut self, row: RowId, is_forced: bool) -> Result<(), EventRefusal> {
-        let was_cancelling = self.jobs.read(row).job.is_cancelling();
+        let before = self.jobs.read(row).job;
+        let was_cancelling = before.is_cancelling();
+        // A job that has failed is cancelled as it would be in quarantine, where its handler can no longer succeed.
+        if before.is_failing() && before.needs_worker_to_cancel() && !was_cancelling && !is_forced {
+            self.change_job(row, |job, now| Ok(job.skip_hook(now)))?;
+        }
         self.change_job(row, |job, now| job.cancel(is_forced, now))?;
 
         // Below level 27, the job stays in quarantine until an operator replays it.

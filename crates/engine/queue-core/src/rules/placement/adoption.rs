@@ -343,6 +343,10 @@ impl Partition {
         *since = since.map(|at| shift.apply(at));
         row.job.shift_waits(|at| shift.apply(at));
         row.job.shift_steps(|at| shift.apply(at));
+        row.job.shift_lifetimes(|at| shift.apply(at));
+        if let Some(slot) = row.slot {
+            self.complete_old_job(&mut row.job, slot);
+        }
         if let Some(output) = &mut row.job.extras_mut().output {
             output.slot = new_slot(output.slot).expect("an image has the outputs of its jobs");
         }
@@ -359,7 +363,7 @@ impl Partition {
         id
     }
 
-    /// Finishes adopting a queue after its messages are listed: sets the expiry timer, and converts the limiter and the
+    /// Finishes adopting a queue after its messages are listed: sets the expiry timer, and converts the limits and the
     /// receive attempts.
     pub(super) fn complete_queue(&mut self, id: QueueId, groups: &BTreeMap<u32, u32>, shift: Shift) {
         self.schedule_expiry(id);
@@ -390,6 +394,10 @@ impl Partition {
         let attempts = Attempts::restore(attempts);
         queue.attempts = attempts;
         self.accounts.recount_ids(queue);
+
+        queue.change_worker_state(|state| state.throttles.shift(|at| shift.apply(at)));
+        self.relist_throttles(id);
+        self.time_quarantine(id);
     }
 
     /// Adds the move tasks under new numbers. `live` lists the adopted messages.

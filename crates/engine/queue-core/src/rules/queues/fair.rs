@@ -8,10 +8,10 @@
 use types::{QueueId, Slot};
 
 use crate::Partition;
-use crate::messages::group::Share;
+use crate::messages::group::{Groups, Share};
 use crate::messages::header::{Delivery, Header, NO_GROUP};
 use crate::messages::slab::LineOwner;
-use crate::queues::order::GroupPriority;
+use crate::queues::order::{GroupPriority, StandardOrder};
 
 /// Every `OLDEST_EVERY`-th message taken is the oldest message in the queue, regardless of its group.
 const OLDEST_EVERY: u8 = 4;
@@ -23,23 +23,25 @@ impl Partition {
         let Some(queue) = self.queues.get_mut(&id) else {
             return NO_GROUP;
         };
-        if queue.is_fifo() {
-            return name.map_or(NO_GROUP, |name| {
-                self.groups.find_or_insert(id, queue.record.generation, name)
-            });
-        }
-
         let named = name.filter(|name| !name.is_empty());
-        queue.record.is_fair |= named.is_some();
-        // Once a standard queue has groups, all messages without a group share one unnamed group.
-        let Some(name) = named.or(queue.record.is_fair.then_some("")) else {
+        let name = if queue.is_fifo() {
+            name
+        } else {
+            queue.record.is_fair |= named.is_some();
+            // Once a standard queue has groups, all messages without a group share one unnamed group.
+            named.or(queue.record.is_fair.then_some(""))
+        };
+        let Some(name) = name else {
             return NO_GROUP;
         };
 
         let group = self.groups.find_or_insert(id, queue.record.generation, name);
         if self.groups.get(group).messages == 0 {
-            // Rank a new group ahead of all groups that have been served, but behind earlier new groups.
-            self.groups.get_mut(group).ticket = i64::MIN + self.serials.take_last_ticket();
+            self.groups.set_blocked(group, queue.blocks_group(name));
+            if !queue.is_fifo() {
+                // Rank a new group ahead of all groups that have been served, but behind earlier new groups.
+                self.groups.get_mut(group).ticket = i64::MIN + self.serials.take_last_ticket();
+            }
         }
         group
     }
@@ -54,12 +56,16 @@ impl Partition {
         if header.delivery == Delivery::Available {
             share.line.push_fresh(header.sequence, slot);
         }
-        self.change_share(header, |share| count(share, header.delivery, 1));
+        self.change_share(header.queue, header.group, |share| {
+            count(share, header.delivery, 1)
+        });
     }
 
     /// Removes a message from the counters in its group's [`Share`].
     pub(crate) fn fair_leave(&mut self, header: &Header) {
-        self.change_share(header, |share| count(share, header.delivery, -1));
+        self.change_share(header.queue, header.group, |share| {
+            count(share, header.delivery, -1)
+        });
     }
 
     /// Updates a group's [`Share`] when a message changes its delivery state to `to`.
@@ -71,41 +77,32 @@ impl Partition {
                 .line
                 .push_returned(LineOwner::Group, slab, header.sequence, slot);
         }
-        self.change_share(header, |share| {
+        self.change_share(header.queue, header.group, |share| {
             count(share, header.delivery, -1);
             count(share, to, 1);
         });
     }
 
     /// Changes a group's [`Share`], and updates the group's position in the service order.
-    fn change_share(&mut self, header: &Header, change: impl FnOnce(&mut Share)) {
-        let queue = self.queues.get_mut(&header.queue);
-        let Some(standard) = queue.and_then(|queue| queue.order.standard()) else {
+    fn change_share(&mut self, id: QueueId, group: u32, change: impl FnOnce(&mut Share)) {
+        let Some(standard) = self.queues.get_mut(&id).and_then(|queue| queue.order.standard()) else {
             return;
         };
 
-        let group = self.groups.get(header.group);
-        let ticket = group.ticket;
-        let is_named = !group.name.is_empty();
-        let share = self.groups.share(header.group);
-        let place = |share: &Share| GroupPriority {
-            in_flight: share.in_flight,
-            ticket,
-            group: header.group,
+        unlist(standard, &self.groups, group);
+        change(self.groups.share(group));
+        list(standard, &self.groups, group);
+    }
+
+    /// Takes a group of a standard queue out of the service order, or puts it back.
+    pub(crate) fn fair_block(&mut self, id: QueueId, group: u32, is_blocked: bool) {
+        let Some(standard) = self.queues.get_mut(&id).and_then(|queue| queue.order.standard()) else {
+            return;
         };
 
-        if share.available > 0 {
-            standard.groups.remove(&place(share));
-        }
-        let before = share.available;
-        change(share);
-        if is_named {
-            standard.in_named_groups =
-                standard.in_named_groups + u64::from(share.available) - u64::from(before);
-        }
-        if share.available > 0 {
-            standard.groups.insert(place(share));
-        }
+        unlist(standard, &self.groups, group);
+        self.groups.set_blocked(group, is_blocked);
+        list(standard, &self.groups, group);
     }
 
     /// Pops the next message in fair order, or the oldest message if the queue has no groups.
@@ -135,20 +132,27 @@ impl Partition {
         Some(slot)
     }
 
-    /// Works like [`Self::pop_next`], but skips groups that have `most` messages in flight.
+    /// Works like [`Self::pop_next`], but skips groups that are blocked or have `most` messages in flight.
     ///
     /// The cost does not depend on the backlog of the skipped groups: at most three messages are inspected, because the
-    /// first group in the service order has the fewest messages in flight.
+    /// first group in the service order has the fewest messages in flight, and a blocked group is not in that order.
     pub(crate) fn pop_next_below(&mut self, id: QueueId, most: u32) -> Option<Slot> {
         let queue = self.queues.get_mut(&id)?;
         let generation = queue.record.generation;
+        let blocks_ungrouped = queue.blocks_group("");
         let takes = (queue.record.takes + 1) % OLDEST_EVERY;
         let standard = queue.order.standard()?;
         let first = standard.groups.first().map(|place| place.group);
         let oldest = standard.line.peek(LineOwner::Queue, &mut self.slab, id)?;
         let of_oldest = self.slab.header(oldest).group;
 
-        let is_free = |group: &u32| self.is_below_limit(*group, most);
+        let is_free = |group: &u32| {
+            if self.groups.is_named(*group) {
+                !self.groups.is_blocked(*group) && self.is_below_limit(*group, most)
+            } else {
+                !blocks_ungrouped
+            }
+        };
         let oldest_if_free = Some(of_oldest).filter(is_free);
         // Choose the group to serve. Messages sent before the queue had groups are in no group's list, but are older
         // than all other messages, so `oldest` finds them.
@@ -156,7 +160,7 @@ impl Partition {
             .filter(|_| takes == 0)
             .or(first.filter(is_free))
             .or(oldest_if_free)
-            .or_else(|| self.groups.find(id, generation, ""))?;
+            .or_else(|| self.groups.find(id, generation, "").filter(is_free))?;
 
         let queue = self.queues.get_mut(&id)?;
         let slot = if group == of_oldest {
@@ -236,6 +240,44 @@ impl Partition {
             });
         }
         self.groups.get_mut(group).ticket = ticket;
+    }
+}
+
+/// Returns the position of a group in the service order, and the number of its available messages.
+fn priority(groups: &Groups, group: u32) -> (GroupPriority, u64) {
+    let (available, in_flight) = groups.share_counts(group);
+    let ticket = groups.get(group).ticket;
+    (
+        GroupPriority {
+            in_flight,
+            ticket,
+            group,
+        },
+        available.into(),
+    )
+}
+
+/// Adds a group to the service order and the counters of its queue.
+fn list(standard: &mut StandardOrder, groups: &Groups, group: u32) {
+    let (priority, available) = priority(groups, group);
+    let named = if groups.is_named(group) { available } else { 0 };
+    standard.in_named_groups += named;
+    if groups.is_blocked(group) {
+        standard.in_blocked_groups += named;
+    } else if available > 0 {
+        standard.groups.insert(priority);
+    }
+}
+
+/// Reverses [`list`].
+fn unlist(standard: &mut StandardOrder, groups: &Groups, group: u32) {
+    let (priority, available) = priority(groups, group);
+    let named = if groups.is_named(group) { available } else { 0 };
+    standard.in_named_groups -= named;
+    if groups.is_blocked(group) {
+        standard.in_blocked_groups -= named;
+    } else if available > 0 {
+        standard.groups.remove(&priority);
     }
 }
 

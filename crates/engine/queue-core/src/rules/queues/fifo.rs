@@ -1,6 +1,6 @@
 //! FIFO queues: message groups are served one after another, each in send order.
 //!
-//! A group can be served while its first message is available. Such a group has a ticket (its position in the service
+//! A group can be served while its first message is available, unless a rate or a hold blocks the group. Such a group has a ticket (its position in the service
 //! order), and the group with the lowest ticket is served first.
 
 use types::QueueId;
@@ -41,6 +41,7 @@ impl Partition {
     fn is_servable(&self, index: u32) -> bool {
         let head = self.groups.head(index);
         head.is_some_and(|slot| self.slab.header(slot).delivery == Delivery::Available)
+            && !self.groups.is_blocked(index)
     }
 
     /// Returns the group that is next in turn, with its ticket.

@@ -26,7 +26,7 @@ use crate::base::codec::{
     Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
 };
 use crate::base::level::check_level;
-use crate::{COMMAND_BYTES_MAX, Command, DeniedQueues, EnqueueEntry, Handle, Publish};
+use crate::{COMMAND_BYTES_MAX, Claimant, Command, DeniedQueues, EnqueueEntry, Handle, Publish};
 
 const ENTRY_VERSION: u8 = 1;
 const COUNT_AT: usize = 1 + 8 + 8;
@@ -335,7 +335,10 @@ fn put_receive(out: &mut Vec<u8>, command: &Command) {
     out.push(u8::from(*is_long_poll));
     put_attempt(out, attempt.as_ref());
     match worker {
-        Some(worker) => put_postcard(out, &(name, worker)),
+        Some(worker) => {
+            put_postcard(out, name);
+            worker.put(out);
+        }
         None => put_name(out, *name),
     }
 }
@@ -651,7 +654,7 @@ fn receive(kind: u8, decoder: &mut Decoder<'_>) -> Result<Command, DecodeError> 
     };
     let (name, worker) = match kind {
         kind::RECEIVE_NAMED => (decoder.u64()?, None),
-        kind::CLAIM => postcard(decoder).map(|(name, worker)| (name, Some(worker)))?,
+        kind::CLAIM => (postcard(decoder)?, Some(Claimant::read(decoder)?)),
         _ => (0, None),
     };
 

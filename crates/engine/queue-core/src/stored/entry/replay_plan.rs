@@ -10,12 +10,17 @@ pub(super) enum StoredPlan {
     None,
     Plain(Box<ReplayPlan>),
     AcceptingPath(Box<ReplayPlan>),
+    InGroup(Box<ReplayPlan>, bool, Box<str>),
 }
 
 impl From<Option<Box<ReplayPlan>>> for StoredPlan {
     fn from(plan: Option<Box<ReplayPlan>>) -> Self {
         match plan {
             None => Self::None,
+            Some(plan) if let Some(group) = plan.filter.group.clone() => {
+                let accepts_path = plan.accepts_path;
+                Self::InGroup(plan, accepts_path, group)
+            }
             Some(plan) if plan.accepts_path => Self::AcceptingPath(plan),
             Some(plan) => Self::Plain(plan),
         }
@@ -27,6 +32,11 @@ impl From<StoredPlan> for Option<Box<ReplayPlan>> {
         match stored {
             StoredPlan::None => None,
             StoredPlan::Plain(plan) => Some(plan),
+            StoredPlan::InGroup(mut plan, accepts_path, group) => {
+                plan.accepts_path = accepts_path;
+                plan.filter.group = Some(group);
+                Some(plan)
+            }
             StoredPlan::AcceptingPath(mut plan) => {
                 plan.accepts_path = true;
                 Some(plan)

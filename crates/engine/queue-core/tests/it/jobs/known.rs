@@ -379,7 +379,7 @@ impl KnownJob {
                 self.fail(queue, failure.class, seconds);
                 self.has_stack = detail.is_some();
             }
-            WorkerReport::Snooze { seconds } => {
+            WorkerReport::Snooze { seconds, .. } => {
                 self.attempt -= 1;
                 self.unsupported = Vec::new();
                 self.wait(queue, *seconds);

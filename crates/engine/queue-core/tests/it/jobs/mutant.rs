@@ -185,7 +185,7 @@ impl Subject {
                 } = step
                     && failure.class == FailureClass::Transient
                 {
-                    *step = WorkerReport::Snooze { seconds: *seconds };
+                    *step = WorkerReport::snooze(*seconds);
                 }
             }
             (

@@ -233,7 +233,7 @@ impl Run {
             is_long_poll: false,
             attempt: None,
             name: 0,
-            worker: is_claim.then(|| Word::known("worker")),
+            worker: is_claim.then(|| Word::known("worker").into()),
         };
 
         match self.apply(receive) {
@@ -335,7 +335,7 @@ impl Run {
                 step
             }
             5..8 => fail(FailureClass::Transient, Some(seconds)),
-            8 | 9 => WorkerReport::Snooze { seconds },
+            8 | 9 => WorkerReport::snooze(seconds),
             _ => WorkerReport::Heartbeat {
                 seconds: Some(1 + seconds),
                 checkpoint: self

@@ -116,9 +116,7 @@ impl Run {
         let lease = self.pick_lease();
         let job = self.jobs.get_mut(&lease.0).unwrap();
         if !job.has_succeeded && job.lease.take_if(|held| *held == lease.1).is_some() {
-            self.queue
-                .work(lease, WorkerReport::Snooze { seconds: 0 })
-                .unwrap();
+            self.queue.work(lease, WorkerReport::snooze(0)).unwrap();
         }
     }
 

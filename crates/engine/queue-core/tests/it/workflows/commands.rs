@@ -67,7 +67,7 @@ pub(super) fn claim(queue: QueueId) -> Command {
         is_long_poll: false,
         attempt: None,
         name: 0,
-        worker: Some(Word::known("worker")),
+        worker: Some(Word::known("worker").into()),
     }
 }
 
