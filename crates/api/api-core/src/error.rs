@@ -239,13 +239,14 @@ const fn code_of_job(refusal: JobRefusal) -> Code {
     match refusal {
         JobRefusal::Conflict
         | JobRefusal::KeyTaken
+        | JobRefusal::OtherHolder
         | JobRefusal::IdTaken
         | JobRefusal::OtherChild
         | JobRefusal::OtherSignal
         | JobRefusal::Undone
         | JobRefusal::OtherMessage => Code::JobConflict,
         JobRefusal::InboxFull => Code::InboxFull,
-        JobRefusal::TooLate | JobRefusal::NotWanted => Code::TooLate,
+        JobRefusal::TooLate | JobRefusal::NotWanted | JobRefusal::Expired => Code::TooLate,
         JobRefusal::TooManyParts { .. } => Code::TooManyParts,
         JobRefusal::UndosDue => Code::UndosDue,
         JobRefusal::Ended | JobRefusal::Cancelling => Code::JobEnded,

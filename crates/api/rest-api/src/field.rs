@@ -20,6 +20,9 @@ fields! {
     CONCURRENCY_PER_GROUP: "concurrency_per_group", "from 1 to 1000000", "1";
     RATE_JOBS: "rate.jobs", "from 1 to 1000000", "300";
     RATE_SECONDS: "rate.per_seconds", "whole seconds from 1 to 86400 (a day)", "60";
+    GROUP_RATE_JOBS: "rate_per_group.jobs", "from 1 to 1000000", "5";
+    GROUP_RATE_SECONDS: "rate_per_group.per_seconds", "whole seconds from 1 to 86400 (a day)", "2";
+    QUARANTINE_SECONDS: "quarantine_seconds", "whole seconds from 1 to 34560000 (400 days)", "604800";
     EVERY: "every_seconds", "whole seconds from 1 to 34560000 (400 days)", "300";
     TIMEZONE: "timezone", "the IANA name of a time zone", "\"Europe/Berlin\"";
     CHECKPOINT: "checkpoint", "a text of up to 1024 bytes", "\"row 500\"";
@@ -74,6 +77,13 @@ mod tests {
             (CONCURRENCY_PER_GROUP, limits::LIMITED_JOBS.end().to_string()),
             (RATE_JOBS, limits::LIMITED_JOBS.end().to_string()),
             (RATE_SECONDS, limits::RATE_SECONDS.end().to_string()),
+            (GROUP_RATE_JOBS, limits::LIMITED_JOBS.end().to_string()),
+            (GROUP_RATE_SECONDS, limits::RATE_SECONDS.end().to_string()),
+            (QUARANTINE_SECONDS, limits::LIFETIME_SECONDS.end().to_string()),
+            (
+                job_core::options::EXPIRES,
+                limits::LIFETIME_SECONDS.end().to_string(),
+            ),
             (PROGRESS, limits::PROGRESS_TEXT_BYTES_MAX.to_string()),
         ] {
             assert!(field.rule.split(' ').any(|word| word == limit), "{field:?}");

@@ -216,7 +216,17 @@ fn job_error_text(error: &ApiError) -> ErrorText {
 }
 
 /// Job conflicts that have a specific cause and hint.
-static CONFLICTS: [(JobRefusal, &str, &str); 8] = [
+static CONFLICTS: [(JobRefusal, &str, &str); 10] = [
+    (
+        JobRefusal::OtherHolder,
+        "a unique key belongs to the whole queue, and this job would never run",
+        "put the kind into the key, such as email-42, and give all its submissions the same unique_until",
+    ),
+    (
+        JobRefusal::Expired,
+        "no attempt starts later than expires_seconds after the job was first due",
+        "discard the job, or replay it with a payload, which starts its lifetime again",
+    ),
     (
         JobRefusal::Undone,
         "the job would go on as if the undone steps still had their effect",

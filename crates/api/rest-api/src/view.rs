@@ -14,7 +14,6 @@ use rest_model::workflow::WorkflowJson;
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 use timetable::tick_of;
-use types::WallTime;
 
 use crate::job_fields::RESERVED_PREFIX;
 use crate::part_view::ClaimedStep;
@@ -38,6 +37,10 @@ pub(super) struct ClaimView<'a> {
     pub(super) checkpoint: Option<&'a str>,
     /// Whether the worker should stop
     pub(super) cancel: bool,
+    /// Present if the job has failed for good. The worker must run only its failure hook, and then report `succeed`, or
+    /// `fail` if the hook has failed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) on_failure: Option<bool>,
     pub(super) metadata: BTreeMap<&'a str, &'a str>,
     pub(super) group: Option<&'a str>,
     /// The server's feature level, by which a worker recognises a server that is too old for it
@@ -128,6 +131,8 @@ pub(super) fn job_view<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
         epoch: job.epoch,
         created: created.map(Time),
         run_at: job.spec.run_at.map(Time),
+        expires_at: extras.expiry.map(|expiry| Time(expiry.wall)),
+        group: extras.group.as_deref().map(Into::into),
         result: job
             .result
             .as_ref()
@@ -154,19 +159,26 @@ pub(super) fn job_view<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
 
 /// Creates the view of a job as a part of its claim.
 pub(super) fn claimed_job<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
-    let view = job_view(queue, job);
+    let mut view = job_view(queue, job);
+    reveal_detail(&mut view, job);
     JobView {
+        // The claim has its own field for the group, which a plain message has too.
+        group: None,
+        summary: job.is_failing().then(|| SummaryJson {
+            failed_step: job.failed_step().map(ToString::to_string),
+            ..SummaryJson::default()
+        }),
         workflow: view.workflow.map(WorkflowJson::claimed),
         ..view
     }
 }
 
 /// Creates the view of a job as a row of a list.
-pub(super) fn listed_job<'a>(queue: &'a str, job: &'a Job, is_held_back: bool, now: WallTime) -> JobView<'a> {
+pub(super) fn listed_job<'a>(queue: &'a str, job: &'a Job, summary: SummaryJson) -> JobView<'a> {
     let view = job_view(queue, job);
     JobView {
         workflow: view.workflow.map(WorkflowJson::listed),
-        summary: Some(SummaryJson::new(job, None, now).with_held_back(is_held_back)),
+        summary: Some(summary),
         ..view
     }
 }
@@ -175,15 +187,19 @@ pub(super) fn listed_job<'a>(queue: &'a str, job: &'a Job, is_held_back: bool, n
 pub(super) fn timeline_view<'a>(
     queue: &'a str,
     job: &'a Job,
-    payload: Option<Payload<'a>>,
-    now: WallTime,
+    content: Option<&Content<'a>>,
+    summary: SummaryJson,
 ) -> TimelineView<'a> {
     TimelineView {
         job: JobView {
-            summary: Some(SummaryJson::new(job, None, now)),
+            summary: Some(summary),
             ..job_view(queue, job)
         },
-        payload,
+        payload: content.map(|content| content.body.into()),
+        metadata: content.map(|content| {
+            let entries = metadata_of(content).into_iter();
+            entries.map(|(name, text)| (name.into(), text.into())).collect()
+        }),
         output: None,
         earlier_errors: Vec::new(),
         timeline: job
@@ -200,7 +216,11 @@ pub(super) fn timeline_view<'a>(
 /// payload, so the caller must be allowed to read payloads.
 pub(super) fn reveal_error<'a>(view: &mut TimelineView<'a>, job: &'a Job) {
     view.earlier_errors = EarlierErrorJson::all_of(job);
-    if let (Some(error), Some(detail)) = (&mut view.job.error, &job.extras().error_detail) {
+    reveal_detail(&mut view.job, job);
+}
+
+fn reveal_detail<'a>(view: &mut JobView<'a>, job: &'a Job) {
+    if let (Some(error), Some(detail)) = (&mut view.error, &job.extras().error_detail) {
         error.error_type = detail.error_type().map(Into::into);
         error.stack = detail.stack().map(Into::into);
     }
@@ -233,6 +253,10 @@ fn event_view<'a>(job: &'a Job, event: Event<'a>) -> EventView<'a> {
         | EventKind::WaitEnded
         | EventKind::Continued
         | EventKind::PathChanged
+        | EventKind::Replaced
+        | EventKind::HookDue
+        | EventKind::HookRan
+        | EventKind::HookFailed
         | EventKind::DuplicateSuppressed
         | EventKind::LateCallRejected
         | EventKind::CancelRequested

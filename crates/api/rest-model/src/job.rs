@@ -33,6 +33,11 @@ pub struct JobView<'a> {
     pub epoch: u32,
     pub created: Option<Time>,
     pub run_at: Option<Time>,
+    /// The time after which no attempt starts
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Cow<'a, str>>,
     pub result: Option<ResultView<'a>>,
     pub error: Option<ErrorView<'a>>,
     /// The code of the last error, also if `error.code` is `max_attempts`
@@ -184,6 +189,7 @@ pub struct JobsQuery {
     pub state: Option<String>,
     pub kind: Option<String>,
     pub code: Option<String>,
+    pub group: Option<String>,
     pub payload_version: Option<u32>,
     /// Only ids that begin with this
     #[serde(default)]
@@ -191,7 +197,7 @@ pub struct JobsQuery {
     /// The `next` of the page before
     #[serde(default)]
     pub after: String,
-    /// From 1 to 100
+    /// Up to 100; with 0, the response has only the counts
     pub max: Option<usize>,
 }
 
@@ -202,6 +208,11 @@ pub struct JobPage<'a> {
     pub jobs: Vec<JobView<'a>>,
     /// The jobs of the whole queue, by state
     pub counts: BTreeMap<Cow<'static, str>, u64>,
+    /// The queued jobs whose delay has not ended
+    pub scheduled: u64,
+    /// The other queued jobs
+    pub due: u64,
+    pub paused: bool,
     /// `after` of the next page, if there is one
     pub next: Option<Cow<'a, str>>,
     pub remembers_since: Time,

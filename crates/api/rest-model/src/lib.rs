@@ -18,6 +18,7 @@ pub mod lossy_text;
 pub mod parts;
 pub mod payload;
 pub mod portable;
+pub mod queue_control;
 pub mod replay;
 pub mod route;
 pub mod routes;

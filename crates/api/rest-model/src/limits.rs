@@ -1,4 +1,4 @@
-//! A queue's concurrency and rate limits.
+//! The limits of a queue's jobs.
 
 use std::borrow::Cow;
 
@@ -14,6 +14,10 @@ pub struct QueueLimits<Seconds = u32> {
     /// Maximum number of jobs of one group that run at once
     pub concurrency_per_group: Option<u32>,
     pub rate: Option<RateLimit<Seconds>>,
+    /// The rate of each group. Jobs without a group are exempt
+    pub rate_per_group: Option<RateLimit<Seconds>>,
+    /// Time after which a quarantined job is discarded, from 1 second to 400 days
+    pub quarantine_seconds: Option<Seconds>,
 }
 
 /// A rate limit: at most `jobs` jobs start in any window of `per_seconds` seconds.

@@ -75,6 +75,7 @@ pub struct PartCounts {
 pub struct QuarantineQuery {
     pub code: Option<String>,
     pub kind: Option<String>,
+    pub group: Option<String>,
     pub payload_version: Option<u32>,
 }
 
@@ -111,6 +112,7 @@ pub struct BulkReplayInput {
     /// The code of the last error, or `max_attempts` for all jobs that have used up their attempts
     pub code: Option<String>,
     pub kind: Option<String>,
+    pub group: Option<String>,
     pub payload_version: Option<u32>,
     /// Jobs per second
     pub rate: Option<u32>,
@@ -133,11 +135,12 @@ pub struct BulkReplay<'a> {
     pub replayed: u64,
     pub succeeded: u64,
     pub quarantined: u64,
-    /// Children that stay in quarantine, as their parents no longer want them
+    /// Jobs that stay in quarantine: children that their parents no longer want, and jobs whose lifetime is over
     pub skipped: u64,
     pub started: Time,
     pub code: Option<Cow<'a, str>>,
     pub kind: Option<Cow<'a, str>>,
+    pub group: Option<Cow<'a, str>>,
     pub payload_version: Option<u32>,
     pub rate: Option<u32>,
     pub canary: u64,

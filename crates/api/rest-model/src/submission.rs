@@ -4,8 +4,8 @@
 
 use std::borrow::Cow;
 
+use job_core::Extras;
 use job_core::options::{Metadata, Options};
-use job_core::{Extras, UniqueUntil};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -20,11 +20,13 @@ use crate::backoff::BackoffJson;
 /// An option that is stored in [`Extras`] continues with two expressions, in which the option's name is a variable:
 ///
 /// - `check` converts the field of the request into the field of [`Options`].
-/// - `show` converts the field of [`Extras`] into the field of a response.
+/// - `show` converts the field of [`Extras`] into the field of a response. The first argument names a variable for
+///   it that is true if the job has a unique key.
 ///
 /// Responses, and the error for an unknown field, have the fields in the order of their declaration.
 macro_rules! job_fields {
     (
+        $has_key:ident;
         schedule { $($timing:tt)* }
         $(
             submission { $($own:tt)* }
@@ -77,6 +79,7 @@ macro_rules! job_fields {
                     kind: self.kind.as_deref(),
                     max_attempts: self.max_attempts,
                     delay_seconds: self.delay_seconds,
+                    replace: self.replace,
                     metadata: self.metadata.as_ref(),
                     group: self.group.as_deref(),
                     $($($($name: { let $name = &self.$name; $check },)?)*)+
@@ -99,6 +102,7 @@ macro_rules! job_fields {
         impl<'a> From<&'a Extras> for StoredOptions<'a> {
             #[inline]
             fn from(extras: &'a Extras) -> Self {
+                let $has_key = extras.unique_key.is_some();
                 Self { $($($($name: { let $name = &extras.$name; $show },)?)*)+ }
             }
         }
@@ -106,6 +110,7 @@ macro_rules! job_fields {
 }
 
 job_fields! {
+    has_key;
     schedule {
         /// Five fields (minute, hour, day, month, weekday), or a name such as `@daily`; instead of `every_seconds`
         pub cron: Option<Box<str>>,
@@ -150,7 +155,8 @@ job_fields! {
         pub delay_seconds: Option<Seconds>,
     }
     both {
-        /// 1 to 128 ASCII letters, digits and punctuation marks
+        /// 1 to 128 ASCII letters, digits and punctuation marks. A follow-up or a child without this field has the
+        /// group of its job, and one with `null` has none
         #[serde(borrow)]
         pub group: Option<Text<'a>>,
     }
@@ -183,20 +189,30 @@ job_fields! {
             check: unique_key.as_deref(),
             show: Option<Cow<'a, str>> = unique_key.as_ref().map(|key| (&*key.0).into()),
         },
-        /// The moment at which the job frees its `unique_key`: at its end (the default), at its first delivery, or also
-        /// when it is quarantined. `started` and `failed` need a `unique_key`
+        /// The moment at which the job frees its `unique_key`: at its end or its quarantine (`failed`, the default), at
+        /// its first delivery (`started`), or only at its end (`ended`)
         #[serde(borrow)]
         #[schemars(extend("enum" = ["ended", "started", "failed", null]))]
         pub unique_until: Option<Text<'a>> => {
             check: unique_until.as_deref(),
-            /// `started` or `failed`; absent for `ended`
-            show: Option<Cow<'static, str>> =
-                (*unique_until != UniqueUntil::Ended).then(|| unique_until.name().into()),
+            /// Present with a `unique_key`
+            show: Option<Cow<'static, str>> = has_key.then(|| unique_until.name().into()),
+        },
+        /// No attempt starts later than this after the job is first due, from 1 second to 400 days. The job is then
+        /// discarded as `expired`
+        pub expires_seconds: Option<Seconds> => {
+            check: *expires_seconds,
+            show: Option<u32> = *expires_seconds,
         },
         /// Up to 7 texts for the handler, which are not empty
         pub metadata: Option<Metadata>,
     }
     submission {
+        /// With `unique_until` `started`: gives the queued holder of the `unique_key` this payload, start time and
+        /// options. Not for a follow-up or a child
+        pub replace: Option<bool>,
+        /// Makes a job that expires wait for its failure hook, although no worker has declared the hook yet
+        pub on_failure: Option<bool>,
         /// Only for a follow-up or a child: 32 hexadecimal digits, which stand for its queue and id in idempotency keys
         #[serde(borrow)]
         pub key: Option<Text<'a>>,

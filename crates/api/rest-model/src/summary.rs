@@ -41,7 +41,6 @@ pub struct RunningJson {
 #[schemars(!default)]
 #[schemars(rename = "CurrentWait")]
 pub struct WaitJson {
-    /// `limit` and `paused` appear only in the admin API's own lists and pages
     #[schemars(extend("enum" = WaitReason::ALL.map(WaitReason::name)))]
     pub reason: Cow<'static, str>,
     /// The time at which the job is due, or at which its wait times out

@@ -1,6 +1,7 @@
 //! A job with its history.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use job_core::{EventKind, Job};
@@ -15,7 +16,7 @@ use crate::time::Time;
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct JobQuery {
-    /// Adds the payload, the type and stack trace of the last error, and earlier errors. They are kept until the job ends
+    /// Adds the payload and the metadata, the type and stack trace of the last error, and earlier errors. They are kept until the job ends
     pub payload: bool,
     /// Adds the output, if the job has one
     pub output: bool,
@@ -37,6 +38,9 @@ pub struct TimelineView<'a> {
     #[serde(skip_deserializing)]
     #[schemars(!skip_deserializing)]
     pub payload: Option<Payload<'a>>,
+    /// Only with `payload=true`, and until the job ends
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<BTreeMap<Cow<'a, str>, Cow<'a, str>>>,
     /// The job's return value, if requested
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Value>")]

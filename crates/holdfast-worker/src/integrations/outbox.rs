@@ -198,6 +198,8 @@ fn check(queue: &QueueName, job: &NewJob, column: &Value) -> Result<(), InvalidO
         backoff: job.backoff.map(Into::into),
         unique_key: job.unique_key.as_deref(),
         unique_until: column["unique_until"].as_str(),
+        replace: None,
+        expires_seconds: None,
         metadata: Some(&job.metadata),
         // On a FIFO queue, the dispatcher uses the job id as the group of a row that has no group.
         group: job.group.as_deref().or(queue.is_fifo().then_some(&job.id)),

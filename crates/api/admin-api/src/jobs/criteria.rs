@@ -46,6 +46,7 @@ impl Criteria {
                     code: read("reason", asked.reason, word, WORD)?,
                     kind: read("kind", asked.kind, word, WORD)?,
                     payload_version: asked.payload_version,
+                    group: given(asked.group).map(Into::into),
                 },
                 text: asked.text.unwrap_or_default(),
                 before: None,

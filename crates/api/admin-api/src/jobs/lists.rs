@@ -9,9 +9,9 @@ use broker::Broker;
 use job_core::limits::{GROUPS_MAX, REMEMBERED_SECONDS};
 use job_core::{
     BusyWorker, Counts, Group, Home, Job, JobsSnapshot, OUT_OF_ATTEMPTS, Position, Quarantine, Selection,
-    WaitReason,
+    State, WaitReason,
 };
-use queue_core::{Hold, QueueView};
+use queue_core::{JobHolds, QueueView};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, TenantId, WallTime};
 
@@ -70,15 +70,19 @@ pub(crate) struct JobFilter {
 pub(crate) struct Jobs {
     pub(crate) snapshot: Arc<JobsSnapshot>,
     pub(crate) queues: BTreeMap<Home, QueueKey>,
-    /// The queues whose due jobs are blocked by a pause or a limit, each with the reason.
-    holds: BTreeMap<Home, WaitReason>,
+    /// The pause, limits and holds of each queue that has queued jobs.
+    holds: BTreeMap<Home, JobHolds>,
     now: WallTime,
 }
 
 impl Jobs {
     pub(crate) fn waits_for(&self, filter: WaitFilter, home: Home, job: &Job) -> bool {
-        let wait = job.current_wait(self.holds.get(&home).copied(), self.now);
+        let wait = job.current_wait(self.hold(home, job), self.now);
         wait.is_some_and(|wait| filter.matches(wait.reason))
+    }
+
+    fn hold(&self, home: Home, job: &Job) -> Option<WaitReason> {
+        self.holds.get(&home)?.reason_for(job)
     }
 
     pub(crate) fn homes(&self, scope: &Scope) -> BTreeSet<Home> {
@@ -127,15 +131,28 @@ impl JobIndex {
             .filter_map(|queue| Some((*homes.get(&queue.id)?, queue)))
             .collect();
 
+        let has_queued = |(_, counts): &&(Home, Counts)| counts[State::Queued as usize] > 0;
+        let with_queued: BTreeSet<_> = snapshot
+            .counts
+            .iter()
+            .filter(has_queued)
+            .map(|(home, _)| *home)
+            .collect();
+        let waiting = own.iter().filter(|(home, _)| with_queued.contains(home));
+        let (waiting, keys): (Vec<_>, Vec<_>) =
+            waiting.map(|(home, queue)| (*home, queue.key().clone())).unzip();
+        let holds = self
+            .broker
+            .job_holds(keys)
+            .await
+            .map_err(|error| refused(&error))?;
+
         Ok(Jobs {
             queues: own
                 .iter()
                 .map(|(home, queue)| (*home, queue.key().clone()))
                 .collect(),
-            holds: own
-                .iter()
-                .filter_map(|(home, queue)| Some((*home, hold_of(queue)?)))
-                .collect(),
+            holds: waiting.into_iter().zip(holds).collect(),
             now: self.broker.wall_now(),
             snapshot,
         })
@@ -188,7 +205,7 @@ impl JobIndex {
         let with_key = |(position, home, job): (Position, Home, Job)| FoundJob {
             position,
             queue: jobs.queues[&home].clone(),
-            hold: jobs.holds.get(&home).copied(),
+            hold: jobs.hold(home, &job),
             is_held_back: snapshot.is_held_back(home, &job),
             job,
         };
@@ -314,16 +331,6 @@ impl FoundGroup {
                     || all.groups.iter().all(|other| other.code == other.error_code)),
             replaying: replay.map(|(_, replay)| (replay.replayed, replay.to_replay())),
         }
-    }
-}
-
-/// Returns the pause or limit that blocks the due jobs of a queue, if any. Waiting behind another job of the same group
-/// counts as a limit only if the queue sets `concurrency_per_group`.
-pub(crate) fn hold_of(queue: &QueueView) -> Option<WaitReason> {
-    match queue.hold? {
-        Hold::Pause => Some(WaitReason::Paused),
-        Hold::InFlightLimit | Hold::Concurrency | Hold::Rate => Some(WaitReason::Limit),
-        Hold::Group => queue.limits.concurrency_per_group.map(|_| WaitReason::Limit),
     }
 }
 

@@ -27,6 +27,7 @@ pub(crate) fn job_row(
         queue: queue.name.to_string(),
         id: job.spec.id.to_string(),
         kind: job.spec.kind.as_ref().map(ToString::to_string),
+        group: job.extras().group.as_deref().map(str::to_owned),
         payload_version: job.spec.payload_version,
         state: job_state(job.state),
         attempt: job.attempt,

@@ -95,6 +95,11 @@ enum JobEventType {
     StepFailed,
     StepRetryScheduled,
     PathChanged,
+    Replaced,
+    OnFailureDue,
+    OnFailureStarted,
+    OnFailureRan,
+    OnFailureFailed,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
@@ -366,7 +371,13 @@ fn route(
             (QUEUE, worker, in_queue(JobStretchState::Waits))
         }
         Type::Quarantined => (QUEUE, worker, in_queue(JobStretchState::Quarantined)),
-        Type::RunRequested | Type::WaitEnded => (QUEUE, None, in_queue(JobStretchState::Waits)),
+        Type::Replaced => (QUEUE, Some(SENDER), in_queue(JobStretchState::Waits)),
+        Type::RunRequested
+        | Type::WaitEnded
+        | Type::OnFailureDue
+        | Type::OnFailureStarted
+        | Type::OnFailureRan
+        | Type::OnFailureFailed => (QUEUE, None, in_queue(JobStretchState::Waits)),
         // A cancel also wakes a waiting job that has to clean up.
         Type::CancelRequested => (QUEUE, None, holds.or(in_queue(JobStretchState::Waits))),
         Type::DuplicateSuppressed => (QUEUE, Some(SENDER), before),
@@ -382,7 +393,9 @@ const fn outcome_of(kind: JobEventType) -> Option<AttemptOutcome> {
         Type::Snoozed => Some(AttemptOutcome::Snoozed),
         Type::WaitStarted => Some(AttemptOutcome::Suspended),
         Type::LeaseExpired => Some(AttemptOutcome::Lost),
-        Type::Cancelled | Type::Quarantined | Type::Discarded => Some(AttemptOutcome::Ended),
+        Type::Cancelled | Type::Quarantined | Type::Discarded | Type::OnFailureDue => {
+            Some(AttemptOutcome::Ended)
+        }
         Type::JobCreated
         | Type::OutboxPublished
         | Type::Enqueued
@@ -398,6 +411,10 @@ const fn outcome_of(kind: JobEventType) -> Option<AttemptOutcome> {
         | Type::StepFailed
         | Type::StepRetryScheduled
         | Type::PathChanged
+        | Type::Replaced
+        | Type::OnFailureStarted
+        | Type::OnFailureRan
+        | Type::OnFailureFailed
         | Type::DuplicateSuppressed => None,
     }
 }
@@ -413,6 +430,8 @@ fn reason_of(kind: JobEventType, job: &Job, event: &Event<'_>) -> Option<String>
             | Type::Discarded
             | Type::WaitStarted
             | Type::WaitEnded
+            | Type::OnFailureDue
+            | Type::OnFailureFailed
     );
     if has_word {
         event.word.map(str::to_owned)
@@ -430,6 +449,9 @@ fn type_in_context(event: &Event<'_>, next: Option<&Event<'_>>) -> Option<JobEve
         Some(JobEventType::StepRetryScheduled)
     } else if event.kind == EventKind::Failed && next.is_some_and(is_step_retry) {
         Some(JobEventType::StepFailed)
+    } else if event.kind == EventKind::Delivered && event.number == 0 {
+        // The delivery for a failure hook is no attempt, and has no number.
+        Some(JobEventType::OnFailureStarted)
     } else {
         type_of(event.kind)
     }
@@ -462,6 +484,10 @@ const fn type_of(kind: EventKind) -> Option<JobEventType> {
         EventKind::WaitEnded => Type::WaitEnded,
         EventKind::Continued => Type::Continued,
         EventKind::PathChanged => Type::PathChanged,
+        EventKind::Replaced => Type::Replaced,
+        EventKind::HookDue => Type::OnFailureDue,
+        EventKind::HookRan => Type::OnFailureRan,
+        EventKind::HookFailed => Type::OnFailureFailed,
         EventKind::AckSent | EventKind::LateCallRejected => return None,
     })
 }

@@ -30,11 +30,13 @@ const TOPICS: &str = "api/topics";
 
 /// The calls that are recorded in the audit log. Each row is: method, first path segment, path suffix, audit action.
 /// Calls by senders and workers are omitted, because they would push all other notes out.
-const NOTED: [[&str; 4]; 13] = [
+const NOTED: [[&str; 4]; 15] = [
     ["POST", "jobs", "/run", "job.run"],
     ["POST", "jobs", "/cancel", "job.cancel"],
     ["POST", "jobs", "/discard", "job.discard"],
     ["POST", "jobs", "/replay", "job.replay"],
+    ["POST", "jobs", "/pause", "queue.pause"],
+    ["POST", "jobs", "/resume", "queue.resume"],
     ["POST", "quarantine", "/replay", "quarantine.replay"],
     ["DELETE", "quarantine", "/replay", "quarantine.stop_replay"],
     ["PUT", "schedules", "", "schedule.set"],

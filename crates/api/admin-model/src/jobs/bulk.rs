@@ -50,6 +50,9 @@ pub struct JobMatchesQuery {
     pub state: Option<String>,
     /// Only jobs of this kind
     pub kind: Option<String>,
+    /// Only jobs of this group
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -58,7 +61,7 @@ pub struct JobMatchesQuery {
     pub text: Option<String>,
     /// Only jobs whose input contains this text; needs the right to read bodies, and other filters that leave at most 10,000 jobs
     pub input: Option<String>,
-    /// Only jobs with this wait reason: retry, unsupported, snoozed, scheduled, room, children, signal, message, sleep, or
+    /// Only jobs with this wait reason: retry, unsupported, on_failure, snoozed, scheduled, room, children, signal, message, sleep, or
     /// suspended for any of the last five; without `action` also limit or paused
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
@@ -92,6 +95,9 @@ pub struct JobCriteria {
     pub state: Option<String>,
     /// Only jobs of this kind
     pub kind: Option<String>,
+    /// Only jobs of this group
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -100,7 +106,7 @@ pub struct JobCriteria {
     pub text: Option<String>,
     /// Only jobs whose input contains this text, ignoring case; needs the right to read bodies
     pub input: Option<String>,
-    /// Only jobs with this wait reason: retry, unsupported, snoozed, scheduled, room, children, signal, message, sleep, or
+    /// Only jobs with this wait reason: retry, unsupported, on_failure, snoozed, scheduled, room, children, signal, message, sleep, or
     /// suspended for any of the last five
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,

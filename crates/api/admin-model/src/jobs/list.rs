@@ -32,6 +32,9 @@ pub struct JobsQuery {
     pub state: Option<String>,
     /// Only jobs of this kind
     pub kind: Option<String>,
+    /// Only jobs of this group
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -46,7 +49,7 @@ pub struct JobsQuery {
     /// Adds the start of each job's input and error message; needs the right to read bodies, and the audit log records it
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reveal: bool,
-    /// Only jobs with this wait reason: retry, unsupported, snoozed, scheduled, limit, paused, room, children, signal,
+    /// Only jobs with this wait reason: retry, unsupported, on_failure, snoozed, scheduled, limit, paused, room, children, signal,
     /// message, sleep, or suspended for any of the last five
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
@@ -123,6 +126,8 @@ pub struct JobRow {
     pub queue: String,
     pub id: String,
     pub kind: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     pub payload_version: u32,
     pub state: OpenEnum<JobState>,
     pub attempt: u32,

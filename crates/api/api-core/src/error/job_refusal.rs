@@ -63,6 +63,12 @@ pub enum JobRefusal {
     /// The job is in quarantine, and only a replay can release the job.
     #[error("The job is in quarantine.")]
     Quarantined,
+    /// A job of another kind holds the unique key, or one that cannot be replaced.
+    #[error("Another job holds this unique key, and cannot stand in for this one.")]
+    OtherHolder,
+    /// A replay would start no attempt.
+    #[error("The lifetime of the job is over.")]
+    Expired,
     /// The job does not exist.
     #[error("The queue has no job with this id.")]
     Missing,

@@ -218,7 +218,7 @@ impl SimulatedQueue {
             Report::FailFor(code, seconds) => fail(FailureClass::Transient, code, Some(seconds)),
             Report::Permanent => fail(FailureClass::Permanent, "ValueError", None),
             Report::Unsupported => fail(FailureClass::Unsupported, "unsupported", None),
-            Report::Snooze(seconds) => WorkerReport::Snooze { seconds },
+            Report::Snooze(seconds) => WorkerReport::snooze(seconds),
             Report::Heartbeat => WorkerReport::Heartbeat {
                 steps: None,
                 seconds: None,

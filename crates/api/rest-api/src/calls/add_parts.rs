@@ -18,8 +18,8 @@ use super::run_report::{self, PathChangeInput, RetryInput};
 use super::submit_jobs::JOB_WORK_BYTES;
 use super::succeed_job::{Relation, check_output, follow_up, present, too_large};
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, Shape, WORKER, bad_field, invalid,
-    open_lease, parse_field, queue, queue_for, refused, workflows,
+    Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, Shape, WORKER, bad_field, group_of,
+    invalid, open_lease, parse_field, queue, queue_for, refused, workflows,
 };
 use crate::call::read;
 use crate::part_view::part_view;
@@ -146,8 +146,14 @@ impl Call for AddParts {
             ));
         }
 
+        let group = if inputs.iter().any(|input| is_child(input)) {
+            Box::pin(group_of(context, &key, path.id)).await?
+        } else {
+            None
+        };
+
         let work = inputs.len() * JOB_WORK_BYTES;
-        let checking = || check(context, path, inputs);
+        let checking = || check(context, path, inputs, group.as_deref());
         let CheckedParts {
             parts,
             outputs,
@@ -198,10 +204,20 @@ impl Call for AddParts {
     }
 }
 
+/// Returns whether a part has a `job`. An invalid part is rejected later.
+fn is_child(part: &RawValue) -> bool {
+    #[derive(Deserialize)]
+    struct Part {
+        job: Option<serde::de::IgnoredAny>,
+    }
+    serde_json::from_str(part.get()).is_ok_and(|Part { job }| job.is_some())
+}
+
 fn check<'a>(
     context: &Context<'_>,
     params: CallParams<'_>,
     inputs: Vec<&'a RawValue>,
+    group: Option<&str>,
 ) -> Result<CheckedParts<'a>, ApiError> {
     let mut seen = 0;
     let mut parts = Vec::new();
@@ -213,7 +229,7 @@ fn check<'a>(
     for (position, input) in inputs.into_iter().enumerate() {
         let within = |error: ApiError| error.within(&format!("parts[{position}]"));
         let input: PartInput<'a> = read(input.get().as_bytes()).map_err(within)?;
-        let part = new_part(context, params, &input).map_err(within)?;
+        let part = new_part(context, params, &input, group).map_err(within)?;
 
         if !keys.insert(part.key()) {
             return Err(within(invalid("An earlier part of this call has the same name.")));
@@ -247,6 +263,7 @@ fn new_part(
     context: &Context<'_>,
     params: CallParams<'_>,
     input: &PartInput<'_>,
+    group: Option<&str>,
 ) -> Result<NewPart, ApiError> {
     let name = parse_field("name", &input.name)?;
     if input.permanent && input.failed.is_none() {
@@ -266,7 +283,7 @@ fn new_part(
             is_gather: input.gather,
         }),
         (None, Some(job)) if input.duration_ms.is_none() && input.failed.is_none() && !input.gather => {
-            let mut child = follow_up(context, params, job, Relation::Child)?;
+            let mut child = follow_up(context, params, job, Relation::Child, group)?;
             if let Some(job) = &mut child.entry.job {
                 job.extras.has_random_id = input.random_id;
             }

@@ -28,6 +28,8 @@ pub(crate) struct Body<'a> {
     /// Up to 20
     wait_seconds: Option<u32>,
     lease_seconds: Option<u32>,
+    /// The kinds for which the worker has a failure hook, up to 256, or `["*"]` for all
+    on_failure: Option<Vec<String>>,
 }
 
 impl Call for ClaimFromQueues {
@@ -56,6 +58,7 @@ impl Call for ClaimFromQueues {
             max: body.max,
             wait_seconds: body.wait_seconds,
             lease_seconds: body.lease_seconds,
+            on_failure: body.on_failure,
         };
 
         let claimed = claim(context, first, others, body).await;

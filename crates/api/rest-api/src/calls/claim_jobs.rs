@@ -1,9 +1,11 @@
 //! Leases jobs of one queue to a worker.
 
+use std::sync::Arc;
+
 use broker::{ReceiveOptions, ReceivedMessage};
-use job_core::Word;
-use job_core::limits::CLAIM_JOBS_MAX;
-use queue_core::Content;
+use job_core::limits::{CLAIM_JOBS_MAX, HOOK_KINDS_MAX};
+use job_core::{Hooks, SAFE_DEFAULTS_LEVEL, Word};
+use queue_core::{Claimant, Content};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
@@ -30,6 +32,8 @@ pub(crate) struct Body<'a> {
     /// Up to 20
     pub(super) wait_seconds: Option<u32>,
     pub(super) lease_seconds: Option<u32>,
+    /// The kinds for which the worker has a failure hook, up to 256, or `["*"]` for all
+    pub(super) on_failure: Option<Vec<String>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -41,7 +45,8 @@ impl Call for ClaimJobs {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/claims/{queue}";
     const SUMMARY: &'static str = "Leases the next jobs to a worker, each with its payload and a `lease`. If a lease expires, the worker \
-         counts as crashed and the job runs again; the third crash in a row quarantines it.";
+         counts as crashed and the job runs again; the third crash in a row quarantines it. A worker that has declared \
+         `on_failure` for the kind first gets the job once more, to run only that hook.";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, ClaimedJobs<'_>>(&[200]);
     type Body<'a> = Body<'a>;
@@ -83,7 +88,10 @@ pub(super) async fn claim(
         visibility_timeout_seconds: body.lease_seconds,
         wait_seconds: Some(wait_seconds),
         attempt: None,
-        worker: Some(worker.unwrap_or_else(|| Word::known("worker"))),
+        worker: Some(Claimant {
+            name: worker.unwrap_or_else(|| Word::known("worker")),
+            hooks: hooks(context, &body.on_failure.unwrap_or_default())?,
+        }),
     };
     let received = context.receive_from(first, others, options).await??;
     let key = std::iter::once(first)
@@ -105,6 +113,29 @@ pub(super) async fn claim(
         .sum();
     let reply = context.long_work.run(|| Some(key.tenant), bytes, write).await;
     Ok(reply.with_take(received.take)?)
+}
+
+/// Validates the kinds for which a claim declares failure hooks.
+fn hooks(context: &Context<'_>, kinds: &[String]) -> Result<Option<Arc<Hooks>>, ApiError> {
+    if kinds.is_empty() {
+        return Ok(None);
+    }
+    if kinds.len() > HOOK_KINDS_MAX {
+        return Err(bad_field(
+            "on_failure",
+            "a list of up to 256 kinds",
+            r#"["export"]"#,
+        ));
+    }
+    context.broker.require_level(SAFE_DEFAULTS_LEVEL)?;
+
+    let hooks = if kinds.iter().any(|kind| kind == "*") {
+        Hooks::All
+    } else {
+        let kinds = kinds.iter().map(|kind| parse_field("on_failure", kind));
+        Hooks::Kinds(kinds.collect::<Result<_, _>>()?)
+    };
+    Ok(Some(Arc::new(hooks)))
 }
 
 fn claimed<'a>(
@@ -144,6 +175,7 @@ fn claimed<'a>(
             .and_then(|job| job.checkpoint.as_ref())
             .map(|checkpoint| &*checkpoint.0),
         cancel: job.is_some_and(|job| job.is_cancel_requested),
+        on_failure: job.is_some_and(|job| job.is_failing()).then_some(true),
         metadata: metadata_of(&content),
         group: content.group,
         // The job's partition has reached the baseline, even if the first partition is still being raised.

@@ -1,6 +1,6 @@
 //! Reports that an attempt of a job has failed.
 
-use job_core::{ErrorDetail, Failure, FailureClass, PartName};
+use job_core::{ErrorDetail, Failure, FailureClass, PartName, Word};
 use queue_core::WorkerReport;
 use rest_model::backoff::BackoffJson;
 use rest_model::lossy_text::LossyText;
@@ -23,8 +23,8 @@ pub(crate) struct Body<'a> {
     #[serde(borrow)]
     lease: Text<'a>,
     class: Class,
-    #[serde(borrow)]
-    code: Option<Text<'a>>,
+    /// Its first 64 characters are kept, with `_` for any but letters, digits, `.` and `-`
+    code: Option<LossyText>,
     /// Its first 256 bytes are kept
     message: Option<LossyText>,
     /// The name of the error's type; its first 128 bytes are kept
@@ -79,7 +79,11 @@ impl<'a> Body<'a> {
             Class::Permanent => (FailureClass::Permanent, "permanent"),
             Class::Unsupported => (FailureClass::Unsupported, "unsupported"),
         };
-        let code = parse_field("code", self.code.as_deref().unwrap_or(name))?;
+        let code = self
+            .code
+            .as_deref()
+            .and_then(Word::lossy)
+            .unwrap_or_else(|| Word::known(name));
         check_max_attempts(self.max_attempts)?;
 
         let mut detail = ErrorDetail::new(self.error_type.as_deref(), self.stack.as_deref());

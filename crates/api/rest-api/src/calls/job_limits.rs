@@ -1,43 +1,54 @@
-//! Sets, shows and removes a queue's concurrency and rate limits.
+//! Sets, shows and removes the limits of a queue's jobs.
 
-use job_core::limits::{LIMITED_JOBS, RATE_SECONDS};
+use job_core::limits::{LIFETIME_SECONDS, LIMITED_JOBS, RATE_SECONDS};
 use queue_core::{JobLimits, Rate};
 use rest_model::limits::{LimitsView, QueueLimits, RateLimit};
 use rest_model::routes;
 use types::QueueKey;
 
 use super::{Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, queue};
-use crate::field;
+use crate::field::{self, Field};
 
 /// Validates the limits. The error names the limit that is out of range.
 pub fn check_limits(limits: QueueLimits) -> Result<JobLimits, ApiError> {
     let fits = |jobs: Option<u32>| jobs.is_none_or(|jobs| LIMITED_JOBS.contains(&jobs));
     field::CONCURRENCY.require(fits(limits.concurrency))?;
     field::CONCURRENCY_PER_GROUP.require(fits(limits.concurrency_per_group))?;
-    field::RATE_JOBS.require(fits(limits.rate.map(|rate| rate.jobs)))?;
-    field::RATE_SECONDS.require(
-        limits
-            .rate
-            .is_none_or(|rate| RATE_SECONDS.contains(&rate.per_seconds)),
-    )?;
+    let is_lifetime = |seconds| LIFETIME_SECONDS.contains(&seconds);
+    field::QUARANTINE_SECONDS.require(limits.quarantine_seconds.is_none_or(is_lifetime))?;
 
     Ok(JobLimits {
         concurrency: limits.concurrency,
         concurrency_per_group: limits.concurrency_per_group,
-        rate: limits
-            .rate
-            .map(|RateLimit { jobs, per_seconds }| Rate { jobs, per_seconds }),
+        rate: check_rate(limits.rate, field::RATE_JOBS, field::RATE_SECONDS)?,
+        rate_per_group: check_rate(
+            limits.rate_per_group,
+            field::GROUP_RATE_JOBS,
+            field::GROUP_RATE_SECONDS,
+        )?,
+        quarantine_seconds: limits.quarantine_seconds,
     })
+}
+
+fn check_rate(rate: Option<RateLimit>, of_jobs: Field, of_seconds: Field) -> Result<Option<Rate>, ApiError> {
+    let Some(RateLimit { jobs, per_seconds }) = rate else {
+        return Ok(None);
+    };
+
+    of_jobs.require(LIMITED_JOBS.contains(&jobs))?;
+    of_seconds.require(RATE_SECONDS.contains(&per_seconds))?;
+    Ok(Some(Rate { jobs, per_seconds }))
 }
 
 /// Converts stored limits into their document.
 pub fn queue_limits(limits: JobLimits) -> QueueLimits {
+    let document = |Rate { jobs, per_seconds }| RateLimit { jobs, per_seconds };
     QueueLimits {
         concurrency: limits.concurrency,
         concurrency_per_group: limits.concurrency_per_group,
-        rate: limits
-            .rate
-            .map(|Rate { jobs, per_seconds }| RateLimit { jobs, per_seconds }),
+        rate: limits.rate.map(document),
+        rate_per_group: limits.rate_per_group.map(document),
+        quarantine_seconds: limits.quarantine_seconds,
     }
 }
 

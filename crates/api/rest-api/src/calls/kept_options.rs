@@ -9,10 +9,9 @@ use super::{ApiError, Context, JobRefusal, refused};
 use crate::job_fields::{METADATA_ENTRIES_MAX, Metadata};
 use crate::view::metadata_of;
 
-/// A job, with the options that are stored in its message.
+/// A job, with the metadata from its message. Its group is inherited like that of any follow-up.
 pub(super) struct KeptOptions {
     pub(super) job: Box<Job>,
-    group: Option<String>,
     metadata: Option<Metadata>,
 }
 
@@ -41,11 +40,7 @@ impl KeptOptions {
                 .map(|(name, text)| (name.to_owned(), text.to_owned()))
                 .collect()
         });
-        Ok(Self {
-            job,
-            group: content.and_then(|content| content.group).map(str::to_owned),
-            metadata,
-        })
+        Ok(Self { job, metadata })
     }
 
     /// Fills in the fields of the continuation's message that the worker has not named.
@@ -56,9 +51,6 @@ impl KeptOptions {
         }
         continuation.payload_version.get_or_insert(spec.payload_version);
 
-        if continuation.group.is_none() {
-            continuation.group = self.group.clone().map(Into::into);
-        }
         if continuation.metadata.is_none() {
             continuation.metadata.clone_from(&self.metadata);
         }

@@ -3,11 +3,12 @@
 use job_core::{Search, State};
 use rest_model::job::{JobPage, JobsQuery};
 use rest_model::routes;
+use rest_model::summary::SummaryJson;
 use types::WallTime;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, Time, filter, invalid,
-    queue,
+    Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, Time, filter, holds_of,
+    invalid, parse_state, queue,
 };
 use crate::view::listed_job;
 
@@ -19,7 +20,7 @@ const JOBS_MAX: usize = 100;
 impl Call for ListJobs {
     const METHOD: &'static str = routes::ListJobs::METHOD_NAME;
     const PATH: &'static str = routes::ListJobs::TEMPLATE;
-    const SUMMARY: &'static str = "Lists `jobs` by id, with `counts` by state for the whole queue. Pass `next` as `after` for the next page. \
+    const SUMMARY: &'static str = "Lists `jobs` by id, with `counts` by state for the whole queue, whose queued jobs are `scheduled` or `due`. Pass `next` as `after` for the next page. \
          Jobs that ended before `remembers_since` are forgotten.";
     const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
@@ -34,15 +35,16 @@ impl Call for ListJobs {
         let key = queue(context, path)?;
         let query: JobsQuery = path.query()?;
         let max = query.max.unwrap_or(JOBS_MAX);
-        if !(1..=JOBS_MAX).contains(&max) {
-            return Err(invalid("max must be from 1 to 100."));
+        if max > JOBS_MAX {
+            return Err(invalid("max must be from 0 to 100."));
         }
 
         let search = Search {
-            state: query.state.as_deref().map(state).transpose()?,
+            state: query.state.as_deref().map(parse_state).transpose()?,
             filter: filter(
                 query.code.as_deref(),
                 query.kind.as_deref(),
+                query.group.as_deref(),
                 query.payload_version,
             )?,
             prefix: query.prefix,
@@ -54,35 +56,41 @@ impl Call for ListJobs {
         let now = context.broker.wall_now();
         let since = now.as_millis().saturating_sub(remembered);
 
+        let holds = holds_of(context, &key).await?;
+        let queued = summary.counts[State::Queued as usize];
+        let scheduled = holds.scheduled.min(queued);
+        let counts = State::ALL
+            .map(|state| state.name().into())
+            .into_iter()
+            .zip(summary.counts);
+        let empty = JobPage {
+            counts: counts.collect(),
+            scheduled,
+            due: queued - scheduled,
+            paused: holds.is_paused,
+            remembers_since: Time(WallTime::from_millis(since)),
+            ..JobPage::default()
+        };
+        if max == 0 {
+            return Ok(context.reply(&empty));
+        }
+
         let snapshots = &path.resources.snapshots;
         let page = snapshots.read(context.broker, key.tenant, |snapshot| {
             let mut jobs = snapshot.list(summary.home, &search, max + 1);
             context.broker.decrypt_texts(&mut jobs)?;
+
+            let listed = jobs.iter().take(max).map(|job| {
+                let summary = SummaryJson::new(job, holds.reason_for(job), now)
+                    .with_held_back(snapshot.is_held_back(summary.home, job));
+                listed_job(path.queue, job, summary)
+            });
             Ok(context.reply(&JobPage {
-                jobs: jobs
-                    .iter()
-                    .take(max)
-                    .map(|job| listed_job(path.queue, job, snapshot.is_held_back(summary.home, job), now))
-                    .collect(),
-                counts: State::ALL
-                    .map(|state| state.name().into())
-                    .into_iter()
-                    .zip(summary.counts)
-                    .collect(),
+                jobs: listed.collect(),
                 next: (jobs.len() > max).then(|| (&*jobs[max - 1].spec.id).into()),
-                remembers_since: Time(WallTime::from_millis(since)),
+                ..empty
             }))
         });
         page.await?
     }
-}
-
-fn state(name: &str) -> Result<State, ApiError> {
-    State::ALL
-        .into_iter()
-        .find(|state| state.name() == name)
-        .ok_or_else(|| {
-            let reason = format!("must be one of {}", State::ALL.map(State::name).join(", "));
-            ApiError::invalid_value(name, "state", &reason)
-        })
 }

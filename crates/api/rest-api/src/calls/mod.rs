@@ -1,5 +1,6 @@
 //! The calls for jobs, one file each, and the functions that several calls share.
 
+pub(super) mod act_on_jobs;
 pub(super) mod add_parts;
 pub(super) mod cancel_job;
 pub(super) mod claim_from_queues;
@@ -13,6 +14,7 @@ mod kept_options;
 pub(super) mod list_jobs;
 pub(super) mod list_parts;
 pub(super) mod list_schedules;
+pub(super) mod pause_jobs;
 pub(super) mod pause_schedule;
 pub(super) mod put_schedule;
 pub(super) mod replay_job;
@@ -34,6 +36,7 @@ pub(super) mod start_replay;
 pub(super) mod stop_replay;
 pub(super) mod submit_job;
 pub(super) mod submit_jobs;
+mod submitting;
 pub(super) mod succeed_job;
 pub(super) mod suspend_job;
 mod workflows;
@@ -43,13 +46,14 @@ use std::str::FromStr;
 use api_core::{Access, ApiError, Context, JobRefusal, Reply};
 use broker::BrokerError;
 use job_core::limits::STEP_STATES_MAX;
-use job_core::{EventRefusal, Filter, Job, JobId, ResultRef, State};
-use queue_core::{Handle, JobAnswer, JobCall, JobChange, QueueError, WorkerReport};
+use job_core::options::GROUP;
+use job_core::{EventRefusal, Filter, Job, JobId, ResultRef, SAFE_DEFAULTS_LEVEL, State};
+use queue_core::{Handle, JobAnswer, JobCall, JobChange, JobHolds, QueueError, WorkerReport};
 use rest_model::job::JobView;
 use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use types::{QueueKey, limits};
+use types::{QueueKey, limits, message_text};
 
 use super::view::{MessageView, WorkedView, job_view};
 use crate::call::{Call, CallParams};
@@ -95,12 +99,42 @@ fn parse_field<T: FromStr<Err: ToString>>(name: &str, text: &str) -> Result<T, A
         .map_err(|error: T::Err| ApiError::invalid_value(text, name, &error.to_string()))
 }
 
-fn filter(code: Option<&str>, kind: Option<&str>, payload_version: Option<u32>) -> Result<Filter, ApiError> {
+fn filter(
+    code: Option<&str>,
+    kind: Option<&str>,
+    group: Option<&str>,
+    payload_version: Option<u32>,
+) -> Result<Filter, ApiError> {
+    GROUP.require(group.is_none_or(|group| message_text::check_group_id(group, "group").is_ok()))?;
     Ok(Filter {
         code: code.map(|code| parse_field("code", code)).transpose()?,
         kind: kind.map(|kind| parse_field("kind", kind)).transpose()?,
         payload_version,
+        group: group.map(Into::into),
     })
+}
+
+fn parse_state(name: &str) -> Result<State, ApiError> {
+    let state = State::ALL.into_iter().find(|state| state.name() == name);
+    state.ok_or_else(|| {
+        let reason = format!("must be one of {}", State::ALL.map(State::name).join(", "));
+        ApiError::invalid_value(name, "state", &reason)
+    })
+}
+
+/// Returns the pause, limits and holds of a queue, as this node knows them.
+async fn holds_of(context: &Context<'_>, key: &QueueKey) -> Result<JobHolds, ApiError> {
+    let home = context.broker.for_account(key.tenant)?;
+    Ok(home.job_holds(vec![key.clone()]).await?.pop().unwrap_or_default())
+}
+
+/// Returns the group of a job, which its follow-ups and children inherit. A plain message passes no group on.
+async fn group_of(context: &Context<'_>, key: &QueueKey, id: &str) -> Result<Option<Box<str>>, ApiError> {
+    match context.broker.job(key.clone(), parse_field("id", id)?).await {
+        Ok(answer) => Ok(answer.job.and_then(|job| job.extras().group.clone())),
+        Err(BrokerError::Queue(QueueError::NoSuchJob)) => Ok(None),
+        Err(error) => Err(refused(error)),
+    }
 }
 
 pub(super) fn invalid(reason: &str) -> ApiError {
@@ -177,8 +211,13 @@ async fn send_worker_report(
     context: &Context<'_>,
     params: CallParams<'_>,
     lease: &str,
-    report: WorkerReport,
+    mut report: WorkerReport,
 ) -> Result<(JobAnswer, QueueKey), ApiError> {
+    // During a rolling upgrade, the delivery counts against the rate after all.
+    if let WorkerReport::Snooze { is_unstarted, .. } = &mut report {
+        *is_unstarted &= context.broker.feature_level() >= SAFE_DEFAULTS_LEVEL;
+    }
+
     let key = queue(context, params)?;
     let handle = open_lease(context, &key, lease)?;
     send_job_change(context, key, params.id, JobChange::Work(handle, report)).await
@@ -239,8 +278,12 @@ const fn refusal_of(refused: EventRefusal) -> JobRefusal {
         EventRefusal::NotWanted => JobRefusal::NotWanted,
         EventRefusal::UndosDue => JobRefusal::UndosDue,
         EventRefusal::Undone => JobRefusal::Undone,
+        EventRefusal::Expired => JobRefusal::Expired,
         EventRefusal::NotQuarantined => JobRefusal::NotQuarantined,
-        EventRefusal::LeaseLost | EventRefusal::NotRunning | EventRefusal::NotQueued => JobRefusal::LeaseLost,
+        EventRefusal::LeaseLost
+        | EventRefusal::NotRunning
+        | EventRefusal::NotQueued
+        | EventRefusal::InHook => JobRefusal::LeaseLost,
     }
 }
 

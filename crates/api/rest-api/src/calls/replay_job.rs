@@ -1,15 +1,16 @@
 //! Replays a job, optionally with a new payload.
 
 use broker::PartQuery;
-use job_core::{Carryover, Family, Job, PartSearch, PartType, Spec, SubmissionSource};
-use queue_core::{Content, JobChange, QueueError};
+use job_core::{Carryover, Family, Job, PartSearch, PartType, SubmissionSource};
+use queue_core::{Content, JobChange};
 use rest_model::replay::{PartCounts, ReplayInput, ReplayedJob};
 use rest_model::routes;
 use rest_model::submission::Submission;
 use types::QueueKey;
 use wire::Text;
 
-use super::submit_job::{job_entry, outcome};
+use super::submit_job::job_entry;
+use super::submitting::submit;
 use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, Shape, invalid, parse_field, queue,
     refused, send_job_change,
@@ -42,7 +43,7 @@ impl Call for ReplayJob {
     const PATH: &'static str = routes::ReplayJob::TEMPLATE;
     const SUMMARY: &'static str = "Returns a quarantined job to its queue, with all its attempts. With a new payload, a cancelled or \
          discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
-         goes to the end of its message group. The metadata stays, unless the job had ended. The job keeps its parts, unless `fresh` is true, \
+         goes to the end of its message group. The group stays, and so does the metadata unless the job had ended. The job keeps its parts, unless `fresh` is true, \
          or the payload differs and `keep_steps` is not. Then `dropped` counts its `steps`, `signals`, `children` and received `messages`. \
          That is rejected while undos are due, and changes the idempotency keys after an undo has run.";
     const ACCESS: Access = Access::Owner;
@@ -77,7 +78,7 @@ impl Call for ReplayJob {
         let (job, parts) = if has_payload {
             let before = find(context, &key, path.id).await?;
             let parts = count_parts(context, &key, &before).await?;
-            let replayed = Box::pin(replay_with_payload(context, &key, before.spec, body));
+            let replayed = Box::pin(replay_with_payload(context, &key, before, body));
             (
                 context.long_work.begin(key.tenant, usize::MAX, replayed).await?,
                 parts,
@@ -158,10 +159,13 @@ async fn replay(context: &Context<'_>, key: &QueueKey, id: &str, change: JobChan
 async fn replay_with_payload(
     context: &Context<'_>,
     key: &QueueKey,
-    spec: Spec,
+    job: Job,
     body: ReplayInput<'_>,
 ) -> Result<Job, ApiError> {
-    let mut group = body.group;
+    let mut group = body
+        .group
+        .or_else(|| job.extras().group.as_deref().map(|group| group.to_owned().into()));
+    let spec = job.spec;
     let mut metadata = None;
     // Reuse the group and the metadata of the old message. A job that has ended no longer has a message.
     if let Some(old) = context.broker.job_content(key.clone(), spec.id.clone()).await? {
@@ -191,11 +195,13 @@ async fn replay_with_payload(
         extras.carryover = Some(Box::new(Carryover::Parts));
     }
 
-    let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
-    let submitted = submitted.pop().ok_or(ApiError::Internal)?;
-    if matches!(submitted.result, Err(QueueError::JobConflict)) {
-        let state = submitted.job.map(|job| job.state);
-        return Err(ApiError::Job(JobRefusal::KeyTaken, state));
+    match submit(context, key, vec![entry])
+        .await?
+        .pop()
+        .ok_or(ApiError::Internal)?
+    {
+        Ok((_, job)) => Ok(job),
+        Err(ApiError::Job(JobRefusal::Conflict, state)) => Err(ApiError::Job(JobRefusal::KeyTaken, state)),
+        Err(error) => Err(error),
     }
-    Ok(outcome(submitted)?.1)
 }

@@ -1,8 +1,10 @@
 //! Runs a batch of worker calls in one request.
 
 use api_core::ActionFuture;
+use broker::BrokerError;
 use futures_util::future::{join, join_all};
 use job_core::State;
+use queue_core::QueueError;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -12,8 +14,9 @@ use wire::{Family, Pairs, Text};
 use super::claim_jobs::{self, ClaimJobs};
 use super::succeed_job::{SucceedJob, succeed};
 use super::{
-    Access, ApiError, Call, CallParams, Context, KeptLease, Reply, Shape, WORKER, bad_field, fail_job,
-    heartbeat_job, queue, send_worker_report, set_job_result, snooze_job, succeed_job, with_access,
+    Access, ApiError, Call, CallParams, Context, EmptyBody, KeptLease, Reply, Shape, WORKER, bad_field,
+    fail_job, heartbeat_job, parse_field, queue, refused, send_worker_report, set_job_result, snooze_job,
+    succeed_job, with_access,
 };
 use crate::call::read;
 use crate::refusal::{ErrorView, status_of};
@@ -28,7 +31,8 @@ const REPORTS_MAX: usize = 100;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body<'a> {
     /// 1 to 100, each with an `id`, a `step` of `heartbeat`, `result`, `succeed`, `fail` or `snooze`, and the fields of
-    /// that call. They are read one by one, so that a bad report does not fail the others
+    /// that call. The step `check` has no other field and changes nothing: its `cancel` says whether a heartbeat would
+    /// tell the worker to stop. Reports are read one by one, so that a bad report does not fail the others
     #[serde(borrow)]
     #[schemars(schema_with = "reports")]
     reports: Vec<&'a RawValue>,
@@ -47,6 +51,8 @@ struct Claim {
     /// From 1 to 100
     max: Option<u32>,
     lease_seconds: Option<u32>,
+    /// The kinds for which the worker has a failure hook, up to 256, or `["*"]` for all
+    on_failure: Option<Vec<String>>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -104,7 +110,7 @@ impl Call for ReportJobs {
             calls.push(Box::pin(report([context, &for_success], path, text)));
         }
 
-        let refused = |error: ApiError| ReportResult {
+        let rejected = |error: ApiError| ReportResult {
             status: status_of(error.code()).as_u16(),
             error: Some(ErrorView::new(Family::Jobs, &error)),
             ..ReportResult::default()
@@ -113,7 +119,7 @@ impl Call for ReportJobs {
         let (results, claimed) = join(join_all(calls), Box::pin(claim(context, path, body.claim))).await;
         let results = results
             .into_iter()
-            .map(|result| result.unwrap_or_else(refused))
+            .map(|result| result.unwrap_or_else(rejected))
             .collect();
 
         let reply = context.reply(&ReportResults { results, jobs: None });
@@ -138,6 +144,7 @@ async fn claim(context: &Context<'_>, params: CallParams<'_>, fields: Option<&Ra
         max: claim.max,
         wait_seconds: None,
         lease_seconds: claim.lease_seconds,
+        on_failure: claim.on_failure,
     };
     let context = with_access(context, ClaimJobs::ACCESS);
     ClaimJobs::run(&context, params, body).await.ok()
@@ -152,6 +159,9 @@ async fn report(
     let (id, name, fields) = split(text)?;
     let mut params = params;
     params.id = &id;
+    if name.as_str() == "check" {
+        return check(context, params, &fields).await;
+    }
 
     let (answer, _) = if name.as_str() == "succeed" {
         succeed(for_success, params, read(&fields)?).await?
@@ -178,6 +188,34 @@ async fn report(
         state,
         kept,
         error: None,
+    })
+}
+
+/// Reads whether a running job has been cancelled, which costs less than a heartbeat because nothing is written.
+async fn check(
+    context: &Context<'_>,
+    params: CallParams<'_>,
+    fields: &[u8],
+) -> Result<ReportResult, ApiError> {
+    read::<EmptyBody>(fields)?;
+    let key = queue(context, params)?;
+    let answer = context.broker.job(key, parse_field("id", params.id)?).await;
+
+    let cancel = match answer {
+        Ok(answer) => answer.job.is_none_or(|job| {
+            job.state != State::Running || job.is_cancel_requested || job.is_stopping_work()
+        }),
+        Err(BrokerError::Queue(QueueError::NoSuchJob)) => true,
+        Err(error) => return Err(refused(error)),
+    };
+    Ok(ReportResult {
+        status: 200,
+        kept: Some(KeptLease {
+            lease_until: None,
+            cancel,
+            cancelling: None,
+        }),
+        ..ReportResult::default()
     })
 }
 
@@ -209,7 +247,7 @@ fn split(report: &RawValue) -> Result<(Text<'_>, Text<'_>, Vec<u8>), ApiError> {
 fn bad_step() -> ApiError {
     bad_field(
         "step",
-        "heartbeat, result, succeed, fail or snooze",
+        "heartbeat, check, result, succeed, fail or snooze",
         "\"succeed\"",
     )
 }
@@ -222,15 +260,16 @@ fn reports(generator: &mut SchemaGenerator) -> Schema {
         ("succeed", succeed_job::Body::json_schema(generator)),
         ("fail", fail_job::Body::json_schema(generator)),
         ("snooze", snooze_job::Body::json_schema(generator)),
+        ("check", EmptyBody::json_schema(generator)),
     ];
 
     let steps = steps.map(|(step, body)| {
         let mut body = body.to_value();
         body["properties"]["id"] = json_schema!({ "type": "string" }).into();
         body["properties"]["step"] = json_schema!({ "type": "string", "enum": [step] }).into();
-        if let Some(required) = body["required"].as_array_mut() {
-            required.extend(["id".into(), "step".into()]);
-        }
+        let mut required = body["required"].as_array().cloned().unwrap_or_default();
+        required.extend(["id".into(), "step".into()]);
+        body["required"] = required.into();
         body
     });
     json_schema!({ "type": "array", "items": { "oneOf": steps } })

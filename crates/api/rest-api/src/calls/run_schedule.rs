@@ -5,7 +5,7 @@ use rest_model::routes;
 use rest_model::schedule::RunInput;
 
 use super::schedule_fields::named;
-use super::submit_job::outcome;
+use super::submitting::submit;
 use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, parse_field};
 use crate::view::job_view;
 
@@ -33,9 +33,9 @@ impl Call for RunSchedule {
 
         let schedule = context.broker.schedule(key.clone(), name).await?;
         let entry = schedule.submission(&key, id, SubmissionSource::Call);
-        let mut submitted = context.broker.submit_jobs(key, vec![entry]).await?;
+        let mut submitted = submit(context, &key, vec![entry]).await?;
 
-        let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
+        let (status, job) = submitted.pop().ok_or(ApiError::Internal)??;
         Ok(Reply {
             status,
             ..context.reply(&job_view(path.queue, &job))

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use broker::JobContent;
-use job_core::{Job, JobId};
+use job_core::{Job, JobId, State};
 use queue_core::Content;
 use rest_model::routes;
+use rest_model::summary::SummaryJson;
 use rest_model::timeline::{JobQuery, TimelineView};
 use serde_json::value::RawValue;
 use types::{QueueKey, limits};
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, EmptyBody, JobRefusal, READER, Reply, Shape, invalid,
-    parse_field, queue, refused, with_access,
+    Access, ApiError, Call, CallParams, Context, EmptyBody, JobRefusal, READER, Reply, Shape, holds_of,
+    invalid, parse_field, queue, refused, with_access,
 };
 use crate::plain;
 use crate::view::{reveal_error, timeline_view};
@@ -23,7 +24,7 @@ impl Call for ShowJob {
     const METHOD: &'static str = routes::ShowJob::METHOD_NAME;
     const PATH: &'static str = routes::ShowJob::TEMPLATE;
     const SUMMARY: &'static str = "Shows the job with its `timeline`: the first 8 and the last 56 events. With `wait` it answers when the \
-         job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, `earlier_errors`, and `error_type` and `stack` in \
+         job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, `metadata`, `earlier_errors`, and `error_type` and `stack` in \
          `error`; they are kept until the job ends. `plain=true` unwraps an output that a library has wrapped with its types.";
     const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
@@ -74,7 +75,23 @@ impl Call for ShowJob {
             receiver.authorise_again(&key)?;
         }
 
-        let show = || show(context, path, &query, &job, content.as_ref(), output.as_ref());
+        let hold = if job.state == State::Queued {
+            holds_of(context, &key).await?.reason_for(&job)
+        } else {
+            None
+        };
+        let summary = SummaryJson::new(&job, hold, context.broker.wall_now());
+
+        let show = || {
+            show(
+                context,
+                path,
+                &query,
+                (&job, summary),
+                content.as_ref(),
+                output.as_ref(),
+            )
+        };
         let bytes = content.iter().chain(&output).map(|content| content.bytes.len());
         context
             .long_work
@@ -122,7 +139,7 @@ fn show(
     context: &Context<'_>,
     path: CallParams<'_>,
     query: &JobQuery,
-    job: &Job,
+    (job, summary): (&Job, SummaryJson),
     content: Option<&JobContent>,
     output: Option<&JobContent>,
 ) -> Result<Reply, ApiError> {
@@ -135,9 +152,8 @@ fn show(
     } else {
         None
     };
-    let payload = content.map(|content| content.body.into());
 
-    let mut view = timeline_view(path.queue, job, payload, context.broker.wall_now());
+    let mut view = timeline_view(path.queue, job, content.as_ref(), summary);
     if query.payload {
         reveal_error(&mut view, job);
     }

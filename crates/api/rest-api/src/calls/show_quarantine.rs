@@ -29,6 +29,7 @@ impl Call for ShowQuarantine {
         let filter = filter(
             query.code.as_deref(),
             query.kind.as_deref(),
+            query.group.as_deref(),
             query.payload_version,
         )?;
 

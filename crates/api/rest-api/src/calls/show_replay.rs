@@ -43,6 +43,7 @@ pub(super) async fn latest(context: &Context<'_>, key: QueueKey) -> Result<Reply
         started: Time(replay.started),
         code: replay.plan.filter.code.as_deref().map(Into::into),
         kind: replay.plan.filter.kind.as_deref().map(Into::into),
+        group: replay.plan.filter.group.as_deref().map(Into::into),
         payload_version: replay.plan.filter.payload_version,
         rate: replay.plan.rate,
         canary: replay.plan.canary,

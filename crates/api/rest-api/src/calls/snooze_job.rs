@@ -19,12 +19,16 @@ pub(crate) struct Body<'a> {
     lease: Text<'a>,
     /// Up to 7 days
     seconds: u32,
+    /// Holds back the job's whole group until then. A later hold can only extend it
+    group: Option<bool>,
+    /// False if the handler was not called, so that the delivery does not count against a rate
+    ran: Option<bool>,
 }
 
 impl Call for SnoozeJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/snooze";
-    const SUMMARY: &'static str = "Postpones the job without counting an attempt.";
+    const SUMMARY: &'static str = "Postpones the job without counting an attempt. With `group`, no job of its group starts before then.";
     const ACCESS: Access = WORKER;
     const SHAPE: Option<Shape> = Shape::new::<Body<'_>, WorkedView<'_>>(&[200]);
     type Body<'a> = Body<'a>;
@@ -42,8 +46,12 @@ impl Call for SnoozeJob {
 impl<'a> Body<'a> {
     /// Validates the body, and returns the lease and the worker's report.
     pub(super) fn into_report(self) -> Result<(Text<'a>, WorkerReport), ApiError> {
-        let Self { lease, seconds } = self;
-        check_wait(field::SNOOZE, seconds)?;
-        Ok((lease, WorkerReport::Snooze { seconds }))
+        check_wait(field::SNOOZE, self.seconds)?;
+        let report = WorkerReport::Snooze {
+            seconds: self.seconds,
+            holds_group: self.group == Some(true),
+            is_unstarted: self.ran == Some(false),
+        };
+        Ok((self.lease, report))
     }
 }

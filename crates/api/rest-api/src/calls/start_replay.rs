@@ -16,7 +16,7 @@ impl Call for StartReplay {
     const SUMMARY: &'static str = "Replays the quarantined jobs that match, oldest first, and continues after a restart. The first `canary` \
          jobs must end before the others start; if one of them is quarantined again, the replay stops. With \
          `until`, such as `last` of a group, jobs that were quarantined later stay. Children whose parent no longer \
-         wants them are skipped.";
+         wants them, and jobs whose lifetime is over, are skipped.";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<BulkReplayInput, BulkReplay<'_>>(&[200]);
     type Body<'a> = BulkReplayInput;
@@ -30,7 +30,12 @@ impl Call for StartReplay {
         if body.rate == Some(0) || body.max == Some(0) {
             return Err(invalid("rate and max must be at least 1."));
         }
-        let filter = filter(body.code.as_deref(), body.kind.as_deref(), body.payload_version)?;
+        let filter = filter(
+            body.code.as_deref(),
+            body.kind.as_deref(),
+            body.group.as_deref(),
+            body.payload_version,
+        )?;
         let until = body.until.map(|text| time("until", &text)).transpose()?;
 
         let home = context.broker.job_summary(key.clone()).await?.home;

@@ -3,20 +3,18 @@
 use std::borrow::Cow;
 
 use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION, are_allowed};
-use broker::SubmitOutcome;
-use http::StatusCode;
 use job_core::options::{Options, RUN_AT};
-use job_core::{Job, NewJob, SubmissionSource};
-use queue_core::{EnqueueEntry, QueueError};
+use job_core::{NewJob, SAFE_DEFAULTS_LEVEL, SubmissionSource};
+use queue_core::EnqueueEntry;
 use rest_model::routes;
 use rest_model::submission::Submission;
 use serde_json::value::RawValue;
 use types::{QueueKey, WallTime, limits};
 use wire::{Pairs, Text};
 
+use super::submitting::submit;
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobRefusal, JobView, Reply, Shape, invalid, parse_field,
-    queue, refusal_of,
+    Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, invalid, parse_field, queue,
 };
 use crate::view::job_view;
 
@@ -27,7 +25,7 @@ impl Call for SubmitJob {
     const METHOD: &'static str = routes::SubmitJob::METHOD_NAME;
     const PATH: &'static str = routes::SubmitJob::TEMPLATE;
     const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing. If another job \
-         holds the `unique_key`, the answer is 200 with that job and its `id`.";
+         holds the `unique_key`, the answer is 200 with that job and its `id`, or 409 if it is of another kind.";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::new::<Submission<'_>, JobView<'_>>(&[201, 200]);
@@ -45,30 +43,14 @@ impl Call for SubmitJob {
         check_queue(&body, &key)?;
 
         let entry = job_entry(body, context, &key, path.id, SubmissionSource::Call)?;
-        let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
+        let mut submitted = submit(context, &key, vec![entry]).await?;
 
-        let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
+        let (status, job) = submitted.pop().ok_or(ApiError::Internal)??;
         Ok(Reply {
             status,
             ..context.reply(&job_view(key.name.as_str(), &job))
         })
     }
-}
-
-/// Converts the outcome of a submission into the HTTP status and the job, or into an error.
-pub(super) fn outcome(SubmitOutcome { result, job }: SubmitOutcome) -> Result<(StatusCode, Job), ApiError> {
-    let refusal = match result {
-        Ok(enqueued) => {
-            let status = enqueued.slot.map_or(StatusCode::OK, |_| StatusCode::CREATED);
-            return Ok((status, job.ok_or(ApiError::Internal)?));
-        }
-        Err(QueueError::JobConflict) => JobRefusal::Conflict,
-        Err(QueueError::NotReplayed(refused)) => refusal_of(refused),
-        Err(QueueError::NoSuchJob) => JobRefusal::Missing,
-        Err(QueueError::MessageTooLong { .. }) => return Err(ApiError::RequestTooLarge),
-        Err(other) => return Err(other.into()),
-    };
-    Err(ApiError::Job(refusal, job.map(|job| job.state)))
 }
 
 /// Rejects a job whose `queue` field differs from the queue in the path.
@@ -151,6 +133,10 @@ pub(super) fn job_entry(
     let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
     job.via = via;
     options.store(checked, job);
+    job.extras.has_hook = submission.on_failure == Some(true);
+    if job.extras.needs_safe_defaults() {
+        context.broker.require_level(SAFE_DEFAULTS_LEVEL)?;
+    }
     set_origin(&submission, context, job)?;
     Ok(entry)
 }

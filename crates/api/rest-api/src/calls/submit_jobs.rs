@@ -2,14 +2,15 @@
 
 use http::StatusCode;
 use job_core::{Job, SubmissionSource};
-use queue_core::{COMMAND_BYTES_MAX, EncryptedHead, EnqueueEntry};
+use queue_core::EnqueueEntry;
 use rest_model::submission::Submission;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use types::{QueueKey, limits};
 
-use super::submit_job::{check_queue, job_entry, outcome};
+use super::submit_job::{check_queue, job_entry};
+use super::submitting;
 use super::{Access, ApiError, Call, CallParams, Context, JobView, Reply, Shape, bad_field, invalid, queue};
 use crate::call::read;
 use crate::refusal::{ErrorView, status_of};
@@ -22,8 +23,6 @@ const JOBS_MAX: usize = 100;
 /// Estimated fixed cost of validating one job and serialising the result, as an equivalent number of body bytes for the
 /// `LongWork` scheduler.
 pub(super) const JOB_WORK_BYTES: usize = 2_048;
-/// Maximum number of bytes that a job adds to a command, besides the content.
-const JOB_EXTRA_BYTES_MAX: usize = 1_024;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -118,14 +117,8 @@ async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> R
         return Err(ApiError::RequestTooLarge);
     }
 
-    let mut submitted = Vec::new();
-    while !entries.is_empty() {
-        let command = entries.drain(..fitting(&entries)).collect();
-        submitted.extend(context.broker.submit_jobs(key.clone(), command).await?);
-    }
-
-    let mut submitted = submitted.into_iter();
-    let mut next = || outcome(submitted.next().ok_or(ApiError::Internal)?);
+    let mut submitted = submitting::submit(context, &key, entries).await?.into_iter();
+    let mut next = || submitted.next().ok_or(ApiError::Internal)?;
     let outcomes: Vec<_> = checks
         .into_iter()
         .map(|check| check.and_then(|()| next()))
@@ -147,15 +140,4 @@ fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<Enqueu
     let id = job.id.take().ok_or_else(|| invalid("Each job needs an id."))?;
     check_queue(&job, key)?;
     job_entry(job, context, key, &id, SubmissionSource::Call)
-}
-
-/// Returns how many of the leading entries fit into one command, at least 1. All entries fit unless the call is near
-/// the size limit.
-fn fitting(entries: &[EnqueueEntry]) -> usize {
-    let mut bytes = 0;
-    let fits = |entry: &&EnqueueEntry| {
-        bytes += entry.content.len() + EncryptedHead::OVERHEAD_BYTES + JOB_EXTRA_BYTES_MAX;
-        bytes <= COMMAND_BYTES_MAX
-    };
-    entries.iter().take_while(fits).count().max(1)
 }

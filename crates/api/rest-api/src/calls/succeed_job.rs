@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use broker::BrokerError;
 use job_core::limits::{FOLLOW_UPS_MAX, OTHER_PARTS_MAX, OUTPUT_BYTES_MAX};
-use job_core::{Carryover, Lineage, SubmissionSource};
+use job_core::{Carryover, EventRefusal, Lineage, SubmissionSource};
 use queue_core::{FollowUp, FollowUpError, JobAnswer, QueueError, Success, WorkerReport};
 use rest_model::portable::is_portable;
 use rest_model::submission::Submission;
@@ -19,8 +19,8 @@ use super::submit_job::job_entry;
 use super::submit_jobs::JOB_WORK_BYTES;
 use super::{
     Access, ApiError, Call, CallParams, Context, JobRefusal, Reply, ResultInput, Shape, WorkedView,
-    bad_field, invalid, open_lease, parse_field, queue, queue_for, refusal_of, refused, send_worker_report,
-    show,
+    bad_field, group_of, invalid, open_lease, parse_field, queue, queue_for, refusal_of, refused,
+    send_worker_report, show,
 };
 use crate::call::read;
 
@@ -118,8 +118,10 @@ pub(super) async fn succeed(
             None
         };
 
+        let group = Box::pin(group_of(context, &key, params.id)).await?;
+
         let work = jobs.len() * JOB_WORK_BYTES;
-        let checking = || follow_ups(context, params, jobs, kept.as_ref());
+        let checking = || follow_ups(context, params, jobs, kept.as_ref(), group.as_deref());
         success.follow_ups = context.long_work.run(|| Some(key.tenant), work, checking).await?;
     }
     let queues: Vec<_> = success.follow_ups.iter().map(|next| next.queue.clone()).collect();
@@ -130,6 +132,7 @@ pub(super) async fn succeed(
     let answer = context.broker.succeed_job(key.clone(), success).await;
     let answer = answer.map_err(|error| success_error(error, &queues))?;
     match answer.refused {
+        Some(EventRefusal::InHook) => Err(invalid("A failure hook has no output and no follow-ups.")),
         Some(why) => Err(ApiError::Job(refusal_of(why), answer.job.map(|job| job.state))),
         None => Ok((answer, key)),
     }
@@ -211,11 +214,12 @@ fn follow_ups(
     params: CallParams<'_>,
     jobs: Vec<&RawValue>,
     kept: Option<&KeptOptions>,
+    group: Option<&str>,
 ) -> Result<Vec<FollowUp>, ApiError> {
     let mut all = Vec::with_capacity(jobs.len());
     let mut bytes = 0;
     for (position, job) in jobs.into_iter().enumerate() {
-        let checked = follow_up(context, params, job, Relation::FollowUp(kept));
+        let checked = follow_up(context, params, job, Relation::FollowUp(kept), group);
         let follow_up = checked.map_err(|error| error.within(&format!("jobs[{position}]")))?;
         bytes += u64::from(follow_up.entry.size_bytes);
         if bytes > limits::BATCH_BYTES_MAX {
@@ -226,6 +230,13 @@ fn follow_ups(
     Ok(all)
 }
 
+/// The field `group` of a job, which is `None` only if the field is absent.
+#[derive(Deserialize)]
+struct NamedGroup<'a> {
+    #[serde(borrow, default, deserialize_with = "present")]
+    group: Option<&'a RawValue>,
+}
+
 /// The relation of a new job to the job that submits it.
 #[derive(Clone, Copy)]
 pub(super) enum Relation<'a> {
@@ -234,14 +245,26 @@ pub(super) enum Relation<'a> {
     FollowUp(Option<&'a KeptOptions>),
 }
 
-/// Parses and validates a follow-up job or a child job. Both have the same format.
+/// Parses and validates a follow-up job or a child job. Both have the same format, and inherit `group` unless they name
+/// one or `null`.
 pub(super) fn follow_up(
     context: &Context<'_>,
     params: CallParams<'_>,
     job: &RawValue,
     relation: Relation<'_>,
+    group: Option<&str>,
 ) -> Result<FollowUp, ApiError> {
-    let mut job: Submission<'_> = read(job.get().as_bytes())?;
+    let text = job.get().as_bytes();
+    let mut job: Submission<'_> = read(text)?;
+    if job.replace == Some(true) {
+        return Err(invalid(
+            "A follow-up or a child cannot have replace. Submit it with a call of its own.",
+        ));
+    }
+    if job.group.is_none() && group.is_some() && read::<NamedGroup<'_>>(text)?.group.is_none() {
+        job.group = group.map(|group| group.to_owned().into());
+    }
+
     let name = job.queue.take();
     let name = name.as_deref().unwrap_or(params.queue);
     let named = |error| with_queue_name(error, name);
@@ -326,6 +349,7 @@ pub(super) fn follow_up_error(reason: FollowUpError) -> ApiError {
     match reason {
         FollowUpError::NoSuchQueue => ApiError::QueueDoesNotExist,
         FollowUpError::Conflict => ApiError::Job(JobRefusal::Conflict, None),
+        FollowUpError::OtherHolder => ApiError::Job(JobRefusal::OtherHolder, None),
         FollowUpError::TooLong => {
             ApiError::TooLarge("The job is longer than the MaximumMessageSize of its queue.".to_owned())
         }

@@ -93,7 +93,10 @@ fn refusal(error: WorkflowError, state: State, queues: &[Option<QueueName>]) -> 
         WorkflowError::Part(position, reason) => {
             let error = match reason {
                 FollowUpError::Conflict => ApiError::Job(JobRefusal::IdTaken, None),
-                FollowUpError::NoSuchQueue | FollowUpError::TooLong | FollowUpError::Malformed => {
+                FollowUpError::NoSuchQueue
+                | FollowUpError::TooLong
+                | FollowUpError::Malformed
+                | FollowUpError::OtherHolder => {
                     let queue = queues.get(position as usize).and_then(Option::as_ref);
                     with_queue_name(follow_up_error(reason), queue.map_or("", QueueName::as_str))
                 }

@@ -18,6 +18,9 @@ pub(super) struct Filter {
     /// Only jobs of this kind.
     #[arg(long, value_parser = NonEmpty::new())]
     pub(super) kind: Option<String>,
+    /// Only jobs of this group.
+    #[arg(long, value_parser = NonEmpty::new())]
+    pub(super) group: Option<String>,
     /// Only jobs whose last error has this code; max_attempts selects all that ran out of attempts.
     #[arg(long, value_parser = NonEmpty::new())]
     pub(super) code: Option<String>,
@@ -51,6 +54,7 @@ impl Filter {
             queue: queue.map(str::to_owned),
             state: self.state.clone(),
             kind: self.kind.clone(),
+            group: self.group.clone(),
             reason: self.code.clone(),
             payload_version: self.payload_version,
             text: self.id_contains.clone(),

@@ -64,6 +64,11 @@ impl Limits {
                     .concurrency_per_group
                     .map_or(present.concurrency_per_group, |change| change.0),
                 rate: self.rate.map_or(present_rate, |change| change.0),
+                rate_per_group: present.rate_per_group.map(|rate| RateLimit {
+                    jobs: rate.jobs,
+                    per_seconds: rate.per_seconds.into(),
+                }),
+                quarantine_seconds: present.quarantine_seconds.map(Into::into),
             };
             session.rest_send::<SetLimits>(&path, &Nothing {}, &wanted)?;
         }

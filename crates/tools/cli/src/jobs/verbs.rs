@@ -482,6 +482,7 @@ impl Replay {
         let query = QuarantineQuery {
             code: filter.code.clone(),
             kind: filter.kind.clone(),
+            group: filter.group.clone(),
             payload_version: filter.payload_version,
         };
         let path = QueuePath::new(queue);
@@ -493,6 +494,7 @@ impl Replay {
         let plan = BulkReplayInput {
             code: query.code,
             kind: query.kind,
+            group: query.group,
             payload_version: query.payload_version,
             rate: self.targets.rate.map(saturated),
             canary: self.canary,

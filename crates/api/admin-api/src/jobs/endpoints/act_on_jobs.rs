@@ -79,7 +79,7 @@ fn check(asked: &JobActionRequest) -> Result<(), &'static str> {
         .iter()
         .flat_map(|by| {
             [
-                &by.queue, &by.state, &by.kind, &by.reason, &by.text, &by.input, &by.wait,
+                &by.queue, &by.state, &by.kind, &by.group, &by.reason, &by.text, &by.input, &by.wait,
             ]
         })
         .flatten()

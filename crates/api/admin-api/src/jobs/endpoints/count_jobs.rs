@@ -149,6 +149,7 @@ fn criteria(resolver: &Resolver, caller: &Caller, query: JobMatchesQuery) -> Res
         queue: query.queue,
         state: query.state,
         kind: query.kind,
+        group: query.group,
         reason: query.reason,
         payload_version: read_version(query.payload_version)?,
         text: query.text,

@@ -336,6 +336,7 @@ fn filter(
         queue: query.queue,
         state: query.state,
         kind: query.kind,
+        group: query.group,
         reason: query.reason,
         payload_version: read_version(query.payload_version)?,
         text: Some(query.text),

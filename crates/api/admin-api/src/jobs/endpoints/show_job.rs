@@ -17,7 +17,6 @@ use topics::timestamp;
 use types::QueueKey;
 
 use crate::access::directory::Directory;
-use crate::jobs::lists::hold_of;
 use crate::jobs::row::{first_and_last, job_row, millis_between};
 use crate::jobs::timeline::JobTimeline;
 use crate::protocol::caller::Caller;
@@ -55,6 +54,8 @@ pub(crate) struct JobDetail {
     #[serde(flatten)]
     row: JobRow,
     run_at: Option<String>,
+    /// The time after which no attempt starts
+    expires_at: Option<String>,
     /// Time limit for one attempt: the job's own limit, or else the limit of its last handler
     timeout_seconds: Option<u32>,
     backoff: Option<BackoffJson>,
@@ -183,18 +184,24 @@ impl Endpoint for ShowJob {
 
         let wait = job.current_wait(None, broker.wall_now());
         let is_snoozed = wait.is_some_and(|wait| wait.reason == WaitReason::Snoozed);
-        let queue = if job.state == State::Queued || is_snoozed {
+        let queue = if is_snoozed {
             sampled_queue(sampler, &key).await?
         } else {
             None
         };
+        let causes = queue.and_then(|queue| queue.causes);
+        let is_held_back = causes.is_some_and(|causes| causes.is_held_back(&job));
+
+        let holds = broker.job_holds(vec![key.clone()]).await;
+        let holds = holds.map_err(|error| refused(&error))?;
+        let hold = holds.first().and_then(|holds| holds.reason_for(&job));
 
         Ok(job_detail(
             broker,
             directory,
             &key,
             &job,
-            queue.as_ref(),
+            (hold, is_held_back),
             revealed,
         ))
     }
@@ -267,7 +274,7 @@ fn job_detail(
     directory: &Directory,
     key: &QueueKey,
     job: &Job,
-    queue: Option<&QueueView>,
+    (hold, is_held_back): (Option<WaitReason>, bool),
     revealed: Option<JobContents>,
 ) -> JobDetail {
     let now = broker.wall_now();
@@ -275,13 +282,10 @@ fn job_detail(
     let ended = job.has_ended().then_some(changed);
     let extras = job.extras();
 
-    let hold = queue.and_then(hold_of);
-    let causes = queue.and_then(|queue| queue.causes.as_ref());
-    let is_held_back = causes.is_some_and(|causes| causes.is_held_back(job));
-
     JobDetail {
         row: job_row(key, job, hold, is_held_back, &directory.records().tenants, now),
         run_at: job.spec.run_at.map(timestamp),
+        expires_at: extras.expiry.map(|expiry| timestamp(expiry.wall)),
         timeout_seconds: job.timeout_seconds(),
         backoff: extras.backoff.map(Into::into),
         progress: extras.progress.as_ref().map(|progress| JobProgress {
