@@ -108,6 +108,8 @@ pub struct ScheduleRow {
     pub max_attempts: Option<u16>,
     /// Maximum duration of one attempt
     pub timeout_seconds: Option<u32>,
+    /// Time after a job is first due at which it is discarded instead of attempted
+    pub expires_seconds: Option<u32>,
     /// The message group of the schedule's jobs
     pub group: Option<String>,
     /// The times of the next five runs, in UTC; empty while the schedule is paused

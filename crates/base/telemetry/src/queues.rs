@@ -115,7 +115,7 @@ static LIMIT: DeclaredMetric = DeclaredMetric {
         "holdfast_queue_limit",
         Kind::Gauge,
         "jobs",
-        "The limits that are set on a queue: concurrency, concurrency_per_group, or rate (in jobs a second).",
+        "The limits that are set on a queue: concurrency, concurrency_per_group, rate or rate_per_group. Rates are in jobs a second.",
     )
 };
 

@@ -129,17 +129,21 @@ impl Definitions {
         }
     }
 
-    /// Returns a document with only the retentions of queues and archives, which are the settings that can delete
-    /// messages.
+    /// Returns a document with only the retentions of queues, quarantines and archives, which are the settings that can
+    /// delete messages.
     pub(crate) fn retentions(&self) -> Self {
         let queues = self.queues.iter().filter_map(|queue| {
-            let retention = queue.attributes.get(RETENTION)?;
-            Some(DefinedQueue {
+            let retention = queue.attributes.get_key_value(RETENTION);
+            let limits = queue.limits.filter(|limits| limits.quarantine_seconds.is_some());
+            (retention.is_some() || limits.is_some()).then(|| DefinedQueue {
                 account: queue.account.clone(),
                 name: queue.name.clone(),
-                attributes: BTreeMap::from([(RETENTION.to_owned(), retention.clone())]),
+                attributes: retention
+                    .map(|(name, value)| (name.clone(), value.clone()))
+                    .into_iter()
+                    .collect(),
                 tags: BTreeMap::new(),
-                limits: None,
+                limits,
             })
         });
 
@@ -398,6 +402,15 @@ impl Inventory {
             .views
             .iter()
             .filter(|queue| queue.counters.total() + queue.withheld > 0);
+        filled.map(|queue| QueueKey::clone(queue.key())).collect()
+    }
+
+    /// Returns the queues that have quarantined jobs.
+    pub(crate) fn filled_quarantines(&self) -> BTreeSet<QueueKey> {
+        let filled = self
+            .views
+            .iter()
+            .filter(|queue| queue.job_backlog.quarantined > 0);
         filled.map(|queue| QueueKey::clone(queue.key())).collect()
     }
 

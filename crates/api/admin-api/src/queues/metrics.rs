@@ -9,7 +9,7 @@ use admin_model::findings::FindingCode;
 use broker::{Broker, BrokerError, KnownTopic};
 use diagnosis::findings::{FindingLevel, QueueFindings};
 use job_core::State;
-use queue_core::{JobBacklog, JobLimits, QueueView, WEBHOOK_QUEUE_PREFIX};
+use queue_core::{JobBacklog, JobLimits, QueueView, Rate, WEBHOOK_QUEUE_PREFIX};
 use serde::{Deserialize, Serialize};
 use telemetry::QueueSample;
 use tokio::time::timeout;
@@ -209,16 +209,15 @@ fn waiting_jobs(backlog: Vec<u64>) -> Vec<(&'static str, u64)> {
 }
 
 fn limits_of(limits: JobLimits) -> Vec<(&'static str, f64)> {
-    let per_second = limits
-        .rate
-        .map(|rate| f64::from(rate.jobs) / f64::from(rate.per_seconds));
+    let per_second = |rate: Rate| f64::from(rate.jobs) / f64::from(rate.per_seconds);
     let all = [
         ("concurrency", limits.concurrency.map(f64::from)),
         (
             "concurrency_per_group",
             limits.concurrency_per_group.map(f64::from),
         ),
-        ("rate", per_second),
+        ("rate", limits.rate.map(per_second)),
+        ("rate_per_group", limits.rate_per_group.map(per_second)),
     ];
     all.into_iter()
         .filter_map(|(name, limit)| Some((name, limit?)))

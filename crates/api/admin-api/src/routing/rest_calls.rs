@@ -157,6 +157,7 @@ async fn call(
         (TOPICS, _) => noted_archive(method, rest, &body),
         _ if has_claim => Some(("job.claim", rest.to_owned())),
         ("claims", "") => noted_claim(&body),
+        ("jobs", _) if method == "POST" && is_dry_run(&body) => None,
         _ => noted(method, [root, rest], reveals).map(|(action, target)| (action, target.to_owned())),
     };
 
@@ -215,6 +216,15 @@ fn has_claim(reports: &[u8]) -> bool {
         claim: Option<IgnoredAny>,
     }
     serde_json::from_slice(reports).is_ok_and(|Reports { claim }| claim.is_some())
+}
+
+/// Returns whether a request only counts what it would change.
+fn is_dry_run(body: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Body {
+        dry_run: bool,
+    }
+    serde_json::from_slice(body).is_ok_and(|Body { dry_run }| dry_run)
 }
 
 /// Removes all fields from a response that could quote a job's input: job results, error and progress texts, unique
@@ -291,12 +301,10 @@ fn noted_group(head: &http::request::Parts, body: &[u8]) -> Option<(&'static str
 /// Returns the audit action and target of a call that changes a topic's archive, or starts or cancels a replay.
 fn noted_archive(method: &str, rest: &str, body: &[u8]) -> Option<(&'static str, String)> {
     let (topic, resource) = rest.split_once('/')?;
-    let is_dry_run = serde_json::from_slice::<Value>(body).is_ok_and(|body| body["dry_run"] == true);
-
     let action = match (method, resource) {
         ("PUT", "archive") => "archive.set",
         ("DELETE", "archive") => "archive.delete",
-        ("POST", _) if !is_dry_run => "replay.start",
+        ("POST", _) if !is_dry_run(body) => "replay.start",
         ("DELETE", _) => "replay.cancel",
         _ => return None,
     };

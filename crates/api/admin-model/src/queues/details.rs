@@ -89,6 +89,10 @@ pub struct JobLimits {
     pub concurrency: Option<u32>,
     pub concurrency_per_group: Option<u32>,
     pub rate: Option<JobRate>,
+    /// The rate of each group
+    pub rate_per_group: Option<JobRate>,
+    /// Time after which a quarantined job is discarded
+    pub quarantine_seconds: Option<u32>,
     /// Jobs and messages that count against `concurrency`
     pub running: u64,
 }

@@ -120,6 +120,12 @@ pub(crate) static BACKOFF: DeclaredOption = field(
     "The waits between attempts.",
 );
 
+static EXPIRES: DeclaredOption = field(
+    "schedule.expires",
+    days(400),
+    "The time after its tick at which a job is discarded instead of attempted; never unless set.",
+);
+
 static UNIQUE_KEY: DeclaredOption = field(
     "schedule.unique_key",
     Kind::Text("1 to 256 bytes"),
@@ -129,7 +135,7 @@ static UNIQUE_KEY: DeclaredOption = field(
 static UNIQUE_UNTIL: DeclaredOption = field(
     "schedule.unique_until",
     Kind::Text("ended, started or failed"),
-    "When a job frees its unique key: at its end (the default), at its first delivery, or also when it is quarantined.",
+    "When a job frees its unique key: at its end or its quarantine (`failed`, the default), at its first delivery (`started`), or only at its end (`ended`).",
 );
 
 pub(crate) static METADATA: DeclaredOption = field(
@@ -139,7 +145,7 @@ pub(crate) static METADATA: DeclaredOption = field(
 );
 
 /// All fields. The first three identify the schedule, and the rest form its definition.
-pub(crate) static FIELDS: [&DeclaredOption; 20] = [
+pub(crate) static FIELDS: [&DeclaredOption; 21] = [
     &NAME,
     &QUEUE,
     &ACCOUNT,
@@ -157,6 +163,7 @@ pub(crate) static FIELDS: [&DeclaredOption; 20] = [
     &GROUP,
     &TIMEOUT,
     &BACKOFF,
+    &EXPIRES,
     &UNIQUE_KEY,
     &UNIQUE_UNTIL,
     &METADATA,

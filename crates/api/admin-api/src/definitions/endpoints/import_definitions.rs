@@ -154,6 +154,7 @@ impl Question for ImportQuestion {
         let mut import = Import {
             is_confirmed: self.is_confirmed,
             filled_queues: inventory.filled_queues(),
+            filled_quarantines: inventory.filled_quarantines(),
             filled_archives: filled_archives.map(|archive| archive.topic).collect(),
             ..Import::new(self.is_dry)
         };
@@ -214,6 +215,8 @@ struct Import {
     destructive: Vec<String>,
     /// The queues that had messages when the import began.
     filled_queues: BTreeSet<QueueKey>,
+    /// The queues that had quarantined jobs when the import began.
+    filled_quarantines: BTreeSet<QueueKey>,
     /// The topics whose archives had messages when the import began.
     filled_archives: BTreeSet<TopicKey>,
 }
@@ -228,6 +231,7 @@ impl Import {
             warnings: Vec::new(),
             destructive: Vec::new(),
             filled_queues: BTreeSet::new(),
+            filled_quarantines: BTreeSet::new(),
             filled_archives: BTreeSet::new(),
         }
     }
@@ -725,6 +729,17 @@ impl Import {
 
             let target = key.to_string();
             if self.note(&target, done)? || self.is_dry {
+                let kept = old.and_then(|old| old.quarantine_seconds);
+                if let Some(seconds) = limits.quarantine_seconds
+                    && kept.is_none_or(|kept| seconds < kept)
+                    && self.filled_quarantines.contains(key)
+                {
+                    let warning = format!(
+                        "queue {target} will keep quarantined jobs for only {seconds} seconds, which discards older ones"
+                    );
+                    self.warn(warning, true);
+                }
+
                 let changes = Map::from_iter([("limits".to_owned(), json!(limits))]);
                 self.differs("set_limits", &target, changes);
             }

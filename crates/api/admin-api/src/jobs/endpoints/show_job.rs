@@ -26,7 +26,7 @@ use crate::sampler::Sampler;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::resolver::Resolver;
 
-/// Maximum age of the cached queue sample that is used to check whether a pause, a limit or failures block a job. A
+/// Maximum age of the cached queue sample that is used to check whether failures block a job. A
 /// sample covers all queues, so requests share one sample.
 const SAMPLE_AGE_SECONDS: u32 = 1;
 
@@ -56,6 +56,8 @@ pub(crate) struct JobDetail {
     run_at: Option<String>,
     /// The time after which no attempt starts
     expires_at: Option<String>,
+    /// The lifetime that the job was submitted with
+    expires_seconds: Option<u32>,
     /// Time limit for one attempt: the job's own limit, or else the limit of its last handler
     timeout_seconds: Option<u32>,
     backoff: Option<BackoffJson>,
@@ -286,6 +288,7 @@ fn job_detail(
         row: job_row(key, job, hold, is_held_back, &directory.records().tenants, now),
         run_at: job.spec.run_at.map(timestamp),
         expires_at: extras.expiry.map(|expiry| timestamp(expiry.wall)),
+        expires_seconds: extras.expires_seconds,
         timeout_seconds: job.timeout_seconds(),
         backoff: extras.backoff.map(Into::into),
         progress: extras.progress.as_ref().map(|progress| JobProgress {

@@ -9,6 +9,7 @@ use broker::Broker;
 use diagnosis::findings::Watch;
 use diagnosis::samples::SampledQueue;
 use job_core::BusyWorker;
+use queue_core::Rate;
 use serde_json::json;
 use sqs_api::SqsApi;
 use types::WallTime;
@@ -120,13 +121,13 @@ fn listed_workers(workers: &[BusyWorker], now: WallTime) -> Vec<QueueWorker> {
 
 fn job_limits(queue: &SampledQueue) -> JobLimits {
     let limits = queue.view.limits;
+    let document = |Rate { jobs, per_seconds }| JobRate { jobs, per_seconds };
     JobLimits {
         concurrency: limits.concurrency,
         concurrency_per_group: limits.concurrency_per_group,
-        rate: limits.rate.map(|rate| JobRate {
-            jobs: rate.jobs,
-            per_seconds: rate.per_seconds,
-        }),
+        rate: limits.rate.map(document),
+        rate_per_group: limits.rate_per_group.map(document),
+        quarantine_seconds: limits.quarantine_seconds,
         running: queue.view.running,
     }
 }
