@@ -422,7 +422,20 @@ impl Session {
         }
 
         control::stop_dry_run(&self.endpoint, &method, path)?;
+        self.exchange_rest_with_key(&method, path)
+    }
 
+    /// Sends a request of the jobs API with the access key, even in a dry run. The caller must know that the request
+    /// changes nothing.
+    pub(crate) fn read_with_key<T: DeserializeOwned>(
+        &mut self,
+        request: Request,
+    ) -> Result<Answer<T>, Failure> {
+        let Request { method, target } = request;
+        Answer::read(self.exchange_rest_with_key(&method, &target)?)
+    }
+
+    fn exchange_rest_with_key(&mut self, method: &Method, path: &str) -> Result<Value, Failure> {
         let (name, input) = method.parts();
         let body = if input.is_null() {
             String::new()
@@ -516,6 +529,11 @@ impl Session {
     pub(crate) fn acting_operator(&self) -> Option<(&Operator, &str)> {
         let (operator, tenant) = self.tenant.as_ref()?;
         Some((operator, tenant))
+    }
+
+    /// Returns whether the caller has an access key but no operator token, and so should avoid the admin API.
+    pub(crate) const fn has_only_key(&self) -> bool {
+        self.access.has_key && self.access.admin_token.is_none() && self.tenant.is_none()
     }
 
     /// Returns the account that an operator acts for, encoded as a path segment.

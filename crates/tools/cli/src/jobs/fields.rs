@@ -20,6 +20,9 @@ pub(super) struct JobFields {
     kind: Option<String>,
     #[command(flatten)]
     content: Content,
+    /// Group of the job, such as a customer; required on a FIFO queue.
+    #[arg(long)]
+    group: Option<String>,
     /// Version of the payload's format [default: 1].
     #[arg(long, value_name = "N")]
     payload_version: Option<u32>,
@@ -28,10 +31,13 @@ pub(super) struct JobFields {
     max_attempts: Option<u16>,
     #[command(flatten)]
     attempts: Attempts,
+    /// Time after the job is first due at which it is discarded instead of attempted, up to 400d [default: never].
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    expires: Option<u64>,
     /// Skips the submission while another job in the queue holds this key.
     #[arg(long, value_name = "KEY")]
     unique_key: Option<String>,
-    /// When the job releases its key: when it ends, when it starts, or also when it is quarantined [default: ended].
+    /// When the job releases its key: when it ends or is quarantined (failed), when it starts, or only when it ends [default: failed].
     #[arg(long, value_name = "WHEN", value_parser = ["ended", "started", "failed"], requires = "unique_key")]
     unique_until: Option<String>,
     /// Metadata for the handler; up to 7 entries.
@@ -47,9 +53,6 @@ pub(super) struct Content {
     /// Payload as plain text; - reads it from standard input.
     #[arg(long, value_name = "TEXT")]
     body: Option<String>,
-    /// Message group; required on a FIFO queue.
-    #[arg(long)]
-    pub(super) group: Option<String>,
 }
 
 /// Options for the timeout of an attempt and the delay between attempts.
@@ -78,13 +81,14 @@ impl JobFields {
         Ok(Submission {
             kind: self.kind.clone().map(Into::into),
             body: self.content.read()?.map(Into::into),
-            group: self.content.group.clone().map(Into::into),
+            group: self.group.clone().map(Into::into),
             payload_version: self.payload_version,
             max_attempts: self.max_attempts,
             timeout_seconds: self.attempts.timeout,
             backoff: self.attempts.requested_backoff(),
             unique_key: self.unique_key.clone().map(Into::into),
             unique_until: self.unique_until.clone().map(Into::into),
+            expires_seconds: self.expires,
             metadata: (!self.metadata.is_empty()).then(|| self.metadata.iter().cloned().collect()),
             ..Submission::default()
         })

@@ -27,7 +27,7 @@ pub(super) struct Filter {
     /// Only jobs with this payload version.
     #[arg(long, value_name = "N")]
     pub(super) payload_version: Option<u32>,
-    /// Only jobs that wait for this; suspended stands for any wait of a workflow. Needs the operator token.
+    /// Only jobs that wait for this; suspended stands for any wait of a workflow. Needs the operator token, except in a list.
     #[arg(long, value_name = "REASON", value_parser = WAIT_REASONS)]
     pub(super) waiting_for: Option<String>,
     /// Only jobs whose ID contains this text; needs the operator token.
@@ -44,7 +44,7 @@ impl Filter {
         self.id_contains.is_some() || self.input.is_some()
     }
 
-    /// Returns whether the filter is supported only by the admin API.
+    /// Returns whether only the admin API can apply the filter on the server.
     pub(super) const fn needs_operator(&self) -> bool {
         self.has_text() || self.waiting_for.is_some()
     }

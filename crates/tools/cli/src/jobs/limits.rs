@@ -1,15 +1,17 @@
-//! `holdfast jobs limits`: shows and changes how many jobs of a queue may run.
+//! `holdfast jobs limits`: shows and changes how many jobs of a queue may run, and how long quarantined jobs stay.
 
 use clap::Args;
 use rest_model::limits::{LimitsView, QueueLimits, RateLimit};
+use rest_model::replay::QuarantineQuery;
 use rest_model::route::Nothing;
-use rest_model::routes::{QueuePath, RemoveLimits, SetLimits, ShowLimits};
+use rest_model::routes::{QueuePath, RemoveLimits, SetLimits, ShowLimits, ShowQuarantine};
 use serde_json::json;
 
 use super::fields::merge;
 use super::printed::Output;
-use crate::connection::session::Session;
-use crate::display::time::seconds;
+use crate::connection::session::{Session, confirm};
+use crate::display::output::counted;
+use crate::display::time::{exact, seconds};
 use crate::invocation::failure::Failure;
 
 const AFTER_HELP: &str = "\
@@ -18,7 +20,8 @@ Limits hold across all workers. Those that you do not name stay as they are, and
 Examples:
   holdfast jobs limits exports
   holdfast jobs limits exports --concurrency 10 --concurrency-per-group 1
-  holdfast jobs limits exports --rate 100/m --concurrency none";
+  holdfast jobs limits exports --rate 100/m --concurrency none
+  holdfast jobs limits webhooks --rate-per-group 5/2s --quarantine 30d";
 
 const NONE: &str = "none";
 
@@ -36,9 +39,18 @@ pub(super) struct Limits {
     /// Rate limit for starting jobs, such as 100/m or 5/10s.
     #[arg(long, value_name = "N/PERIOD", value_parser = rate)]
     rate: Option<Change<RateLimit<u64>>>,
+    /// Rate limit for starting the jobs of each group. Jobs without a group are exempt.
+    #[arg(long, value_name = "N/PERIOD", value_parser = rate)]
+    rate_per_group: Option<Change<RateLimit<u64>>>,
+    /// Time after which a quarantined job is discarded, up to 400d.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    quarantine: Option<Change<u64>>,
     /// Removes all limits.
-    #[arg(long, conflicts_with_all = ["concurrency", "concurrency_per_group", "rate"])]
+    #[arg(long, conflicts_with_all = ["concurrency", "concurrency_per_group", "rate", "rate_per_group", "quarantine"])]
     clear: bool,
+    /// Skips the confirmation when a shorter --quarantine discards jobs.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// The new value of a limit, or `None` to remove the limit.
@@ -52,47 +64,100 @@ impl Limits {
 
         if self.clear {
             session.rest_fetch::<RemoveLimits>(&path, &Nothing {})?;
-        } else if self.concurrency.is_some() || self.concurrency_per_group.is_some() || self.rate.is_some() {
+        } else if self.has_changes() {
             let present = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?.limits;
-            let present_rate = present.rate.map(|rate| RateLimit {
-                jobs: rate.jobs,
-                per_seconds: rate.per_seconds.into(),
-            });
-            let wanted = QueueLimits {
-                concurrency: self.concurrency.map_or(present.concurrency, |change| change.0),
-                concurrency_per_group: self
-                    .concurrency_per_group
-                    .map_or(present.concurrency_per_group, |change| change.0),
-                rate: self.rate.map_or(present_rate, |change| change.0),
-                rate_per_group: present.rate_per_group.map(|rate| RateLimit {
-                    jobs: rate.jobs,
-                    per_seconds: rate.per_seconds.into(),
-                }),
-                quarantine_seconds: present.quarantine_seconds.map(Into::into),
-            };
-            session.rest_send::<SetLimits>(&path, &Nothing {}, &wanted)?;
+            self.confirm_quarantine(session, &queue, present.quarantine_seconds)?;
+            session.rest_send::<SetLimits>(&path, &Nothing {}, &self.applied_to(present))?;
         }
 
         let mut limits = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?;
         merge(&mut limits.document, json!({ "queue": queue }));
         Ok(Output::from_response("jobs.limits", limits, printed))
     }
+
+    const fn has_changes(&self) -> bool {
+        self.concurrency.is_some()
+            || self.concurrency_per_group.is_some()
+            || self.rate.is_some()
+            || self.rate_per_group.is_some()
+            || self.quarantine.is_some()
+    }
+
+    /// Returns the `present` limits with the changes that the options name.
+    fn applied_to(&self, present: QueueLimits) -> QueueLimits<u64> {
+        let widened = |rate: RateLimit| RateLimit {
+            jobs: rate.jobs,
+            per_seconds: rate.per_seconds.into(),
+        };
+
+        QueueLimits {
+            concurrency: changed(present.concurrency, self.concurrency),
+            concurrency_per_group: changed(present.concurrency_per_group, self.concurrency_per_group),
+            rate: changed(present.rate.map(widened), self.rate),
+            rate_per_group: changed(present.rate_per_group.map(widened), self.rate_per_group),
+            quarantine_seconds: changed(present.quarantine_seconds.map(u64::from), self.quarantine),
+        }
+    }
+
+    /// Prompts for confirmation if the queue has quarantined jobs, and would keep them for a shorter time.
+    fn confirm_quarantine(
+        &self,
+        session: &mut Session,
+        queue: &str,
+        present: Option<u32>,
+    ) -> Result<(), Failure> {
+        let Some(Change(Some(wanted))) = self.quarantine else {
+            return Ok(());
+        };
+        if present.is_some_and(|present| u64::from(present) <= wanted) {
+            return Ok(());
+        }
+
+        let path = QueuePath::new(queue);
+        let count = session
+            .rest_fetch::<ShowQuarantine>(&path, &QuarantineQuery::default())?
+            .count;
+        if count == 0 {
+            return Ok(());
+        }
+
+        let question = format!(
+            "This will discard jobs of {queue} that have been quarantined for more than {} (it has {})",
+            exact(wanted),
+            counted(count, "quarantined job")
+        );
+        confirm(&question, self.yes)
+    }
+}
+
+fn changed<T>(present: Option<T>, change: Option<Change<T>>) -> Option<T> {
+    change.map_or(present, |change| change.0)
 }
 
 fn printed(LimitsView { limits, running, .. }: &LimitsView<'_>) -> String {
     let count = |limit: Option<u32>| limit.map(|count| count.to_string());
-    let rate = limits
-        .rate
-        .map(|rate| format!("{}/{}s", rate.jobs, rate.per_seconds));
+    let rate = |limit: Option<RateLimit>| limit.map(|rate| format!("{}/{}s", rate.jobs, rate.per_seconds));
     let lines = [
         ("concurrency", count(limits.concurrency)),
         ("concurrency per group", count(limits.concurrency_per_group)),
-        ("rate", rate),
+        ("rate", rate(limits.rate)),
+        ("rate per group", rate(limits.rate_per_group)),
+        (
+            "quarantine",
+            limits.quarantine_seconds.map(|seconds| exact(seconds.into())),
+        ),
         ("running", Some(running.to_string())),
     ];
     lines
         .map(|(name, value)| format!("{name:<23}{}\n", value.as_deref().unwrap_or(NONE)))
         .concat()
+}
+
+fn duration(text: &str) -> Result<Change<u64>, String> {
+    match text {
+        NONE => Ok(Change(None)),
+        _ => seconds(text).map(|seconds| Change(Some(seconds))),
+    }
 }
 
 fn count(text: &str) -> Result<Change<u32>, &'static str> {

@@ -19,6 +19,7 @@ use super::fields::merge;
 use super::filter::{Filter, account, operator_options, uses_key};
 use super::name::HasName;
 use super::printed::{self, GroupRow, JobRow, Output};
+use super::summary::waits_for;
 use crate::connection::operator::Operator;
 use crate::connection::request::{Answer, decode_rows, read_rows};
 use crate::connection::session::{Session, SessionOptions, account_of, name_of};
@@ -75,7 +76,12 @@ impl List {
             return Ok(output);
         }
 
-        match (&self.queue, self.filter.needs_operator() || self.show_inputs) {
+        // The admin API filters by wait reason on the server. With only a key, the command filters the pages itself.
+        let needs_operator = self.show_inputs
+            || self.filter.has_text()
+            || (self.filter.waiting_for.is_some() && !session.has_only_key());
+
+        match (&self.queue, needs_operator) {
             (Some(queue), false) => {
                 let queue = session.own_queue(queue)?;
                 let page = self.fetch_for_queue(session, &queue, self.after.as_deref(), self.limit.get())?;
@@ -107,10 +113,21 @@ impl List {
             after: after.unwrap_or_default().to_owned(),
             max: None,
         };
+        let reason = self.filter.waiting_for.as_deref();
+
         loop {
-            query.max = Some(PAGE.min(limit - jobs.len()));
+            let missing = limit - jobs.len();
+            query.max = Some(if reason.is_some() { PAGE } else { PAGE.min(missing) });
             let mut page = session.rest_fetch::<routes::ListJobs>(&QueuePath::new(queue), &query)?;
-            jobs.extend(page.raw_rows("jobs"));
+
+            let mut rows = read_rows::<Job>(page.raw_rows("jobs"))?;
+            rows.retain(|job| reason.is_none_or(|reason| waits_for(job, reason)));
+            if rows.len() > missing {
+                rows.truncate(missing);
+                page.reply.next = rows.last().map(|last| last.id.clone());
+                page.document["next"] = json!(page.reply.next);
+            }
+            jobs.extend(rows.into_iter().map(|row| row.document));
 
             match &page.reply.next {
                 Some(next) if jobs.len() < limit => query.after = next.to_string(),

@@ -43,8 +43,10 @@ Examples:
   holdfast jobs list --input ana@example.com
   holdfast jobs run --state waiting --code ConnectionError
   holdfast jobs cancel exports/export-42 exports/export-43
+  holdfast jobs cancel exports --group customer-7
 
-Actions on several jobs need the operator token; only the replay of one queue works with an access key.
+An access key without scopes can run, cancel or discard many jobs of one queue, and replay a queue by code, kind, group or version.
+Other actions on many jobs need the operator token.
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some jobs were left out or will not run, 4 no such queue or job,
 5 not allowed in the current state, not confirmed or timed out, 6 key or token not accepted, 7 server unavailable or throttling.";

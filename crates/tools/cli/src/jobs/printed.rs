@@ -30,6 +30,8 @@ use crate::invocation::hints::with_account;
 
 /// Name of the table column that shows why a job is waiting.
 const WAIT_COLUMN: &str = "WAITING-FOR";
+/// Name of the table column that shows a job's group.
+const GROUP_COLUMN: &str = "GROUP";
 /// Maximum number of steps that a line about undos names.
 const NAMED_STEPS_MAX: usize = 5;
 /// Names of the table columns that show which worker is running a job, and for how long.
@@ -121,6 +123,14 @@ pub(super) fn holds_key(job: &Job) -> String {
     )
 }
 
+pub(super) fn replaced(job: &Job) -> String {
+    format!(
+        "{} has the new payload and start time ({})\n",
+        job.name(),
+        blank(&job.state)
+    )
+}
+
 pub(super) fn ended(job: &Answer<JobWithTimeline>) -> String {
     let document = &job.document;
     match verbatim::field(document, "output").or_else(|| document.get("output").map(Value::to_string)) {
@@ -196,6 +206,7 @@ pub(super) fn cancelled(job: &Job, tenant: &str) -> String {
 pub(super) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> String {
     let error = job.error.as_ref();
     let result = job.result.as_ref();
+    let metadata = job.metadata.as_ref().filter(|metadata| !metadata.is_empty());
     let reason = error
         .map(|error| &error.code)
         .filter(|code| *code != error_code(job));
@@ -207,9 +218,11 @@ pub(super) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> String {
         ("worker", worker_cell(job)),
         ("running for", running_cell(job)),
         ("kind", or_dash(job.kind.as_ref())),
+        ("group", or_dash(job.group.as_ref())),
         ("payload version", job.payload_version.to_string()),
         ("created", or_dash(job.created.as_ref())),
         ("run at", or_dash(job.run_at.as_ref())),
+        ("expires at", or_dash(job.expires_at.as_ref())),
         ("schedule", or_dash(job.schedule.as_ref())),
         ("scheduled at", or_dash(job.scheduled_at.as_ref())),
         ("unique key", or_dash(job.options.unique_key.as_ref())),
@@ -236,6 +249,7 @@ pub(super) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> String {
         ("error", or_dash(error.and_then(|error| error.message.as_ref()))),
         ("payload", user_json(&job.document, "payload")),
         ("body", user_json(&job.document, "body")),
+        ("metadata", or_dash(metadata.map(|metadata| json!(metadata)))),
         ("output bytes", or_dash(job.output_bytes)),
         ("output", user_json(&job.document, "output")),
     ]);
@@ -357,6 +371,7 @@ pub(super) fn list(jobs: &[Answer<Job>], page: &JobPage<'_>) -> String {
             blank(&job.id),
             blank(&summary::state(job)),
             cell(job.kind.as_ref()),
+            cell(job.group.as_ref()),
             job.payload_version.to_string(),
             attempt(job),
             ago(job.created),
@@ -379,6 +394,7 @@ pub(super) fn list(jobs: &[Answer<Job>], page: &JobPage<'_>) -> String {
             "ID",
             "STATE",
             "KIND",
+            GROUP_COLUMN,
             "VERSION",
             "ATTEMPT",
             "CREATED",
@@ -387,10 +403,11 @@ pub(super) fn list(jobs: &[Answer<Job>], page: &JobPage<'_>) -> String {
             RUNNING_COLUMN,
             WAIT_COLUMN,
         ];
-        let optional = ["ATTEMPT", "KIND", "CREATED", "VERSION"];
+        let optional = ["ATTEMPT", "KIND", GROUP_COLUMN, "CREATED", "VERSION"];
         Table::new(header, &rows)
             .optional(&optional)
             .unused(unused_column(jobs.iter().map(|job| &job.reply)))
+            .unused(jobs.iter().all(|job| job.group.is_none()).then_some(GROUP_COLUMN))
             .unused((!has_running).then_some(WORKER_COLUMN))
             .unused((!has_running).then_some(RUNNING_COLUMN))
             .text()
@@ -417,6 +434,7 @@ pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usi
             job.name().to_string(),
             blank(&summary::state(job)),
             cell(job.kind.as_ref()),
+            cell(job.group.as_ref()),
             attempt(job),
             ago(job.created),
             summary::failure(job),
@@ -436,6 +454,7 @@ pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usi
         "JOB",
         "STATE",
         "KIND",
+        GROUP_COLUMN,
         "ATTEMPT",
         "CREATED",
         "ERROR",
@@ -450,7 +469,12 @@ pub(super) fn list_all(jobs: &[JobRow], next: Option<&str>, searched: Option<usi
         with_inputs(jobs)
     } else {
         Table::new(header, &rows)
-            .optional(&["ACCOUNT", "ATTEMPT", "KIND", "CREATED"])
+            .optional(&["ACCOUNT", "ATTEMPT", "KIND", GROUP_COLUMN, "CREATED"])
+            .unused(
+                jobs.iter()
+                    .all(|row| row.job.group.is_none())
+                    .then_some(GROUP_COLUMN),
+            )
             .unused(unused_column(jobs.iter().map(|row| &row.job)))
             .unused((!has_running).then_some(WORKER_COLUMN))
             .unused((!has_running).then_some(RUNNING_COLUMN))
@@ -654,6 +678,11 @@ fn details(event: &EventView<'_>) -> String {
         ("wait_ended", Some("signal")) => "the signal arrived".to_owned(),
         ("wait_ended", Some("children")) => "no child is open".to_owned(),
         ("wait_ended", Some("timed_out")) => "the time is over".to_owned(),
+        ("replaced", _) => "a later submission set the payload and the start time".to_owned(),
+        ("on_failure_due", Some(code)) => format!("waits for its failure hook: {}", blank(code)),
+        ("on_failure_ran", _) => "the failure hook returned".to_owned(),
+        ("on_failure_failed", Some(code)) => format!("the failure hook failed: {}", blank(code)),
+        ("delivered", _) if event.attempt.is_none() => format!("for its failure hook  {}", fields_of(event)),
         _ => fields_of(event),
     }
 }
@@ -751,7 +780,13 @@ fn progress(replay: &BulkReplay<'_>) -> String {
         replay.to_replay,
         replay.succeeded,
         replay.quarantined,
-        unwanted(replay.skipped)
+        match replay.skipped {
+            0 => String::new(),
+            count => format!(
+                "skipped {} whose lifetime is over, or whose parent has ended or gone on; discard them, or replay them by ID\n",
+                counted(count, "job")
+            ),
+        }
     )
 }
 

@@ -132,13 +132,14 @@ struct Edit {
 }
 
 /// The values of `--unset`, each with the fields that it resets.
-const RESETS: [(&str, &[&str]); 8] = [
+const RESETS: [(&str, &[&str]); 9] = [
     ("kind", &["kind"]),
     ("payload", &["body"]),
     ("group", &["group"]),
     ("max-attempts", &["max_attempts"]),
     ("timeout", &["timeout_seconds"]),
     ("backoff", &["backoff"]),
+    ("expires", &["expires_seconds"]),
     ("unique-key", &["unique_key", "unique_until"]),
     ("metadata", &["metadata"]),
 ];
@@ -447,6 +448,7 @@ fn details(schedule: &Answer<Schedule>) -> String {
         ("group", or_dash(settings.group.as_ref())),
         ("timeout seconds", or_dash(options.timeout_seconds)),
         ("backoff", or_dash(options.backoff.as_ref().map(backoff))),
+        ("expires seconds", or_dash(options.expires_seconds)),
         ("unique key", or_dash(options.unique_key.as_ref())),
         ("unique until", or_dash(options.unique_until.as_ref())),
         ("metadata", or_dash(metadata)),

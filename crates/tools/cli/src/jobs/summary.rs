@@ -10,9 +10,10 @@ use crate::display::output::or_dash;
 use crate::display::time::age;
 
 /// The values of `--waiting-for`.
-pub(super) const WAIT_REASONS: [&str; 12] = [
+pub(super) const WAIT_REASONS: [&str; 13] = [
     "retry",
     "unsupported",
+    "on_failure",
     "snoozed",
     "scheduled",
     "suspended",
@@ -24,6 +25,17 @@ pub(super) const WAIT_REASONS: [&str; 12] = [
     "limit",
     "paused",
 ];
+
+/// Returns whether a listed or shown job waits for `wanted`, which is one of [`WAIT_REASONS`].
+pub(super) fn waits_for(job: &Job, wanted: &str) -> bool {
+    job.summary().wait.as_ref().is_some_and(|wait| match wanted {
+        "suspended" => matches!(
+            &*wait.reason,
+            "sleep" | "signal" | "message" | "children" | "room"
+        ),
+        _ => wait.reason == wanted,
+    })
+}
 
 /// Returns the job's state, with a note while a cancelled job runs its undos.
 pub(super) fn state(job: &Job) -> String {
@@ -78,6 +90,7 @@ pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
         ("children", None) => format!("children of {name}"),
         ("room", _) => format!("room for {name}"),
         ("unsupported", _) => format!("a worker for {}", job.kind.as_deref().unwrap_or("it")),
+        ("on_failure", _) => "its failure hook".to_owned(),
         ("limit", _) => "a limit of the queue".to_owned(),
         ("paused", _) => "the paused queue".to_owned(),
         _ => reason.to_owned(),
@@ -157,6 +170,7 @@ mod tests {
                 json!({ "reason": "snoozed", "until": later, "held_back": true }),
                 "held back: export keeps failing",
             ),
+            (json!({ "reason": "on_failure" }), "its failure hook"),
             (json!({ "reason": "of_a_later_version" }), "of_a_later_version"),
         ] {
             let job = read(json!({ "kind": "export", "wait": given }));

@@ -31,6 +31,7 @@ use super::wait::until_succeeded;
 use crate::connection::request::{Answer, JobsRoute, Request, without_nulls};
 use crate::connection::session::{Session, SessionOptions, account_of, confirm, name_of};
 use crate::display::output::{complain, counted};
+use crate::display::shell::quote;
 use crate::display::time::{moment, seconds};
 use crate::invocation::dry_run;
 use crate::invocation::exit_code::mark_incomplete;
@@ -39,11 +40,12 @@ use crate::invocation::queue_arg::split_job;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Submits a job. Submitting the same ID again has no effect.
+    /// Submits a job. Submitting the same ID again has no effect, and fails if that job is cancelled, discarded or quarantined.
     #[command(after_help = "\
 Examples:
   holdfast jobs submit exports/export-42 --kind export --payload '{\"report\":\"sales\"}'
-  holdfast jobs submit exports --kind export --timeout 10m --wait")]
+  holdfast jobs submit exports --kind export --timeout 10m --wait
+  holdfast jobs submit search --unique-key doc-7 --unique-until started --replace --delay 30s")]
     Submit(Box<Submit>),
     /// Lists or searches the jobs of one queue or of all.
     #[command(after_help = "\
@@ -56,7 +58,7 @@ Examples:
     Show {
         #[command(flatten)]
         job: OneJob,
-        /// Also shows the payload, the stack trace and the errors of earlier attempts. They are kept until the job ends.
+        /// Also shows the payload, the metadata, the stack trace and the errors of earlier attempts. They are kept until the job ends.
         #[arg(long)]
         payload: bool,
         /// Also shows the output of a job that has succeeded.
@@ -122,8 +124,8 @@ Examples:
     },
     /// Retries quarantined jobs: by ID, by filter, or all of a queue.
     ///
-    /// With one job, --payload or --body replaces its input, and --payload-version sets the version of the new input. Another input
-    /// drops a workflow's steps, signals and children, so its steps run again under new idempotency keys, unless you pass --keep-steps.
+    /// With one job, --payload or --body replaces its input, and --payload-version and --group set the version and the group of the new
+    /// input instead of filtering. Another input drops a workflow's steps, signals and children, so its steps run again under new idempotency keys, unless you pass --keep-steps.
     ///
     /// A replay by filter, of a whole queue or with --children skips children whose parent no longer wants them.
     #[command(after_help = "\
@@ -131,7 +133,7 @@ Examples:
   holdfast jobs replay exports/export-42
   holdfast jobs replay exports --code max_attempts --canary 10 --rate 50/s")]
     Replay(Box<Replay>),
-    /// Shows or changes the concurrency and rate limits of a queue.
+    /// Shows or changes the concurrency and rate limits of a queue, and how long it keeps quarantined jobs.
     Limits(Limits),
 }
 
@@ -155,6 +157,9 @@ pub(super) struct Submit {
     /// Time to wait before the start, such as 30s or 2h.
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     delay: Option<u64>,
+    /// Gives the queued holder of --unique-key this payload, start time and options; needs --unique-until started.
+    #[arg(long, requires = "unique_until")]
+    replace: bool,
     /// Waits for the job as `jobs wait` does, optionally for at most this time.
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     wait: Option<Option<u64>>,
@@ -171,7 +176,7 @@ pub(super) struct Replay {
     #[arg(long, value_name = "N")]
     max: Option<u64>,
     /// Stops the running replay of the queue.
-    #[arg(long, conflicts_with_all = ["code", "kind", "canary", "rate", "max", "payload_version"])]
+    #[arg(long, conflicts_with_all = ["code", "kind", "group", "canary", "rate", "max", "payload_version"])]
     stop: bool,
     /// Drops the recorded steps and signals of one workflow and cancels its open children, so that it starts over.
     #[arg(long)]
@@ -183,7 +188,7 @@ pub(super) struct Replay {
     #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "payload_version"])]
     children: bool,
     /// Lets the next run of each workflow depart from its recorded path. A step that a deploy has renamed runs again.
-    #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "stop"])]
+    #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "stop"])]
     accept_path: bool,
     #[command(flatten)]
     content: Content,
@@ -227,7 +232,7 @@ impl Verb {
                 let job = job.name.wait(session, *timeout, common.json)?;
                 Ok(Output::new("jobs.wait", printed::ended(&job), job.document))
             }
-            Self::Run(targets) => match JobName::only(targets, None)? {
+            Self::Run(targets) => match JobName::only(targets, &[])? {
                 Some(job) => Ok(Output::from_response(
                     "jobs.run",
                     job.run(session)?,
@@ -239,7 +244,7 @@ impl Verb {
                 let job = job.name.show(session, &JobQuery::default())?;
                 Ok(Output::from_response("jobs.timeline", job, printed::timeline))
             }
-            Self::Cancel { targets, force } => match JobName::only(targets, None)? {
+            Self::Cancel { targets, force } => match JobName::only(targets, &[])? {
                 Some(job) => {
                     job.confirm_end(session, "cancel", !*force, targets.yes)?;
                     let job = job.send::<CancelJob>(session, &CancelInput { force: *force })?;
@@ -253,7 +258,7 @@ impl Verb {
                 None if *force => Err(usage("--force applies to one job", "name it as QUEUE/ID")),
                 None => targets.perform(BulkJobAction::Cancel, session, common),
             },
-            Self::Discard(targets) => match JobName::only(targets, Some("--code"))? {
+            Self::Discard(targets) => match JobName::only(targets, &["--code"])? {
                 Some(job) => {
                     job.confirm_end(session, "discard", false, targets.yes)?;
                     let code = targets.filter.code.clone().map(Into::into);
@@ -283,8 +288,8 @@ impl FromStr for JobName {
 }
 
 impl JobName {
-    fn only(targets: &Targets, own_option: Option<&str>) -> Result<Option<Self>, Failure> {
-        Ok(targets.one(own_option)?.and_then(|name| name.parse().ok()))
+    fn only(targets: &Targets, own_options: &[&str]) -> Result<Option<Self>, Failure> {
+        Ok(targets.one(own_options)?.and_then(|name| name.parse().ok()))
     }
 
     fn send<R>(&self, session: &mut Session, body: &R::Body) -> Result<Answer<R::Reply>, Failure>
@@ -347,6 +352,7 @@ impl Submit {
         let input = Submission {
             run_at: self.run_at.map(|time| time.to_string().into()),
             delay_seconds: self.delay,
+            replace: self.replace.then_some(true),
             ..self.fields.submission()?
         };
 
@@ -371,11 +377,14 @@ impl Submit {
         })?;
 
         let id = &job.id;
+        if *id == name.id && job.repetitions > 0 {
+            require_effective(&job, &tenant_option(session))?;
+        }
         if *id != name.id && job.state == "quarantined" {
             mark_incomplete();
             if !as_json {
                 complain(format!(
-                    "warning: nothing will run until {id} is replayed or discarded; with --unique-until failed, a quarantined job frees its key"
+                    "warning: nothing will run until {id} is replayed or discarded; it keeps its key in quarantine because of --unique-until ended"
                 ));
             }
         }
@@ -386,9 +395,30 @@ impl Submit {
                 Output::new("jobs.submit", printed::ended(&job), job.document)
             }
             None if *id == name.id => Output::from_response("jobs.submit", job, printed::submitted),
+            None if self.replace => Output::from_response("jobs.submit", job, printed::replaced),
             None => Output::from_response("jobs.submit", job, printed::holds_key),
         })
     }
+}
+
+/// Fails if a submission repeats the id of a job that will not run. `tenant` is the `--tenant` option for the hint.
+fn require_effective(job: &Job, tenant: &str) -> Result<(), Failure> {
+    let name = job.name().to_string();
+    let (code, hint) = match &*job.state {
+        "cancelled" | "discarded" => (
+            "job_ended",
+            "use another ID; to supersede a delayed job, submit with --unique-key KEY --unique-until started --replace"
+                .to_owned(),
+        ),
+        "quarantined" => (
+            "job_quarantined",
+            format!("replay it: holdfast jobs replay {}{tenant}", quote(&name)),
+        ),
+        _ => return Ok(()),
+    };
+
+    let cause = format!("{name} is {}, and its ID stays taken ({code})", job.state);
+    Err(Failure::new(Kind::Precondition, "nothing was submitted", cause, hint).with_code(code, None))
 }
 
 impl Replay {
@@ -396,11 +426,11 @@ impl Replay {
         let Targets {
             names, all, filter, ..
         } = &self.targets;
-        let job = JobName::only(&self.targets, Some("--payload-version"))?;
+        let job = JobName::only(&self.targets, &["--payload-version", "--group"])?;
 
-        if job.is_none() && (self.content.is_given() || self.content.group.is_some()) {
+        if job.is_none() && self.content.is_given() {
             return Err(usage(
-                "--payload, --body and --group apply to one job",
+                "--payload and --body apply to one job",
                 "name the job as QUEUE/ID",
             ));
         }
@@ -446,7 +476,7 @@ impl Replay {
     fn one(&self, session: &mut Session, job: &JobName) -> Result<Answer<ReplayedJob<'static>>, Failure> {
         let input = ReplayInput {
             body: self.content.read()?.map(Into::into),
-            group: self.content.group.clone().map(Into::into),
+            group: self.targets.filter.group.clone().map(Into::into),
             payload_version: self.targets.filter.payload_version,
             fresh: self.fresh.then_some(true),
             keep_steps: self.keep_steps.then_some(true),

@@ -3,17 +3,20 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use admin_model::open_enum::OpenEnum;
 use admin_model::paths::QueuePath;
-use admin_model::queues::{Delivery, PauseQueue, QueueQuery, ResumeQueue, ShowQueue};
+use admin_model::queues::{Delivery, PauseQueue, QueueQuery, QueueState, ResumeQueue, ShowQueue};
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use client::Action;
+use rest_model::queue_control::QueuePause;
+use rest_model::routes::{self, PauseJobs, ResumeJobs};
 use serde_json::{Map, Value, json};
 use types::QueueName;
 
 use crate::connection::json_attribute;
 use crate::connection::operator::{Operator, with_schema};
-use crate::connection::request::{Answer, ClientRoute};
+use crate::connection::request::{Answer, ClientRoute, JobsRoute};
 use crate::connection::session::{Session, SessionOptions, account_of, confirm, name_of};
 use crate::connection::sqs::{AttributesOutput, QueueAttributes};
 use crate::display::output::{counted, or_dash, print, text_or_json};
@@ -23,6 +26,7 @@ use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::{QueueArg, queue_name};
 use crate::queues::list::{health, list};
 use crate::queues::schedules::QueueSchedules;
+use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
 use crate::queues::{description, outlook, protection};
 
 const AFTER_HELP: &str = "\
@@ -91,12 +95,12 @@ Examples:
         #[arg(required = true, value_parser = pair)]
         tags: Vec<(String, String)>,
     },
-    /// Pauses delivery; producers can still send. Needs the operator token.
+    /// Pauses delivery; producers can still send. Needs an access key without scopes, or the operator token.
     Pause {
         /// Queue name, URL or ARN.
         name: String,
     },
-    /// Resumes delivery. Needs the operator token.
+    /// Resumes delivery. Needs an access key without scopes, or the operator token.
     Resume {
         /// Queue name, URL or ARN.
         name: String,
@@ -187,19 +191,34 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     }
 }
 
-/// Pauses or resumes a queue.
-fn deliver<R>(session: &mut Session, given: &str, verb: &str, as_json: bool) -> Result<String, Failure>
+/// Pauses or resumes a queue, with the route `R` of the admin API or the route `K` of the jobs API.
+fn deliver<R, K>(session: &mut Session, given: &str, verb: &str, as_json: bool) -> Result<String, Failure>
 where
     R: ClientRoute<Path = QueuePath, Query = Nothing, Body = Nothing, Reply = Delivery>,
+    K: JobsRoute<Path = routes::QueuePath, Query = Nothing, Body = Nothing, Reply = QueuePause<'static>>,
 {
     let QueueArg { name, account } = QueueArg::parse(given)?;
-    let account = match session.acting_operator() {
-        Some((_, tenant)) if account.is_none() && !is_dry_run() => tenant.to_owned(),
-        Some(_) | None => account_of(&session.queue_url(given)?).to_owned(),
-    };
 
-    let operator = Operator::find(&session.target, None)?;
-    let document = operator.trigger::<R>(&QueuePath::new(account, name))?.document;
+    // Only an operator may pause or resume the queue of a webhook.
+    let document = if session.has_only_key() && !name.starts_with(WEBHOOK_QUEUE_PREFIX) {
+        let path = routes::QueuePath::new(session.own_queue(given)?);
+        let is_paused = session.rest_fetch::<K>(&path, &Nothing {})?.paused;
+        json!(Delivery {
+            name: name.to_owned(),
+            state: OpenEnum::Known(if is_paused {
+                QueueState::Paused
+            } else {
+                QueueState::Ok
+            }),
+        })
+    } else {
+        let account = match session.acting_operator() {
+            Some((_, tenant)) if account.is_none() && !is_dry_run() => tenant.to_owned(),
+            Some(_) | None => account_of(&session.queue_url(given)?).to_owned(),
+        };
+        let operator = Operator::find(&session.target, None)?;
+        operator.trigger::<R>(&QueuePath::new(account, name))?.document
+    };
 
     Ok(if as_json {
         with_schema(&format!("queue.{verb}"), document)
@@ -234,8 +253,8 @@ fn perform(mut session: Session, verb: Verb, as_json: bool) -> Result<String, Fa
             create(&mut session, &name, &settings, as_json)
         }
         Verb::Show { name } => show(&mut session, &name, as_json),
-        Verb::Pause { name } => deliver::<PauseQueue>(&mut session, &name, "pause", as_json),
-        Verb::Resume { name } => deliver::<ResumeQueue>(&mut session, &name, "resume", as_json),
+        Verb::Pause { name } => deliver::<PauseQueue, PauseJobs>(&mut session, &name, "pause", as_json),
+        Verb::Resume { name } => deliver::<ResumeQueue, ResumeJobs>(&mut session, &name, "resume", as_json),
         Verb::Set {
             name,
             settings,

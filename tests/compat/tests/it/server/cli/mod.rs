@@ -4,6 +4,7 @@ pub(crate) mod bench;
 pub(crate) mod contexts;
 pub(crate) mod error_reasons;
 pub(crate) mod followed_hints;
+pub(crate) mod job_control;
 pub(crate) mod malformed_input;
 pub(crate) mod mapped_ports;
 pub(crate) mod older_programs;

@@ -1,24 +1,29 @@
 //! `jobs run`, `replay`, `cancel` and `discard` for many jobs: counts the matches, prompts for confirmation, starts an
-//! operation on the server, and watches its progress.
+//! operation on the server, and watches its progress. A caller who has only an access key uses [`with_key`] instead.
+
+mod extent;
+mod with_key;
 
 use std::collections::BTreeSet;
 
 use admin_model::jobs::{
     ActOnJobs, BulkJobAction, CountJobs, JobActionRequest, JobCriteria, JobMatchesQuery, NamedJob,
-    OPERATION_JOBS_MAX, QueueMatches,
+    OPERATION_JOBS_MAX,
 };
 use admin_model::operations::{Operation, OperationState, Progress};
 use admin_model::paths::AccountPath;
 use admin_model::route::Nothing;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use self::extent::{Extent, confirm_action};
+use self::with_key::KeyAction;
 use super::filter::{Filter, account, operator_options};
 use super::printed::Output;
 use crate::connection::operator::Operator;
 use crate::connection::request::{Answer, documents};
-use crate::connection::session::{Session, SessionOptions, confirm};
+use crate::connection::session::{Session, SessionOptions};
 use crate::display::output::{complain, counted};
 use crate::invocation::dry_run;
 use crate::invocation::exit_code::report_incomplete;
@@ -40,10 +45,10 @@ pub(super) struct Targets {
     pub(super) all: bool,
     #[command(flatten)]
     pub(super) filter: Filter,
-    /// Maximum jobs per second [default: no limit].
+    /// Maximum jobs per second; needs the operator token, except for the replay of one queue [default: no limit].
     #[arg(long, value_name = "N/s", value_parser = rate)]
     pub(super) rate: Option<u64>,
-    /// Prints the ID of the operation instead of waiting for it.
+    /// Prints the ID of the operation instead of waiting for it; needs the operator token.
     #[arg(long)]
     detach: bool,
     /// Skips the confirmation.
@@ -53,20 +58,15 @@ pub(super) struct Targets {
 
 /// The bulk request for one account, with the counts for the confirmation prompt.
 struct Plan {
-    account: String,
-    count: u64,
-    /// Number of matches in each queue.
-    queues: Vec<QueueMatches>,
-    /// Queues of the child jobs that are cancelled too, or `None` if the queues are unknown.
-    child_queues: Option<Vec<String>>,
+    extent: Extent,
     request: JobActionRequest,
 }
 
 impl Targets {
     /// Returns the job's name if the arguments name exactly one job, and in that case rejects the options that select
-    /// many jobs. `own` names an option to allow anyway, such as `--code` for `jobs discard`, where the option has
+    /// many jobs. `own` names the options to allow anyway, such as `--code` for `jobs discard`, where the option has
     /// another meaning for a single job.
-    pub(super) fn one(&self, own: Option<&str>) -> Result<Option<&str>, Failure> {
+    pub(super) fn one(&self, own: &[&str]) -> Result<Option<&str>, Failure> {
         let [name] = &self.names[..] else {
             return Ok(None);
         };
@@ -79,6 +79,7 @@ impl Targets {
             ("--all", self.all),
             ("--state", filter.state.is_some()),
             ("--kind", filter.kind.is_some()),
+            ("--group", filter.group.is_some()),
             ("--code", filter.code.is_some()),
             ("--payload-version", filter.payload_version.is_some()),
             ("--waiting-for", filter.waiting_for.is_some()),
@@ -88,7 +89,7 @@ impl Targets {
 
         match options
             .iter()
-            .find(|(option, is_given)| *is_given && Some(*option) != own)
+            .find(|(option, is_given)| *is_given && !own.contains(option))
         {
             Some((option, _)) => Err(usage(
                 &format!("{option} applies to a whole queue"),
@@ -98,17 +99,25 @@ impl Targets {
         }
     }
 
-    /// Starts an operation in each account that has matching jobs, and returns the results for printing.
+    /// Applies the action to the selected jobs, and returns the results for printing.
     pub(super) fn perform(
         &self,
         action: BulkJobAction,
         session: &mut Session,
         common: &SessionOptions,
     ) -> Result<Output, Failure> {
-        self.perform_request(self.request(action), session, common)
+        let (queue, jobs) = self.queue_and_jobs()?;
+        let needs_operator = self.filter.needs_operator() || self.rate.is_some() || self.detach;
+
+        match (queue, KeyAction::from_action(action)) {
+            (Some(queue), Some(action)) if session.has_only_key() && !needs_operator => {
+                action.perform(session, self, (queue, &jobs), common.json)
+            }
+            _ => self.perform_request(self.request(action), session, common),
+        }
     }
 
-    /// Works like [`Self::perform`], with the options in `request`.
+    /// Starts an operation with the options in `request` in each account that has matching jobs.
     pub(super) fn perform_request(
         &self,
         request: JobActionRequest,
@@ -122,13 +131,10 @@ impl Targets {
 
         let plans = match account {
             Some(account) if !jobs.is_empty() => vec![Plan {
-                child_queues: child_queues(&operator, action, &account, &jobs),
-                account,
-                count: jobs.len() as u64,
-                queues: vec![QueueMatches {
-                    queue: jobs[0].queue.clone(),
-                    count: jobs.len() as u64,
-                }],
+                extent: Extent {
+                    child_queues: child_queues(&operator, action, &account, &jobs),
+                    ..Extent::from_queue(&account, &jobs[0].queue, jobs.len() as u64)
+                },
                 request: JobActionRequest {
                     jobs: Some(jobs),
                     ..request
@@ -137,11 +143,18 @@ impl Targets {
             account => self.count(&operator, &request, account, queue.map(queue_name))?,
         };
 
-        self.confirm_plans(&operator, action, &plans)?;
+        if dry_run::is_dry_run() {
+            for Plan { extent, request } in &plans {
+                operator.dry_run::<ActOnJobs>(&AccountPath::new(&extent.account), &Nothing {}, request)?;
+            }
+        }
+        let extents: Vec<_> = plans.iter().map(|plan| &plan.extent).collect();
+        confirm_action(action, &extents, "", self.yes)?;
 
         let mut operations = Vec::new();
-        for Plan { account, request, .. } in plans {
-            let started = operator.send::<ActOnJobs>(&AccountPath::new(account), &Nothing {}, &request)?;
+        for Plan { extent, request } in plans {
+            let path = AccountPath::new(extent.account);
+            let started = operator.send::<ActOnJobs>(&path, &Nothing {}, &request)?;
             operations.push(self.follow(&operator, started, common.json)?);
         }
 
@@ -149,8 +162,12 @@ impl Targets {
             .iter()
             .map(|operation| line(action, &operation.progress))
             .collect();
-        let document = json!({ "action": action, "operations": documents(&operations) });
-        Ok(Output::new("jobs.bulk", text, document))
+        let done = operations.iter().map(|operation| operation.progress.done).sum();
+        let skipped = operations
+            .iter()
+            .map(|operation| operation.progress.skipped)
+            .sum();
+        Ok(output(action, text, (done, skipped), &operations))
     }
 
     fn queue_and_jobs(&self) -> Result<(Option<&str>, Vec<NamedJob>), Failure> {
@@ -203,13 +220,7 @@ impl Targets {
         let found = operator.fetch::<CountJobs>(&Nothing {}, &query)?.reply;
 
         if found.count == 0 {
-            let (verb, states) = words(action);
-            return Err(Failure::new(
-                Kind::NotFound,
-                format!("there is nothing to {verb}"),
-                format!("no {states} job matches"),
-                "list the jobs: holdfast jobs list",
-            ));
+            return Err(nothing_matches(action));
         }
 
         let max = OPERATION_JOBS_MAX as u64;
@@ -223,10 +234,12 @@ impl Targets {
             .accounts
             .into_iter()
             .map(|found| Plan {
-                account: found.account,
-                count: found.count.min(max),
-                queues: found.queues,
-                child_queues: found.child_queues,
+                extent: Extent {
+                    account: found.account,
+                    count: found.count.min(max),
+                    queues: found.queues,
+                    child_queues: found.child_queues,
+                },
                 request: JobActionRequest {
                     filter: Some(criteria.clone()),
                     until: Some(found.until),
@@ -235,42 +248,6 @@ impl Targets {
                 },
             })
             .collect())
-    }
-
-    /// Prompts for confirmation. In a dry run, has the server validate the requests and then stops the command instead.
-    fn confirm_plans(
-        &self,
-        operator: &Operator,
-        action: BulkJobAction,
-        plans: &[Plan],
-    ) -> Result<(), Failure> {
-        let count: u64 = plans.iter().map(|plan| plan.count).sum();
-        let loss = match action {
-            BulkJobAction::Cancel => format!(", and delete each payload{}", children(plans)),
-            BulkJobAction::Discard => {
-                format!(", skip any undos, and delete each payload{}", children(plans))
-            }
-            BulkJobAction::Run | BulkJobAction::Replay => String::new(),
-        };
-        let what = format!("{} {}{loss}", words(action).0, extent(plans));
-
-        if dry_run::is_dry_run() {
-            for plan in plans {
-                operator.dry_run::<ActOnJobs>(
-                    &AccountPath::new(&plan.account),
-                    &Nothing {},
-                    &plan.request,
-                )?;
-            }
-        }
-
-        dry_run::stop_before(|| {
-            (
-                what.clone(),
-                json!({ "action": action, "jobs": count, "queues": by_queue(plans) }),
-            )
-        })?;
-        confirm(&format!("This will {what}"), self.yes)
     }
 
     fn follow(
@@ -292,19 +269,48 @@ impl Targets {
         }
 
         let ended = ops::watch(operator, id, as_json)?;
-        let Progress { skipped, total, .. } = ended.progress;
-        if skipped != 0 && self.names.len() > 1 {
-            let what = format!("{skipped} of {total} jobs were skipped");
-            return Err(Failure::new(
-                Kind::Partial,
-                what,
-                "they do not exist, or their state does not allow the action",
-                "check their states: holdfast jobs list",
-            ));
+        if self.names.len() > 1 {
+            require_all_done(ended.progress.skipped, ended.progress.total)?;
         }
 
         Ok(ended)
     }
+}
+
+/// Fails if some of the `total` jobs that were named by id were skipped.
+fn require_all_done(skipped: u64, total: u64) -> Result<(), Failure> {
+    if skipped == 0 {
+        return Ok(());
+    }
+
+    Err(Failure::new(
+        Kind::Partial,
+        format!("{skipped} of {total} jobs were skipped"),
+        "they do not exist, or their state does not allow the action",
+        "check their states: holdfast jobs list",
+    ))
+}
+
+fn nothing_matches(action: BulkJobAction) -> Failure {
+    let (verb, states) = words(action);
+    Failure::new(
+        Kind::NotFound,
+        format!("there is nothing to {verb}"),
+        format!("no {states} job matches"),
+        "list the jobs: holdfast jobs list",
+    )
+}
+
+/// Returns the output of an action. An action with an access key has no `operations`.
+fn output(
+    action: BulkJobAction,
+    text: String,
+    (done, skipped): (u64, u64),
+    operations: &[Answer<Operation>],
+) -> Output {
+    let document =
+        json!({ "action": action, "done": done, "skipped": skipped, "operations": documents(operations) });
+    Output::new("jobs.bulk", text, document)
 }
 
 fn matches_query(action: BulkJobAction, tenant: Option<String>, criteria: JobCriteria) -> JobMatchesQuery {
@@ -372,58 +378,6 @@ fn child_queues(
     Some(queues.into_iter().collect())
 }
 
-/// Returns the clause of the prompt that lists the queues whose child jobs are cancelled too.
-fn children(plans: &[Plan]) -> String {
-    let of_account = |plan: &Plan| {
-        let queues = match plan.child_queues.as_deref() {
-            Some([]) => return None,
-            Some(queues) => queues.join(", "),
-            None => "any queue".to_owned(),
-        };
-        Some(format!("in {queues} of account {}", plan.account))
-    };
-
-    let places: Vec<_> = plans.iter().filter_map(of_account).collect();
-    if places.is_empty() {
-        return String::new();
-    }
-    format!("; unfinished children {} are cancelled too", places.join(" and "))
-}
-
-/// Describes how many jobs the plans affect, and in which queues.
-fn extent(plans: &[Plan]) -> String {
-    let of_account = |plan: &Plan| {
-        let queues = match plan.queues.as_slice() {
-            [only] => only.queue.clone(),
-            queues => {
-                let each: Vec<_> = queues
-                    .iter()
-                    .map(|each| format!("{} ({})", each.queue, each.count))
-                    .collect();
-                each.join(", ")
-            }
-        };
-        format!(
-            "{} of {queues} in account {}",
-            counted(plan.count, "job"),
-            plan.account
-        )
-    };
-
-    plans.iter().map(of_account).collect::<Vec<_>>().join(" and ")
-}
-
-/// Returns the number of affected jobs per queue as JSON rows.
-fn by_queue(plans: &[Plan]) -> Vec<Value> {
-    let mut rows = Vec::new();
-    for plan in plans {
-        let row =
-            |each: &QueueMatches| json!({ "account": plan.account, "queue": each.queue, "jobs": each.count });
-        rows.extend(plan.queues.iter().map(row));
-    }
-    rows
-}
-
 /// Formats the result of one operation, or the command to watch the operation if it is still running.
 fn line(action: BulkJobAction, operation: &Progress) -> String {
     let Progress { id, source, .. } = operation;
@@ -431,20 +385,27 @@ fn line(action: BulkJobAction, operation: &Progress) -> String {
         return format!("{source}: started; to follow it: holdfast ops watch {id}\n");
     }
 
-    let or_unwanted = if action == BulkJobAction::Replay {
-        ", or whose parent no longer wants them"
-    } else {
-        ""
+    summary_line(action, source, operation.done, operation.skipped)
+}
+
+/// Formats the result of an action on the jobs of `source`, which is an account or a queue.
+fn summary_line(action: BulkJobAction, source: &str, done: u64, skipped: u64) -> String {
+    let or_other = match action {
+        BulkJobAction::Replay => {
+            ", or whose unique key is taken, or whose parent no longer wants them, or that have expired"
+        }
+        BulkJobAction::Run => ", or that are suspended workflows",
+        BulkJobAction::Cancel | BulkJobAction::Discard => "",
     };
-    let skipped = match operation.skipped {
+    let skipped = match skipped {
         0 => String::new(),
-        count => format!("; skipped {count} that had changed or whose unique key is taken{or_unwanted}"),
+        count => format!("; skipped {count} that had changed{or_other}"),
     };
 
     format!(
         "{source}: {} completed for {}{skipped}\n",
         words(action).0,
-        counted(operation.done, "job")
+        counted(done, "job")
     )
 }
 
