@@ -172,13 +172,14 @@ export type BulkJobAction = "run" | "replay" | "cancel" | "discard";
 export type BulkReplay = {
   canary: number;
   code: string | null;
+  group: string | null;
   kind: string | null;
   max: number | null;
   payload_version: number | null;
   quarantined: number;
   rate: number | null;
   replayed: number;
-  /** Children that stay in quarantine, as their parents no longer want them */
+  /** Jobs that stay in quarantine: children that their parents no longer want, and jobs whose lifetime is over */
   skipped: number;
   started: string;
   status: "running" | "completed" | "cancelled" | "stopped";
@@ -270,6 +271,9 @@ export type ClaimedJob = {
   } | null;
   /** The code of the last error, also if `error.code` is `max_attempts` */
   error_code?: string | null;
+  /** The time after which no attempt starts */
+  expires_at?: string | null;
+  expires_seconds?: number | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   /** The failed attempts that count against `max_attempts`; unlike `attempt`, it leaves out crashes */
@@ -287,6 +291,8 @@ export type ClaimedJob = {
   lease_until: string;
   max_attempts?: number;
   metadata: { [key: string]: string };
+  /** Present if the job has failed for good. The worker must run only its failure hook, and then report `succeed`, or `fail` if the hook has failed */
+  on_failure?: boolean | null;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
   /** Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply */
@@ -334,7 +340,7 @@ export type ClaimedJob = {
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
-  /** `started` or `failed`; absent for `ended` */
+  /** Present with a `unique_key` */
   unique_until?: string | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
@@ -434,8 +440,7 @@ export type CurrentWait = {
   name?: string | null;
   /** Number of further waits */
   others?: number | null;
-  /** `limit` and `paused` appear only in the admin API's own lists and pages */
-  reason: "retry" | "unsupported" | "snoozed" | "scheduled" | "room" | "children" | "signal" | "message" | "sleep" | "limit" | "paused";
+  reason: "retry" | "unsupported" | "snoozed" | "scheduled" | "room" | "children" | "signal" | "message" | "sleep" | "limit" | "paused" | "on_failure";
   /** The time at which the job is due, or at which its wait times out */
   until?: string | null;
 };
@@ -980,8 +985,12 @@ export type Job = {
   } | null;
   /** The code of the last error, also if `error.code` is `max_attempts` */
   error_code?: string | null;
+  /** The time after which no attempt starts */
+  expires_at?: string | null;
+  expires_seconds?: number | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
+  group?: string | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -1030,7 +1039,7 @@ export type Job = {
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
-  /** `started` or `failed`; absent for `ended` */
+  /** Present with a `unique_key` */
   unique_until?: string | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
@@ -1112,6 +1121,8 @@ export type JobCounts = {
 
 /** A filter for unfinished jobs. An absent field matches every job; an empty field is rejected */
 export type JobCriteria = {
+  /** Only jobs of this group */
+  group?: string | null;
   /** Only jobs whose input contains this text, ignoring case; needs the right to read bodies */
   input?: string | null;
   /** Only jobs of this kind */
@@ -1126,7 +1137,7 @@ export type JobCriteria = {
   state?: string | null;
   /** Only jobs whose id contains this text, ignoring case */
   text?: string | null;
-  /** Only jobs with this wait reason: retry, unsupported, snoozed, scheduled, room, children, signal, message, sleep, or suspended for any of the last five */
+  /** Only jobs with this wait reason: retry, unsupported, on_failure, snoozed, scheduled, room, children, signal, message, sleep, or suspended for any of the last five */
   wait?: string | null;
 };
 
@@ -1164,8 +1175,13 @@ export type JobDetail = {
   error_code?: string | null;
   /** The first 8 and the last 56 stored events, plus the events that they imply; repeated submissions come last */
   events: JobEvent[];
+  /** The time after which no attempt starts */
+  expires_at?: string | null;
+  /** The lifetime that the job was submitted with */
+  expires_seconds?: number | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
+  group?: string | null;
   /** The input is deleted when the job ends */
   has_input: boolean;
   id: string;
@@ -1248,7 +1264,7 @@ export type JobEvent = {
   then?: JobStretch | null;
 };
 
-export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "run_requested" | "wait_started" | "wait_ended" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed" | "continued" | "step_failed" | "step_retry_scheduled" | "path_changed";
+export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "run_requested" | "wait_started" | "wait_ended" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed" | "continued" | "step_failed" | "step_retry_scheduled" | "path_changed" | "replaced" | "on_failure_due" | "on_failure_started" | "on_failure_ran" | "on_failure_failed";
 
 /** The beginning of a job's input and of its last error message */
 export type JobExcerpt = {
@@ -1270,7 +1286,11 @@ export type JobLaneType = "sender" | "outbox" | "queue" | "worker" | "other_work
 export type JobLimits = {
   concurrency?: number | null;
   concurrency_per_group?: number | null;
+  /** Time after which a quarantined job is discarded */
+  quarantine_seconds?: number | null;
   rate?: JobRate | null;
+  /** The rate of each group */
+  rate_per_group?: JobRate | null;
   /** Jobs and messages that count against `concurrency` */
   running: number;
 };
@@ -1305,10 +1325,15 @@ export type JobOrMessage = Job | PlainMessage;
 export type JobPage = {
   /** The jobs of the whole queue, by state */
   counts: { [key: string]: number };
+  /** The other queued jobs */
+  due: number;
   jobs: Job[];
   /** `after` of the next page, if there is one */
   next: string | null;
+  paused: boolean;
   remembers_since: string;
+  /** The queued jobs whose delay has not ended */
+  scheduled: number;
 };
 
 export type JobProgress = {
@@ -1349,6 +1374,7 @@ export type JobRow = {
   error_code?: string | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
+  group?: string | null;
   id: string;
   kind?: string | null;
   max_attempts: number;
@@ -1446,8 +1472,12 @@ export type JobWithTimeline = {
   /** The code of the last error, also if `error.code` is `max_attempts` */
   error_code?: string | null;
   events_left_out: number;
+  /** The time after which no attempt starts */
+  expires_at?: string | null;
+  expires_seconds?: number | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
+  group?: string | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -1456,10 +1486,14 @@ export type JobWithTimeline = {
   /** Number of calls from workers that no longer held the lease */
   late_calls: number;
   max_attempts: number;
+  /** Only with `payload=true`, and until the job ends */
+  metadata?: { [key: string]: string } | null;
   /** The job's return value, if requested */
   output?: unknown;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
+  /** Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply */
+  own_max_attempts: boolean;
   parent?: ParentJob | null;
   /** Number of the job's steps, children, signals and timers; not in lists */
   parts?: number | null;
@@ -1502,7 +1536,7 @@ export type JobWithTimeline = {
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
-  /** `started` or `failed`; absent for `ended` */
+  /** Present with a `unique_key` */
   unique_until?: string | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
@@ -1514,6 +1548,15 @@ export type JobWithTimeline = {
   waits_total?: number | null;
   /** The name of the wait that last woke the job, until the job is suspended again */
   woken_by?: string | null;
+};
+
+/** The outcome of one call of an action on many jobs. */
+export type JobsActionOutcome = {
+  done: number;
+  /** `after` of the next call, if more jobs match */
+  next: string | null;
+  /** Jobs that matched, but had changed when their turn came */
+  skipped: number;
 };
 
 export type JoinQuestion = {
@@ -1622,8 +1665,12 @@ export type LimitsOfQueue = {
   concurrency: number | null;
   /** Maximum number of jobs of one group that run at once */
   concurrency_per_group: number | null;
+  /** Time after which a quarantined job is discarded, from 1 second to 400 days */
+  quarantine_seconds: number | null;
   queue: string;
   rate: QueueRate | null;
+  /** The rate of each group. Jobs without a group are exempt */
+  rate_per_group: QueueRate | null;
   /** Jobs and plain messages that are under a lease now */
   running: number;
 };
@@ -2497,7 +2544,11 @@ export type QueueLimits = {
   concurrency?: number | null;
   /** Maximum number of jobs of one group that run at once */
   concurrency_per_group?: number | null;
+  /** Time after which a quarantined job is discarded, from 1 second to 400 days */
+  quarantine_seconds?: number | null;
   rate?: QueueRate | null;
+  /** The rate of each group. Jobs without a group are exempt */
+  rate_per_group?: QueueRate | null;
 };
 
 /** The history of a queue's visible messages, oldest point first; the last point is the present */
@@ -2528,6 +2579,12 @@ export type QueueMatches = {
   /** Number of matching jobs */
   count: number;
   /** The name of the queue */
+  queue: string;
+};
+
+/** Whether a queue delivers its messages. */
+export type QueuePause = {
+  paused: boolean;
   queue: string;
 };
 
@@ -2759,8 +2816,12 @@ export type ReplayedJob = {
   } | null;
   /** The code of the last error, also if `error.code` is `max_attempts` */
   error_code?: string | null;
+  /** The time after which no attempt starts */
+  expires_at?: string | null;
+  expires_seconds?: number | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
+  group?: string | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -2809,7 +2870,7 @@ export type ReplayedJob = {
   /** The steps that have begun and have no outcome yet, as far as a worker has reported them; not in lists or claims */
   unfinished_steps?: UnfinishedStep[] | null;
   unique_key?: string | null;
-  /** `started` or `failed`; absent for `ended` */
+  /** Present with a `unique_key` */
   unique_until?: string | null;
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
@@ -2992,6 +3053,7 @@ export type Schedule = {
   body?: string;
   cron?: string | null;
   every_seconds?: number | null;
+  expires_seconds?: number | null;
   group?: string | null;
   kind: string | null;
   last: LastJob | null;
@@ -3013,7 +3075,7 @@ export type Schedule = {
   timeout_seconds?: number | null;
   timezone: string;
   unique_key?: string | null;
-  /** `started` or `failed`; absent for `ended` */
+  /** Present with a `unique_key` */
   unique_until?: string | null;
   warning?: CronWarning | null;
 };
@@ -3036,6 +3098,8 @@ export type ScheduleDetail = {
   cron?: string | null;
   /** The interval between runs; null if the schedule has a cron expression */
   every_seconds?: number | null;
+  /** Time after a job is first due at which it is discarded instead of attempted */
+  expires_seconds?: number | null;
   /** The message group of the schedule's jobs */
   group?: string | null;
   /** The kind of the schedule's jobs */
@@ -3105,6 +3169,8 @@ export type ScheduleRow = {
   cron?: string | null;
   /** The interval between runs; null if the schedule has a cron expression */
   every_seconds?: number | null;
+  /** Time after a job is first due at which it is discarded instead of attempted */
+  expires_seconds?: number | null;
   /** The message group of the schedule's jobs */
   group?: string | null;
   /** The kind of the schedule's jobs */
@@ -3484,7 +3550,7 @@ export type TimelineEvent = {
   attempt?: number;
   code?: string;
   epoch?: number;
-  event: "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "ack_sent" | "duplicate_suppressed" | "late_call_rejected" | "run_requested" | "wait_started" | "wait_ended" | "continued" | "path_changed";
+  event: "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "ack_sent" | "duplicate_suppressed" | "late_call_rejected" | "run_requested" | "wait_started" | "wait_ended" | "continued" | "path_changed" | "replaced" | "on_failure_due" | "on_failure_ran" | "on_failure_failed";
   number?: number;
   seconds?: number;
   skipped?: string;

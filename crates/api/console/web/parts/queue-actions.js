@@ -68,20 +68,43 @@ export const changeSettings = (queue) => {
   });
 };
 
-/** Opens the limits dialog. An empty field removes its limit. @type {(queue: Api.QueueDetails) => void} */
-export const changeLimits = ({ account, name, limits }) => {
-  /** @type {Record<string, unknown>} */
-  const before = { ...limits, ...limits.rate };
-  ask({
-    title: `${w.changeLimits}: ${name}`,
-    body: () => html`${Object.entries(w.jobLimits).map(([key, label]) => field(label, key, { value: `${before[key] ?? ""}`, min: 1, max: 1e6 }))}
-      ${field(w.ratePeriod, "per_seconds", { value: limits.rate?.per_seconds ?? 1, min: 1, max: 86400, required: true })}`,
-    submit: w.save,
-    run: ({ concurrency, concurrency_per_group, jobs, per_seconds }) => call("PUT", path`/tenants/${account}/limits/${name}`, {
-      concurrency: +concurrency || null, concurrency_per_group: +concurrency_per_group || null, rate: jobs ? { jobs: +jobs, per_seconds: +per_seconds } : null,
-    }),
-  });
-};
+const LIMITED_JOBS_MAX = 1e6;
+const RATE_SECONDS_MAX = 86_400;
+const QUARANTINE_SECONDS_MAX = 400 * 86_400;
+
+/** @type {(label: string, name: string, value?: number | null, max?: number) => View} */
+const limitField = (label, name, value, max = LIMITED_JOBS_MAX) => field(label, name, { value: value ?? "", min: 1, max });
+
+/** @type {(name: "rate" | "rate_per_group", periodLabel: string, limits: Api.JobLimits) => View} */
+const rateFields = (name, periodLabel, { [name]: rate }) => html`<div class="row">${limitField(w.jobLimits[name], name, rate?.jobs)}
+  ${field(periodLabel, `${name}_seconds`, { value: rate?.per_seconds ?? 1, min: 1, max: RATE_SECONDS_MAX, required: true })}</div>`;
+
+/** @type {(typed: Values, name: string) => Api.JobRate | null} */
+const rateOf = (typed, name) => (typed[name] ? { jobs: +typed[name], per_seconds: +typed[`${name}_seconds`] } : null);
+
+/** Renders a warning if the queue would keep quarantined jobs for a shorter time. @type {(typed: Values, limits: Api.JobLimits) => View} */
+function quarantineWarning(typed, limits) {
+  const seconds = +typed.quarantine_seconds;
+  const isShorter = seconds > 0 && seconds < (limits.quarantine_seconds ?? Infinity);
+  return isShorter ? html`<p class="warning">${say(w.shorterQuarantine, { period: period(seconds) })}</p>` : "";
+}
+
+/** Opens the limits dialog, which replaces all limits. An empty field removes its limit. @type {(queue: Api.QueueDetails) => void} */
+export const changeLimits = ({ account, name, limits }) => ask({
+  title: `${w.changeLimits}: ${name}`,
+  body: (typed) => html`<div class="row">${limitField(w.jobLimits.concurrency, "concurrency", limits.concurrency)}
+      ${limitField(w.jobLimits.concurrency_per_group, "concurrency_per_group", limits.concurrency_per_group)}</div>
+    ${rateFields("rate", w.ratePeriod, limits)}${rateFields("rate_per_group", w.groupRatePeriod, limits)}
+    ${limitField(w.quarantineSeconds, "quarantine_seconds", limits.quarantine_seconds, QUARANTINE_SECONDS_MAX)}${quarantineWarning(typed, limits)}`,
+  submit: w.save,
+  run: (typed) => call("PUT", path`/tenants/${account}/limits/${name}`, {
+    concurrency: +typed.concurrency || null,
+    concurrency_per_group: +typed.concurrency_per_group || null,
+    rate: rateOf(typed, "rate"),
+    rate_per_group: rateOf(typed, "rate_per_group"),
+    quarantine_seconds: +typed.quarantine_seconds || null,
+  }),
+});
 
 /** @type {(queue: Api.QueueDetails) => number} */
 const total = (queue) => queue.visible + queue.in_flight + queue.delayed + (queue.withheld ?? 0);

@@ -16,7 +16,8 @@ import { bytes, count, millis, period, say, sentence, text, time, w, word } from
 const WAITS_DESCRIBED = 20;
 const STRETCHES = { waits: "visible", holds: "flight", silent: "flight dashed", delayed: "delayed", quarantined: "delayed dashed" };
 /** @type {Record<string, string | undefined>} */
-const MARKS = { succeeded: "good full", failed: "warning", step_failed: "warning", path_changed: "warning", lease_expired: "warning", quarantined: "critical full", duplicate_suppressed: "faint dashed" };
+const MARKS = { succeeded: "good full", failed: "warning", step_failed: "warning", path_changed: "warning",
+  on_failure_failed: "warning", lease_expired: "warning", quarantined: "critical full", duplicate_suppressed: "faint dashed" };
 
 /**
  * Describes an event. A wait's reason is a server code and is translated, whereas a failure's reason is the user's own text.
@@ -126,12 +127,14 @@ export const job = {
           <p class="soft">${flagged(null, [w.outcomes[outcome], outcome == "suspended" ? word(w.partTypes, reason) : reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}
         ${section(w.input, onRequest(job.revealed, (contents) => contentsOf(job, contents)))}
         ${section(w.job, facts([[w.queue, html`<a href=${link("queues", [owner, queue])}>${queue}</a>`], [w.account, owner], [w.kind, kindOf(job)],
+          [w.group, job.group && html`<a href=${link("jobs", [], { tenant: owner, queue, group: job.group })}>${job.group}</a>`],
           [w.schedule, job.schedule && html`<a href=${link("schedules", [owner, queue, job.schedule])}>${job.schedule}</a>`],
           [w.jobProgress, progress && (progress.total == null ? count(progress.done) : say(w.progress, progress))],
           [w.unreadMessages, job.unread && count(job.unread)],
           [w.dueUndos, job.undos?.join(", ")], [w.skippedUndos, job.skipped_undos?.join(", ")],
           [w.timeout, job.timeout_seconds && period(job.timeout_seconds)], [w.output, job.output_bytes && bytes(job.output_bytes)],
-          [w.runsAt, job.run_at && time(job.run_at)], [w.knownUntil, job.known_until && time(job.known_until, { dateStyle: "long" })]]))}
+          [w.runsAt, job.run_at && time(job.run_at)], [w.expiresAt, job.expires_at && time(job.expires_at)],
+          [w.knownUntil, job.known_until && time(job.known_until, { dateStyle: "long" })]]))}
       </aside></div>`;
   },
 };

@@ -19,8 +19,8 @@ const COSTLY_MILLIS = 10_000;
 /** A page of jobs. `total` counts the unfinished matches on all pages, if that is known. @typedef {Api.JobList & { total?: number }} Listed */
 
 /** @param {Values} query */
-function filterOf({ tenant, queue, state, wait, kind, reason, payload_version, text, input }) {
-  return { tenant, queue, state, wait, kind, reason, payload_version, text, input };
+function filterOf({ tenant, queue, state, wait, kind, group, reason, payload_version, text, input }) {
+  return { tenant, queue, state, wait, kind, group, reason, payload_version, text, input };
 }
 
 /**
@@ -60,7 +60,7 @@ async function loadList(get, query, max_age) {
 
   const states = UNFINISHED.filter((state) => !filter.state || state == filter.state);
   const total = states.reduce((sum, state) => sum + list.counts[state], 0);
-  if (!total || !(filter.wait || filter.kind || filter.reason || filter.payload_version || filter.text)) return { ...list, total };
+  if (!total || !(filter.wait || filter.kind || filter.group || filter.reason || filter.payload_version || filter.text)) return { ...list, total };
   const matches = /** @type {Api.JobMatches} */ (await getCostly("/job-matches", filter));
   return { ...list, total: matches.count };
 }
@@ -108,10 +108,14 @@ function jobTable(list, query) {
   const key = (/** @type {Api.JobRow} */ job) => `${job.account}/${job.queue}/${job.id}`;
 
   /** @type {Column<Api.JobRow>[]} */
+  const groupColumns = list.jobs.some((job) => job.group) ? [[w.group, ({ group }) => only(group, { group }), "wrap w2"]] : [];
+
+  /** @type {Column<Api.JobRow>[]} */
   const columns = [
     [w.job, (job) => html`<a class="mono" href=${link("jobs", [job.tenant ?? job.account, job.queue, job.id])}>${job.id}</a>
       <span class="compact soft">${summaryOf(job)}</span>`, "wrap"],
     [w.kind, ({ kind }) => only(kind, { kind }), "w2"],
+    ...groupColumns,
     [w.queue, ({ account, tenant, queue }) => only(queue, { tenant: tenant ?? account, queue }), "w2"],
     ...(query.state == "running" ? runningColumns() : stateColumns()),
     [w.attempt, (job) => say(w.progress, { done: job.attempt, total: job.max_attempts }), "n w3"],
@@ -128,13 +132,15 @@ function jobTable(list, query) {
   return html`${table(w.tabs.jobs, list.jobs, columns, { key, detail })}${picks.bar((selected) => bulkActions(selected, filterOf(query)))}`;
 }
 
-/** Searches on Enter instead of on each key, because the server reads the inputs from disk. @param {Values} query */
-function inputSearch({ input = "" }) {
-  if (!page.session?.reads_bodies) return "";
-  const apply = (/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ input: currentTarget.value });
+/**
+ * Renders a search that applies on Enter instead of on each key: the server reads inputs from disk, and a group matches only as a whole.
+ * @type {(label: string, key: string, query: Values) => View}
+ */
+function searchOnEnter(label, key, query) {
+  const apply = (/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ [key]: currentTarget.value });
   const reset = (/** @type {On<HTMLInputElement>} */ event) => event.currentTarget.value || apply(event);
-  return html`<input type="search" aria-label=${w.searchInputs} placeholder=${`${w.searchInputs} (Enter)`} maxlength="128" spellcheck="false"
-    .value=${input} @change=${apply} @input=${reset}>`;
+  return html`<input type="search" aria-label=${label} placeholder=${`${label} (Enter)`} maxlength="128" spellcheck="false"
+    .value=${query[key] ?? ""} @change=${apply} @input=${reset}>`;
 }
 
 /** @type {(list: Listed, query: Values) => View} */
@@ -166,8 +172,9 @@ export const jobs = {
       ${operations.length ? section(w.operations, operationTable(operations)) : ""}
       ${quarantine.groups.length ? section(w.quarantined, groupTable(quarantine.groups)) : ""}
       <section aria-label=${w.tabs.jobs}>
-        <div class="row bar">${tabs(w.state, "state", [["", w.all], ...choices])}${search(w.jobId)}${inputSearch(query)}
-          ${revealToggle(w.showInputs, w.hideInputs)}</div>
+        <div class="row bar">${tabs(w.state, "state", [["", w.all], ...choices])}
+          <div class="row">${search(w.jobId)}${searchOnEnter(w.group, "group", query)}
+            ${page.session?.reads_bodies ? searchOnEnter(w.searchInputs, "input", query) : ""}${revealToggle(w.showInputs, w.hideInputs)}</div></div>
         <div class="row">${chips}${chip("wait", query.wait && word(w.waitReasons, query.wait))}
           ${chip("payload_version", query.payload_version && `${w.payloadVersion} ${query.payload_version}`)}</div>
         ${results(list, query)}</section>`;

@@ -57,12 +57,15 @@ const aside = (queue) => {
   const links = (/** @type {string[]} */ names, /** @type {(name: string) => string} */ to) =>
     (names.length ? names.map((name, i) => html`${i ? ", " : ""}<a href=${to(name)}>${name}</a>`) : null);
   const toQueue = (/** @type {string} */ name) => link("queues", [page.params[0], name]);
+  const rate = (/** @type {Api.JobLimits["rate"]} */ limit) => limit && `${count(limit.jobs)} / ${period(limit.per_seconds)}`;
 
   /** @type {Record<string, View>} */
   const shown = {
     concurrency: limits.concurrency && say(w.progress, { done: limits.running, total: limits.concurrency }),
     concurrency_per_group: limits.concurrency_per_group && count(limits.concurrency_per_group),
-    jobs: limits.rate && `${count(limits.rate.jobs)} / ${period(limits.rate.per_seconds)}`,
+    rate: rate(limits.rate),
+    rate_per_group: rate(limits.rate_per_group),
+    quarantine_seconds: limits.quarantine_seconds && period(limits.quarantine_seconds),
   };
 
   return html`<aside>

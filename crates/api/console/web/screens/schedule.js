@@ -44,6 +44,7 @@ function settingsOf(schedule) {
     [w.group, schedule.group],
     [w.attempts, schedule.max_attempts],
     [w.timeout, schedule.timeout_seconds && period(schedule.timeout_seconds)],
+    [w.lifetime, schedule.expires_seconds && period(schedule.expires_seconds)],
     [w.missedRuns, word(w.missedChoices, schedule.missed)],
     [w.overlappingRuns, word(w.overlapChoices, schedule.overlap)],
     [w.skippedRuns, count(schedule.skipped)],

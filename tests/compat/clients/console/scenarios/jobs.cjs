@@ -101,6 +101,40 @@ visit("a delayed job is run now, and shows its timeout, progress, unique key and
   await page.sees('"rows": 42');
 });
 
+visit("a job shows its group, expiry and failure hook, and a bulk action stays within the group", async (page) => {
+  await shop.sqs("CreateQueue", { QueueName: "shared" });
+  const debounced = { kind: "sync", group: "acme", expires_seconds: 3600, unique_key: "k", unique_until: "started", replace: true };
+  await shop.rest("PUT", "/jobs/shared/first", { ...debounced, payload: 1 });
+  await shop.rest("PUT", "/jobs/shared/second", { ...debounced, payload: 2 });
+  const claim = async () => (await shop.rest("POST", "/claims/shared", { on_failure: ["*"], wait_seconds: 20 })).jobs[0].lease;
+  await shop.rest("POST", "/jobs/shared/first/fail", { lease: await claim(), class: "permanent", code: "Gone" });
+
+  await page.open("/jobs/shop/shared/first");
+  await page.sees("Waiting for a worker to run its failure hook.");
+  await page.sees("Expires", page.role("region", "Job"));
+  await shop.rest("POST", "/jobs/shared/first/succeed", { lease: await claim() });
+  await page.refresh();
+  for (const text of ["Replaced", "Failure hook due", "Failure hook started", "Failure hook ran"]) await page.sees(text, page.role("table", "Timeline"));
+
+  // The group fills more than one page, so that the action selects by filter.
+  const jobs = Array.from({ length: 100 }, (_, number) => ({ id: `acme-${number}`, group: "acme" }));
+  await shop.rest("POST", "/jobs/shared", { jobs });
+  await shop.rest("PUT", "/jobs/shared/other", { group: "globex" });
+  await page.role("link", "acme", page.role("region", "Job")).click();
+  await page.rows("Jobs").first().waitFor();
+  await page.role("checkbox", "Select all on this page").check();
+  await page.push("Select all 101 that match");
+  await page.push("Cancel…");
+  await page.sees("Only jobs of the group acme.", page.dialog);
+  await page.submit("Cancel 100 jobs");
+  await eventually(async () => (await shop.rest("GET", "/jobs/shared")).counts.queued, 1);
+
+  await page.role("searchbox", "Group").fill("globex");
+  await page.keyboard.press("Enter");
+  await eventually(() => page.rows("Jobs").count(), 1);
+  await page.sees("globex", page.rows("Jobs"));
+});
+
 visit("a queue's limits are changed, and its schedules made, paused, run and deleted", async (page) => {
   await shop.sqs("CreateQueue", { QueueName: "timed" });
   await page.open("/queues/shop/timed");
@@ -108,14 +142,19 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.field("Concurrency").fill("4");
   await page.field("Jobs per period").fill("30");
   await page.field("Period (s)").fill("60");
+  await page.field("Jobs per group").fill("5");
+  await page.field("Period per group (s)").fill("2");
+  await page.field("Discard quarantined jobs after (s)").fill("3600");
+  await page.sees("in quarantine for more than 1 h", page.dialog);
   await assertGoodDialog(page);
   await page.submit("Save");
-  for (const text of ["0 of 4", "30 / 1 min"]) await page.sees(text, page.role("region", "Consumers"));
+  for (const text of ["0 of 4", "30 / 1 min", "5 / 2 s", "1 h"]) await page.sees(text, page.role("region", "Consumers"));
   await page.push("Edit limits");
   await page.field("Concurrency").fill("");
   await page.submit("Save");
-  const { concurrency, rate } = await shop.rest("GET", "/limits/timed");
+  const { concurrency, rate, rate_per_group, quarantine_seconds } = await shop.rest("GET", "/limits/timed");
   assert.deepEqual([concurrency, rate], [null, { jobs: 30, per_seconds: 60 }]);
+  assert.deepEqual([rate_per_group, quarantine_seconds], [{ jobs: 5, per_seconds: 2 }, 3600]);
 
   await page.role("link", "View", page.role("region", "Settings")).click();
   await page.sees("No schedules yet");

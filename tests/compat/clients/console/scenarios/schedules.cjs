@@ -28,7 +28,8 @@ visit("a schedule is found, shows its input, last result and zones, and is edite
   const address = `/schedules/${shop.id}/reports/sales`;
   await shop.sqs("CreateQueue", { QueueName: "reports" });
   await shop.rest("PUT", "/schedules/reports/sales", { cron: "0 6 29 2 *", timezone: "Asia/Tokyo", missed: "none", overlap: "skip", kind: "report",
-    body: input, payload_version: 2, max_attempts: 3, group: "g", timeout_seconds: 90, backoff: { factor: 3 }, unique_key: "one", metadata: { team: "<b>x</b>" } });
+    body: input, payload_version: 2, max_attempts: 3, group: "g", timeout_seconds: 90, backoff: { factor: 3 }, expires_seconds: 600,
+    unique_key: "one", unique_until: "ended", metadata: { team: "<b>x</b>" } });
   await shop.rest("POST", "/schedules/reports/sales/run", { id: "first" });
   const { jobs: [{ lease }] } = await shop.rest("POST", "/claims/reports", {});
   await shop.rest("POST", "/jobs/reports/first/fail", { lease, class: "permanent", code: "KeyError" });
@@ -59,7 +60,8 @@ visit("a schedule is found, shows its input, last result and zones, and is edite
   await page.push("Edit…");
   await page.field("Repeats").selectOption("interval");
   await page.field("Interval (s)").fill("90");
+  await page.field("Jobs expire after (s)").fill("420");
   await page.field("Input").fill('{"id":98765432109876543210987}');
   await page.submit("Save");
-  for (const text of ["every 1 min 30 s", '"id": 98765432109876543210987']) await page.sees(text);
+  for (const text of ["every 1 min 30 s", "7 min", '"id": 98765432109876543210987']) await page.sees(text);
 }, { timezoneId: "UTC" });

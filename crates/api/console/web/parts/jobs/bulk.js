@@ -19,8 +19,8 @@ const RATE_MAX = 500;
 
 /**
  * The scope of an action: the number of jobs, their queues, their children's queues, the request for each account, and the job itself if
- * only one was selected.
- * @typedef {{ count: number, queues: AffectedQueue[], children: string[] | null, requests: Map<string, object>, only?: Api.JobRow }} Plan
+ * only one was selected, or the group that the filter names.
+ * @typedef {{ count: number, queues: AffectedQueue[], children: string[] | null, requests: Map<string, object>, only?: Api.JobRow, group?: unknown }} Plan
  */
 
 /** The operations that this page has started or seen running. They stay listed with their result. @type {Set<string>} */
@@ -59,7 +59,7 @@ async function planMatches(verb, query) {
   const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value));
   const filter = { ...given, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
   const requests = new Map(matches.accounts.map(({ account, until }) => [account, { filter, until }]));
-  return { count: matches.count, queues: matchesByQueue(matches), children: childQueues(matches.accounts), requests };
+  return { count: matches.count, queues: matchesByQueue(matches), children: childQueues(matches.accounts), requests, group: given.group };
 }
 
 /** Starts the action, and returns a result notice if it has already completed. @type {(verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
@@ -95,7 +95,8 @@ function confirm(verb, plan, clear) {
 
   ask({
     title,
-    body: () => html`${only && html`<p><span class="mono">${only.id}</span> · ${summaryOf(only)}</p>`}${affectedTable(queues)}
+    body: () => html`${only && html`<p><span class="mono">${only.id}</span> · ${summaryOf(only)}</p>`}
+      ${plan.group ? html`<p>${say(w.onlyGroup, plan)}</p>` : ""}${affectedTable(queues)}
       ${danger ? childrenWarning(plan.children) : ""}
       <p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay} ${verb == "replay" && isByFilter ? w.unwantedStay : ""}</p>
       ${danger ? "" : rateField()}`,

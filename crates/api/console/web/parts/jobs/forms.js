@@ -80,17 +80,17 @@ async function readContents({ account, queue, id, has_input }) {
 
 /** @param {Api.JobDetail} job */
 export async function submitCopy(job) {
-  const { queue, kind, payload_version, max_attempts, timeout_seconds, backoff } = job;
+  const { queue, kind, group, payload_version, max_attempts, timeout_seconds, expires_seconds, backoff } = job;
   const contents = await readContents(job);
   const original = contents?.input ?? "";
   const id = `${job.id.slice(0, 110)}-${Date.now().toString(36)}`;
-  const settings = { kind, payload_version, max_attempts, timeout_seconds, backoff, metadata: contents?.metadata };
+  const settings = { kind, payload_version, max_attempts, timeout_seconds, expires_seconds, backoff, metadata: contents?.metadata };
 
   ask({
     title: say(w.copyOf, job),
-    body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${inputField(typed, original)}${groupField(queue, contents?.group)}`,
+    body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${inputField(typed, original)}${groupField(queue, group ?? contents?.group)}`,
     submit: w.submit,
-    run: (typed) => submit(job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? contents?.group, body: inputOf(typed, original) }),
+    run: (typed) => submit(job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
   });
 }
 

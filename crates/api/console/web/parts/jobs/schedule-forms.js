@@ -7,6 +7,7 @@ import { say, w } from "../words.js";
 import { groupField, inputField, inputOf, queueFields, reporting } from "./forms.js";
 
 const INTERVAL_SECONDS_MAX = 400 * 86_400;
+const LIFETIME_SECONDS_MAX = 400 * 86_400;
 
 /** @type {(typed: Values, old: Partial<Api.ScheduleRow>) => View} */
 function settingFields(typed, old) {
@@ -18,13 +19,15 @@ function settingFields(typed, old) {
   return html`${select(w.repeats, "rule", Object.entries(w.scheduleRules), rule)}<div class="row">${times}</div>
     <div class="row">${select(w.missedRuns, "missed", Object.entries(w.missedChoices), old.missed)}
       ${select(w.overlappingRuns, "overlap", Object.entries(w.overlapChoices), old.overlap)}</div>
-    ${field(w.kind, "kind", { value: old.kind ?? "" })}`;
+    <div class="row">${field(w.kind, "kind", { value: old.kind ?? "" })}
+      ${field(w.lifetimeSeconds, "expires", { value: old.expires_seconds ?? "", min: 1, max: LIFETIME_SECONDS_MAX })}</div>`;
 }
 
 /** Returns the schedule's settings. Fields that the form does not show are undefined, and so are not sent. @param {Values} typed */
-function settingsOf({ cron, timezone, every, missed, overlap, kind, group }) {
+function settingsOf({ cron, timezone, every, missed, overlap, kind, expires, group }) {
   // An interval counts in UTC, so it replaces the zone of a cron expression.
-  return { cron, timezone: every ? "UTC" : timezone, every_seconds: every && Number(every), missed, overlap, kind: kind || null, group };
+  const times = { cron, timezone: every ? "UTC" : timezone, every_seconds: every && Number(every) };
+  return { ...times, missed, overlap, kind: kind || null, expires_seconds: Number(expires) || null, group };
 }
 
 /** @type {(tenant?: string, queue?: string) => void} */

@@ -63,7 +63,7 @@ export function waitOf(job) {
 
 /** Returns the whole summary as one line. @param {JobRow} job */
 export function summaryOf(job) {
-  return [job.kind, job.queue, runOf(job), waitOf(job), failureOf(job)].filter(Boolean).join(" · ");
+  return [job.kind, job.group, job.queue, runOf(job), waitOf(job), failureOf(job)].filter(Boolean).join(" · ");
 }
 
 /** Renders the start of the input and of the error message, if the server has revealed them. @param {Api.JobRow} job */
