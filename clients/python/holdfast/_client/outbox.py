@@ -25,6 +25,7 @@ def enqueue(connection: Any, queue: str, id: Name | None = None, kind: str = "",
     """Inserts a job into the outbox and returns its id, without committing or rolling back. An invalid job raises before the insert.
 
     `connection` is a connection or cursor of Django, psycopg, psycopg2 or sqlite3, or a `Connection` or `Session` of SQLAlchemy.
+    If the table has this id with another kind, version or payload, it raises `job_conflict`, and the transaction stays usable.
     """
     return insert(connection, queue, NewJob(kind, payload, id=id, **options), table, tracing)
 

@@ -50,6 +50,8 @@ def check_transactions(client, connection, name):
     connection.rollback()
     for _ in range(2):
         enqueue(connection, "q", f"{name}-later", "export", run_at=tomorrow, payload_version=2)
+    with pytest.raises(HoldfastError, match="job_conflict"):
+        enqueue(connection, "q", f"{name}-later", "export", "other", payload_version=2)
     id = enqueue(connection, "q", kind="export", payload={"city": "Zürich: 100%"}, timeout_seconds=60, unique_key=name, delay_seconds=60)
     connection.commit()
     job = published(client, "q", id)
@@ -195,13 +197,13 @@ def test_a_role_that_can_only_insert_loses_no_job_to_a_sequence_that_is_behind()
             with closing(connection):
                 outbox.send(connection, "q", "1", "notes", message_id="'$1:a%s?\\")
                 outbox.send(connection, "q", "1", "notes", message_id="'$1:a%s?\\")
-                enqueue(connection, "q", "1", "k")
+                enqueue(connection, "q", "1", "k", 1)
                 connection.commit()
 
         async def with_asyncpg():
             connection = await asyncpg.connect(url, server_settings={"role": "writer", "search_path": "moved"})
             try:
-                await enqueue_async(connection, "q", "1", "k")
+                await enqueue_async(connection, "q", "1", "k", 1)
             finally:
                 await connection.close()
 
@@ -214,7 +216,7 @@ def test_a_role_that_can_only_insert_loses_no_job_to_a_sequence_that_is_behind()
         ]
         for write in writers:
             write()
-        assert owner.execute("select count(*) from holdfast_outbox").fetchone() == (101,)
+        assert owner.execute("select count(*) from holdfast_outbox").fetchone() == (110,)  # The server compares the repeats.
 
         owner.execute("alter table holdfast_outbox alter column id restart")
         for write in writers:
@@ -224,7 +226,77 @@ def test_a_role_that_can_only_insert_loses_no_job_to_a_sequence_that_is_behind()
         owner.execute(schema)
         with psycopg.connect(url, options=as_writer) as connection:
             enqueue(connection, "q", "new", "k")
-        assert owner.execute("select count(*) from holdfast_outbox").fetchone() == (102,)
+        assert owner.execute("select count(*) from holdfast_outbox").fetchone() == (111,)
+
+
+def test_only_the_same_kind_version_and_value_repeat_an_id(client, dispatch, tmp_path):
+    dispatch(f"sqlite:{tmp_path}/shop.db")
+    with closing(sqlite3.connect(tmp_path / "shop.db")) as connection:
+        connection.row_factory = lambda cursor, row: dict(zip((column[0] for column in cursor.description), row, strict=True))
+        with connection:
+            enqueue(connection, "q", "a", "k", {"x": 1, "y": [2]})
+            outbox.send(connection, "q", "a", "notes", 1, message_id="n")
+        published(client, "q", "a")
+
+        enqueue(connection, "q", "a", "k", {"y": [2], "x": 1})
+        others = [{"kind": "other"}, {"payload_version": 2}, *({"payload": {"x": x, "y": [2]}} for x in (2, 1.0, True, "1"))]
+        for other in others:
+            with pytest.raises(HoldfastError, match="job_conflict"):
+                enqueue(connection, "q", "a", **{"kind": "k", "payload": {"x": 1, "y": [2]}, **other})
+        with pytest.raises(HoldfastError, match="job_conflict"):
+            outbox.send(connection, "q", "a", "notes", 2, message_id="n")
+        assert connection.execute("select count(*) as count from holdfast_outbox").fetchone() == {"count": 2}
+
+
+def test_async_connections_raise_a_conflict_and_stay_usable(client, dispatch, tmp_path):
+    url = os.environ["HOLDFAST_TEST_DATABASE"]
+    dispatch(url)
+    dispatch(f"sqlite:{tmp_path}/shop.db")
+
+    async def check(connection, name):
+        for _ in range(2):
+            await enqueue_async(connection, "q", f"conflict-{name}", "k", 1)
+        with pytest.raises(HoldfastError, match="job_conflict"):
+            await enqueue_async(connection, "q", f"conflict-{name}", "k", 2)
+
+    async def write():
+        async with aiosqlite.connect(tmp_path / "shop.db") as connection:
+            await check(connection, "aiosqlite")
+            await connection.commit()
+        async with await psycopg.AsyncConnection.connect(url, row_factory=psycopg.rows.dict_row) as connection:
+            await check(connection, "psycopg")
+        async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as connection, connection.transaction():
+            await check(connection, "asyncpg")
+        engine = create_async_engine("postgresql+asyncpg://", async_creator=lambda: asyncpg.connect(url))
+        async with AsyncSession(engine) as session, session.begin():
+            await check(session, "session")
+        await engine.dispose()
+
+    asyncio.run(write())
+    for name in ("aiosqlite", "psycopg", "asyncpg", "session"):
+        assert published(client, "q", f"conflict-{name}")["payload"] == 1
+
+
+def test_a_conflict_of_a_role_that_can_only_insert_is_a_refused_row(client, dispatch):
+    url = os.environ["HOLDFAST_TEST_DATABASE"]
+    dispatch(url)
+    with psycopg.connect(url, autocommit=True) as owner:
+        owner.execute("create role blind; grant insert on holdfast_outbox to blind")
+        with psycopg.connect(url, options="-c role=blind") as connection:
+            for payload in (1, 1, 2):
+                enqueue(connection, "q", "blind", "k", payload)
+
+        unpublished = "select payload, split_part(refusal, ':', 1) from holdfast_outbox where job_id like 'blind%' and published_at is null"
+        until(lambda: owner.execute(unpublished).fetchall() == [("2", "job_conflict")])
+    assert published(client, "q", "blind")["payload"] == 1
+
+
+def test_replace_gives_an_id_a_new_payload(client, dispatch, tmp_path):
+    dispatch(f"sqlite:{tmp_path}/shop.db")
+    with closing(sqlite3.connect(tmp_path / "shop.db")) as connection, connection:
+        for payload in (1, 2, 3):
+            enqueue(connection, "q", "a", "k", payload, unique_key="a", unique_until="started", replace=True)
+    until(lambda: published(client, "q", "a")["payload"] == 3)
 
 
 def test_signals_messages_and_cancels_follow_their_job(client, dispatch, tmp_path):
