@@ -48,6 +48,7 @@ describe("the outbox", { concurrency: true }, () => {
       await inTransaction(db, async (tx) => {
         await task.enqueue(tx, payload, { id: "full", group: 42, runAt: new Date(), uniqueKey: "u", uniqueUntil: "started" });
         await trace.getTracer("test").startActiveSpan("request", () => enqueue(tx, queue, { id: "traced", kind: "k" }));
+        await assert.rejects(task.enqueue(tx, "other", { id: "traced" }), { code: "job_conflict" });
         await task.enqueue(tx, null, { id: "traced", table: "public.holdfast_outbox" });
       });
       start();
@@ -71,9 +72,26 @@ describe("the outbox", { concurrency: true }, () => {
       for (const id of ["'$1:a?\\", "'$1:a?\\", "second"]) await write(id);
       await owner.query(`alter table ${table} alter column id restart`);
       await assert.rejects(write("third"), (error) => /did not store the row/.test((error.cause ?? error).message));
-      assert.equal((await owner.query(`select from ${table}`)).rowCount, 2);
+      assert.equal((await owner.query(`select from ${table}`)).rowCount, 3, "the server compares the repeat");
     });
   }
+
+  test("only the same kind, version and value repeat an id, unless the job replaces", async (t) => {
+    const sql = postgres(database);
+    t.after(() => sql.end());
+    const { queue } = await setUp(t);
+    const job = { id: "a", kind: "k", payload: { x: 1, y: [2] }, uniqueKey: "a", uniqueUntil: "started" };
+
+    await sql.begin(async (tx) => {
+      for (const payload of [job.payload, { y: [2], x: 1 }]) await enqueue(tx, queue, { ...job, payload });
+      for (const other of [{ kind: "other" }, { payloadVersion: 2 }, { payload: { x: 2, y: [2] } }, { payload: { x: "1", y: [2] } }]) {
+        await assert.rejects(enqueue(tx, queue, { ...job, ...other }), { code: "job_conflict" });
+      }
+      assert.equal((await tx`select from holdfast_outbox where queue = ${queue}`).length, 1);
+      await enqueue(tx, queue, { ...job, payload: "new", replace: true });
+    });
+    await until(async () => (await client.job(queue, "a", { payload: true }).catch(() => undefined))?.payload === "new");
+  });
 
   test("signals, messages and cancels follow their job", async (t) => {
     const sql = postgres(database);

@@ -1,5 +1,9 @@
 // Inserts a row into the outbox table, so that the row is stored, is a true repeat, or throws.
 
+import { isDeepStrictEqual } from "node:util";
+import { HoldfastError } from "./call-error.js";
+import { newId } from "./fields.js";
+
 /**
  * Quotes a table's name, which may include a schema.
  * @param {string} table
@@ -7,7 +11,8 @@
 export const quoteTable = (table) => table.split(".").map((part) => `"${part.replaceAll('"', '""')}"`).join(".");
 
 /**
- * Inserts a row, unless the table has one with the same queue and job id.
+ * Inserts a row. If the table has one with the same queue and job id, a repeat adds nothing, and a conflict throws.
+ * If the earlier row cannot be read, or may be replaced, the new row gets a suffix, and the server compares the two.
  * @param {import("./drivers.js").Query} query
  * @param {string} table The quoted name.
  * @param {Record<string, unknown>} row
@@ -18,30 +23,61 @@ export async function insertRow(query, table, row) {
 
   // Naming the conflict's columns would need the privilege `select`. Without them, a clash of `id` is ignored too.
   const insert = `insert into ${table} (${columns.join(", ")}) values (${places.join(", ")}) on conflict do nothing returning 1`;
-  const inserted = await query(insert, Object.values(row));
-  if (inserted.length !== 1) await query(repeatCheck(table, row), []);
+  if ((await query(insert, Object.values(row))).length === 1) return;
+
+  const earlier = await readEarlier(query, table, row);
+  if (earlier && isRepeat(row, earlier)) return;
+
+  const again = { ...row, job_id: `${row.job_id} again:${newId()}` };
+  if ((await query(insert, Object.values(again))).length === 1) return;
+  throw new Error("the outbox did not store the row, because the sequence of its ids is behind (try: holdfast outbox init)");
 }
 
+/** @typedef {{ kind: string, version: number, payload: string }} Earlier */
+
 /**
- * Returns a statement that fails unless the table has a row with this queue and job id. It needs only the privilege `insert`,
- * because it inserts again and inspects the violated index. It changes nothing.
+ * Returns the row that has the queue and job id of `row`, if the role can read it.
+ * @param {import("./drivers.js").Query} query
  * @param {string} table
  * @param {Record<string, unknown>} row
  */
-function repeatCheck(table, row) {
-  // A `do` block takes no parameters. Drivers see no placeholder in hexadecimal text, as they would in a dollar quote.
-  const key = [row.queue, row.job_id, row.kind].map((text) => `convert_from(decode('${Buffer.from(String(text)).toString("hex")}', 'hex'), 'UTF8')`);
-  const block = `declare index_schema text; index_name text;
-    begin
-      begin
-        insert into ${table} (queue, job_id, kind, payload) values (${key.join(", ")}, 'null');
-      exception when unique_violation then
-        get stacked diagnostics index_schema = schema_name, index_name = constraint_name;
-        if strpos(pg_get_indexdef(to_regclass(quote_ident(index_schema) || '.' || quote_ident(index_name))), 'job_id') > 0 then
-          return;
-        end if;
-      end;
-      raise 'the outbox did not store the row, because the sequence of its ids is behind (try: holdfast outbox init)';
-    end`;
-  return `do '${block.replaceAll("'", "''")}'`;
+async function readEarlier(query, table, row) {
+  // A query that is not allowed would abort the caller's transaction.
+  const allowed = await query("select 1 where has_table_privilege(cast($1 as text), 'select')", [table]);
+  if (allowed.length === 0) return undefined;
+
+  const select = `select kind, payload_version as version, payload from ${table} where queue = $1 and job_id = $2`;
+  const [earlier] = await query(select, [row.queue, row.job_id]);
+  return /** @type {Earlier | undefined} */ (earlier);
+}
+
+/**
+ * Returns true for a repeat and false for a row with `replace`, and throws for a conflict.
+ * @param {Record<string, unknown>} row
+ * @param {Earlier} earlier
+ */
+function isRepeat(row, earlier) {
+  if (earlier.kind === row.kind) {
+    if (JSON.parse(String(row.options ?? "{}")).replace) return false;
+
+    const hasSameVersion = Number(earlier.version) === (row.payload_version ?? 1);
+    if (hasSameVersion && isDeepStrictEqual(comparable(earlier.payload), comparable(String(row.payload)))) return true;
+  }
+
+  const message = `The outbox already has ${row.queue}/${row.job_id} with another kind, version or payload.`;
+  throw new HoldfastError(409, "job_conflict", `${message} (try: give different work different ids)`);
+}
+
+/**
+ * Parses a payload as the server compares it: spaces and the order of keys do not count, and numbers stay as written.
+ * @param {string} payload
+ */
+function comparable(payload) {
+  /** @type {(key: string, value: unknown, context?: { source?: string }) => unknown} */
+  const keepNumber = (_, value, context) => (typeof value === "number" ? new String(context?.source) : value);
+  try {
+    return [JSON.parse(payload, keepNumber)];
+  } catch {
+    return payload;
+  }
 }
