@@ -69,7 +69,7 @@ describe("the outbox", { concurrency: true }, () => {
         await enqueueMessage(tx, "q", "a", "notes", 1, { id, table });
       });
 
-      for (const id of ["'$1:a?\\", "'$1:a?\\", "second"]) await write(id);
+      for (const id of ["first", "'$1:a?\\", "'$1:a?\\"]) await write(id);
       await owner.query(`alter table ${table} alter column id restart`);
       await assert.rejects(write("third"), (error) => /did not store the row/.test((error.cause ?? error).message));
       assert.equal((await owner.query(`select from ${table}`)).rowCount, 3, "the server compares the repeat");
