@@ -53,8 +53,10 @@ pub use crate::client::connection::Client;
 pub use crate::client::job_handle::{JobHandle, ResultError};
 pub use crate::client::limits::{Limits, LimitsInfo, Rate};
 pub use crate::client::part::{Part, PartError};
+pub use crate::client::queue_control::{JobCounts, JobFilter, JobList, PauseInfo, ReplayInfo, ReplayOptions};
 pub use crate::client::schedule::{CronWarning, LastTick, Missed, Overlap, Schedule, ScheduleInfo};
 pub use crate::client::submitting::{Submitted, Submitting};
+pub use crate::client::task::{Task, TaskHandle};
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub use crate::integrations::outbox;
 #[cfg(feature = "postgres")]
@@ -66,8 +68,10 @@ pub use crate::replay::child::{Child, ChildError};
 pub use crate::replay::job::{Claimed, Job};
 pub use crate::replay::workflow::step_builder::{StepBuilder, UndoableStep};
 pub use crate::replay::workflow::{Selected, Workflow};
+pub use crate::values::delay::Delay;
 pub use crate::values::error::{Error, JobError};
 pub use crate::values::job_info::{ChildCounts, JobInfo, JobProgress, LastError, Parent, WaitingFor};
+pub use crate::values::last_failure::LastFailure;
 pub use crate::values::new_job::{NewJob, UniqueUntil};
 pub use crate::values::result::{ResultRef, Saved};
 pub use crate::values::retry::Backoff;
@@ -79,3 +83,4 @@ pub use crate::worker::ledger::{Begun, HttpLedger, Ledger, LedgerError};
 pub use crate::worker::notice::Notice;
 pub use crate::worker::signal::stop_signal;
 pub use crate::worker::steps::Steps;
+pub use crate::worker::task_handler::TaskHandler;

@@ -137,6 +137,9 @@ impl Client {
 
     /// Submits a job, and returns a handle to wait for its result. Retries for 30 seconds while the server is
     /// unavailable.
+    ///
+    /// Repeating the id of an open or succeeded job adds nothing. If the job with that id will not run, the error is
+    /// `job_ended` or `job_quarantined`.
     pub async fn submit_job(&self, queue: &str, job: &NewJob) -> Result<JobHandle, Error> {
         let mut results = self.submit_many(queue, std::slice::from_ref(job)).await?;
         let dropped = || Err(Error::Setup("middleware dropped the job".to_owned()));
@@ -153,6 +156,7 @@ impl Client {
             jobs: jobs.to_vec(),
             transport: self.transport.clone(),
             middleware: self.middleware.clone(),
+            is_recorded: false,
         };
 
         match OwnCalls::current() {

@@ -19,6 +19,8 @@ pub struct Limits {
     pub concurrency: Option<u32>,
     pub concurrency_per_group: Option<u32>,
     pub rate: Option<Rate>,
+    pub rate_per_group: Option<Rate>,
+    pub quarantine_seconds: Option<u32>,
 }
 
 /// A rate limit: at most `jobs` jobs may start in any period of `per_seconds` seconds.
@@ -58,6 +60,21 @@ impl Limits {
     pub fn rate(mut self, jobs: u32, period: Duration) -> Self {
         let per_seconds = whole_seconds(period);
         self.rate = Some(Rate { jobs, per_seconds });
+        self
+    }
+
+    /// Limits how many jobs of each group start in any period of this length. Jobs without a group are exempt.
+    #[must_use]
+    pub fn rate_per_group(mut self, jobs: u32, period: Duration) -> Self {
+        let per_seconds = whole_seconds(period);
+        self.rate_per_group = Some(Rate { jobs, per_seconds });
+        self
+    }
+
+    /// Limits how long a job stays quarantined before it is discarded, up to 400 days.
+    #[must_use]
+    pub fn quarantine(mut self, lifetime: Duration) -> Self {
+        self.quarantine_seconds = Some(whole_seconds(lifetime));
         self
     }
 }

@@ -130,6 +130,8 @@ impl Schedule {
     }
 
     fn encode(&self) -> Result<Value, Error> {
+        self.job.reject_replace("a schedule")?;
+
         let mut body = self.job.encode()?;
         body["id"] = Value::Null;
         for (name, value) in json!(self).as_object().into_iter().flatten() {

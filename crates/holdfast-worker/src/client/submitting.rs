@@ -32,7 +32,12 @@ pub struct Submitting {
     pub(crate) transport: Transport,
     /// The middleware that has not run yet. The last element runs next.
     pub(crate) middleware: Vec<Middleware>,
+    /// Whether a workflow records the submission, and so repeats it after a crash.
+    pub(crate) is_recorded: bool,
 }
+
+/// The HTTP status and the job that the server has returned for one submitted job, or the reason for its rejection.
+type Response = Result<(u16, AcceptedJob), Error>;
 
 #[derive(Deserialize)]
 struct Results {
@@ -85,6 +90,7 @@ impl Submitting {
             }
         }
 
+        self.is_recorded = true;
         let transport = self.transport.clone();
         let is_single = self.jobs.len() == 1;
         let call = async move {
@@ -107,28 +113,32 @@ impl Submitting {
     }
 
     async fn send(&self) -> Submitted {
-        let jobs: Result<Vec<_>, _> = self.jobs.iter().map(NewJob::encode).collect();
-        let mut results = Vec::new();
+        let jobs: Result<Vec<_>, _> = self.jobs.iter().map(NewJob::encode_submission).collect();
+        let mut responses = Vec::new();
         for batch in batches(jobs?) {
             match batch.as_slice() {
-                [job] => results.push(self.send_one(job).await?),
-                _ => results.extend(self.send_batch(&batch).await?),
+                [job] => responses.push(self.send_one(job).await?),
+                _ => responses.extend(self.send_batch(&batch).await?),
             }
         }
-        Ok(results)
+
+        let pairs = self.jobs.iter().zip(responses);
+        Ok(pairs
+            .map(|(sent, response)| self.handle(sent, response))
+            .collect())
     }
 
-    async fn send_one(&self, job: &Value) -> Result<Result<JobHandle, Error>, Error> {
+    async fn send_one(&self, job: &Value) -> Result<Response, Error> {
         let id = job["id"].as_str().unwrap_or_default();
         let path = format!("/jobs/{}/{}", encode(&self.queue), encode(id));
         match self.transport.call(Method::PUT, &path, job, RETRY_LIMIT).await {
-            Ok((status, job)) => Ok(Ok(self.handle(id, status.as_u16(), job))),
+            Ok((status, job)) => Ok(Ok((status.as_u16(), job))),
             Err(error) if ["invalid", "job_conflict", "too_large"].contains(&error.code()) => Ok(Err(error)),
             Err(error) => Err(error),
         }
     }
 
-    async fn send_batch(&self, jobs: &[Value]) -> Submitted {
+    async fn send_batch(&self, jobs: &[Value]) -> Result<Vec<Response>, Error> {
         let path = format!("/jobs/{}", encode(&self.queue));
         let body = json!({ "jobs": jobs });
         let Results { results } = self.transport.request(Method::POST, &path, &body).await?;
@@ -139,21 +149,29 @@ impl Submitting {
             ));
         }
 
-        let result = |(OneResult { status, job, error }, sent): (_, &Value)| match job {
-            Some(job) => Ok(self.handle(sent["id"].as_str().unwrap_or_default(), status, job)),
+        let response = |OneResult { status, job, error }| match job {
+            Some(job) => Ok((status, job)),
             None => Err(Error::Refused(Box::new(error.unwrap_or_default()))),
         };
-        Ok(results.into_iter().zip(jobs).map(result).collect())
+        Ok(results.into_iter().map(response).collect())
     }
 
-    fn handle(&self, submitted_id: &str, status: u16, job: AcceptedJob) -> JobHandle {
-        warn_if_blocked(&self.queue, submitted_id, &job);
-        JobHandle {
+    fn handle(&self, sent: &NewJob, response: Response) -> Result<JobHandle, Error> {
+        let (status, job) = response?;
+        let is_new = status == StatusCode::CREATED.as_u16();
+
+        // Only a repeat of the same submission meets a generated id, or the id of a recorded call.
+        if !is_new && job.id == sent.id && !sent.has_random_id() && !self.is_recorded {
+            reject_stopped(&self.queue, &job)?;
+        }
+
+        warn_if_blocked(&self.queue, &sent.id, &job);
+        Ok(JobHandle {
             transport: self.transport.clone(),
             queue: self.queue.clone(),
             id: job.id,
-            is_new: status == StatusCode::CREATED.as_u16(),
-        }
+            is_new,
+        })
     }
 }
 
@@ -194,6 +212,34 @@ fn result_from_json(record: &Value, transport: &Transport) -> Result<JobHandle, 
         id: text("id"),
         is_new: record["known"] != true,
     })
+}
+
+/// Fails if the job whose id was submitted again will not run.
+fn reject_stopped(queue: &str, AcceptedJob { id, state }: &AcceptedJob) -> Result<(), Error> {
+    let (code, message, hint) = match state.as_str() {
+        "cancelled" | "discarded" => (
+            "job_ended",
+            format!(
+                "the job {queue}/{id} is {state}, and its id cannot be used again; to debounce, use unique_key with replace"
+            ),
+            "submit the job with a new id",
+        ),
+        "quarantined" => (
+            "job_quarantined",
+            format!("the job {queue}/{id} is quarantined, and runs again only after a replay"),
+            "replay the job, or submit it with a new id",
+        ),
+        _ => return Ok(()),
+    };
+
+    Err(Error::Refused(Box::new(Refusal {
+        code: code.to_owned(),
+        message,
+        cause: "the queue remembers the ids of its jobs".to_owned(),
+        hint: hint.to_owned(),
+        retryable: false,
+        state: Some(state.clone()),
+    })))
 }
 
 /// Logs a warning if a submission succeeded without adding the job, because a quarantined job holds the unique key.

@@ -7,20 +7,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::client::FiniteValue;
+use jiff::{SignedDuration, Timestamp};
 use job_core::{JobId, State};
 use serde::Serialize;
-use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
 
 use crate::client::part::{Part, PartError, Selection, Wait, WaitKind};
-use crate::replay::job::{Claim, Claimed};
+use crate::replay::job::{Claim, Claimed, ClaimedError};
 use crate::replay::memory::{Memory, NOW};
 use crate::values::completion::Completion;
-use crate::values::error::CANCELLED;
+use crate::values::error::{CANCELLED, JobError};
+use crate::values::new_job::NewJob;
 use crate::values::recorded::encode;
-use crate::worker::attempt::Attempt;
+use crate::worker::attempt::{Attempt, AttemptOutcome};
 use crate::worker::handler::Handler;
 use crate::worker::ledger::{HttpLedger, Ledger};
+use crate::worker::task_handler::TaskHandler;
 
 /// Runs a workflow without a server, on a clock that jumps to the end of each wait.
 ///
@@ -105,6 +108,11 @@ impl<L: Ledger> WorkflowTest<L> {
         self
     }
 
+    /// Adds the handler of a task, like [`Self::handle`].
+    pub fn handle_task(self, TaskHandler { task, handler }: TaskHandler<L>) -> Self {
+        self.handle(&task.kind, handler)
+    }
+
     /// Sends this signal to each job that waits for it. A wait for any other signal times out.
     ///
     /// # Panics
@@ -135,19 +143,34 @@ impl<L: Ledger> WorkflowTest<L> {
 
     /// Runs a job until it succeeds or is quarantined. The job crashes once after the code of each step, before the
     /// step is recorded, so each step's code runs at least twice with the same key. Children run the same way, and end
-    /// before their `gather` times out. A follow-up is returned but not run, even if it continues the job.
+    /// before their `gather` times out. A follow-up is returned but not run, even if it continues the job. The
+    /// failure hook of a quarantined job runs once.
     ///
     /// # Panics
     /// If the payload cannot be written as JSON.
     pub async fn run_twice(&self, kind: &str, payload: impl Serialize) -> WorkflowRun {
         let payload = serde_json::to_string(&FiniteValue(&payload)).expect("the payload must be JSON");
-        let job = serde_json::json!({ "id": "workflow", "queue": "test", "kind": kind, "body": payload });
+        let job = json!({ "id": "workflow", "queue": "test", "kind": kind, "body": payload });
         self.run(&self.submit(job)).await
+    }
+
+    /// Runs a job like [`Self::run_twice`], with its group, metadata and other options.
+    ///
+    /// # Panics
+    /// If the job's id or backoff is not valid.
+    pub async fn run_job_twice(&self, job: &NewJob) -> WorkflowRun {
+        let mut submission = job.encode().expect("the job must be valid");
+        submission["queue"] = job
+            .origin
+            .as_ref()
+            .map_or("test", |task| task.queue.as_str())
+            .into();
+        self.run(&self.submit(submission)).await
     }
 
     fn submit(&self, submission: Value) -> TestJob {
         let text = |field: &str| submission[field].as_str().unwrap_or_default();
-        let id: JobId = text("id").parse().expect("`gather` has checked the id");
+        let id: JobId = text("id").parse().expect("the job's id must be valid");
         let memory = Memory::new(id, text("body"));
         memory.parts().crashed = Some(Vec::new());
         memory.parts().inbox.clone_from(&self.messages);
@@ -170,24 +193,17 @@ impl<L: Ledger> WorkflowTest<L> {
             submission, memory, ..
         } = test_job;
         let text = |field: &str| submission[field].as_str().unwrap_or_default();
-        let number = |field: &str| submission[field].as_u64();
         let unsupported = Handler::unsupported();
         let handler = self.handlers.get(text("kind")).unwrap_or(&unsupported);
 
-        let backoff = serde_json::from_value(submission["backoff"].clone()).ok();
         let mut completion = Completion::default();
-        while let Some(mut claim) = Claim::in_memory(memory, text("body")) {
-            text("queue").clone_into(&mut claim.queue);
-            claim.kind = submission["kind"].as_str().map(str::to_owned);
-            claim.group = submission["group"].as_str().map(str::to_owned);
-            claim.payload_version = number("payload_version").and_then(|version| version.try_into().ok());
-            claim.metadata = serde_json::from_value(submission["metadata"].clone()).unwrap_or_default();
-            claim.key = submission["key"].as_str().map(str::to_owned);
-            claim.returns = submission["returns"] == true;
-            claim.backoff = backoff.or(handler.backoff);
+        let mut last_error = None;
+        while let Some(mut claim) = test_job.claim(memory) {
+            claim.backoff = claim.backoff.or(handler.backoff);
+            let attempt = self.attempt(Claimed::in_memory(claim, memory, handler.is_workflow));
+            last_error = deliver(memory, &attempt, handler).await;
+            completion = attempt.job.draft().completion.clone();
 
-            let job = Claimed::in_memory(claim, memory, handler.is_workflow);
-            completion = self.deliver(memory, job, handler).await;
             if self.is_cancel_due(memory) {
                 memory.parts().cancel();
                 if memory.parts().marks.is_empty() {
@@ -199,7 +215,37 @@ impl<L: Ledger> WorkflowTest<L> {
         }
 
         let is_cancelled = memory.parts().is_cancelling && memory.job().error_code() == Some(CANCELLED);
-        WorkflowRun::new(memory, completion, is_cancelled.then_some(State::Cancelled))
+        let run = WorkflowRun::new(memory, completion, is_cancelled.then_some(State::Cancelled));
+        if let (State::Quarantined, Some(hook)) = (run.state, &handler.hook) {
+            Box::pin(self.run_hook(test_job, hook, last_error)).await;
+        }
+        run
+    }
+
+    /// Runs the failure hook of a quarantined job. The hook's outcome does not change the job.
+    async fn run_hook(&self, test_job: &TestJob, hook: &Handler<L>, last_error: Option<JobError>) {
+        let failed = test_job.memory.job().clone();
+        let memory = Memory::new(failed.spec.id.clone(), "");
+        let mut claim = test_job.claim(&memory).expect("a new job can be delivered");
+
+        let detail =
+            |read: fn(&JobError) -> Option<&str>| last_error.as_ref().and_then(read).map(str::to_owned);
+        claim.on_failure = true;
+        claim.attempt = failed.attempt;
+        claim.error_code = failed.error_code().map(str::to_owned);
+        claim.failed_step = last_error
+            .as_ref()
+            .and_then(JobError::failed_step)
+            .map(|step| step.to_string());
+        claim.error = failed.error.as_ref().map(|error| ClaimedError {
+            code: error.code.to_string(),
+            message: error.message().to_owned(),
+            error_type: detail(JobError::error_type),
+            stack: detail(JobError::stack),
+        });
+
+        let attempt = self.attempt(Claimed::in_memory(claim, &memory, false));
+        attempt.run(|steps| hook.start(steps, &[])).await;
     }
 
     fn is_cancel_due(&self, memory: &Memory) -> bool {
@@ -208,26 +254,13 @@ impl<L: Ledger> WorkflowTest<L> {
         parts.is_suspended && !parts.is_cancelling && parts.pending_waits().iter().any(is_chosen)
     }
 
-    async fn deliver(&self, memory: &Memory, job: Arc<Claimed>, handler: &Handler<L>) -> Completion {
-        let attempt = Attempt {
+    fn attempt(&self, job: Arc<Claimed>) -> Attempt<L> {
+        Attempt {
             job,
             ledger: Arc::clone(&self.ledger),
             observer: Arc::new(|_| {}),
             queue_creator: None,
-        };
-        let ending = attempt.run(|steps| handler.start(steps, &[])).await;
-
-        let lease = &attempt.job.lease;
-        if lease.has_ended() {
-            let mut job = memory.job();
-            // Reset the count: concurrent steps crash in a row, which must not look like a job that crashes workers.
-            job.crashes = 0;
-            job.lapse(NOW).expect("the job is running");
-        } else {
-            attempt.report(ending, None).await;
         }
-
-        attempt.job.draft().completion.clone()
     }
 
     /// Ends the first wait that is for children or for one of the test's signals. Otherwise the earliest wait times out.
@@ -253,7 +286,8 @@ impl<L: Ledger> WorkflowTest<L> {
             if wait.awaited == WaitKind::Gather {
                 let children = memory.parts().open_children(&wait);
                 for (part, submission) in children {
-                    self.run_child(job, part, self.submit(submission)).await;
+                    self.run_child(job, part, self.submit(job.adopt(submission)))
+                        .await;
                 }
                 break;
             }
@@ -293,6 +327,46 @@ impl<L: Ledger> WorkflowTest<L> {
     }
 }
 
+impl TestJob {
+    /// Delivers the job from `memory`, with the fields of its submission.
+    fn claim(&self, memory: &Memory) -> Option<Claim> {
+        let submission = &self.submission;
+        let text = |field: &str| submission[field].as_str().map(str::to_owned);
+        let seconds = |field: &str| submission[field].as_i64().map(SignedDuration::from_secs);
+
+        let created = self.memory.created;
+        let run_at = text("run_at").and_then(|time| time.parse::<Timestamp>().ok());
+        let delayed = created + seconds("delay_seconds").unwrap_or_default();
+        let due = run_at.map_or(delayed, |time| time.max(created));
+
+        Some(Claim {
+            queue: text("queue").unwrap_or_default(),
+            kind: text("kind"),
+            group: text("group"),
+            payload_version: serde_json::from_value(submission["payload_version"].clone()).ok(),
+            metadata: serde_json::from_value(submission["metadata"].clone()).unwrap_or_default(),
+            backoff: serde_json::from_value(submission["backoff"].clone()).ok(),
+            parent: serde_json::from_value(submission["parent"].clone()).ok(),
+            key: text("key"),
+            returns: submission["returns"] == true,
+            created: Some(created.to_string()),
+            run_at: text("run_at"),
+            expires_at: seconds("expires_seconds").map(|lifetime| (due + lifetime).to_string()),
+            ..Claim::in_memory(memory, submission["body"].as_str().unwrap_or_default())?
+        })
+    }
+
+    /// Adds to a child's submission the fields that the server takes from this job.
+    fn adopt(&self, mut child: Value) -> Value {
+        let parent = &self.submission;
+        child["parent"] = json!({ "queue": parent["queue"], "id": parent["id"] });
+        if child.get("group").is_none() {
+            child["group"] = parent["group"].clone();
+        }
+        child
+    }
+}
+
 impl WorkflowRun {
     /// Describes a job that has ended. `state` replaces the job's own, which knows neither cancels nor waits.
     fn new(memory: &Memory, completion: Completion, state: Option<State>) -> Self {
@@ -324,6 +398,25 @@ impl<L> fmt::Debug for WorkflowTest<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "WorkflowTest({:?})", self.handlers.keys())
     }
+}
+
+/// Runs one delivery and reports its outcome, unless it has crashed. Returns the handler's error.
+async fn deliver<L: Ledger>(memory: &Memory, attempt: &Attempt<L>, handler: &Handler<L>) -> Option<JobError> {
+    let ending = attempt.run(|steps| handler.start(steps, &[])).await;
+    let error = match &ending {
+        AttemptOutcome::Failed(error) => Some(error.duplicate()),
+        AttemptOutcome::Done(_) | AttemptOutcome::Halted(_) | AttemptOutcome::TurnedAway(_) => None,
+    };
+
+    if attempt.job.lease.has_ended() {
+        let mut job = memory.job();
+        // Reset the count: concurrent steps crash in a row, which must not look like a job that crashes workers.
+        job.crashes = 0;
+        job.lapse(NOW).expect("the job is running");
+    } else {
+        attempt.report(ending, None).await;
+    }
+    error
 }
 
 fn ended(child: Part, run: WorkflowRun) -> Part {

@@ -37,7 +37,13 @@ pub(crate) enum Call<'a> {
         failed_step: Option<&'a str>,
         max_attempts: Option<u16>,
     },
-    Snooze(u32),
+    Snooze {
+        seconds: u32,
+        /// Whether no job of the group may start before the snooze ends.
+        holds_group: bool,
+        /// Whether the handler was not called, so that the delivery does not count against a rate.
+        is_unstarted: bool,
+    },
 }
 
 #[derive(Serialize)]
@@ -112,7 +118,11 @@ impl Call<'_> {
                 });
                 ("fail", body)
             }
-            Self::Snooze(seconds) => ("snooze", json!({ "seconds": seconds })),
+            Self::Snooze {
+                seconds,
+                holds_group,
+                is_unstarted,
+            } => ("snooze", snooze_body(*seconds, *holds_group, *is_unstarted)),
         };
 
         body["lease"] = lease.into();
@@ -122,4 +132,12 @@ impl Call<'_> {
         };
         (name, body)
     }
+}
+
+fn snooze_body(seconds: u32, holds_group: bool, is_unstarted: bool) -> Value {
+    json!({
+        "seconds": seconds,
+        "group": holds_group.then_some(true),
+        "ran": is_unstarted.then_some(false),
+    })
 }

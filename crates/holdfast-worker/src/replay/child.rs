@@ -15,7 +15,7 @@ use crate::values::new_job::{CALL_BYTES_MAX, NewJob};
 const NAMED_FAILURES_MAX: usize = 3;
 
 /// A child job to pass to [`Workflow::gather`](crate::Workflow::gather). Converting a [`NewJob`] creates a child in the
-/// parent's queue.
+/// parent's queue, or in the queue of the [task](crate::Task::new_job) that has made the job.
 #[derive(Debug, Clone)]
 pub struct Child {
     queue: Option<String>,
@@ -79,7 +79,7 @@ impl Child {
 
         trace::inject_current(&mut self.job);
         let invalid = |error| JobError::permanent("invalid", format!("the child {name}: {error}"));
-        let mut job = self.job.encode().map_err(invalid)?;
+        let mut job = self.job.encode_dependent().map_err(invalid)?;
         job["queue"] = self.queue.as_deref().unwrap_or(parent_queue).into();
         job["returns"] = true.into();
         if self.job.has_random_id() {
@@ -96,7 +96,8 @@ impl Child {
 
 impl From<NewJob> for Child {
     fn from(job: NewJob) -> Self {
-        Self { queue: None, job }
+        let queue = job.origin.as_ref().map(|task| task.queue.clone());
+        Self { queue, job }
     }
 }
 

@@ -5,10 +5,12 @@ use std::fmt;
 use std::future::pending;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use ::client::FiniteValue;
 use ::client::jobs::encode;
+use jiff::Timestamp;
+use job_core::SAFE_DEFAULTS_LEVEL;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -27,7 +29,8 @@ use crate::replay::run::Run;
 use crate::replay::step_state::{StepOptions, StepState, UnfinishedStep, current_step};
 use crate::values::completion::{Completion, Draft};
 use crate::values::error::JobError;
-use crate::values::job_info::ChildCounts;
+use crate::values::job_info::{ChildCounts, Parent};
+use crate::values::last_failure::LastFailure;
 use crate::values::new_job::{NewJob, without_nulls};
 use crate::values::recorded::enclose;
 use crate::values::result::ResultRef;
@@ -75,6 +78,10 @@ pub(crate) struct Claim {
     pub(crate) max_attempts: Option<u16>,
     pub(crate) own_max_attempts: Option<bool>,
     pub(crate) scheduled_at: Option<String>,
+    pub(crate) created: Option<String>,
+    pub(crate) run_at: Option<String>,
+    pub(crate) expires_at: Option<String>,
+    pub(crate) parent: Option<Parent>,
     /// The feature level of the server. A server that reports none is too old for this library.
     pub(crate) feature_level: Option<u32>,
     /// Digest of the kind, the payload version and the payload.
@@ -105,6 +112,23 @@ pub(crate) struct Claim {
     pub(crate) cleanup: bool,
     #[serde(default)]
     pub(crate) cancelling: bool,
+    /// Whether this is a failure delivery: the job has failed for good, and only its failure hook is to run.
+    #[serde(default)]
+    pub(crate) on_failure: bool,
+    pub(crate) error: Option<ClaimedError>,
+    /// The code of the last attempt, whereas `error` may have the reason for a quarantine.
+    pub(crate) error_code: Option<String>,
+    pub(crate) failed_step: Option<String>,
+}
+
+/// The last error of a claimed job.
+#[derive(Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ClaimedError {
+    pub(crate) code: String,
+    pub(crate) message: String,
+    pub(crate) error_type: Option<String>,
+    pub(crate) stack: Option<String>,
 }
 
 impl Claim {
@@ -125,6 +149,7 @@ impl Claim {
             body: Some(payload.to_owned()),
             digest: format!("{:016x}", u64::from_be_bytes(job.spec.digest)),
             failures: Some(job.failures()),
+            created: Some(memory.created.to_string()),
             parts: parts.count(),
             children: Some(ChildCounts {
                 queued: parts.child_count(),
@@ -152,10 +177,38 @@ impl Claim {
         self.steps.iter().find(|step| step.name == name)
     }
 
+    /// Returns whether the claim is a job, and not a plain message.
+    pub(crate) const fn is_job(&self) -> bool {
+        self.max_attempts.is_some()
+    }
+
+    /// Returns whether the server knows the step `check` and the field `ran` of a snooze. During a rolling upgrade, a
+    /// cluster does not.
+    pub(crate) fn has_current_server(&self) -> bool {
+        self.feature_level >= Some(SAFE_DEFAULTS_LEVEL)
+    }
+
+    pub(crate) fn last_failure(&self) -> LastFailure {
+        let error = self.error.clone().unwrap_or_default();
+        let has_failed_by_itself = !["expired", "worker_crashed"].contains(&error.code.as_str());
+        let code = match &self.error_code {
+            Some(code) if has_failed_by_itself => code.clone(),
+            Some(_) | None => error.code.clone(),
+        };
+
+        LastFailure {
+            code,
+            reason: error.code,
+            message: error.message,
+            error_type: error.error_type,
+            stack: error.stack,
+            step: self.failed_step.clone(),
+        }
+    }
+
     /// Returns the handler's attempt limit if it applies: the claim is a job without its own limit.
     pub(crate) fn attempt_limit_from(&self, handler_limit: Option<u16>) -> Option<u16> {
-        let is_job = self.max_attempts.is_some();
-        if is_job && self.own_max_attempts != Some(true) {
+        if self.is_job() && self.own_max_attempts != Some(true) {
             handler_limit
         } else {
             None
@@ -231,6 +284,31 @@ impl Claimed {
         self.claim.scheduled_at.as_deref()
     }
 
+    /// Returns the time at which the job was submitted. Returns `None` for a plain message.
+    pub fn created(&self) -> Option<SystemTime> {
+        system_time(self.claim.created.as_deref()?)
+    }
+
+    /// Returns the earliest start, if the job was submitted with [`NewJob::run_at`].
+    pub fn run_at(&self) -> Option<SystemTime> {
+        system_time(self.claim.run_at.as_deref()?)
+    }
+
+    /// Returns the time after which no attempt starts, if the job [expires](NewJob::expires).
+    pub fn expires_at(&self) -> Option<SystemTime> {
+        system_time(self.claim.expires_at.as_deref()?)
+    }
+
+    /// Returns the workflow whose `gather` has added this job as a child.
+    pub const fn parent(&self) -> Option<&Parent> {
+        self.claim.parent.as_ref()
+    }
+
+    /// Returns whether this delivery runs the job's [failure hook](crate::Handler::on_failure), and not its handler.
+    pub const fn is_failure_delivery(&self) -> bool {
+        self.claim.on_failure
+    }
+
     /// Returns whether the worker is stopping. A long-running handler then has the grace period to store a checkpoint
     /// and snooze.
     pub fn stopping(&self) -> bool {
@@ -256,7 +334,7 @@ impl Claimed {
         self.claim.result.as_ref().map(|result| result.key.as_str())
     }
 
-    /// Returns the group, if the sender set one.
+    /// Returns the group, if the sender set one or the job has inherited one.
     pub fn group(&self) -> Option<&str> {
         self.claim.group.as_deref()
     }
@@ -293,6 +371,8 @@ impl Claimed {
     }
 
     fn store_output(&self, output: serde_json::Result<Value>, text: Option<&str>) -> Result<(), JobError> {
+        self.reject_in_hook()?;
+
         let object = output
             .as_ref()
             .ok()
@@ -306,11 +386,13 @@ impl Claimed {
     }
 
     /// Adds a follow-up job, which is submitted in the same commit as this attempt's success and discarded if the
-    /// attempt fails. A job can have up to 100 follow-ups.
+    /// attempt fails. A job can have up to 100 follow-ups. A follow-up inherits the job's group, unless it has its own or
+    /// is [`NewJob::without_group`].
     ///
     /// In a workflow, a follow-up with the job's own queue and id continues the job: the job restarts with the new
     /// payload and no recorded steps, and keeps its unread signals.
     pub fn follow_up(&self, queue: &str, mut job: NewJob) -> Result<(), JobError> {
+        self.reject_in_hook()?;
         self.reject_inside_step(&"a follow-up")?;
         if self.draft().completion.keeps_options {
             // The handler has called `continue_with` in another branch.
@@ -326,7 +408,7 @@ impl Claimed {
 
         let has_key = self.lease.is_workflow && (continues || job.has_random_id());
         trace::inject_current(&mut job);
-        let job = job.encode();
+        let job = job.encode_dependent();
         let mut job = job.map_err(|error| JobError::permanent("invalid_follow_up", error))?;
         job["queue"] = queue.into();
 
@@ -351,6 +433,7 @@ impl Claimed {
     /// Running steps finish first, and no later call begins. An invalid call quarantines the job.
     pub async fn continue_with(&self, payload: &impl Serialize) -> ! {
         match self.add_continuation(payload) {
+            Err(error) if self.is_failure_delivery() => self.run().end_handler(Err(error), true),
             Ok(()) => self.run().end_handler(Ok(()), true),
             Err(error) => drop(self.run().mistake(error)),
         }
@@ -358,6 +441,7 @@ impl Claimed {
     }
 
     fn add_continuation(&self, payload: &impl Serialize) -> Result<(), JobError> {
+        self.reject_in_hook()?;
         if !self.lease.is_workflow {
             let message = "`continue_with` needs a handler that is registered with `Worker::workflow`";
             return Err(JobError::permanent("invalid", message));
@@ -383,7 +467,7 @@ impl Claimed {
             return Err(JobError::unsupported(
                 "steps need a workflow; register the handler with `worker.workflow`",
             ));
-        } else if self.claim.max_attempts.is_none() {
+        } else if !self.claim.is_job() {
             "a plain message cannot have steps; submit it as a job"
         } else if self.queue().ends_with(QueueName::FIFO_SUFFIX) {
             "a job in a FIFO queue cannot have steps, because it would block its group; use a standard queue"
@@ -418,7 +502,7 @@ impl Claimed {
     /// Returns the output and follow-ups that the job would succeed with now.
     pub(crate) fn completion(&self) -> Completion {
         let mut completion = self.draft().completion.clone();
-        completion.returns = self.claim.returns;
+        completion.returns = self.claim.returns && !self.is_failure_delivery();
         if let Some(signals) = &mut completion.continues_after {
             signals.extend(self.run().read_signals.iter().cloned());
         }
@@ -511,6 +595,15 @@ impl Claimed {
         error.is_permanent() || error.is_transient() && self.is_last_attempt()
     }
 
+    /// Fails in a failure hook, whose job cannot record anything or succeed.
+    pub(crate) fn reject_in_hook(&self) -> Result<(), JobError> {
+        if !self.is_failure_delivery() {
+            return Ok(());
+        }
+        let message = "an `on_failure` hook cannot have steps, follow-ups or an output; submit a job with a client instead";
+        Err(JobError::permanent("invalid", message))
+    }
+
     /// Rejects an operation inside a step. Later deliveries skip the code of a recorded step, and so would skip the
     /// operation.
     #[track_caller]
@@ -585,4 +678,8 @@ impl fmt::Debug for Claimed {
             self.attempt()
         )
     }
+}
+
+fn system_time(text: &str) -> Option<SystemTime> {
+    text.parse::<Timestamp>().ok()?.try_into().ok()
 }

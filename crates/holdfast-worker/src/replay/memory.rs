@@ -32,6 +32,8 @@ pub(crate) struct Memory {
     postponements: Arc<Mutex<Postponements>>,
     /// The state that the test kit's single worker keeps between deliveries.
     pub(crate) carryover: Carryover,
+    /// The real time at which the test submitted the job.
+    pub(crate) created: jiff::Timestamp,
 }
 
 /// The number of deliveries that have postponed the job since its last progress. A server keeps such a job waiting, but
@@ -66,6 +68,7 @@ impl Memory {
             parts: Arc::default(),
             postponements: Arc::default(),
             carryover: Carryover::default(),
+            created: jiff::Timestamp::now(),
         }
     }
 
@@ -148,7 +151,7 @@ impl Memory {
                 retry_after_seconds,
                 ..
             } => job.fail(failure.clone(), retry_after_seconds, NOW).map(drop),
-            Call::Snooze(seconds) => job.snooze(seconds, NOW).map(drop),
+            Call::Snooze { seconds, .. } => job.snooze(seconds, NOW).map(drop),
         }
     }
 }
@@ -158,7 +161,7 @@ impl Postponements {
     /// postponed too often.
     fn count(&mut self, call: &Call<'_>) -> Option<Failure> {
         match call {
-            Call::Snooze(_) => {
+            Call::Snooze { .. } => {
                 self.snoozed += 1;
                 let message = "the handler snoozes in every delivery";
                 (self.snoozed >= DELIVERIES_MAX)

@@ -113,6 +113,8 @@ pub(crate) struct Run {
     pub(crate) is_releasing: bool,
     pub(crate) is_cancelled: bool,
     pub(crate) stop: Option<Stop>,
+    /// Whether the handler or the failure hook has been called.
+    pub(crate) has_begun: bool,
     /// Whether the engine is serving the handler's calls.
     pub(crate) is_open: bool,
     /// The handler's result, once the handler has returned or continued the job.
@@ -429,12 +431,19 @@ impl Run {
         error
     }
 
-    /// Stops the run. If the run is already stopped or over, nothing changes.
+    /// Stops the run, unless it is over. The first reason stays, except that no snooze hides a longer hold on the group.
     pub(crate) fn stop(&mut self, stop: Stop) {
-        if self.is_open {
-            self.stop.get_or_insert(stop);
-            self.change();
+        if !self.is_open {
+            return;
         }
+
+        if let (Stop::Error(later), Some(Stop::Error(earlier))) = (&stop, &self.stop)
+            && later.holds_group_beyond(earlier)
+        {
+            self.stop = None;
+        }
+        self.stop.get_or_insert(stop);
+        self.change();
     }
 
     /// Stops the run, so that the job is suspended on the pending waits and on the wait for free space, if any.

@@ -9,10 +9,9 @@ use ::client::jobs::Refusal;
 use job_core::{ErrorDetail, Failure, FailureClass, PartName, Word};
 use types::limits::VISIBILITY_SECONDS_MAX;
 
+use crate::values::delay::Delay;
 use crate::values::stack;
 
-/// The longest wait before another attempt: 7 days.
-pub(crate) const WAIT_SECONDS_MAX: u32 = 7 * 86_400;
 pub(crate) const TIMEOUT_SECONDS_MAX: u32 = 30 * 86_400;
 
 /// The error code with which a worker ends a cancelled workflow.
@@ -85,9 +84,16 @@ pub(crate) enum Reason {
         /// The step that caused the failure, which is named in the report.
         step: Option<Box<str>>,
     },
-    Snoozed(u32),
+    Snoozed(Snooze),
     /// The run has stopped, for a wait or for the retry of a step.
     Suspended,
+}
+
+/// A request to postpone the job. A snooze of the group is greater than any snooze of the job alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Snooze {
+    pub(crate) holds_group: bool,
+    pub(crate) delay: Delay,
 }
 
 impl JobError {
@@ -97,14 +103,11 @@ impl JobError {
         Self::failed(FailureClass::Transient, code, message, None)
     }
 
-    /// Creates a [transient](JobError::transient) error with a custom retry delay. A delay beyond 7 days quarantines
-    /// the job as `invalid_delay`.
+    /// Creates a [transient](JobError::transient) error with a custom retry delay: a `Duration`, or a [`Delay`] from a
+    /// response's header.
     #[track_caller]
-    pub fn retry_after(delay: Duration, code: &str, message: impl Display) -> Self {
-        match Self::delay_seconds(delay) {
-            Ok(seconds) => Self::failed(FailureClass::Transient, code, message, Some(seconds)),
-            Err(error) => error,
-        }
+    pub fn retry_after(delay: impl Into<Delay>, code: &str, message: impl Display) -> Self {
+        Self::failed(FailureClass::Transient, code, message, delay.into().seconds)
     }
 
     /// Creates an error that no retry can fix. The job is quarantined.
@@ -113,10 +116,21 @@ impl JobError {
         Self::failed(FailureClass::Permanent, code, message, None)
     }
 
-    /// Postpones the job without using an attempt. A delay beyond 7 days quarantines the job as `invalid_delay`.
-    #[track_caller]
-    pub fn snooze(delay: Duration) -> Self {
-        Self::delay_seconds(delay).map_or_else(|error| error, |seconds| Self(Reason::Snoozed(seconds)))
+    /// Postpones the job without using an attempt, by a `Duration` or a [`Delay`].
+    pub fn snooze(delay: impl Into<Delay>) -> Self {
+        Self(Reason::Snoozed(Snooze {
+            holds_group: false,
+            delay: delay.into(),
+        }))
+    }
+
+    /// Postpones the job like [`Self::snooze`], and starts no other job of its group before then. Use it for a
+    /// provider's rate limit. A job without a group holds back the other jobs without a group.
+    pub fn snooze_group(delay: impl Into<Delay>) -> Self {
+        Self(Reason::Snoozed(Snooze {
+            holds_group: true,
+            delay: delay.into(),
+        }))
     }
 
     /// Creates an error for a job that another release of the application may understand. The job waits a day for such
@@ -229,17 +243,23 @@ impl JobError {
         }
     }
 
-    #[track_caller]
-    fn delay_seconds(delay: Duration) -> Result<u32, Self> {
-        let seconds = whole_seconds(delay);
-        if seconds <= WAIT_SECONDS_MAX {
-            return Ok(seconds);
+    /// Returns whether both errors are snoozes, and reporting only `other` would lose this error's hold on the group.
+    pub(crate) fn holds_group_beyond(&self, other: &Self) -> bool {
+        matches!((&self.0, &other.0), (Reason::Snoozed(own), Reason::Snoozed(other)) if own.holds_group && own > other)
+    }
+
+    /// Makes a failure permanent, and leaves a snooze as it is.
+    pub(crate) fn into_permanent(mut self) -> Self {
+        if let Reason::Failed {
+            failure,
+            retry_after_seconds,
+            ..
+        } = &mut self.0
+        {
+            failure.class = FailureClass::Permanent;
+            *retry_after_seconds = None;
         }
-        let message = format!(
-            "the handler asked for a delay of {} seconds, and the limit is {WAIT_SECONDS_MAX} (7 days)",
-            delay.as_secs()
-        );
-        Err(Self::permanent("invalid_delay", message))
+        self
     }
 
     pub(crate) fn panicked(payload: &(dyn Any + Send)) -> Self {

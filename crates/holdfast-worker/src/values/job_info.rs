@@ -12,12 +12,15 @@ pub struct JobInfo {
     pub id: String,
     pub queue: String,
     pub kind: Option<String>,
+    pub group: Option<String>,
     /// `queued`, `running`, `waiting`, `quarantined`, `succeeded`, `cancelled` or `discarded`.
     pub state: String,
     pub attempt: u32,
     pub max_attempts: u16,
     pub created: Option<String>,
     pub run_at: Option<String>,
+    /// The time after which no attempt starts.
+    pub expires_at: Option<String>,
     /// The last failure.
     pub error: Option<LastError>,
     pub progress: Option<JobProgress>,

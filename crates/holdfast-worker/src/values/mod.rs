@@ -2,8 +2,10 @@
 
 pub(crate) mod backoff;
 pub(crate) mod completion;
+pub(crate) mod delay;
 pub(crate) mod error;
 pub(crate) mod job_info;
+pub(crate) mod last_failure;
 pub(crate) mod new_job;
 pub(crate) mod payload;
 pub(crate) mod recorded;

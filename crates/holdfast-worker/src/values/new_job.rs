@@ -32,12 +32,27 @@ pub struct NewJob {
     pub timeout_seconds: Option<u32>,
     pub backoff: Option<Backoff>,
     pub unique_key: Option<String>,
-    #[serde(skip_serializing_if = "UniqueUntil::is_default")]
-    pub unique_until: UniqueUntil,
+    pub unique_until: Option<UniqueUntil>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
+    pub expires_seconds: Option<u32>,
     pub metadata: BTreeMap<String, String>,
     /// The random id generated at creation, if any. The field `id` is public, so `id` may have changed since.
     #[serde(skip)]
     random_id: Option<String>,
+    /// Whether a follow-up or child without a group stays without one.
+    #[serde(skip)]
+    declines_group: bool,
+    #[serde(skip)]
+    pub(crate) origin: Option<TaskOrigin>,
+}
+
+/// The properties of the task that has made a job.
+#[derive(Clone, PartialEq)]
+pub(crate) struct TaskOrigin {
+    pub(crate) queue: String,
+    /// Whether a worker in this process has a failure hook for the task.
+    pub(crate) has_hook: bool,
 }
 
 /// The period for which a job holds its unique key.
@@ -46,11 +61,11 @@ pub struct NewJob {
 #[non_exhaustive]
 pub enum UniqueUntil {
     /// Until the job succeeds, or is cancelled or discarded. A quarantined job still holds the key.
-    #[default]
     Ended,
     /// Until the job's first delivery, so that a submission during the run adds a new job.
     Started,
     /// Until the job ends or is quarantined.
+    #[default]
     Failed,
 }
 
@@ -63,8 +78,12 @@ impl NewJob {
             body = body.replace('\u{fffe}', r"\ufffe").replace('\u{ffff}', r"\uffff");
         }
 
+        Ok(Self::from_body(kind, body))
+    }
+
+    pub(crate) fn from_body(kind: &str, body: String) -> Self {
         let id = random_id();
-        Ok(Self {
+        Self {
             id: id.clone(),
             kind: Some(kind.to_owned()),
             body,
@@ -76,10 +95,14 @@ impl NewJob {
             timeout_seconds: None,
             backoff: None,
             unique_key: None,
-            unique_until: UniqueUntil::default(),
+            unique_until: None,
+            replace: false,
+            expires_seconds: None,
             metadata: BTreeMap::new(),
             random_id: Some(id),
-        })
+            declines_group: false,
+            origin: None,
+        }
     }
 
     /// Replaces the random id. Derive the id from the work, so that the same work gets the same id.
@@ -113,9 +136,24 @@ impl NewJob {
         self
     }
 
-    /// Sets the group. A FIFO queue orders the jobs of a group, and `concurrency_per_group` limits them.
+    /// Sets the group. A FIFO queue orders the jobs of a group, and `concurrency_per_group` limits them. By
+    /// default, a follow-up or a child has the group of the job that adds it.
     pub fn group(mut self, group: impl Into<String>) -> Self {
         self.group = Some(group.into());
+        self
+    }
+
+    /// Removes the group, and keeps a follow-up or a child from inheriting one.
+    pub fn without_group(mut self) -> Self {
+        self.group = None;
+        self.declines_group = true;
+        self
+    }
+
+    /// Sets the job's lifetime, up to 400 days from when the job is first due. No attempt starts later, and the job is
+    /// then discarded as `expired`.
+    pub fn expires(mut self, lifetime: Duration) -> Self {
+        self.expires_seconds = Some(whole_seconds(lifetime));
         self
     }
 
@@ -138,9 +176,16 @@ impl NewJob {
         self
     }
 
-    /// Sets how long the job holds its unique key.
+    /// Sets how long the job holds its unique key. The default is [`UniqueUntil::Failed`].
     pub const fn unique_until(mut self, until: UniqueUntil) -> Self {
-        self.unique_until = until;
+        self.unique_until = Some(until);
+        self
+    }
+
+    /// Gives the queued job that holds the unique key this job's payload, start time and options. Needs a unique key
+    /// and [`UniqueUntil::Started`]. A follow-up, a child or a schedule cannot replace a job.
+    pub const fn replace(mut self) -> Self {
+        self.replace = true;
         self
     }
 
@@ -148,6 +193,16 @@ impl NewJob {
     pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.metadata.insert(name.into(), value.into());
         self
+    }
+
+    /// Keeps the job's id and payload, and takes everything else from `template`.
+    pub(crate) fn with_options_of(self, template: &Self) -> Self {
+        Self {
+            id: self.id,
+            body: self.body,
+            random_id: self.random_id,
+            ..template.clone()
+        }
     }
 
     pub(crate) fn has_random_id(&self) -> bool {
@@ -165,11 +220,35 @@ impl NewJob {
         }
         Ok(without_nulls(job))
     }
-}
 
-impl UniqueUntil {
-    fn is_default(&self) -> bool {
-        *self == Self::default()
+    /// Encodes the job for a submission. A job can expire before any worker has declared its hook, so the submission
+    /// declares the hook.
+    pub(crate) fn encode_submission(&self) -> Result<Value, Error> {
+        let mut job = self.encode()?;
+        if self.expires_seconds.is_some() && self.origin.as_ref().is_some_and(|task| task.has_hook) {
+            job["on_failure"] = true.into();
+        }
+        Ok(job)
+    }
+
+    /// Encodes a follow-up or a child, for which a null group differs from an absent group.
+    pub(crate) fn encode_dependent(&self) -> Result<Value, Error> {
+        self.reject_replace("a follow-up or a child")?;
+
+        let mut job = self.encode_submission()?;
+        if self.declines_group && self.group.is_none() {
+            job["group"] = Value::Null;
+        }
+        Ok(job)
+    }
+
+    pub(crate) fn reject_replace(&self, place: &str) -> Result<(), Error> {
+        if self.replace {
+            return Err(Error::Setup(format!(
+                "{place} cannot replace a job; remove `replace`, or submit the job directly"
+            )));
+        }
+        Ok(())
     }
 }
 
@@ -202,6 +281,28 @@ mod tests {
         let job = NewJob::new("export", &1).unwrap().id("a");
         let expected = json!({ "id": "a", "kind": "export", "body": "1" });
         assert_eq!(job.encode().unwrap(), expected);
+    }
+
+    #[test]
+    fn only_a_follow_up_or_child_that_opts_out_has_a_null_group() {
+        let job = NewJob::new("export", &1).unwrap();
+        assert_eq!(job.encode_dependent().unwrap().get("group"), None);
+
+        let job = job.group("acme").without_group();
+        assert_eq!(job.encode_dependent().unwrap().get("group"), Some(&Value::Null));
+        assert_eq!(job.encode_submission().unwrap().get("group"), None);
+        assert_eq!(job.group("acme").encode_dependent().unwrap()["group"], "acme");
+    }
+
+    #[test]
+    fn a_follow_up_or_child_cannot_replace_a_job() {
+        let job = NewJob::new("export", &1).unwrap().replace();
+        assert!(
+            job.encode_dependent()
+                .unwrap_err()
+                .to_string()
+                .contains("replace")
+        );
     }
 
     #[test]

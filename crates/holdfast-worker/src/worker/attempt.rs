@@ -14,13 +14,17 @@ use crate::replay::job::{Claimed, Job};
 use crate::replay::lease::{Halt, is_loss, refused};
 use crate::replay::recording::keep_history;
 use crate::replay::run::Stop;
+use crate::values::backoff::random;
 use crate::values::completion::Completion;
-use crate::values::error::{CANCELLED, Error, JobError, Reason};
+use crate::values::error::{CANCELLED, Error, JobError, Reason, Snooze};
 use crate::values::result::ResultRef;
 use crate::values::retry::Backoff;
 use crate::worker::event::{Boundary, Event, Observer, Outcome};
 use crate::worker::ledger::{Begun, Ledger};
 use crate::worker::steps::{Progress, Steps};
+
+/// The error code of an attempt that has taken too long.
+const TIMEOUT: &str = "timeout";
 
 pub(crate) struct Attempt<L> {
     pub(crate) job: Arc<Claimed>,
@@ -54,6 +58,9 @@ impl<L: Ledger> Attempt<L> {
         };
         if let Err(error) = handled {
             return self.failed(error);
+        }
+        if self.job.is_failure_delivery() {
+            return AttemptOutcome::Done(None);
         }
 
         let Progress {
@@ -91,6 +98,11 @@ impl<L: Ledger> Attempt<L> {
         // Confirm the lease first: the claim's response may have been so late that another worker has the job by now.
         // The heartbeat also proves to the server that the claim arrived.
         steps.confirm_lease(None).await?;
+        if self.job.is_failure_delivery() {
+            self.job.run().has_begun = true;
+            return Box::pin(handler(steps)).await;
+        }
+
         steps.pass(Boundary::Claimed).await;
         let begun = self.ledger.begin(&self.job).await?;
         steps.pass(Boundary::Checked).await;
@@ -104,6 +116,7 @@ impl<L: Ledger> Attempt<L> {
             Begun::Run { reserved } => {
                 steps.progress().reserved = reserved;
                 self.job.run().queue_creator.clone_from(&self.queue_creator);
+                self.job.run().has_begun = true;
                 let handled = Box::pin(handler(steps)).await;
 
                 // Middleware cannot override the reason for which the engine has stopped the run.
@@ -149,13 +162,15 @@ impl<L: Ledger> Attempt<L> {
             // An open circuit breaker snoozes the same backlog repeatedly. To avoid flooding the log and the observer,
             // report a snooze only if the call fails.
             AttemptOutcome::TurnedAway(seconds) => {
-                let error = lease.call(&Call::Snooze(seconds)).await.err()?;
+                let error = lease.call(&self.snooze(seconds, false)).await.err()?;
                 return self.announce(self.unconfirmed(&error));
             }
             AttemptOutcome::Halted(Halt::Stopping) => JobError::snooze(Duration::ZERO),
             // Snooze the job: because a cancel was requested, the server then ends the job as cancelled.
             AttemptOutcome::Halted(Halt::Cancelled) => {
-                return self.send_and_announce(&Call::Snooze(0), Outcome::Cancelled).await;
+                return self
+                    .send_and_announce(&self.snooze(0, false), Outcome::Cancelled)
+                    .await;
             }
             AttemptOutcome::Halted(Halt::TimedOut) => return self.time_out(backoff).await,
             AttemptOutcome::Halted(Halt::Lost) => return self.announce(Outcome::LeaseLost),
@@ -204,6 +219,9 @@ impl<L: Ledger> Attempt<L> {
                 });
                 let failure = named.as_ref().unwrap_or(failure);
                 let outcome = match failure.class {
+                    FailureClass::Permanent if self.job.is_failure_delivery() => {
+                        Outcome::HookFailed(&failure.code)
+                    }
                     FailureClass::Permanent if error.code() == Some(CANCELLED) && lease.is_cancelling() => {
                         Outcome::Cancelled
                     }
@@ -222,14 +240,28 @@ impl<L: Ledger> Attempt<L> {
                 };
                 self.send_and_announce(&call, outcome).await
             }
-            Reason::Snoozed(seconds) => {
+            Reason::Snoozed(Snooze { holds_group, delay }) => {
+                let first_retry = || self.job.claim.backoff.unwrap_or_default().seconds(1, random());
+                let call = self.snooze(delay.seconds.unwrap_or_else(first_retry), *holds_group);
+
                 let code = self.retried_code();
                 let outcome = code.as_deref().map_or(Outcome::Snoozed, Outcome::Failed);
-                self.send_and_announce(&Call::Snooze(*seconds), outcome).await
+                self.send_and_announce(&call, outcome).await
             }
             // The handler returned a suspension although this job still has its lease, so the error came from another
             // delivery. Snooze the job briefly.
-            Reason::Suspended => self.send_and_announce(&Call::Snooze(1), Outcome::Snoozed).await,
+            Reason::Suspended => {
+                self.send_and_announce(&self.snooze(1, false), Outcome::Snoozed)
+                    .await
+            }
+        }
+    }
+
+    fn snooze(&self, seconds: u32, holds_group: bool) -> Call<'static> {
+        Call::Snooze {
+            seconds,
+            holds_group,
+            is_unstarted: !self.job.run().has_begun && self.job.claim.has_current_server(),
         }
     }
 
@@ -253,6 +285,7 @@ impl<L: Ledger> Attempt<L> {
         }
 
         match reported {
+            Ok(()) if self.job.is_failure_delivery() => Ok(Outcome::HookRan),
             Ok(()) => Ok(Outcome::Succeeded),
             Err(Error::Refused(refusal))
                 if !completion.is_empty()
@@ -279,7 +312,13 @@ impl<L: Ledger> Attempt<L> {
             message = format!("step {}: {message}", steps.join(", "));
         }
 
-        let failure = Failure::new(FailureClass::Transient, Word::known("timeout"), &message);
+        let (class, outcome) = if self.job.is_failure_delivery() {
+            (FailureClass::Permanent, Outcome::HookFailed(TIMEOUT))
+        } else {
+            (FailureClass::Transient, Outcome::Failed(TIMEOUT))
+        };
+
+        let failure = Failure::new(class, Word::known(TIMEOUT), &message);
         let call = Call::Fail {
             failure: &failure,
             retry_after_seconds: None,
@@ -290,7 +329,7 @@ impl<L: Ledger> Attempt<L> {
         };
         match self.job.lease.call(&call).await {
             Err(error) if !is_loss(&error) => self.announce(self.unconfirmed(&error)),
-            Ok(()) | Err(_) => self.announce(Outcome::Failed(&failure.code)),
+            Ok(()) | Err(_) => self.announce(outcome),
         }
     }
 
@@ -308,6 +347,14 @@ impl<L: Ledger> Attempt<L> {
         let job = &*self.job;
         if outcome == Outcome::Succeeded {
             (self.observer)(Event::Reached(job, Boundary::Succeeded));
+        }
+
+        if let Outcome::HookFailed(code) = outcome {
+            tracing::warn!(
+                ?job,
+                code,
+                "the on_failure hook failed; the job keeps its original error"
+            );
         }
 
         tracing::info!(

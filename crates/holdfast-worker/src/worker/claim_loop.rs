@@ -1,5 +1,6 @@
 //! The worker: its settings, its handlers and the loop that claims jobs.
 
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use std::{env, fmt, process};
 
 use ::client::jobs::encode;
 use job_core::Word;
-use job_core::limits::CRASHES_ALONE;
+use job_core::limits::{CRASHES_ALONE, HOOK_KINDS_MAX};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,6 +20,7 @@ use types::limits::{RECEIVE_MESSAGES_MAX, WAIT_SECONDS};
 
 use crate::client::connection::Client;
 use crate::client::handle_scope::HandleSource;
+use crate::client::task::Declaration;
 use crate::client::transport::Transport;
 use crate::replay::call::Call;
 use crate::replay::carryover::Carryover;
@@ -27,15 +29,19 @@ use crate::replay::lease::{Grantor, Halt, Lease};
 use crate::replay::phase::Phase;
 use crate::values::backoff::Backoff;
 use crate::values::error::{Error, JobError, seconds, word};
+use crate::values::last_failure::LastFailure;
 use crate::worker::attempt::{Attempt, AttemptOutcome};
+use crate::worker::breaker::{Breakers, Circuit, Turn};
 use crate::worker::event::{Event, Observer};
 use crate::worker::handler::{Handler, Middleware, Next};
 use crate::worker::ledger::{HttpLedger, Ledger};
 use crate::worker::notice::Notice;
 use crate::worker::pace::Pace;
 use crate::worker::queues::Queues;
+use crate::worker::running::Admission;
 use crate::worker::steps::Steps;
 use crate::worker::supervisor::Supervisor;
+use crate::worker::task_handler::TaskHandler;
 use crate::worker::watchdog::GIVING_UP;
 
 /// Default grace period. It leaves time to return jobs before Kubernetes kills the process after 30 seconds.
@@ -54,7 +60,10 @@ pub struct Worker<L = HttpLedger> {
     queues: Queues,
     ledger: Arc<L>,
     routes: Vec<Route<L>>,
-    fallback: Arc<Handler<L>>,
+    fallback: Option<Arc<Handler<L>>>,
+    /// The handler of the failure deliveries of handlers without a hook.
+    default_hook: Option<Arc<Handler<L>>>,
+    tasks: Vec<Declaration>,
     middleware: Vec<Middleware>,
     observer: Observer,
     carryover: Carryover,
@@ -99,7 +108,9 @@ impl<L: Ledger> Worker<L> {
             },
             ledger: Arc::new(ledger),
             routes: Vec::new(),
-            fallback: Arc::new(Handler::unsupported()),
+            fallback: None,
+            default_hook: None,
+            tasks: Vec::new(),
             middleware: Vec::new(),
             carryover,
             max_abandoned: None,
@@ -162,7 +173,32 @@ impl<L: Ledger> Worker<L> {
     /// Sets the fallback like [`Self::on_any`], but takes a [`Handler`], which can have a timeout, a backoff or an
     /// output.
     pub fn handle_any(mut self, handler: Handler<L>) -> Self {
-        self.fallback = Arc::new(handler);
+        self.fallback = Some(Arc::new(handler));
+        self
+    }
+
+    /// Adds the [handler](crate::Task::handler) of a task, for the task's kind and payload version. A worker that does
+    /// not serve the task's queue does not start.
+    pub fn handle_task(mut self, TaskHandler { task, handler }: TaskHandler<L>) -> Self {
+        if handler.hook.is_some() || self.default_hook.is_some() {
+            task.note_hook();
+        }
+
+        let version = task.template.payload_version.unwrap_or(1);
+        self = self.handle(&task.kind, version..=version, handler);
+        self.tasks.push(task);
+        self
+    }
+
+    /// Sets the [failure hook](Handler::on_failure) for handlers without their own, and for jobs that no worker has
+    /// supported.
+    pub fn on_failure<T, H>(mut self, hook: H) -> Self
+    where
+        T: DeserializeOwned + 'static,
+        H: AsyncFn(Job<Result<T, String>>, LastFailure) -> Result<(), JobError> + Send + Sync + 'static,
+    {
+        self.default_hook = Some(Arc::new(Handler::from_hook(hook)));
+        self.tasks.iter().for_each(Declaration::note_hook);
         self
     }
 
@@ -263,12 +299,19 @@ impl<L: Ledger> Worker<L> {
     pub fn check(&self) -> Result<(), Error> {
         let handlers = self.routes.iter().map(|route| &route.handler);
         let checked = handlers
-            .chain([&self.fallback])
+            .chain(&self.fallback)
             .try_for_each(|handler| handler.check());
         checked.map_err(|text| Error::Setup(text.to_owned()))?;
 
         for (position, route) in self.routes.iter().enumerate() {
             route.check_after(&self.routes[..position])?;
+        }
+
+        let is_unserved = |task: &&Declaration| !self.queues.names.contains(&task.queue);
+        if let Some(Declaration { kind, queue, .. }) = self.tasks.iter().find(is_unserved) {
+            return Err(Error::Setup(format!(
+                "the task {kind:?} is in the queue {queue}, which this worker does not serve; add it with `add_queue`"
+            )));
         }
 
         self.queues.check().map_err(Error::Setup)
@@ -283,7 +326,11 @@ impl<L: Ledger> Worker<L> {
     /// job's timeout or the grace period, the worker returns its jobs and ends the process with exit code 1.
     pub async fn run_until(self, stop: impl Future) -> Result<(), Error> {
         self.check()?;
-        let supervisor = Supervisor::new(self.middleware.clone(), Arc::clone(&self.observer));
+        let supervisor = Supervisor::new(
+            self.middleware.clone(),
+            Arc::clone(&self.observer),
+            self.transport.clone(),
+        );
         let mut supervisor = supervisor.map_err(|error| {
             Error::Setup(format!(
                 "cannot start the heartbeat thread: {error}; check `ulimit -a`"
@@ -403,6 +450,11 @@ impl<L: Ledger> Worker<L> {
             "lease_seconds": lease_seconds,
         });
 
+        let hooked_kinds = self.hooked_kinds();
+        if !hooked_kinds.is_empty() {
+            body["on_failure"] = json!(hooked_kinds);
+        }
+
         let path = match self.queues.order().as_slice() {
             [queue] => format!("/claims/{}", encode(queue)),
             queues => {
@@ -417,6 +469,22 @@ impl<L: Ledger> Worker<L> {
             .await
     }
 
+    /// Returns the kinds for which this worker has a failure hook, or `*` for all kinds.
+    fn hooked_kinds(&self) -> BTreeSet<&str> {
+        let hooked = self.routes.iter().filter(|route| route.handler.hook.is_some());
+        let kinds: BTreeSet<_> = hooked.map(|route| route.kind.as_str()).collect();
+
+        let has_hooked_fallback = self
+            .fallback
+            .as_ref()
+            .is_some_and(|handler| handler.hook.is_some());
+        if self.default_hook.is_some() || has_hooked_fallback || kinds.len() > HOOK_KINDS_MAX {
+            BTreeSet::from(["*"])
+        } else {
+            kinds
+        }
+    }
+
     /// Fails if the claims come from a server that is too old for this library. The jobs are snoozed first, so that
     /// other workers get them at once and no attempt is counted.
     async fn require_baseline(&self, claims: &[Claim]) -> Result<(), Error> {
@@ -424,7 +492,11 @@ impl<L: Ledger> Worker<L> {
             return Ok(());
         };
 
-        let snooze = Call::Snooze(0);
+        let snooze = Call::Snooze {
+            seconds: 0,
+            holds_group: false,
+            is_unstarted: false,
+        };
         for claim in claims {
             let (name, body) = snooze.encode(&claim.lease);
             let path = format!("{}/{name}", claim.path());
@@ -462,9 +534,12 @@ impl<L: Ledger> Worker<L> {
             claim.kind.as_ref() == Some(&route.kind) && route.versions.contains(&claim.payload_version())
         };
         let route = self.routes.iter().position(fits);
-        let handler = route.map_or(&self.fallback, |route| &self.routes[route].handler);
+        let routed = route
+            .map(|route| &self.routes[route].handler)
+            .or(self.fallback.as_ref());
+        let handler = self.handler_of(&claim, routed);
 
-        claim.backoff = claim.backoff.or(handler.backoff);
+        claim.backoff = claim.backoff.or(routed.and_then(|handler| handler.backoff));
         let lease = Lease::new(
             grantor,
             lease_seconds,
@@ -474,11 +549,7 @@ impl<L: Ledger> Worker<L> {
         let phase = supervisor.shared.phase.clone();
         let job = Claimed::new(claim, lease, phase, self.carryover.clone());
 
-        let breaker = supervisor
-            .shared
-            .breakers
-            .get_or_create(route, job.kind().unwrap_or_default());
-        let handler = Arc::clone(handler);
+        let circuit = self.circuit_of(&job, route, &supervisor.shared.breakers);
         let attempt = Attempt {
             job,
             ledger: Arc::clone(&self.ledger),
@@ -486,27 +557,26 @@ impl<L: Ledger> Worker<L> {
             queue_creator: self.creates_queues.then(|| self.transport.clone()),
         };
 
-        // Snooze the job if its circuit breaker turns it away. A worker that stops at an empty queue would leave
-        // snoozed jobs undone, so such a worker waits for the breaker instead.
+        // Snooze the job if a circuit breaker turns it away. A worker that stops at an empty queue would leave snoozed
+        // jobs undone, so such a worker waits for the breaker instead.
         if !runs_alone && !self.stops_when_empty {
-            let job = &attempt.job;
-            let now = Instant::now();
-            pace.note(job.id(), breaker.is_open(), now);
-            let turn = breaker.try_admit(job.attempt(), now);
-            let admission =
-                turn.ok_or_else(|| AttemptOutcome::TurnedAway(seconds(pace.give_back(job.id(), now))));
-            return supervisor.start(attempt, handler, breaker, ready(admission));
+            let admission = circuit.as_ref().map_or_else(
+                || Ok(Turn::default()),
+                |circuit| try_admit(&attempt.job, circuit, &supervisor.shared.breakers, pace),
+            );
+            return supervisor.start(attempt, handler, circuit, ready(admission));
         }
 
-        let turn = Arc::clone(&breaker).admit();
+        let breaker = circuit.as_ref().map(|circuit| Arc::clone(&circuit.of_kind));
+        let turn = breaker.unwrap_or_default().admit();
         if !runs_alone {
-            return supervisor.start(attempt, handler, breaker, async { Ok(turn.await) });
+            return supervisor.start(attempt, handler, circuit, async { Ok(turn.await) });
         }
 
         // This job may be crashing workers. The server delivers the job alone, and the job runs alone so that a crash
         // affects no other job.
         let (go, may_start) = oneshot::channel();
-        supervisor.start(attempt, handler, breaker, async {
+        supervisor.start(attempt, handler, circuit, async {
             may_start
                 .await
                 .map_err(|_| AttemptOutcome::Halted(Halt::Stopping))?;
@@ -517,6 +587,37 @@ impl<L: Ledger> Worker<L> {
         if go.send(()).is_ok() {
             supervisor.at_most(0).await;
         }
+    }
+
+    /// Returns the code to run for a claim: the `routed` handler of its kind and version, or a failure hook.
+    fn handler_of(&self, claim: &Claim, routed: Option<&Arc<Handler<L>>>) -> Arc<Handler<L>> {
+        let unsupported = || Arc::new(Handler::unsupported());
+        if !claim.on_failure {
+            return routed.cloned().unwrap_or_else(unsupported);
+        }
+
+        let default_hook = self.default_hook.clone();
+        match routed {
+            Some(handler) => {
+                let hook = handler.hook.clone().or(default_hook);
+                hook.unwrap_or_else(|| Arc::new(Handler::empty_hook()))
+            }
+            None if claim.last_failure().reason == "unsupported" => default_hook.unwrap_or_else(unsupported),
+            // The worker that has the handler may have its hook too.
+            None => unsupported(),
+        }
+    }
+
+    fn circuit_of(&self, job: &Claimed, route: Option<usize>, breakers: &Breakers) -> Option<Circuit> {
+        if job.is_failure_delivery() {
+            return None;
+        }
+
+        // Each snooze of a plain message counts as a receive, so a group's breaker would dead-letter its backlog.
+        let group = if job.claim.is_job() { job.group() } else { None };
+        // A worker that stops at an empty queue snoozes nothing, and jobs that waited would take the other groups' slots.
+        let isolates_group = !self.stops_when_empty;
+        Some(breakers.circuit(route, job.kind().unwrap_or_default(), group, isolates_group))
     }
 
     async fn retry<T, F: Future<Output = Result<T, Error>>>(&self, call: impl Fn() -> F) -> Result<T, Error> {
@@ -531,6 +632,22 @@ impl<L: Ledger> Worker<L> {
             }
             backoff.wait().await;
         }
+    }
+}
+
+/// Returns a permit to run the job now, or the snooze with which the breaker of its group or kind turns it away. Only
+/// the kind's breaker slows down claims, because the server already shares deliveries between groups.
+fn try_admit(job: &Claimed, circuit: &Circuit, breakers: &Breakers, pace: &mut Pace) -> Admission {
+    let now = Instant::now();
+    let turned_away = |snooze: Duration| AttemptOutcome::TurnedAway(seconds(snooze));
+    let of_group = breakers
+        .try_admit_group(circuit, job.attempt(), now)
+        .map_err(turned_away)?;
+
+    pace.note(job.id(), circuit.of_kind.is_open(), now);
+    match circuit.of_kind.try_admit(job.attempt(), now) {
+        Some(of_kind) => Ok(of_kind.and(of_group)),
+        None => Err(turned_away(pace.give_back(job.id(), now))),
     }
 }
 

@@ -84,6 +84,10 @@ pub enum Outcome<'a> {
     Cancelled,
     /// The lease ended, or the server did not confirm the outcome.
     LeaseLost,
+    /// The job's failure hook has returned. The job is quarantined, or discarded if it has expired.
+    HookRan,
+    /// The job's failure hook has failed with this code. The job ends as after `HookRan`, with its original error.
+    HookFailed(&'a str),
 }
 
 impl<'a> Outcome<'a> {
@@ -97,14 +101,21 @@ impl<'a> Outcome<'a> {
             Self::Waiting => "waiting",
             Self::Cancelled => "cancelled",
             Self::LeaseLost => "lease_lost",
+            Self::HookRan => "on_failure_ran",
+            Self::HookFailed(_) => "on_failure_failed",
         }
     }
 
     /// Returns the code of a failure.
     pub const fn code(self) -> Option<&'a str> {
         match self {
-            Self::Failed(code) | Self::Quarantined(code) => Some(code),
-            Self::Succeeded | Self::Snoozed | Self::Waiting | Self::Cancelled | Self::LeaseLost => None,
+            Self::Failed(code) | Self::Quarantined(code) | Self::HookFailed(code) => Some(code),
+            Self::Succeeded
+            | Self::Snoozed
+            | Self::Waiting
+            | Self::Cancelled
+            | Self::LeaseLost
+            | Self::HookRan => None,
         }
     }
 }

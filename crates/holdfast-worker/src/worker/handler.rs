@@ -27,7 +27,8 @@ use crate::worker::steps::Steps;
 pub(crate) type HandlerFuture = Pin<Box<dyn Future<Output = Result<(), JobError>>>>;
 pub(crate) type Middleware = Arc<dyn Fn(Arc<Claimed>, Next) -> HandlerFuture + Send + Sync>;
 
-/// A handler with a timeout, a backoff, a limit of attempts or an output, for [`Worker::handle`](crate::Worker::handle).
+/// A handler with a timeout, a backoff, a limit of attempts, an output or a failure hook, for
+/// [`Worker::handle`](crate::Worker::handle).
 #[must_use = "a handler does nothing until a worker has it"]
 pub struct Handler<L = HttpLedger> {
     call: Box<dyn Fn(Steps<L>) -> HandlerFuture + Send + Sync>,
@@ -35,11 +36,13 @@ pub struct Handler<L = HttpLedger> {
     pub(crate) backoff: Option<Backoff>,
     pub(crate) max_attempts: Option<u16>,
     pub(crate) is_workflow: bool,
+    /// The handler of this handler's failure deliveries.
+    pub(crate) hook: Option<Arc<Self>>,
 }
 
 /// The rest of an attempt, as passed to middleware: the inner middleware and the handler.
 #[must_use = "the job succeeds without its handler unless `run` is awaited"]
-pub struct Next(HandlerFuture);
+pub struct Next(pub(crate) HandlerFuture);
 
 impl<L: Ledger> Handler<L> {
     /// Wraps a handler whose payload is decoded from JSON.
@@ -81,7 +84,20 @@ impl<L: Ledger> Handler<L> {
         O: Serialize + 'static,
         H: AsyncFn(Job<T>, Steps<L>) -> Result<O, JobError> + Send + Sync + 'static,
     {
-        let handler = Self::new(async move |job: Job<T>, steps: Steps<L>| {
+        Self {
+            is_workflow: true,
+            ..Self::returning(handler)
+        }
+    }
+
+    /// Wraps a handler whose return value becomes the job's output, unless the value is `()` or null.
+    pub(crate) fn returning<T, O, H>(handler: H) -> Self
+    where
+        T: DeserializeOwned + 'static,
+        O: Serialize + 'static,
+        H: AsyncFn(Job<T>, Steps<L>) -> Result<O, JobError> + Send + Sync + 'static,
+    {
+        Self::new(async move |job: Job<T>, steps: Steps<L>| {
             let claimed = Arc::clone(&job.claimed);
             let output = handler(job, steps).await?;
             match serde_json::to_value(FiniteValue(&output)) {
@@ -89,11 +105,7 @@ impl<L: Ledger> Handler<L> {
                 Ok(output) => claimed.set_output(&output),
                 Err(error) => Err(JobError::permanent("invalid_output", error)),
             }
-        });
-        Self {
-            is_workflow: true,
-            ..handler
-        }
+        })
     }
 
     pub(crate) fn unsupported() -> Self {
@@ -112,13 +124,14 @@ impl<L: Ledger> Handler<L> {
         })
     }
 
-    fn from_call(call: impl Fn(Steps<L>) -> HandlerFuture + Send + Sync + 'static) -> Self {
+    pub(crate) fn from_call(call: impl Fn(Steps<L>) -> HandlerFuture + Send + Sync + 'static) -> Self {
         Self {
             call: Box::new(call),
             timeout_seconds: None,
             backoff: None,
             max_attempts: None,
             is_workflow: false,
+            hook: None,
         }
     }
 
@@ -158,8 +171,13 @@ impl<L: Ledger> Handler<L> {
         }
     }
 
-    /// Returns the handler's future wrapped in `middleware`, whose first element is outermost.
+    /// Returns the handler's future wrapped in `middleware`, whose first element is outermost. A failure hook runs
+    /// without middleware and without the engine.
     pub(crate) fn start(&self, steps: Steps<L>, middleware: &[Middleware]) -> HandlerFuture {
+        if steps.job.is_failure_delivery() {
+            return (self.call)(steps);
+        }
+
         let job = Arc::clone(&steps.job);
         let wrap = |inner, outer: &Middleware| outer(Arc::clone(&job), Next(inner));
         let handling = OwnCalls::scope(Arc::<Claimed>::clone(&job), (self.call)(steps));

@@ -14,6 +14,11 @@ pub enum Notice<'a> {
     BreakerOpened { kind: &'a str },
     /// A job of this kind succeeded again.
     BreakerClosed { kind: &'a str },
+    /// Most of one group's recent jobs of this kind failed. The group now runs one job of the kind at a time, and its
+    /// other jobs of the kind are snoozed.
+    GroupBreakerOpened { kind: &'a str, group: &'a str },
+    /// A job of this kind and group succeeded again.
+    GroupBreakerClosed { kind: &'a str, group: &'a str },
     /// A handler did not stop in time, so the worker abandoned its thread and can run another job instead. `threads` is
     /// the number of abandoned threads still running.
     Abandoned { job: &'a Claimed, threads: usize },
@@ -33,6 +38,8 @@ impl Notice<'_> {
         match self {
             Self::BreakerOpened { kind } => tracing::warn!(kind, "{self}"),
             Self::BreakerClosed { kind } => tracing::info!(kind, "{self}"),
+            Self::GroupBreakerOpened { kind, group } => tracing::warn!(kind, group, "{self}"),
+            Self::GroupBreakerClosed { kind, group } => tracing::info!(kind, group, "{self}"),
             Self::Abandoned { threads, .. } => tracing::warn!(threads, "{self}"),
             Self::AbandonedReturned { threads, .. } => tracing::info!(threads, "{self}"),
             Self::RuntimeBlocked | Self::RenewalFailed { .. } => tracing::warn!("{self}"),
@@ -49,6 +56,13 @@ impl fmt::Display for Notice<'_> {
                 "circuit breaker opened for kind {kind:?}: its jobs run one at a time until one succeeds"
             ),
             Self::BreakerClosed { kind } => write!(f, "circuit breaker closed for kind {kind:?}"),
+            Self::GroupBreakerOpened { kind, group } => write!(
+                f,
+                "circuit breaker opened for kind {kind:?} in group {group:?}: those jobs run one at a time until one succeeds"
+            ),
+            Self::GroupBreakerClosed { kind, group } => {
+                write!(f, "circuit breaker closed for kind {kind:?} in group {group:?}")
+            }
             Self::Abandoned { job, .. } => {
                 write!(f, "the handler of {job:?} does not stop; abandoning its thread")
             }

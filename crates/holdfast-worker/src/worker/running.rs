@@ -18,7 +18,8 @@ use crate::replay::phase::{CurrentPhase, Phase};
 use crate::values::error::{JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
 use crate::values::stack;
 use crate::worker::attempt::{Attempt, AttemptOutcome};
-use crate::worker::breaker::{Breaker, Breakers, Turn};
+use crate::worker::breaker::{Breakers, Circuit, Turn};
+use crate::worker::cancel_checks::CancelChecks;
 use crate::worker::event::Observer;
 use crate::worker::handler::{Handler, Middleware};
 use crate::worker::ledger::Ledger;
@@ -46,6 +47,7 @@ pub(crate) struct WorkerState {
     pub(crate) observer: Observer,
     pub(crate) phase: CurrentPhase,
     pub(crate) breakers: Breakers,
+    pub(crate) cancel_checks: CancelChecks,
     /// A channel that is notified whenever an attempt times out.
     pub(crate) timeouts: watch::Sender<()>,
     /// Whether the application's runtime has run no task for a long time.
@@ -56,7 +58,8 @@ pub(crate) struct WorkerState {
 pub(crate) struct RunningAttempt<L> {
     pub(crate) attempt: Arc<Attempt<L>>,
     pub(crate) handler: Arc<Handler<L>>,
-    pub(crate) breaker: Arc<Breaker>,
+    /// The job's circuit breakers. A failure hook has none.
+    pub(crate) circuit: Option<Circuit>,
     pub(crate) shared: Arc<WorkerState>,
     pub(crate) claimed_at: Instant,
 }
@@ -65,7 +68,12 @@ impl<L: Ledger> RunningAttempt<L> {
     /// Runs the attempt and reports the outcome.
     pub(crate) async fn work(&self, admitted: impl Future<Output = Admission>) {
         let span = Span::for_attempt(&self.attempt.job.delivery());
-        let ending = self.run(admitted, &span).await;
+        let ending = tokio::select! {
+            biased;
+            ending = self.run(admitted, &span) => ending,
+            never = Box::pin(self.shared.cancel_checks.watch(&self.attempt.job)) => match never {},
+        };
+
         let code = self.attempt.report(ending, self.handler.backoff).await;
         span.end(code.as_deref());
     }
@@ -239,14 +247,10 @@ impl<L: Ledger> RunningAttempt<L> {
             AttemptOutcome::Failed(_) | AttemptOutcome::Halted(_) | AttemptOutcome::TurnedAway(_) => return,
         };
 
-        if self.breaker.record(has_failed, Instant::now()) {
-            let kind = self.attempt.job.kind().unwrap_or_default();
-            let notice = if has_failed {
-                Notice::BreakerOpened { kind }
-            } else {
-                Notice::BreakerClosed { kind }
-            };
-            notice.report(&self.shared.observer);
+        if let Some(circuit) = &self.circuit {
+            for notice in self.shared.breakers.record(circuit, has_failed, Instant::now()) {
+                notice.report(&self.shared.observer);
+            }
         }
     }
 }

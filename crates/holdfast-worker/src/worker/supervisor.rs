@@ -17,7 +17,8 @@ use tokio::time::{Instant, timeout};
 use crate::client::transport::Transport;
 use crate::replay::phase::{CurrentPhase, Phase};
 use crate::worker::attempt::Attempt;
-use crate::worker::breaker::{Breaker, Breakers};
+use crate::worker::breaker::{Breakers, Circuit};
+use crate::worker::cancel_checks::CancelChecks;
 use crate::worker::event::Observer;
 use crate::worker::handler::{Handler, Middleware};
 use crate::worker::health::Health;
@@ -28,7 +29,7 @@ use crate::worker::watchdog::Watchdog;
 /// The running attempts of a worker. Dropping the supervisor halts the attempts and ends the heartbeat thread.
 pub(crate) struct Supervisor {
     attempts: JoinSet<()>,
-    /// The watchdog and the health probe.
+    /// The watchdog, the health probe and the checks for cancels.
     services: JoinSet<()>,
     heartbeats: Handle,
     _keeps_thread: oneshot::Sender<()>,
@@ -36,12 +37,20 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn new(middleware: Vec<Middleware>, observer: Observer) -> io::Result<Self> {
+    pub(crate) fn new(
+        middleware: Vec<Middleware>,
+        observer: Observer,
+        transport: Transport,
+    ) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let heartbeats = runtime.handle().clone();
         let (_keeps_thread, dropped) = oneshot::channel();
         let thread = thread::Builder::new().name("job-heartbeats".to_owned());
         thread.spawn(move || runtime.block_on(dropped))?;
+
+        let (cancel_checks, rounds) = CancelChecks::new(transport);
+        let mut services = JoinSet::new();
+        services.spawn_on(rounds, &heartbeats);
 
         let shared = WorkerState {
             application: Handle::current(),
@@ -49,6 +58,7 @@ impl Supervisor {
             observer,
             phase: CurrentPhase::default(),
             breakers: Breakers::default(),
+            cancel_checks,
             timeouts: watch::Sender::new(()),
             is_stuck: AtomicBool::new(false),
             abandoned: watch::Sender::new(0),
@@ -56,7 +66,7 @@ impl Supervisor {
 
         Ok(Self {
             attempts: JoinSet::new(),
-            services: JoinSet::new(),
+            services,
             heartbeats,
             _keeps_thread,
             shared: Arc::new(shared),
@@ -88,11 +98,11 @@ impl Supervisor {
         &mut self,
         attempt: Attempt<L>,
         handler: Arc<Handler<L>>,
-        breaker: Arc<Breaker>,
+        circuit: Option<Circuit>,
         admitted: impl Future<Output = Admission> + Send + 'static,
     ) {
         let running = RunningAttempt {
-            breaker,
+            circuit,
             attempt: Arc::new(attempt),
             handler,
             shared: Arc::clone(&self.shared),

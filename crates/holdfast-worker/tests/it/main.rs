@@ -3,6 +3,7 @@
 mod inbox;
 mod ordinary_code;
 mod step_retries;
+mod tenants;
 mod undos;
 mod workflow_guide;
 mod workflows;

@@ -1,20 +1,23 @@
 //! The Rust worker that the scenarios in `tests/contract` run against. The README there says what it must do.
 
 mod files;
+mod hooks;
 mod operations;
 mod steps;
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{env, fs, future, io, thread};
 
-use holdfast_worker::{Client, Handler, Job, JobError, NewJob, Steps, Worker, stop_signal};
+use holdfast_worker::{Client, Delay, Handler, Job, JobError, NewJob, Steps, Worker, stop_signal};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use crate::files::{Broken, append, wait_for_file};
+use crate::hooks::hook;
 use crate::operations::perform_all;
 use crate::steps::Process;
 
@@ -35,6 +38,7 @@ struct Settings {
     duplicate: bool,
     #[serde(default)]
     workflows: Vec<String>,
+    on_failure: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -52,6 +56,16 @@ enum Action {
     Snooze,
     Save,
     Follow,
+    SnoozeGroup {
+        seconds: u64,
+    },
+    RetryAfter {
+        delay: Option<String>,
+    },
+    Postpone {
+        delay: Option<String>,
+    },
+    Times,
 }
 
 #[derive(Deserialize)]
@@ -89,11 +103,19 @@ async fn main() -> anyhow::Result<()> {
         .concurrency(settings.concurrency)
         .lease(Duration::from_secs(settings.lease_seconds))
         .grace(Duration::from_secs(settings.stop_seconds))
-        .handle("work", 1..=settings.release, handler(&settings))
+        .handle(
+            "work",
+            1..=settings.release,
+            with_hook(handler(&settings), &settings),
+        )
         .handle("other", 1..=1, handler(&settings));
     let listed = settings.workflows.iter().map(String::as_str);
     for kind in listed.chain(["flow", "quiet"]).collect::<BTreeSet<_>>() {
-        worker = worker.handle(kind, 1..=1, workflow(&process, &settings));
+        let mut handler = workflow(&process, &settings);
+        if kind != "quiet" {
+            handler = with_hook(handler, &settings);
+        }
+        worker = worker.handle(kind, 1..=1, handler);
     }
     let task = Handler::with_output(async move |job, cx| perform_all(job, cx, &process).await);
     worker = worker.handle("plain", 1..=1, with_options(task, &settings));
@@ -113,6 +135,10 @@ async fn main() -> anyhow::Result<()> {
     }
     if settings.create_queues {
         worker = worker.create_queues();
+    }
+    if settings.on_failure.as_deref() == Some("default") {
+        let name = settings.name.clone();
+        worker = worker.on_failure(async move |job, error| hook("default", &name, job, error).await);
     }
     if settings.duplicate {
         worker = worker.handle("work", 1..=1, handler(&settings));
@@ -142,6 +168,18 @@ fn with_options(mut handler: Handler, settings: &Settings) -> Handler {
     handler
 }
 
+fn with_hook(handler: Handler, settings: &Settings) -> Handler {
+    if settings.on_failure.is_none() {
+        return handler;
+    }
+    let name = settings.name.clone();
+    handler.on_failure(async move |job, error| hook("own", &name, job, error).await)
+}
+
+fn unix_millis(time: Option<SystemTime>) -> Option<u128> {
+    Some(time?.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis())
+}
+
 async fn work(name: &str, job: &Job<Action>, steps: &Steps) -> Result<Value, JobError> {
     append("runs", &format!("{name} {}", job.id()))?;
     if job.kind() == Some("work") && fs::exists(format!("{name}.sick"))? {
@@ -168,7 +206,26 @@ async fn work(name: &str, job: &Job<Action>, steps: &Steps) -> Result<Value, Job
             let child = NewJob::new("work", &json!({ "action": "return" }))?;
             job.follow_up("elsewhere", child.id("child"))?;
         }
-        Action::Return | Action::Snooze | Action::Save => {}
+        Action::SnoozeGroup { seconds } if File::create_new(format!("{}.snoozed", job.id())).is_ok() => {
+            return Err(JobError::snooze_group(Duration::from_secs(seconds)));
+        }
+        Action::RetryAfter { ref delay } => {
+            return Err(JobError::retry_after(
+                Delay::from_header(delay.as_ref()),
+                "busy",
+                "",
+            ));
+        }
+        Action::Postpone { ref delay } => return Err(JobError::snooze(Delay::from_header(delay.as_ref()))),
+        Action::Times => {
+            return Ok(json!({
+                "group": job.group(),
+                "created": unix_millis(job.created()),
+                "run_at": unix_millis(job.run_at()),
+                "expires_at": unix_millis(job.expires_at()),
+            }));
+        }
+        Action::Return | Action::Snooze | Action::Save | Action::SnoozeGroup { .. } => {}
     }
     Ok(json!({
         "max_attempts": job.max_attempts(),

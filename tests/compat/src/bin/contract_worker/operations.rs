@@ -67,12 +67,7 @@ enum Op {
         sleep: String,
         seconds: u64,
     },
-    Follow {
-        follow: Value,
-        id: Option<String>,
-        #[serde(default)]
-        again: bool,
-    },
+    Follow(Follow),
     Do {
         r#do: Vec<Op>,
     },
@@ -121,6 +116,18 @@ struct FlowChild {
     kind: String,
     payload: Value,
     queue: Option<String>,
+    #[serde(default, deserialize_with = "even_null")]
+    group: Option<Value>,
+}
+
+#[derive(Deserialize)]
+struct Follow {
+    follow: Value,
+    id: Option<String>,
+    #[serde(default)]
+    again: bool,
+    #[serde(default, deserialize_with = "even_null")]
+    group: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -238,9 +245,7 @@ impl Run<'_> {
                     .await?;
                 Ok(Value::Null)
             }
-            Op::Follow { follow, id, again } => {
-                self.follow(follow, again.then(|| self.job.id()).or(id.as_deref()))
-            }
+            Op::Follow(follow) => self.follow(follow),
             Op::Do { r#do } => self.sequence(r#do.iter().map(|op| (op, ending.to_owned()))).await,
             Op::Loop { r#loop, body } => {
                 let rounds = (0..*r#loop).map(|round| (&**body, format!("{ending}-{round}")));
@@ -348,17 +353,19 @@ impl Run<'_> {
         result
     }
 
-    fn follow(&self, ops: &Value, id: Option<&str>) -> Result<Value, JobError> {
+    fn follow(&self, follow: &Follow) -> Result<Value, JobError> {
+        let ops = &follow.follow;
         let payload = if ops.is_null() {
             self.job.payload.clone()
         } else {
             json!({ "ops": ops })
         };
         let mut next = NewJob::new(self.job.kind().unwrap_or_default(), &payload)?;
-        if let Some(id) = id {
+        if let Some(id) = follow.again.then(|| self.job.id()).or(follow.id.as_deref()) {
             next = next.id(id);
         }
-        self.job.follow_up(self.job.queue(), next)?;
+        self.job
+            .follow_up(self.job.queue(), with_group(next, follow.group.as_ref()))?;
         Ok(Value::Null)
     }
 
@@ -486,11 +493,19 @@ fn class_of(error: &JobError) -> &'static str {
 }
 
 fn child(child: &FlowChild) -> serde_json::Result<Child> {
-    let job = NewJob::new(&child.kind, &child.payload)?;
+    let job = with_group(NewJob::new(&child.kind, &child.payload)?, child.group.as_ref());
     Ok(match &child.queue {
         Some(queue) => Child::in_queue(queue, job),
         None => job.into(),
     })
+}
+
+fn with_group(job: NewJob, group: Option<&Value>) -> NewJob {
+    match group.map(Value::as_str) {
+        Some(Some(group)) => job.group(group),
+        Some(None) => job.without_group(),
+        None => job,
+    }
 }
 
 fn even_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {

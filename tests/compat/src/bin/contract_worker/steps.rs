@@ -50,6 +50,7 @@ struct Code {
     submit: Option<String>,
     fail: bool,
     errors: Option<usize>,
+    snooze_group: Option<u64>,
     decline: bool,
     crash: Option<String>,
 }
@@ -215,6 +216,11 @@ impl Context {
         };
         if is_among_first || code.fail && !fs::exists("open")? {
             return Err(Broken.into());
+        }
+        if let Some(seconds) = code.snooze_group
+            && File::create_new(format!("{}.{name}.snoozed", self.job.id())).is_ok()
+        {
+            return Err(JobError::snooze_group(Duration::from_secs(seconds)));
         }
         if code.decline {
             return Err(JobError::permanent("declined", "the card was declined"));

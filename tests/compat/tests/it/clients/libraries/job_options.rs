@@ -139,8 +139,11 @@ fn new_job(job: &Value) -> Option<NewJob> {
     new.unique_key = read(&job["unique_key"])?;
     new.metadata = read(&job["metadata"])?.unwrap_or_default();
     new.group = read(&job["group"])?;
+    new.replace = read(&job["replace"])?.unwrap_or_default();
+    new.expires_seconds = read(&job["expires_seconds"])?;
     Some(new.unique_until(match job["unique_until"].as_str() {
-        None | Some("ended") => UniqueUntil::Ended,
+        None => return Some(new),
+        Some("ended") => UniqueUntil::Ended,
         Some("started") => UniqueUntil::Started,
         Some("failed") => UniqueUntil::Failed,
         Some(_) => return None,

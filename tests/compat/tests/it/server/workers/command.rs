@@ -78,6 +78,39 @@ fn the_exit_code_decides_the_outcome() -> Result<()> {
 }
 
 #[test]
+fn a_command_gets_the_group_and_the_times_of_its_job() -> Result<()> {
+    let server = server()?;
+    let job = json!({
+        "kind": "export",
+        "payload": 0,
+        "group": "acme",
+        "run_at": "2020-05-17T12:00:00.250Z",
+        "expires_seconds": 3_600,
+    });
+    server.rest().put("/jobs/exports/timed", job)?;
+    submit(&server, "plain", json!(0))?;
+
+    let script =
+        "echo $HOLDFAST_JOB_GROUP,$HOLDFAST_JOB_CREATED,$HOLDFAST_JOB_RUN_AT,$HOLDFAST_JOB_EXPIRES_AT";
+    let options = ["--until-empty", "--endpoint", &server.sqs_url()];
+    let output = run_to_end(&mut work(&options, script)?, LIMIT)?;
+    let printed = String::from_utf8(output.stdout)?;
+
+    for id in ["timed", "plain"] {
+        let job = show(&server, "exports", id)?;
+        let fields = ["group", "created", "run_at", "expires_at"];
+        let line = fields
+            .map(|field| job[field].as_str().unwrap_or_default())
+            .join(",");
+        ensure!(
+            printed.lines().any(|printed| printed == line),
+            "{line} in {printed}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn a_missing_command_stops_the_worker_and_costs_no_attempt() -> Result<()> {
     let server = server()?;
     submit(&server, "a", json!(0))?;
@@ -269,9 +302,12 @@ fn the_rust_snippets_of_the_readme_are_code_that_tests_run() -> Result<()> {
     let tested = [
         read("crates/holdfast-worker/examples/export.rs")?,
         read("crates/holdfast-worker/tests/it/main.rs")?,
+        read("crates/holdfast-worker/tests/it/tenants.rs")?,
         read("crates/holdfast-worker/tests/it/workflow_guide.rs")?,
         read("tests/compat/tests/it/server/workers/ledgers.rs")?,
+        read("tests/compat/tests/it/server/workers/queue_control.rs")?,
         read("tests/compat/tests/it/server/workers/results.rs")?,
+        read("tests/compat/tests/it/server/workers/tasks.rs")?,
     ];
     let tested = squeezed(&tested.concat());
     let readme = read("crates/holdfast-worker/README.md")?;

@@ -13,7 +13,7 @@ use super::harness::{LIMIT, client, drain, events, server, show, until};
 const DAY: Duration = Duration::from_secs(86_400);
 
 #[tokio::test]
-async fn a_delay_is_kept_or_refused_and_never_shortened() -> Result<()> {
+async fn a_delay_is_kept_up_to_seven_days() -> Result<()> {
     let server = server()?;
     let client = client(&server)?;
     for (kind, days) in [("retry", 1), ("retry", 8), ("snooze", 7), ("snooze", 8)] {
@@ -31,18 +31,18 @@ async fn a_delay_is_kept_or_refused_and_never_shortened() -> Result<()> {
     for (id, says) in [
         ("retry-1", "\"seconds\":86400"),
         ("snooze-7", "\"seconds\":604800"),
-        ("retry-8", "the limit is 604800 (7 days)"),
-        ("snooze-8", "invalid_delay"),
+        ("retry-8", "\"seconds\":604800"),
+        ("snooze-8", "\"seconds\":604800"),
     ] {
         let job = show(&server, "exports", id)?;
         ensure!(job.to_string().contains(says), "{job}");
     }
 
-    // Neither a waiting nor a quarantined job expires with the queue's retention of four days.
+    // A waiting job does not expire with the queue's retention of four days.
     server.advance(8 * DAY)?;
     drain(Worker::new(client, "exports").on_any(async |_, _| Ok(()))).await?;
     ensure!(show(&server, "exports", "snooze-7")?["state"] == "succeeded");
-    ensure!(show(&server, "exports", "retry-8")?["state"] == "quarantined");
+    ensure!(show(&server, "exports", "retry-8")?["state"] == "succeeded");
     Ok(())
 }
 
