@@ -6,10 +6,11 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use holdfast_worker::{Job, JobError, Steps};
+use jiff::Timestamp;
 use rustix::process::Signal;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -82,6 +83,10 @@ impl Program {
             .env("HOLDFAST_JOB_KIND", job.kind().unwrap_or_default())
             .env("HOLDFAST_JOB_PAYLOAD_VERSION", job.payload_version().to_string())
             .env("HOLDFAST_JOB_QUEUE", job.queue())
+            .env("HOLDFAST_JOB_GROUP", job.group().unwrap_or_default())
+            .env("HOLDFAST_JOB_CREATED", time_variable(job.created()))
+            .env("HOLDFAST_JOB_RUN_AT", time_variable(job.run_at()))
+            .env("HOLDFAST_JOB_EXPIRES_AT", time_variable(job.expires_at()))
             .env("HOLDFAST_JOB_MAX_ATTEMPTS", max_attempts.unwrap_or_default())
             .env(
                 "HOLDFAST_JOB_SCHEDULED_AT",
@@ -160,6 +165,12 @@ impl ExitCodes {
         let start = tail.ceil_char_boundary(tail.len().saturating_sub(STACK_BYTES_MAX));
         error.with_stack(&name, &tail[start..])
     }
+}
+
+/// Formats a time as the server does: in RFC 3339, with milliseconds. An absent time is empty.
+fn time_variable(time: Option<SystemTime>) -> String {
+    let time = time.and_then(|time| Timestamp::try_from(time).ok());
+    time.map(|time| format!("{time:.3}")).unwrap_or_default()
 }
 
 fn free_exit_code(text: &str) -> Result<i32, &'static str> {

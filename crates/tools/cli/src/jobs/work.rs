@@ -29,8 +29,10 @@ use crate::invocation::queue_arg::queue_name;
 
 const AFTER_HELP: &str = "\
 The command gets the payload on standard input, and HOLDFAST_JOB_ID, HOLDFAST_JOB_KEY (queue/id), HOLDFAST_JOB_ATTEMPT,
-HOLDFAST_JOB_MAX_ATTEMPTS, HOLDFAST_JOB_KIND, HOLDFAST_JOB_PAYLOAD_VERSION, HOLDFAST_JOB_QUEUE, HOLDFAST_JOB_METADATA (JSON)
-and HOLDFAST_JOB_SCHEDULED_AT in its environment. The file that HOLDFAST_JOB_STOPPING_FILE names exists once the worker is stopping.
+HOLDFAST_JOB_MAX_ATTEMPTS, HOLDFAST_JOB_KIND, HOLDFAST_JOB_PAYLOAD_VERSION, HOLDFAST_JOB_QUEUE, HOLDFAST_JOB_GROUP,
+HOLDFAST_JOB_METADATA (JSON), and the times HOLDFAST_JOB_CREATED, HOLDFAST_JOB_RUN_AT, HOLDFAST_JOB_EXPIRES_AT and
+HOLDFAST_JOB_SCHEDULED_AT (RFC 3339) in its environment. A variable is empty if the job lacks that value.
+The file that HOLDFAST_JOB_STOPPING_FILE names exists once the worker is stopping.
 Exit code 0 means success, 65 quarantines the job, and any other code retries it. The last line of standard error is stored as
 the error message, and its last 4 KiB as the stack. A job's own timeout, backoff and limit of attempts override those given here.
 
