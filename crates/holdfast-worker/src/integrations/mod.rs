@@ -4,6 +4,8 @@
 pub mod outbox;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod outbox_call;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod outbox_insert;
 #[cfg(feature = "postgres")]
 pub(crate) mod postgres;
 #[cfg(feature = "sqlite")]

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use types::{QueueName, WallTime};
 
 pub use super::outbox_call::Call;
+use super::outbox_insert::Insert;
 use crate::client::trace;
 use crate::values::error::Error;
 use crate::values::new_job::{NewJob, without_nulls};
@@ -22,7 +23,7 @@ const INSERT_CALL: &str = "insert into holdfast_outbox (queue, job_id, kind, pay
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EnqueueError<E> {
-    /// The job or call is not valid.
+    /// The job or call is not valid, or conflicts with a row of the table.
     #[error(transparent)]
     Job(Error),
     /// The insert failed.
@@ -32,6 +33,9 @@ pub enum EnqueueError<E> {
 
 /// Adds a job to the outbox in PostgreSQL, without committing. Returns false if the table already has a row with this
 /// queue and id.
+///
+/// If that row has another kind, version or payload, the error's code is `job_conflict`, and the transaction stays usable.
+/// If the role cannot read the row, the job is stored for the server to compare.
 #[cfg(feature = "postgres")]
 pub async fn enqueue_postgres(
     transaction: &impl tokio_postgres::GenericClient,
@@ -41,70 +45,28 @@ pub async fn enqueue_postgres(
     let values = "$1, $2, $3, $4, $5, $6::integer,
         coalesce($7::timestamptz, clock_timestamp() + $8::bigint * interval '1 second')";
     let (sql, values) = statement(values, "$9", queue, job).map_err(EnqueueError::Job)?;
-    let inserted = insert_postgres(transaction, &sql, &values).await;
-    inserted.map_err(EnqueueError::Database)
+    Insert::for_job(sql, values, job)
+        .run_on_postgres(transaction)
+        .await
 }
 
 /// Adds a signal, message or cancel to the outbox in PostgreSQL, without committing. Returns false if the table already
-/// has this call with the same [id](Call::id).
+/// has this call with the same [id](Call::id). Another value is a conflict, as in [`enqueue_postgres`].
 #[cfg(feature = "postgres")]
 pub async fn enqueue_call_postgres(
     transaction: &impl tokio_postgres::GenericClient,
     queue: &str,
     call: &Call,
 ) -> Result<bool, EnqueueError<tokio_postgres::Error>> {
-    let values = call.row(queue).map_err(EnqueueError::Job)?.map(Some);
+    let values = call.row(queue).map_err(EnqueueError::Job)?;
     let sql = format!("{INSERT_CALL} values ($1, $2, $3, $4) on conflict do nothing");
-    let inserted = insert_postgres(transaction, &sql, &values).await;
-    inserted.map_err(EnqueueError::Database)
-}
-
-/// Runs an insert whose `values` start with the queue, the job id and the kind. Returns false for a true repeat.
-#[cfg(feature = "postgres")]
-async fn insert_postgres(
-    transaction: &impl tokio_postgres::GenericClient,
-    sql: &str,
-    values: &[Option<String>],
-) -> Result<bool, tokio_postgres::Error> {
-    use tokio_postgres::types::Type;
-
-    let sql = format!("{sql} returning 1");
-    let parameters: Vec<_> = values.iter().map(|value| (value as _, Type::TEXT)).collect();
-    if !transaction.query_typed(&sql, &parameters).await?.is_empty() {
-        return Ok(true);
-    }
-
-    // Naming the conflict's columns would need the privilege `select`. Without them, a clash of `id` is ignored too.
-    transaction.query_typed(&repeat_check(&values[..3]), &[]).await?;
-    Ok(false)
-}
-
-/// Returns a statement that fails unless the table has a row with this queue and job id. It needs only the privilege
-/// `insert`, because it inserts again and inspects the violated index. It changes nothing.
-#[cfg(feature = "postgres")]
-fn repeat_check(key: &[Option<String>]) -> String {
-    // A `do` block takes no parameters, and hexadecimal text needs no quoting.
-    let literal = |text: &String| format!("convert_from(decode('{}', 'hex'), 'UTF8')", hex::encode(text));
-    let key = key.iter().flatten().map(literal).collect::<Vec<_>>().join(", ");
-
-    format!(
-        "do $$ declare index_schema text; index_name text;
-        begin
-          begin
-            insert into holdfast_outbox (queue, job_id, kind, payload) values ({key}, 'null');
-          exception when unique_violation then
-            get stacked diagnostics index_schema = schema_name, index_name = constraint_name;
-            if strpos(pg_get_indexdef(to_regclass(quote_ident(index_schema) || '.' || quote_ident(index_name))), 'job_id') > 0 then
-              return;
-            end if;
-          end;
-          raise 'the outbox did not store the row, because the sequence of its ids is behind (try: holdfast outbox init)';
-        end $$"
-    )
+    Insert::for_call(sql, values).run_on_postgres(transaction).await
 }
 
 /// Adds a job to the outbox in SQLite, without committing. Returns false if the table already has a row with this queue
 /// and id.
+///
+/// If that row has another kind, version or payload, the error's code is `job_conflict`, and the transaction stays usable.
 #[cfg(feature = "sqlite")]
 pub fn enqueue_sqlite(
     transaction: &rusqlite::Connection,
@@ -114,12 +76,11 @@ pub fn enqueue_sqlite(
     let values = "?1, ?2, ?3, ?4, ?5, cast(?6 as integer),
         coalesce(?7, strftime('%Y-%m-%dT%H:%M:%fZ', 'now', '+' || ?8 || ' seconds'))";
     let (sql, values) = statement(values, "?9", queue, job).map_err(EnqueueError::Job)?;
-    let rows = transaction.execute(&sql, rusqlite::params_from_iter(values));
-    Ok(rows.map_err(EnqueueError::Database)? == 1)
+    Insert::for_job(sql, values, job).run_on_sqlite(transaction)
 }
 
 /// Adds a signal, message or cancel to the outbox in SQLite, without committing. Returns false if the table already has
-/// this call with the same [id](Call::id).
+/// this call with the same [id](Call::id). Another value is a conflict, as in [`enqueue_sqlite`].
 #[cfg(feature = "sqlite")]
 pub fn enqueue_call_sqlite(
     transaction: &rusqlite::Connection,
@@ -128,8 +89,7 @@ pub fn enqueue_call_sqlite(
 ) -> Result<bool, EnqueueError<rusqlite::Error>> {
     let values = call.row(queue).map_err(EnqueueError::Job)?;
     let sql = format!("{INSERT_CALL} values (?1, ?2, ?3, ?4) on conflict do nothing");
-    let rows = transaction.execute(&sql, rusqlite::params_from_iter(values));
-    Ok(rows.map_err(EnqueueError::Database)? == 1)
+    Insert::for_call(sql, values).run_on_sqlite(transaction)
 }
 
 /// Returns the insert statement and its parameters. The column `options` is named only if the job needs it, because
@@ -198,8 +158,8 @@ fn check(queue: &QueueName, job: &NewJob, column: &Value) -> Result<(), InvalidO
         backoff: job.backoff.map(Into::into),
         unique_key: job.unique_key.as_deref(),
         unique_until: column["unique_until"].as_str(),
-        replace: None,
-        expires_seconds: None,
+        replace: job.replace.then_some(true),
+        expires_seconds: job.expires_seconds,
         metadata: Some(&job.metadata),
         // On a FIFO queue, the dispatcher uses the job id as the group of a row that has no group.
         group: job.group.as_deref().or(queue.is_fifo().then_some(&job.id)),

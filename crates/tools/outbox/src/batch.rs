@@ -2,7 +2,7 @@
 //!
 //! The server accepts or rejects each job of a call separately. If two rows with the same order key were in one call,
 //! the server could reject the first and accept the second, which would break their order. So a call has at most one
-//! row of each key.
+//! row of each key. The same holds for rows that replace the holder of one unique key, whose last payload must win.
 
 use std::collections::BTreeSet;
 
@@ -13,17 +13,25 @@ pub(crate) const CALL_BYTES_MAX: usize = 1 << 20;
 const OVERHEAD_BYTES: usize = 1024;
 
 /// Removes the next batch from `rows`: the first row regardless of size, plus further rows for the same queue that fit
-/// the size limit and have distinct order keys.
+/// the size limit and have distinct keys.
 pub(crate) fn take(rows: &mut Vec<Row>, bytes_max: usize) -> Vec<Row> {
     let queue = rows.first().map(|row| row.queue.clone());
-    let mut keys = BTreeSet::new();
+    let mut order_keys = BTreeSet::new();
+    let mut replaced_keys = BTreeSet::new();
     let mut bytes = 0;
 
     let fits = |row: &mut Row| {
-        if queue.as_ref() != Some(&row.queue)
-            || bytes > bytes_max
-            || row.order_key.clone().is_some_and(|key| !keys.insert(key))
-        {
+        if queue.as_ref() != Some(&row.queue) || bytes > bytes_max {
+            return false;
+        }
+
+        // Both keys are recorded, because a row that waits for one key holds back the later rows of its other key.
+        let follows_order = row.order_key.clone().is_some_and(|key| !order_keys.insert(key));
+        let follows_replacement = row
+            .replaced_key
+            .clone()
+            .is_some_and(|key| !replaced_keys.insert(key));
+        if follows_order || follows_replacement {
             return false;
         }
 
@@ -68,6 +76,32 @@ mod tests {
             &[a, a, ("other", Some("b"), "1"), b, free, free, b],
             &[&[1, 4, 5, 6], &[2, 7], &[3]],
         );
+    }
+
+    #[test]
+    fn a_row_that_waits_for_one_key_holds_back_its_other_key() {
+        let keys = [
+            (None, Some("k")),
+            (Some("a"), Some("k")),
+            (Some("a"), Some("l")),
+            (None, Some("l")),
+            (None, Some("m")),
+        ];
+        let rows = keys
+            .into_iter()
+            .zip(1..)
+            .map(|((order_key, replaced_key), id)| Row {
+                id,
+                order_key: order_key.map(str::to_owned),
+                replaced_key: replaced_key.map(str::to_owned),
+                ..Row::default()
+            });
+        let mut rows: Vec<_> = rows.collect();
+
+        for ids in [&[1, 5][..], &[2], &[3], &[4]] {
+            let batch = take(&mut rows, CALL_BYTES_MAX);
+            assert_eq!(batch.iter().map(|row| row.id).collect::<Vec<_>>(), ids);
+        }
     }
 
     #[test]

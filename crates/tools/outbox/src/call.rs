@@ -60,7 +60,7 @@ impl<'a> Call<'a> {
             return Err((INVALID, "A call cannot have order_key, run_at or options."));
         }
 
-        let (job_id, action) = parse_path(&row.job_id).ok_or((INVALID, PATH_RULE))?;
+        let (job_id, action) = parse_path(row.submitted_id()).ok_or((INVALID, PATH_RULE))?;
 
         let payload = row.payload.as_deref();
         let Some(payload) = payload.filter(|text| text.len() <= PAYLOAD_BYTES_MAX) else {

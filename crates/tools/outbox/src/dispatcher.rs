@@ -277,8 +277,8 @@ impl Dispatcher {
         let paused = self.paused.keys().map(String::as_str).filter(is_paused);
         self.delayed.forget_old(now);
 
-        let skipped = paused.chain(self.delayed.scopes(now)).collect();
-        let rows = outbox.pending(skipped).await?;
+        let skipped: Vec<_> = paused.chain(self.delayed.scopes(now)).collect();
+        let (rows, _turn) = outbox.pending_in_turn(&skipped).await?;
         if rows.is_empty() {
             return Ok(None);
         }
@@ -418,7 +418,7 @@ impl Dispatcher {
 
     fn accept(&mut self, round: &mut Round, row: &Row, answer: Option<AcceptedJob>) {
         round.published.push(row.id);
-        if let Some(holder) = answer.filter(|job| job.blocks(&row.job_id)) {
+        if let Some(holder) = answer.filter(|job| job.blocks(row.submitted_id())) {
             self.events.push(Event::KeyHeld {
                 queue: row.queue.clone(),
                 job_id: row.job_id.clone(),

@@ -14,7 +14,8 @@ pub enum Event {
         job_id: String,
         code: String,
     },
-    /// A row counts as published but added no job, because a quarantined job holds its unique key.
+    /// A row counts as published but added no job, because a quarantined job with `unique_until=ended` holds its unique
+    /// key.
     KeyHeld {
         queue: String,
         job_id: String,
@@ -61,8 +62,8 @@ impl fmt::Display for Event {
                 holder,
             } => write!(
                 f,
-                "warning: {queue}/{job_id} was not added, because the quarantined job {holder} holds its unique key; \
-                 replay or discard that job, or set unique_until"
+                "warning: {queue}/{job_id} was not added, because the quarantined job {holder} holds its unique key \
+                 with unique_until=ended; replay that job, or discard it and publish the row again with `holdfast outbox replay`"
             ),
             Self::QueueFailed { queue, reason } => {
                 write!(f, "cannot publish to {queue:?}, will retry: {reason}")

@@ -14,6 +14,9 @@ use crate::error::Error;
 /// Maximum stored size of a payload that is read at all. In a UTF-16 database, text takes up to twice as many bytes as
 /// in UTF-8.
 pub(crate) const STORED_BYTES_MAX: usize = 2 * PAYLOAD_BYTES_MAX;
+/// The separator after which the rest of the column `job_id` only makes a row unique. The table has one row for each
+/// `job_id`, so a further submission of an id needs such a suffix. No valid id has a space.
+pub(crate) const AGAIN: &str = " again:";
 /// The error message for a row with an unknown option.
 static KNOWN_OPTIONS: LazyLock<String> = LazyLock::new(|| {
     let mut names: Vec<_> = option_names().collect();
@@ -53,6 +56,9 @@ pub(crate) struct Row {
     /// The reason that the row could not be read as stored, if any.
     #[serde(skip)]
     pub(crate) defect: Option<String>,
+    /// The unique key, if the row has the option `replace`.
+    #[serde(skip)]
+    pub(crate) replaced_key: Option<String>,
 }
 
 impl Row {
@@ -75,10 +81,17 @@ impl Row {
             }
         }
 
+        let row: Self = cells.parse()?;
         Ok(Self {
             defect,
-            ..cells.parse()?
+            replaced_key: row.options.as_deref().and_then(replaced_key),
+            ..row
         })
+    }
+
+    /// Returns the column `job_id` without any suffix that begins with [`AGAIN`].
+    pub(crate) fn submitted_id(&self) -> &str {
+        self.job_id.split_once(AGAIN).map_or(&self.job_id, |(id, _)| id)
     }
 
     /// Returns the job to submit, or the error code and message if the row is invalid.
@@ -100,7 +113,7 @@ impl Row {
         let version = u32::deserialize(&self.payload_version);
         let version = version.map_err(|_| ("invalid", "payload_version must be a positive integer."))?;
         let columns: Submission<'_> = Submission {
-            id: Some(self.job_id.as_str().into()),
+            id: Some(self.submitted_id().into()),
             kind: Some(self.kind.as_str().into()),
             body: Some(body.into()),
             payload_version: Some(version),
@@ -122,7 +135,11 @@ impl Row {
         // A FIFO queue needs a group. A row with neither an order key nor a group depends on no other row, so the job
         // id becomes its group.
         if self.queue.ends_with(".fifo") && (self.order_key.is_some() || job["group"].is_null()) {
-            job["group"] = self.order_key.as_ref().unwrap_or(&self.job_id).as_str().into();
+            job["group"] = self
+                .order_key
+                .as_deref()
+                .unwrap_or_else(|| self.submitted_id())
+                .into();
         }
         Ok(job)
     }
@@ -148,4 +165,16 @@ impl Row {
     pub(crate) fn shares_order_with(&self, other: &Self) -> bool {
         self.order_key.is_some() && self.order_key == other.order_key && self.queue == other.queue
     }
+}
+
+/// Returns the unique key in the column `options`, if the options include `replace`.
+pub(crate) fn replaced_key(options: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Replacing {
+        replace: bool,
+        unique_key: String,
+    }
+
+    let options: Replacing = serde_json::from_str(options).ok()?;
+    options.replace.then_some(options.unique_key)
 }

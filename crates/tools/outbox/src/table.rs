@@ -1,6 +1,7 @@
 //! The table `holdfast_outbox`, with every statement that reads or changes it.
 
 mod legacy;
+mod replacing;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +18,7 @@ use crate::cells::Cells;
 use crate::database::{Connection, Database};
 use crate::dialect::Dialect;
 use crate::error::Error;
-use crate::row::{OPTIONS_BYTES_MAX, Row, STORED_BYTES_MAX};
+use crate::row::{AGAIN, OPTIONS_BYTES_MAX, Row, STORED_BYTES_MAX};
 use crate::row_security::{self, Command};
 use crate::sequence::{self, SequenceProblem};
 
@@ -71,15 +72,15 @@ pub struct Entry {
 /// A change that an operator can make to rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// Makes refused rows pending again.
+    /// Makes refused rows pending again. A row whose job a later row has replaced counts as published instead.
     Retry,
     /// Deletes refused rows, and optionally pending ones.
     Drop { pending: bool },
-    /// Makes recently published rows pending again.
+    /// Makes recently published rows pending again, except those whose jobs later rows have replaced.
     Replay { since: Duration },
 }
 
-/// A filter that narrows a change to a queue, a job with its calls, or one call. The default selects all rows.
+/// A filter that narrows a change to a queue, a job with its repeats and calls, or one row. The default selects all rows.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct Selection<'a> {
     pub queue: Option<&'a str>,
@@ -230,18 +231,26 @@ impl Outbox {
 
     /// Counts the rows that a change would affect.
     pub async fn count(&self, change: Change, rows: Selection<'_>) -> Result<u64, Error> {
-        let sql = format!(
-            "select count(*) from holdfast_outbox where {}",
-            self.affected_by(change)
-        );
+        let affected = self.affected_by(change).await?;
+        let sql = format!("select count(*) from holdfast_outbox where {affected}");
         let (count,) = self.one(&sql, &[rows.queue, rows.job_id]).await?;
         Ok(count)
     }
 
     /// Makes a change, and returns the number of rows affected.
     pub async fn apply(&self, change: Change, rows: Selection<'_>) -> Result<u64, Error> {
-        let sql = format!("{} where {}", action(change), self.affected_by(change));
-        self.connection.execute(&sql, &[rows.queue, rows.job_id]).await
+        let affected = self.affected_by(change).await?;
+        let parameters = [rows.queue, rows.job_id];
+
+        let mut skipped = 0;
+        if change == Change::Retry {
+            let is_replaced = self.is_replaced().await?;
+            let sql = format!("{} where {affected} and {is_replaced}", self.publishing());
+            skipped = self.connection.execute(&sql, &parameters).await?;
+        }
+
+        let sql = format!("{} where {affected}", action(change));
+        Ok(skipped + self.connection.execute(&sql, &parameters).await?)
     }
 
     /// Begins a dispatch round, which [`Self::commit`] ends. On PostgreSQL, returns false if another dispatcher holds
@@ -270,7 +279,7 @@ impl Outbox {
 
     /// Returns the next rows to publish, leaving out the `paused` queues and scopes of delayed calls. It runs inside a
     /// round.
-    pub(crate) async fn pending(&self, paused: Vec<&str>) -> Result<Vec<Row>, Error> {
+    async fn pending(&self, paused: &[&str]) -> Result<Vec<Row>, Error> {
         let paused = Value::from(paused).to_string();
         let mut rows = self.read_pending(&paused).await?;
 
@@ -402,12 +411,17 @@ impl Outbox {
             return Ok(0);
         }
         let ids = joined(ids);
-        let now = self.dialect.now();
         let sql = format!(
-            "update holdfast_outbox set published_at = {now}, refused_at = null, refusal = null
-            where id in ({ids}) and published_at is null"
+            "{} where id in ({ids}) and published_at is null",
+            self.publishing()
         );
         self.connection.execute(&sql, &[]).await
+    }
+
+    /// Returns a statement that marks rows as published, without its condition.
+    fn publishing(&self) -> String {
+        let now = self.dialect.now();
+        format!("update holdfast_outbox set published_at = {now}, refused_at = null, refusal = null")
     }
 
     /// Fails if any of these rows is still pending after being marked. Such a row would be published again forever.
@@ -448,15 +462,27 @@ impl Outbox {
         Ok(count > 0 && self.connection.execute(&format!("delete {expired}"), &[]).await? > 0)
     }
 
-    fn affected_by(&self, change: Change) -> String {
+    async fn affected_by(&self, change: Change) -> Result<String, Error> {
         let state = match change {
             Change::Retry | Change::Drop { pending: false } => REFUSED.to_owned(),
             Change::Drop { pending: true } => "published_at is null".to_owned(),
-            Change::Replay { since } => format!("published_at >= {}", self.dialect.ago(since)),
+            Change::Replay { since } => {
+                let is_replaced = self.is_replaced().await?;
+                format!(
+                    "published_at >= {} and not {is_replaced}",
+                    self.dialect.ago(since)
+                )
+            }
         };
 
         let is_its_call = format!("{} and {} = $2", is_call(), self.dialect.first_segment("job_id"));
-        format!("{state} and ($1 is null or queue = $1) and ($2 is null or job_id = $2 or ({is_its_call}))")
+        let is_its_repeat = format!(
+            "substr(job_id, 1, length($2) + {}) = $2 || '{AGAIN}'",
+            AGAIN.len()
+        );
+        Ok(format!(
+            "{state} and ($1 is null or queue = $1) and ($2 is null or job_id = $2 or {is_its_repeat} or ({is_its_call}))"
+        ))
     }
 
     async fn entries(&self, clause: &str) -> Result<Vec<Entry>, Error> {

@@ -78,7 +78,7 @@ impl Setup {
     }
 
     /// Adds a job with the Rust library, in a transaction that commits or not.
-    fn enqueue(&self, queue: &str, job: &NewJob, commits: bool) -> Result<bool> {
+    pub(super) fn enqueue(&self, queue: &str, job: &NewJob, commits: bool) -> Result<bool> {
         let Some(postgres) = &self.postgres else {
             let mut connection = self.sqlite()?;
             let transaction = connection.transaction()?;
@@ -133,7 +133,7 @@ impl Setup {
     }
 
     /// Runs all jobs of a queue, and returns their ids in order of delivery.
-    fn drain(&self, queue: &str) -> Result<Vec<String>> {
+    pub(super) fn drain(&self, queue: &str) -> Result<Vec<String>> {
         let mut ids = Vec::new();
         loop {
             let claimed = self
@@ -165,6 +165,7 @@ fn all_scenarios(mut setup: Setup) -> Result<()> {
     a_missing_or_forbidden_queue_holds_up_no_other(&setup).context("missing queue")?;
     large_rows_are_split_or_refused(&setup).context("large rows")?;
     options_reach_the_job_once_the_table_has_them(&setup).context("options")?;
+    super::repeats::all_scenarios(&setup).context("repeats")?;
     it_outlasts_the_server(&mut setup).context("server outage")?;
     published_rows_are_replayed_and_pruned(&setup).context("replay")
 }

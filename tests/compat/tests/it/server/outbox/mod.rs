@@ -3,3 +3,4 @@
 mod calls;
 pub(crate) mod databases;
 pub(crate) mod dispatcher;
+mod repeats;

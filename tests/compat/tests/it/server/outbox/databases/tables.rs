@@ -260,6 +260,10 @@ fn a_sequence_that_is_behind_loses_no_job_and_init_advances_it() -> Result<()> {
         ensure!(enqueue(id)?);
     }
     ensure!(!enqueue("a")?);
+    assert_eq!(
+        table.sql("select count(*) from holdfast_outbox where job_id like 'a again:%'")?,
+        "1"
+    );
     table.sql("alter table holdfast_outbox alter column id restart")?;
     let error = enqueue("e").err().context("the job was lost")?;
     ensure!(format!("{error:?}").contains("holdfast outbox init"), "{error:?}");
