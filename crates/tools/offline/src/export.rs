@@ -16,12 +16,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{DecryptError, Encryption, Keyring, QueueLoss};
 use clap::ArgMatches;
 use cli::Progress;
-use cli::transfer::{SavedQueue, export_saved};
+use cli::transfer::{ExportedJob, JobFacts, SavedMessage, SavedQueue, export_saved};
 use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{Content, MessageView, Operations, Partition, PayloadId, PeekOptions};
 use serde_json::{Value, json};
 use topics::{Recipient, TopicOptions};
-use types::{LogIndex, QueueId, QueueKey, Sequence};
+use types::{LogIndex, QueueId, QueueKey, Sequence, WallTime};
 
 use crate::backups::choice::chosen;
 use crate::backups::damage::{DamageReport, lost_bodies, name_of};
@@ -42,6 +42,8 @@ struct FoundQueue<'a> {
     part: &'a Part,
     key: QueueKey,
     messages: Vec<MessageView>,
+    /// The state of the queue's partition, which has the options of the jobs.
+    state: Partition,
     /// The administrative records (`Operations`) of the first partition and of the queue's partition. Either may hold
     /// the data keys that encrypt message contents.
     operations: [Operations; 2],
@@ -68,7 +70,13 @@ pub fn run_transfer(name: &str, matches: &ArgMatches) -> ExitCode {
 fn messages(
     asked: &SavedQueue<'_>,
     matches: &ArgMatches,
-) -> Result<(impl ExactSizeIterator<Item = io::Result<Value>> + use<>, u64), Failure> {
+) -> Result<
+    (
+        impl ExactSizeIterator<Item = io::Result<SavedMessage>> + use<>,
+        u64,
+    ),
+    Failure,
+> {
     let scope = Scope {
         account: asked.account,
         queue: Some(asked.name),
@@ -81,18 +89,19 @@ fn messages(
     let spool = Spool::fill(&stored, &found, asked, matches.get_flag("json"))?;
 
     let name = found.key.name;
+    let state = found.state;
     let topics = TopicOptions::default();
     let documents = found.messages.into_iter().map(move |message| {
+        // A worker gets a published job without the envelope.
+        let job = job_of(&state, &message);
         let recipient = Recipient {
             queue: &name,
             base: ENVELOPE_BASE,
-            is_raw: false,
+            is_raw: job.is_some(),
         };
         let shown = topics.shown(&spool.read(&message)?, message.via, message.payload, recipient);
-        Ok(document(
-            &message,
-            &Content::decode(&shown).map_err(io::Error::other)?,
-        ))
+        let document = document(&message, &Content::decode(&shown).map_err(io::Error::other)?);
+        Ok(SavedMessage { document, job })
     });
     Ok((documents, dropped))
 }
@@ -145,19 +154,24 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
                 && home(key.tenant) == part.partition
         };
         let queues = state.queues().filter(|queue| is_asked(queue.key()));
-        let queues: Vec<_> = queues.map(|queue| (queue.id(), queue.key().clone())).collect();
-        for (id, key) in queues {
-            if let Some(other) = &found {
-                let one = other.key.tenant;
-                let other = key.tenant;
-                let cause = format!("accounts {one} and {other} both have a queue of this name");
-                return Err(refuse(Failure::USAGE, cause, "choose one with --tenant"));
-            }
+        let mut queues: Vec<_> = queues.map(|queue| (queue.id(), queue.key().clone())).collect();
+
+        let keys = found
+            .iter()
+            .map(|found| &found.key)
+            .chain(queues.iter().map(|(_, key)| key));
+        if let [one, other, ..] = keys.map(|key| key.tenant).collect::<Vec<_>>()[..] {
+            let cause = format!("accounts {one} and {other} both have a queue of this name");
+            return Err(refuse(Failure::USAGE, cause, "choose one with --tenant"));
+        }
+
+        if let Some((id, key)) = queues.pop() {
             found = Some(FoundQueue {
                 part,
                 key,
                 messages: in_order(&mut state, id, asked.limit),
                 operations: [operations.clone(), state.operations().clone()],
+                state,
             });
         }
     }
@@ -213,6 +227,38 @@ fn in_order(state: &mut Partition, id: QueueId, limit: Option<u64>) -> Vec<Messa
     state
         .snapshot()
         .messages(id, PeekOptions::after(Sequence(0), max as usize))
+}
+
+/// Returns the job that a message carries, whether in the job's own queue or in a dead-letter queue.
+fn job_of(state: &Partition, message: &MessageView) -> Option<ExportedJob> {
+    if !message.is_job {
+        return None;
+    }
+
+    let ledger = state.ledger();
+    let (row, _) = ledger.at(message.slot)?;
+    let job = ledger.with_totals(ledger.read(row).job);
+
+    let workflow = job.workflow();
+    let totals = workflow.and_then(|workflow| workflow.totals);
+    let has_workflow = totals.is_some_and(|totals| totals.count() > 0)
+        || job.unread_messages() > 0
+        || job.awaited().is_some()
+        || !job.waits().is_empty()
+        || !job.steps().is_empty()
+        || job.has_due_undos();
+
+    let wait = job.current_wait(None, WallTime::default());
+    Some(ExportedJob::from(JobFacts {
+        options: job.extras().into(),
+        max_attempts: job.has_own_max_attempts().then_some(job.max_attempts),
+        run_at: job.spec.run_at,
+        delayed_until: wait.and_then(|wait| wait.until),
+        expires_at: job.extras().expiry.map(|expiry| expiry.wall),
+        events: job.timeline().iter().map(|event| event.kind.name()).collect(),
+        has_workflow,
+        has_parent: workflow.is_some_and(|workflow| workflow.parent.is_some()),
+    }))
 }
 
 impl Spool {

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
+use super::jobs::record::Record;
 use super::records::RECORD_BYTES_MAX;
 use crate::connection::member::read_object;
 use crate::connection::sqs_message::SqsMessage;
@@ -64,12 +65,12 @@ impl Archive {
 
     /// Writes the messages that are not in the file yet, and returns how many were written. If `is_durable` is set,
     /// syncs the file before returning.
-    pub(super) fn add(&mut self, messages: &[SqsMessage], is_durable: bool) -> io::Result<u64> {
+    pub(super) fn add(&mut self, records: &[Record], is_durable: bool) -> io::Result<u64> {
         let mut lines = String::new();
         let mut count = 0;
-        for message in messages {
-            if self.ids.insert(message.message_id.text().to_owned()) {
-                lines += &format!("{}\n", json!(message));
+        for record in records {
+            if self.ids.insert(record.message.message_id.text().to_owned()) {
+                lines += &format!("{}\n", json!(record));
                 count += 1;
             }
         }
@@ -211,8 +212,9 @@ mod tests {
     fn a_file_goes_on_after_its_last_whole_message() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("m.jsonl");
-        let message = |id: &str| -> SqsMessage {
-            read_object(json!({ "MessageId": id, "Body": "b", "ReceiptHandle": "h" }))
+        let message = |id: &str| Record {
+            message: read_object(json!({ "MessageId": id, "Body": "b", "ReceiptHandle": "h" })),
+            job: None,
         };
         Archive::open(&path, false)
             .unwrap()

@@ -33,7 +33,7 @@ pub(super) struct Move {
     /// Maximum rate [default: as fast as possible].
     #[arg(long, value_name = "N/s", value_parser = rate)]
     pub(super) rate: Option<u64>,
-    /// Skips the confirmation, and moves quarantined jobs as plain messages.
+    /// Skips the confirmation, and also moves jobs that would lose their options.
     #[arg(long)]
     pub(super) yes: bool,
     #[command(flatten)]

@@ -6,10 +6,13 @@ use super::admin_queue::AdminQueue;
 use super::archive::{self, cannot_export, shown};
 use super::arguments::Export;
 use super::draft::Draft;
+use super::jobs::exported::Obstacles;
+use super::jobs::record::Record;
 use super::outcome::Outcome;
 use super::sender::{Queue, Sender};
 use crate::backup::reserve::reserve_at;
 use crate::connection::access::Target;
+use crate::connection::member::read_object;
 use crate::connection::operator::Operator;
 use crate::connection::session::account_of;
 use crate::display::output::counted;
@@ -50,7 +53,7 @@ pub(super) fn connect(
 
 pub(super) fn run(
     arguments: &Export,
-    sender: &Sender,
+    sender: &mut Sender,
     source: &AdminQueue,
     counts: &Queue,
 ) -> Result<Outcome, Failure> {
@@ -79,22 +82,34 @@ pub(super) fn run(
     };
 
     let unwritten = |error| cannot_export(to, &error);
+    let unfinished = |failure: Failure| Failure {
+        what: format!("the export of {queue} did not finish: {}", failure.what),
+        hint: "run the command again; no message was changed".to_owned(),
+        ..failure
+    };
+
     let mut draft = Draft::open(to, arguments.append, reserve).map_err(unwritten)?;
     let progress = Progress::new("exporting", total, arguments.common.json);
     let mut written = 0;
     let mut unreadable = 0;
+    let mut obstacles = Obstacles::default();
 
     while let Some(filter) = filters.front_mut() {
         let page = sender
             .check_interrupt()
             .and_then(|()| sender.with_retries(|| source.export_page(filter)));
-        let page = page.map_err(|failure| Failure {
-            what: format!("the export of {queue} did not finish: {}", failure.what),
-            hint: "run the command again; no message was changed".to_owned(),
-            ..failure
-        })?;
+        let page = page.map_err(unfinished)?;
 
-        written += draft.add(&page.messages, limit - written).map_err(unwritten)?;
+        for message in page.messages {
+            if written == limit {
+                break;
+            }
+
+            sender.check_interrupt().map_err(unfinished)?;
+            let record = Record::fetch(sender, counts, read_object(message)).map_err(unfinished)?;
+            record.note_obstacle(&mut obstacles);
+            written += u64::from(draft.add(&record).map_err(unwritten)?);
+        }
         unreadable += page.unreadable;
         progress.set_done(written);
 
@@ -114,14 +129,18 @@ pub(super) fn run(
             "received": false, "left_visible": counts.visible, "left_hidden": counts.hidden,
         }),
         text: what("wrote", written) + "\n",
-        failure: (unreadable > 0).then(|| {
-            let what = format!("the export is missing {}", counted(unreadable, "message"));
-            Failure::new(
-                Kind::Partial,
-                what,
-                "the server cannot read their contents",
-                "check the server: holdfast doctor",
-            )
-        }),
+        failure: missing(unreadable).or_else(|| obstacles.into_written()),
+    })
+}
+
+/// Returns the failure of an export that lacks `unreadable` messages.
+fn missing(unreadable: u64) -> Option<Failure> {
+    (unreadable > 0).then(|| {
+        Failure::new(
+            Kind::Partial,
+            format!("the export is missing {}", counted(unreadable, "message")),
+            "the server cannot read their contents",
+            "check the server: holdfast doctor",
+        )
     })
 }

@@ -9,12 +9,11 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use ::backup::Reserve;
-use serde_json::Value;
+use serde_json::json;
 use tempfile::TempPath;
 
 use super::archive::{folder, is_stdout, open_file, stdout};
-use crate::connection::member::read_object;
-use crate::connection::sqs_message::SqsMessage;
+use super::jobs::record::Record;
 use crate::display::terminal::escape_lines;
 
 const LINE_END: &str = "}\n";
@@ -27,6 +26,7 @@ pub(super) struct Draft {
     known: HashSet<String>,
     /// The free space that must remain, if a server has its data on the same file system.
     reserve: Option<Reserve>,
+    is_terminal: bool,
     has_open_line: bool,
     is_finished: bool,
 }
@@ -47,6 +47,7 @@ impl Draft {
         };
 
         Ok(Self {
+            is_terminal: file.is_terminal(),
             file,
             names,
             known,
@@ -56,37 +57,31 @@ impl Draft {
         })
     }
 
-    /// Writes at most `max` of the messages that are not in the file yet, and returns the number written.
-    pub(super) fn add(&mut self, messages: &[Value], max: u64) -> io::Result<u64> {
-        let is_terminal = self.file.is_terminal();
-        let mut count = 0;
-        for message in messages {
-            if count == max || self.has(message) {
-                continue;
-            }
-
-            // Write each message separately and without its closing `}` and newline, so that an interrupted output
-            // never ends with a complete line. One write for several messages could be cut exactly between two lines.
-            let mut text = format!("{}{message}", if self.has_open_line { LINE_END } else { "" });
-            text.pop();
-            if is_terminal {
-                text = escape_lines(&text).into_owned();
-            }
-
-            if let Some(reserve) = self.reserve {
-                reserve.check(&self.file, text.len())?;
-            }
-
-            self.has_open_line = true;
-            self.file.write_all(text.as_bytes())?;
-            count += 1;
+    /// Writes a record unless the file has its message, and returns whether it was written.
+    pub(super) fn add(&mut self, record: &Record) -> io::Result<bool> {
+        if self.known.contains(record.message.message_id.text()) {
+            return Ok(false);
         }
-        Ok(count)
-    }
 
-    fn has(&self, message: &Value) -> bool {
-        let message = || read_object::<SqsMessage>(message.clone());
-        !self.known.is_empty() && self.known.contains(message().message_id.text())
+        // Write each message separately and without its closing `}` and newline, so that an interrupted output never
+        // ends with a complete line. One write for several messages could be cut exactly between two lines.
+        let mut text = format!(
+            "{}{}",
+            if self.has_open_line { LINE_END } else { "" },
+            json!(record)
+        );
+        text.pop();
+        if self.is_terminal {
+            text = escape_lines(&text).into_owned();
+        }
+
+        if let Some(reserve) = self.reserve {
+            reserve.check(&self.file, text.len())?;
+        }
+
+        self.has_open_line = true;
+        self.file.write_all(text.as_bytes())?;
+        Ok(true)
     }
 
     pub(super) fn finish(mut self) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! `holdfast export`: writes messages to a file. With `--delete`, a message is deleted only after it is synced to disk.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::json;
 
@@ -8,6 +8,8 @@ use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
 use super::delayed::DelayedMessages;
 use super::download;
+use super::jobs::exported::Obstacles;
+use super::jobs::record::Record;
 use super::outcome::Outcome;
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};
 use crate::connection::member::Member;
@@ -31,6 +33,9 @@ struct Exporter<'a> {
     progress: Progress,
     /// Number of messages read from the queue, including those that an appended file already had.
     taken: u64,
+    obstacles: Obstacles,
+    /// The receipt handles of the jobs that are not deleted because no import could submit them, by message id.
+    kept: BTreeMap<String, Member>,
 }
 
 pub(super) fn run(arguments: &Export) -> Result<Outcome, Failure> {
@@ -41,7 +46,7 @@ pub(super) fn run(arguments: &Export) -> Result<Outcome, Failure> {
         let has_state = arguments.state.as_ref().is_some_and(|state| state != "any");
         let has_filter = arguments.search.is_set() || arguments.from.is_some() || has_state;
         match download::connect(&arguments.common.target, &sender, &queue)? {
-            Ok(source) => return download::run(arguments, &sender, &source, &queue),
+            Ok(source) => return download::run(arguments, &mut sender, &source, &queue),
             Err(failure) if has_filter => return Err(failure),
             Err(failure) => obstacle = Some(failure),
         }
@@ -110,6 +115,8 @@ fn by_receiving(arguments: &Export, sender: &mut Sender, queue: &Queue) -> Resul
         archive: Archive::open(to, arguments.append).map_err(|error| cannot_export(to, &error))?,
         progress: Progress::new("exporting", limit, arguments.common.json),
         taken: 0,
+        obstacles: Obstacles::default(),
+        kept: BTreeMap::new(),
     };
     let result = if *delete {
         exporter.take_visible(receivable).and_then(|()| match delayed {
@@ -122,7 +129,7 @@ fn by_receiving(arguments: &Export, sender: &mut Sender, queue: &Queue) -> Resul
 
     let written = exporter.archive.written;
     let taken = exporter.taken;
-    drop(exporter);
+    let unfit = exporter.finish(*delete);
 
     // Report the number of written messages even if reading the queue's counts fails.
     let (left, shortfall) = match delete.then(|| sender.queue(&queue.url)) {
@@ -144,6 +151,7 @@ fn by_receiving(arguments: &Export, sender: &mut Sender, queue: &Queue) -> Resul
         text: what("wrote", written) + "\n",
         failure: result
             .err()
+            .or(unfit)
             .or(shortfall)
             .map(|failure| with_hint(failure, arguments)),
     })
@@ -213,7 +221,14 @@ impl Exporter<'_> {
             self.sender.check_interrupt()?;
             let messages = self.sender.receive_for(self.queue, limit - self.taken, seconds)?;
             held.extend(handles(&messages).cloned());
-            self.write(&messages, false)?;
+            let records = self.fetch_jobs(&messages)?;
+            self.write(&records, false)?;
+            for record in records
+                .iter()
+                .filter(|record| !ids.contains(record.message.message_id.text()))
+            {
+                record.note_obstacle(&mut self.obstacles);
+            }
 
             ids.extend(
                 messages
@@ -231,19 +246,22 @@ impl Exporter<'_> {
 
     /// Receives, writes and deletes up to `limit` messages.
     fn take_visible(&mut self, limit: u64) -> Result<(), Failure> {
-        while self.taken < limit {
+        loop {
+            let max = limit.saturating_sub(self.taken + self.kept.len() as u64);
+            if max == 0 {
+                break;
+            }
+
             self.sender.check_interrupt()?;
-            let messages = self.sender.receive(self.queue, limit - self.taken)?;
+            let messages = self.sender.receive(self.queue, max)?;
             if messages.is_empty() {
                 break;
             }
 
-            if let Err(failure) = self.write(&messages, true) {
-                self.sender.release(self.queue, handles(&messages));
-                return Err(failure);
-            }
-            self.sender.delete(self.queue, &messages)?;
-            self.count(messages.len() as u64);
+            let saved = self.save(&messages);
+            let saved = saved.inspect_err(|_| self.sender.release(self.queue, handles(&messages)))?;
+            self.sender.delete(self.queue, &saved)?;
+            self.count(saved.len() as u64);
         }
         Ok(())
     }
@@ -256,15 +274,49 @@ impl Exporter<'_> {
                 break;
             };
 
-            self.write(&messages, true)?;
-            delayed.delete(self.sender, &messages, &delays)?;
-            self.count(messages.len() as u64);
+            let saved = self.save(&messages)?;
+            delayed.delete(self.sender, &saved, &delays)?;
+            self.count(saved.len() as u64);
         }
         Ok(())
     }
 
-    fn write(&mut self, messages: &[SqsMessage], is_durable: bool) -> Result<(), Failure> {
-        self.archive.add(messages, is_durable).map(drop).map_err(|error| {
+    /// Writes and syncs the messages that an import can send again, and returns them.
+    fn save(&mut self, messages: &[SqsMessage]) -> Result<Vec<SqsMessage>, Failure> {
+        let mut records = self.fetch_jobs(messages)?;
+        records.retain(|record| {
+            let id = record.message.message_id.text();
+            let is_kept = self.kept.contains_key(id) || record.note_obstacle(&mut self.obstacles);
+            if is_kept {
+                self.kept
+                    .insert(id.to_owned(), record.message.receipt_handle.clone());
+            }
+            !is_kept
+        });
+
+        self.write(&records, true)?;
+        Ok(records.into_iter().map(|record| record.message).collect())
+    }
+
+    fn fetch_jobs(&mut self, messages: &[SqsMessage]) -> Result<Vec<Record>, Failure> {
+        let fetch = |message: &SqsMessage| Record::fetch(self.sender, self.queue, message.clone());
+        messages.iter().map(fetch).collect()
+    }
+
+    /// Returns the kept jobs to the queue, and returns the failure for the jobs that no import could submit.
+    fn finish(self, is_deleting: bool) -> Option<Failure> {
+        let handles = self.kept.values().filter(|handle| !handle.is_absent());
+        self.sender.release(self.queue, handles);
+
+        if is_deleting {
+            self.obstacles.into_left(&self.queue.name)
+        } else {
+            self.obstacles.into_written()
+        }
+    }
+
+    fn write(&mut self, records: &[Record], is_durable: bool) -> Result<(), Failure> {
+        self.archive.add(records, is_durable).map(drop).map_err(|error| {
             let what = format!("cannot write the messages of {}", self.queue.name);
             Failure::new(Kind::Failed, what, error.to_string(), "")
         })

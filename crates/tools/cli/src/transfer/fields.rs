@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::outgoing::{JOB_ID, OutgoingMessage};
+use super::jobs::JOB_ID;
+use super::jobs::exported::ExportedJob;
+use super::outgoing::OutgoingMessage;
 use crate::connection::member::read_object;
 use crate::connection::sqs_message::SqsAttribute;
 
@@ -50,7 +52,7 @@ const NOTES_MAX: usize = 20;
 pub(super) struct Notes(pub(super) BTreeMap<String, u64>);
 
 impl Notes {
-    fn add(&mut self, note: impl Into<String>) {
+    pub(super) fn add(&mut self, note: impl Into<String>) {
         *self.0.entry(note.into()).or_default() += 1;
     }
 
@@ -78,6 +80,7 @@ struct Fields {
     deduplication_id: Option<String>,
     trace_header: Option<String>,
     delay: Option<u64>,
+    job: Option<ExportedJob>,
     /// Whether the message was received from a queue. If so, its deduplication id is not reused, because the same queue
     /// would drop the message as a duplicate.
     was_received: bool,
@@ -94,8 +97,14 @@ pub(super) fn outgoing(
     let mut fields = Fields::default();
     fields.read(record, notes)?;
 
-    if fields.attributes.contains_key(JOB_ID) {
-        notes.add(format!("{JOB_ID} is removed: a job arrives as a plain message"));
+    let is_job = fields.attributes.contains_key(JOB_ID);
+    if fields.job.is_some() && !is_job {
+        return Err(format!("it has the field Job, but no attribute {JOB_ID}"));
+    }
+    if fields.job.is_none() && is_job {
+        notes.add(
+            "without the field Job, a job gets the default options, and a workflow runs all its steps again",
+        );
     }
     if is_to_fifo && fields.group.is_none() {
         notes.add(
@@ -121,6 +130,8 @@ pub(super) fn outgoing(
         is_to_fifo,
         own_id.as_deref().unwrap_or(deduplication_id),
     )?;
+
+    outgoing.job = is_job.then(|| fields.job.unwrap_or_default());
 
     match fields.delay {
         None => {}
@@ -159,6 +170,10 @@ impl Fields {
                     self.add_attributes(own)?;
                     self.was_received |= !Map::is_empty(&system);
                     self.read(system, notes)?;
+                }
+                "job" if name == "Job" && value.is_object() => {
+                    let job = serde_json::from_value(value);
+                    self.job = Some(job.map_err(|error| format!("its {name} is not valid: {error}"))?);
                 }
                 "messageid" | "receipthandle" => self.was_received = true,
                 "bodycut" if value == true => return Err("its body is cut short".to_owned()),

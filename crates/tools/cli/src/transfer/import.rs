@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use super::arguments::Import;
 use super::checkpoint::{Checkpoint, Refusal, State};
 use super::fields::{self, Notes};
+use super::jobs::submission::{deliver, rehearse};
 use super::outcome::Outcome;
 use super::outgoing::{OutgoingMessage, batch_length};
 use super::records::Position;
@@ -21,6 +22,8 @@ use crate::invocation::failure::{Failure, Kind};
 struct Reader<'a> {
     name: String,
     queue: &'a Queue,
+    /// Whether the destination accepts jobs.
+    takes_jobs: bool,
     run: String,
     done: Position,
     /// Checksum of the records read so far in the current pass over the input (validation or sending).
@@ -46,7 +49,7 @@ pub(super) fn run(arguments: &Import) -> Result<Outcome, Failure> {
     let mut source = Source::open(&arguments.file)?;
     let mut checkpoint = Checkpoint::load(source.path.as_deref(), &queue.url, queue.created)?;
 
-    let mut reader = Reader::new(&source, &queue, &checkpoint.state);
+    let mut reader = Reader::new(&source, &queue, &checkpoint.state, sender.may_have_jobs());
     let of = reader.check(&mut source, &sender, &checkpoint)?;
     let route = format!("of {} to {}", source.name, queue.name);
 
@@ -117,7 +120,7 @@ fn partial(queue: &Queue, refused: &[Refusal]) -> Option<Failure> {
         queue.name,
         counted(refused.len(), "line")
     );
-    let hint = "correct them in a separate file, and import that; --json lists them all";
+    let hint = "--json lists them all; correct those that you can in a separate file, and import that";
     Some(Failure::new(
         Kind::Partial,
         what,
@@ -127,10 +130,11 @@ fn partial(queue: &Queue, refused: &[Refusal]) -> Option<Failure> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(source: &Source, queue: &'a Queue, state: &State) -> Self {
+    fn new(source: &Source, queue: &'a Queue, state: &State, takes_jobs: bool) -> Self {
         Self {
             name: source.name.clone(),
             queue,
+            takes_jobs,
             run: state.run.clone(),
             done: state.done,
             checksum: 0,
@@ -164,7 +168,7 @@ impl<'a> Reader<'a> {
         let mut refused = Vec::new();
         let read = source.for_each(|at, record| {
             if let Some(outgoing) = self.message(at, record)? {
-                let reason = sender.rehearse(self.queue, &outgoing)?;
+                let reason = rehearse(sender, self.queue, &outgoing)?;
                 refused.extend(reason.map(|reason| Refusal {
                     line: at.line,
                     reason,
@@ -210,7 +214,15 @@ impl<'a> Reader<'a> {
         };
 
         let outgoing = fields::outgoing(record, queue.is_fifo, &deduplication_id, &mut self.notes);
-        let outgoing = outgoing.and_then(|outgoing| queue.check_size(outgoing));
+        let mut outgoing = outgoing.and_then(|outgoing| queue.check_size(outgoing));
+        if let Ok(outgoing) = &mut outgoing
+            && !self.takes_jobs
+            && outgoing.job.take().is_some()
+        {
+            self.notes
+                .add("AWS has no jobs, so a job arrives as a plain message");
+        }
+
         outgoing.map(Some).map_err(|cause| {
             let which = if index == 0 {
                 String::new()
@@ -255,7 +267,7 @@ impl Batches<'_> {
         while self.waiting.len() >= waiting_min {
             self.sender.check_interrupt()?;
             let batch: Vec<_> = self.waiting.drain(..batch_length(&self.waiting)).collect();
-            let answers = self.sender.send(self.queue, &batch)?;
+            let answers = deliver(&mut self.sender, self.queue, &batch)?;
 
             let mut done = (Position::default(), 0);
             let mut refused = Vec::new();

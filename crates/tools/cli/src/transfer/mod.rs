@@ -15,6 +15,7 @@ mod draft;
 mod export;
 mod fields;
 mod import;
+mod jobs;
 mod moving;
 mod outcome;
 mod outgoing;
@@ -30,8 +31,9 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 pub(crate) use admin_queue::{AdminQueue, MessageArg, Search};
+pub use jobs::exported::{ExportedJob, JobFacts};
 pub(crate) use pace::rate;
-pub use saved::{SavedQueue, export_saved};
+pub use saved::{SavedMessage, SavedQueue, export_saved};
 
 use arguments::{Export, Import, Move};
 use outcome::finish;
@@ -48,6 +50,9 @@ counts are new. In a FIFO destination, each message without a group gets a group
 
 Messages in flight stay. Delayed messages move only with an operator token that may read bodies and delete messages. If any message
 stays, the exit code is 3.
+
+A queue with unfinished jobs is rejected. Out of a dead-letter queue, a job is replayed in its own queue, and arrives in any other as
+after an export and an import.
 
 With --from-context and --to-context the queues are on different servers, such as AWS and Holdfast. With --follow it keeps moving new
 messages, retries while a server is unavailable, and exits with 0 on Ctrl-C or SIGTERM.
@@ -68,6 +73,9 @@ That needs an operator token that may read bodies. Without one, or against AWS, 
 messages and returns them to the queue. This hides them meanwhile and raises their receive counts, which can move them to a dead-letter
 queue. A queue can have at most 120,000 messages in flight. If such an export is killed, its messages reappear within a minute.
 
+A job has its options in the field Job. A workflow with steps and a child cannot be imported: they give exit code 3, and --delete
+leaves them. Carry them with `holdfast backup create` and `holdfast restore --queue`.
+
 --delete leaves messages in flight, and takes delayed messages only with an operator token that may read bodies and delete messages.
 
 With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
@@ -84,6 +92,9 @@ Each line of the file is one message, as `holdfast export` writes it; {\"Body\":
 output of `aws sqs receive-message`, the entries of `send-message-batch` and Lambda's SQS events, in UTF-8 or in UTF-16 with a BOM.
 A message may take 8 MiB of the file. MessageGroupId, MessageDeduplicationId and DelaySeconds count as in SendMessage, but a message
 that came out of a queue gets a new deduplication ID. The command asks before it ignores or changes a field.
+
+A job keeps its id, options, start time and expiry, and gets its attempts anew. A job that the queue already has adds nothing. A job
+that would not run, as when it has expired or its id has ended in the queue, is skipped with exit code 3.
 
 Nothing is sent if a message is malformed or too large. Messages that the server rejects are skipped, with exit code 3; --dry-run finds
 them first. Progress is kept in FILE.import, so the same command continues after an interruption, unless the part that was sent or the

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::jobs::exported::ExportedJob;
 use crate::connection::sqs_message::{SendEntry, SqsAttribute, SqsMessage};
 
 /// Maximum number of messages in an SQS batch.
@@ -9,15 +10,14 @@ const BATCH_ENTRIES_MAX: usize = 10;
 /// Maximum total size of the messages in an SQS batch.
 const BATCH_BYTES_MAX: u64 = 1_048_576;
 
-/// The attribute that makes a message a background job.
-pub(super) const JOB_ID: &str = "Holdfast.JobId";
-
 /// A message that can be sent.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct OutgoingMessage {
     pub(super) entry: SendEntry,
     /// Size of the body and the attributes, as counted for the size limits.
     pub(super) bytes: u64,
+    /// The options with which the message is submitted as a job, instead of being sent.
+    pub(super) job: Option<ExportedJob>,
 }
 
 impl OutgoingMessage {
@@ -54,19 +54,18 @@ impl OutgoingMessage {
             delay_seconds: None,
         };
 
-        let sent = message.own_attributes().filter(|(name, _)| *name != JOB_ID);
+        let sent = message.own_attributes();
         let bytes = body.len() + sent.map(|(name, value)| size(name, &value)).sum::<usize>();
         Ok(Self {
             entry,
             bytes: bytes as u64,
+            job: None,
         })
     }
 }
 
 /// Normalizes received attributes to a form that every server accepts.
 fn sendable(mut attributes: Map<String, Value>) -> Map<String, Value> {
-    // A queue that already knows the job id would drop the copy as a duplicate, and the message would be lost.
-    attributes.remove(JOB_ID);
     // Some servers include an attribute's unused fields, which other servers reject.
     for fields in attributes.values_mut().filter_map(Value::as_object_mut) {
         fields.retain(|_, value| !value.is_null() && *value != json!([]));
@@ -142,6 +141,7 @@ mod tests {
             let outgoing = |bytes: &u64| OutgoingMessage {
                 entry: SendEntry::default(),
                 bytes: *bytes,
+                job: None,
             };
             batch_length(&sizes.iter().map(outgoing).collect::<Vec<_>>())
         };

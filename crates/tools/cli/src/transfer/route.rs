@@ -9,10 +9,14 @@ use parking_lot::Mutex;
 
 use super::arguments::Move;
 use super::delayed::{DelayedMessages, Delays};
-use super::outgoing::{JOB_ID, OutgoingMessage, batch_length};
+use super::jobs::exported::ExportedJob;
+use super::jobs::record::{Record, dead_letter_source, job_id};
+use super::jobs::submission::deliver;
+use super::outgoing::{OutgoingMessage, batch_length};
 use super::pace::Pace;
 use super::sender::{BATCH, HIDDEN_SECONDS, Queue, Sender, interrupted};
 use crate::connection::member::Member;
+use crate::connection::session::{account_of, name_of};
 use crate::connection::sqs_message::{SqsMessage, handles};
 use crate::display::output::complain;
 use crate::display::progress::Progress;
@@ -68,8 +72,8 @@ pub(super) struct Route<'a> {
     total: u64,
     /// Name of the destination, if the source is its dead-letter queue. Dead letters of other queues then stay.
     owner: Option<String>,
-    /// Whether jobs move too, and become plain messages.
-    takes_jobs: bool,
+    /// Whether a job also moves if it loses its options, because either server does not know jobs or this job.
+    may_lose_options: bool,
     is_following: bool,
     pace: Pace,
     done: Mutex<Tally>,
@@ -90,7 +94,7 @@ impl<'a> Route<'a> {
             limit: limit.unwrap_or(u64::MAX),
             total: total.unwrap_or(u64::MAX),
             owner,
-            takes_jobs: arguments.yes,
+            may_lose_options: arguments.yes,
             is_following: arguments.follow,
             pace: Pace::new(arguments.rate),
             done: Mutex::default(),
@@ -251,18 +255,20 @@ impl<'a> Route<'a> {
         delays: &Delays,
     ) -> Result<(), Failure> {
         // Put at most one message of each FIFO group in a batch. Another server may reject a message that the source
-        // accepted, and later messages of the group would then overtake the rejected one.
-        let is_one_of_each_group = self.target.is_fifo && lane.to.is_some();
+        // accepted, and later messages of the group would then overtake the rejected one. Any server may reject a job.
+        let is_remote = lane.to.is_some();
         let mut outgoing: Vec<OutgoingMessage> = Vec::with_capacity(messages.len());
 
         for message in messages.iter() {
-            let is_in_batch = |one: &OutgoingMessage| {
-                outgoing
-                    .iter()
-                    .any(|other| other.entry.message_group_id == one.entry.message_group_id)
+            let may_overtake = |one: &OutgoingMessage| {
+                let mut at_risk = outgoing.iter().filter(|other| is_remote || other.job.is_some());
+                self.target.is_fifo
+                    && at_risk.any(|other| other.entry.message_group_id == one.entry.message_group_id)
             };
-            match self.to_send(message, delays) {
-                Ok(one) if is_one_of_each_group && is_in_batch(&one) => break,
+
+            let record = Record::fetch(&mut lane.from, self.source, message.clone())?;
+            match self.to_send(lane, record, delays) {
+                Ok(one) if may_overtake(&one) => break,
                 Ok(one) => outgoing.push(one),
                 Err(reason) if outgoing.is_empty() => {
                     self.refuse(&messages.remove(0), reason);
@@ -274,7 +280,7 @@ impl<'a> Route<'a> {
         }
 
         outgoing.truncate(batch_length(&outgoing));
-        let answers = lane.to().send(self.target, &outgoing)?;
+        let answers = deliver(lane.to(), self.target, &outgoing)?;
         for (message, answer) in messages.drain(..outgoing.len()).zip(answers) {
             match answer {
                 Some(reason) => self.refuse(&message, reason),
@@ -295,23 +301,22 @@ impl<'a> Route<'a> {
     /// The deduplication id is derived from the message id. A FIFO queue thus drops a message that is sent again because
     /// this process was killed before the delete. A message that re-enters the source later has a new id, and is
     /// accepted.
-    fn to_send(&self, message: &SqsMessage, delays: &Delays) -> Result<OutgoingMessage, String> {
-        let system = message.system_attributes();
-        let source_arn = system.dead_letter_queue_source_arn.as_str();
-        if let Some(origin) = source_arn.and_then(|arn| arn.rsplit(':').next())
+    fn to_send(&self, lane: &mut Lane, record: Record, delays: &Delays) -> Result<OutgoingMessage, String> {
+        let Record { message, job } = record;
+        let origin = dead_letter_source(&message);
+        if let Some(origin) = &origin
             && self.owner.as_ref().is_some_and(|owner| owner != origin)
         {
             return Err(format!("it is a dead letter of {origin}"));
         }
-        if !self.takes_jobs && message.own_attributes().any(|(name, _)| name == JOB_ID) {
-            return Err(
-                "it is a job, and no worker would run its copy; replay the job, or pass --yes".to_owned(),
-            );
-        }
 
         let id = message.message_id.text();
         let mut outgoing =
-            OutgoingMessage::from_received(message, self.target.is_fifo, &format!("move-{id}"))?;
+            OutgoingMessage::from_received(&message, self.target.is_fifo, &format!("move-{id}"))?;
+        if job_id(&message).is_some() {
+            outgoing.job = self.to_submit(lane, job, origin.as_deref())?;
+        }
+
         match delays.get(id).map(|delay| delay.seconds) {
             None => {}
             // A FIFO queue has one delay for all messages, so the destination's replaces the source's.
@@ -325,6 +330,37 @@ impl<'a> Route<'a> {
         }
 
         self.target.check_size(outgoing)
+    }
+
+    /// Returns the options with which a job from the queue `origin` is submitted, `None` if its message is sent instead,
+    /// or the reason why the job must stay.
+    fn to_submit(
+        &self,
+        lane: &mut Lane,
+        job: Option<ExportedJob>,
+        origin: Option<&str>,
+    ) -> Result<Option<ExportedJob>, String> {
+        let takes_jobs = lane.to().may_have_jobs();
+        if !self.may_lose_options && (job.is_none() || !takes_jobs) {
+            return Err(
+                "it is a job, whose copy would lose its options and any steps; pass --yes to accept that"
+                    .to_owned(),
+            );
+        }
+        let Some(job) = job else {
+            return Ok(takes_jobs.then(ExportedJob::default));
+        };
+        let Some(origin) = origin else {
+            return Err("it is an unfinished job, whose deletion would count as its success".to_owned());
+        };
+
+        // Sending a dead letter to its own queue replays the job, with its options and steps.
+        let is_one_account =
+            lane.to.is_none() && account_of(&self.source.url) == account_of(&self.target.url);
+        if is_one_account && name_of(&self.target.url) == origin {
+            return job.expiry().map_or(Ok(None), Err);
+        }
+        job.obstacle().map_or_else(|| Ok(takes_jobs.then_some(job)), Err)
     }
 
     fn refuse(&self, message: &SqsMessage, reason: String) {

@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 
 use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
+use super::jobs::exported::{ExportedJob, Obstacles};
+use super::jobs::record::Record;
 use super::outcome::{Outcome, finish};
 use crate::connection::member::read_object;
 use crate::display::output::counted;
@@ -34,9 +36,18 @@ pub struct SavedQueue<'a> {
     pub scratch: PathBuf,
 }
 
+/// A message of a backup.
+#[derive(Debug)]
+pub struct SavedMessage {
+    /// The message in the JSON format of `ReceiveMessage`.
+    pub document: Value,
+    /// The job that the message carries.
+    pub job: Option<ExportedJob>,
+}
+
 /// Checks the arguments, writes the messages that `read` returns, and returns the exit code. `read` also returns the
 /// number of damaged messages that it left out, and reports its own errors.
-pub fn export_saved<I: ExactSizeIterator<Item = io::Result<Value>>>(
+pub fn export_saved<I: ExactSizeIterator<Item = io::Result<SavedMessage>>>(
     matches: &ArgMatches,
     read: impl FnOnce(&SavedQueue<'_>) -> Result<(I, u64), ExitCode>,
 ) -> ExitCode {
@@ -81,7 +92,7 @@ fn saved_queue(arguments: &Export) -> Result<SavedQueue<'_>, Failure> {
 fn write(
     arguments: &Export,
     queue: &str,
-    mut messages: impl ExactSizeIterator<Item = io::Result<Value>>,
+    mut messages: impl ExactSizeIterator<Item = io::Result<SavedMessage>>,
     dropped: u64,
 ) -> Result<Outcome, Failure> {
     let to = &arguments.to;
@@ -98,10 +109,14 @@ fn write(
     let mut archive = Archive::open(to, arguments.append).map_err(|error| cannot_export(to, &error))?;
     let progress = Progress::new("exporting", total, arguments.common.json);
 
-    let written = messages.try_for_each(|message| {
-        archive
-            .add(&[read_object(message?)], false)
-            .map(|_| progress.add(1))
+    let mut obstacles = Obstacles::default();
+    let written = messages.try_for_each(|saved| {
+        let SavedMessage { document, job } = saved?;
+        let message = read_object(document);
+        let record = Record { message, job };
+
+        record.note_obstacle(&mut obstacles);
+        archive.add(&[record], false).map(|_| progress.add(1))
     });
     let synced = written.and_then(|()| archive.add(&[], !archive::is_stdout(to)));
 
@@ -130,6 +145,7 @@ fn write(
                     "fix that, and continue the file with --append",
                 )
             })
-            .or(partial),
+            .or(partial)
+            .or_else(|| obstacles.into_written()),
     })
 }

@@ -180,6 +180,19 @@ impl Sender {
         retry(&self.interrupt, call)
     }
 
+    /// Runs `call`, such as a request of the jobs API, with the same retries as the SQS requests.
+    pub(super) fn with_session<T>(
+        &mut self,
+        mut call: impl FnMut(&mut Session) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        retry(&self.interrupt, || call(&mut self.session))
+    }
+
+    /// Returns false for AWS. Other servers cannot be told from Holdfast by their address.
+    pub(super) fn may_have_jobs(&self) -> bool {
+        self.endpoint().aws_region().is_none()
+    }
+
     /// Fetches the URL and attributes of a queue to read from. Rejects a queue URL that belongs to another server.
     pub(super) fn own_queue(&mut self, given: &str) -> Result<Queue, Failure> {
         let queue = self.queue(given)?;
@@ -191,7 +204,7 @@ impl Sender {
     /// attempt, and deleting it would mark it as succeeded without running.
     pub(super) fn source(&mut self, given: &str) -> Result<Queue, Failure> {
         let queue = self.own_queue(given)?;
-        if self.endpoint().aws_region().is_some() {
+        if !self.may_have_jobs() {
             return Ok(queue);
         }
 
@@ -214,7 +227,8 @@ impl Sender {
                 format!("queue {name} has unfinished background jobs"),
                 "receiving a job counts as an attempt, and deleting it as its success",
                 format!(
-                    "let them finish, or read them with `holdfast peek {name} --reveal`; to copy them to another server, run \
+                    "let them finish, or copy them with `holdfast export {name} --to FILE` and an operator token; to carry them with \
+                     their steps and results, run \
                      `holdfast backup create --to DIR --key file:KEY` here, and \
                      `holdfast restore DIR --key file:KEY --account ACCOUNT --queue {name}` there"
                 ),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::{Scratch, Server, Shell};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const ACCOUNT: &str = "200000000001";
 
@@ -212,27 +212,6 @@ fn a_move_reports_a_message_that_its_receive_has_dead_lettered() -> Result<()> {
     let output = shell.exits("move from to", 3)?;
 
     ensure!(output.contains("moved to dead"), "{output}");
-    Ok(())
-}
-
-#[test]
-fn a_quarantined_job_moves_only_if_confirmed() -> Result<()> {
-    let server = Server::dev()?;
-    let shell = Shell::of(&server);
-    let mut sqs = server.sqs();
-    shell.done("queue create work --dlq dead --max-receives 1")?;
-    let attributes = json!({ "Holdfast.JobId": { "DataType": "String", "StringValue": "a" } });
-    let job = json!({ "QueueUrl": "work", "MessageBody": "job", "MessageAttributes": attributes });
-    sqs.call("SendMessage", job)?;
-    sqs.receive("work", 0)?;
-    sqs.receive("work", 0)?;
-
-    let output = shell.exits("move dead work", 3)?;
-    ensure!(output.contains("it is a job"), "{output}");
-    assert_eq!(sqs.counters("dead")?, [1, 0, 0]);
-
-    shell.done("move dead work --yes")?;
-    assert_eq!(sqs.counters("work")?, [1, 0, 0]);
     Ok(())
 }
 

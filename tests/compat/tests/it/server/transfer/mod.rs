@@ -3,3 +3,4 @@
 pub(crate) mod gaps;
 pub(crate) mod imports;
 pub(crate) mod interruptions;
+mod jobs;
