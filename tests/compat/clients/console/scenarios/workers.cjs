@@ -54,7 +54,7 @@ visit("a snoozed job of a failing kind is held back", async (page) => {
   await page.open("/jobs?queue=payments&wait=snoozed");
   await page.sees("held back: charge keeps failing");
   await page.role("link", "held").click();
-  await page.sees("Held back: charge keeps failing.");
+  await page.sees("Held back: charge keeps failing, in its group or in general.");
 });
 
 visit("quarantined jobs are not counted as delayed", async (page) => {

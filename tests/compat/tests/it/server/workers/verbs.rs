@@ -85,7 +85,8 @@ fn a_job_is_submitted_with_its_options_shown_and_run_early() -> Result<()> {
     shell.done("jobs limits exports --clear --dry-run")?;
     assert_eq!(
         shell.done("jobs limits exports --rate 100/m --concurrency-per-group none")?,
-        "concurrency            4\nconcurrency per group  none\nrate                   100/60s\nrunning                1\n"
+        "concurrency            4\nconcurrency per group  none\nrate                   100/60s\n\
+         rate per group         none\nquarantine             none\nrunning                1\n"
     );
     ensure!(shell.json("jobs limits exports --clear")?["concurrency"].is_null());
     Ok(())
