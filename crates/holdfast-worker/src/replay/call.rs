@@ -37,13 +37,17 @@ pub(crate) enum Call<'a> {
         failed_step: Option<&'a str>,
         max_attempts: Option<u16>,
     },
-    Snooze {
-        seconds: u32,
-        /// Whether no job of the group may start before the snooze ends.
-        holds_group: bool,
-        /// Whether the handler was not called, so that the delivery does not count against a rate.
-        is_unstarted: bool,
-    },
+    Snooze(Postponement),
+}
+
+/// The fields of the call `snooze`.
+#[derive(Default)]
+pub(crate) struct Postponement {
+    pub(crate) seconds: u32,
+    /// Whether no job of the group may start before the snooze ends.
+    pub(crate) holds_group: bool,
+    /// Whether the handler was not called, so that the delivery does not count against a rate.
+    pub(crate) is_unstarted: bool,
 }
 
 #[derive(Serialize)]
@@ -118,11 +122,7 @@ impl Call<'_> {
                 });
                 ("fail", body)
             }
-            Self::Snooze {
-                seconds,
-                holds_group,
-                is_unstarted,
-            } => ("snooze", snooze_body(*seconds, *holds_group, *is_unstarted)),
+            Self::Snooze(postponement) => ("snooze", postponement.encode()),
         };
 
         body["lease"] = lease.into();
@@ -134,10 +134,12 @@ impl Call<'_> {
     }
 }
 
-fn snooze_body(seconds: u32, holds_group: bool, is_unstarted: bool) -> Value {
-    json!({
-        "seconds": seconds,
-        "group": holds_group.then_some(true),
-        "ran": is_unstarted.then_some(false),
-    })
+impl Postponement {
+    fn encode(&self) -> Value {
+        json!({
+            "seconds": self.seconds,
+            "group": self.holds_group.then_some(true),
+            "ran": self.is_unstarted.then_some(false),
+        })
+    }
 }

@@ -151,7 +151,7 @@ impl Memory {
                 retry_after_seconds,
                 ..
             } => job.fail(failure.clone(), retry_after_seconds, NOW).map(drop),
-            Call::Snooze { seconds, .. } => job.snooze(seconds, NOW).map(drop),
+            Call::Snooze(ref postponement) => job.snooze(postponement.seconds, NOW).map(drop),
         }
     }
 }
@@ -161,7 +161,7 @@ impl Postponements {
     /// postponed too often.
     fn count(&mut self, call: &Call<'_>) -> Option<Failure> {
         match call {
-            Call::Snooze { .. } => {
+            Call::Snooze(_) => {
                 self.snoozed += 1;
                 let message = "the handler snoozes in every delivery";
                 (self.snoozed >= DELIVERIES_MAX)

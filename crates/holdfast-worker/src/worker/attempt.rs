@@ -9,7 +9,7 @@ use job_core::{Failure, FailureClass, Word};
 
 use crate::client::part::Waits;
 use crate::client::transport::{RETRY_LIMIT, Transport};
-use crate::replay::call::Call;
+use crate::replay::call::{Call, Postponement};
 use crate::replay::job::{Claimed, Job};
 use crate::replay::lease::{Halt, is_loss, refused};
 use crate::replay::recording::keep_history;
@@ -258,11 +258,11 @@ impl<L: Ledger> Attempt<L> {
     }
 
     fn snooze(&self, seconds: u32, holds_group: bool) -> Call<'static> {
-        Call::Snooze {
+        Call::Snooze(Postponement {
             seconds,
             holds_group,
             is_unstarted: !self.job.run().has_begun && self.job.claim.has_current_server(),
-        }
+        })
     }
 
     /// Returns the error code of a step that has failed in this attempt, and awaits its retry.

@@ -22,7 +22,7 @@ use crate::client::connection::Client;
 use crate::client::handle_scope::HandleSource;
 use crate::client::task::Declaration;
 use crate::client::transport::Transport;
-use crate::replay::call::Call;
+use crate::replay::call::{Call, Postponement};
 use crate::replay::carryover::Carryover;
 use crate::replay::job::{Claim, Claimed, Job};
 use crate::replay::lease::{Grantor, Halt, Lease};
@@ -492,11 +492,7 @@ impl<L: Ledger> Worker<L> {
             return Ok(());
         };
 
-        let snooze = Call::Snooze {
-            seconds: 0,
-            holds_group: false,
-            is_unstarted: false,
-        };
+        let snooze = Call::Snooze(Postponement::default());
         for claim in claims {
             let (name, body) = snooze.encode(&claim.lease);
             let path = format!("{}/{name}", claim.path());
