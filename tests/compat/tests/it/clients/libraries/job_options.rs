@@ -141,13 +141,14 @@ fn new_job(job: &Value) -> Option<NewJob> {
     new.group = read(&job["group"])?;
     new.replace = read(&job["replace"])?.unwrap_or_default();
     new.expires_seconds = read(&job["expires_seconds"])?;
-    Some(new.unique_until(match job["unique_until"].as_str() {
-        None => return Some(new),
-        Some("ended") => UniqueUntil::Ended,
-        Some("started") => UniqueUntil::Started,
-        Some("failed") => UniqueUntil::Failed,
+    new.unique_until = match job["unique_until"].as_str() {
+        None => None,
+        Some("ended") => Some(UniqueUntil::Ended),
+        Some("started") => Some(UniqueUntil::Started),
+        Some("failed") => Some(UniqueUntil::Failed),
         Some(_) => return None,
-    }))
+    };
+    Some(new)
 }
 
 #[test]
