@@ -230,7 +230,8 @@ fn a_job_shows_its_replaced_payload_with_its_group_expiry_and_metadata() -> Resu
         "jobs submit q --payload 2 --metadata request=r-42 {debounce}"
     ))?;
     assert_has(&replaced, "q/a has the new payload");
-    shell.fails("jobs submit q --unique-key doc --replace", 2, "--unique-until")?;
+    let rejected = shell.exits("jobs submit q --unique-key doc --replace", 2)?;
+    assert_has(&rejected, "--unique-until");
 
     let shown = shell.done("jobs show q/a --payload")?;
     for line in [

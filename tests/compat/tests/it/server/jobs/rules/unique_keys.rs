@@ -38,7 +38,7 @@ fn a_key_until_started_is_free_from_the_first_delivery() -> Result<()> {
 #[test]
 fn submissions_behind_a_quarantined_job_are_a_finding() -> Result<()> {
     let queue = Queue::new()?;
-    queue.run("jobs submit q/a --unique-key doc")?;
+    queue.run("jobs submit q/a --unique-key doc --unique-until ended")?;
     queue.report(&queue.claim()?, "fail", json!({ "class": "permanent" }))?;
     queue.advance(30 * DAY)?;
     for _ in 0..2 {
