@@ -36,17 +36,14 @@ fn a_command_returns_its_output_to_a_waiting_submitter() -> Result<()> {
     assert_eq!(shell.done("jobs wait bulk/b")?, said);
     ensure!(!shell.done("jobs show bulk/b")?.contains("from bulk"));
     ensure!(shell.done("jobs show bulk/b --output")?.contains("from bulk"));
-    shell.fails(
-        "jobs submit exports/h --kind hang --max-attempts 1 --wait",
-        1,
-        "is quarantined",
-    )?;
+    shell.done("jobs submit exports/h --kind hang --max-attempts 1")?;
+    shell.fails("jobs wait exports/h", 1, "is quarantined")?;
     ensure!(
         shell
             .done("jobs timeline exports/h")?
             .contains("attempt 1  timeout")
     );
-    shell.fails("jobs submit exports/f --kind flood --wait", 1, "invalid_output")
+    shell.fails("jobs submit exports --kind flood --wait", 1, "invalid_output")
 }
 
 #[test]
