@@ -70,6 +70,12 @@ impl<R> Owner<R> {
         turn.replies.push((reply, answer));
     }
 
+    fn job_holds(&self, keys: &[QueueKey]) -> Reply {
+        let now = self.clock.now(self.monotonic);
+        let holds = |key| self.partition.job_holds(self.partition.queue_id(key)?, now);
+        Reply::JobHolds(keys.iter().map(|key| holds(key).unwrap_or_default()).collect())
+    }
+
     fn move_tasks(&self, source: &QueueKey, max: usize) -> Reply {
         match self.partition.queue_id(source) {
             Some(id) => {
@@ -265,11 +271,7 @@ impl<R> Owner<R> {
                 Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
             }
             LocalRead::Clock => Reply::Clock(self.clock.now(self.monotonic)),
-            LocalRead::JobHolds(keys) => {
-                let now = self.clock.now(self.monotonic);
-                let holds = |key| self.partition.job_holds(self.partition.queue_id(key)?, now);
-                Reply::JobHolds(keys.iter().map(|key| holds(key).unwrap_or_default()).collect())
-            }
+            LocalRead::JobHolds(keys) => self.job_holds(&keys),
             LocalRead::Jobs => Reply::JobsSnapshot(
                 self.shown
                     .jobs

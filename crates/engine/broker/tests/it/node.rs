@@ -286,6 +286,7 @@ pub(crate) fn received(reply: Reply) -> Vec<TakenMessage> {
         Reply::Done
         | Reply::Enqueued(_)
         | Reply::Entries(_)
+        | Reply::JobHolds(_)
         | Reply::Moved(_)
         | Reply::Published(_)
         | Reply::Job(_)

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use job_core::{Hooks, Word};
 
-use crate::base::codec::{DecodeError, Decoder, postcard, put_postcard};
-
-/// First byte of a claimant with hooks. A claimant without hooks begins with the length of its name, which is never 0.
-const WITH_HOOKS: u8 = 0;
+use crate::base::codec::{DecodeError, Decoder, put_postcard};
 
 /// A worker that claims jobs, as it describes itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,24 +27,22 @@ impl Claimant {
         self.hooks.as_ref().is_some_and(|hooks| hooks.covers(kind))
     }
 
-    /// Appends the stored form.
-    pub fn put(&self, out: &mut Vec<u8>) {
-        if let Some(hooks) = &self.hooks {
-            out.push(WITH_HOOKS);
-            put_postcard(out, &**hooks);
+    /// Appends one block with the number of the claim, the worker's name, and its hooks if it has any.
+    pub fn put(&self, out: &mut Vec<u8>, claim: u64) {
+        match &self.hooks {
+            Some(hooks) => put_postcard(out, &(claim, &self.name, &**hooks)),
+            None => put_postcard(out, &(claim, &self.name)),
         }
-        put_postcard(out, &self.name);
     }
 
-    /// Reads the stored form.
-    pub fn read(decoder: &mut Decoder<'_>) -> Result<Self, DecodeError> {
-        let mut hooks = None;
-        if decoder.rest().first() == Some(&WITH_HOOKS) {
-            decoder.u8()?;
-            hooks = Some(Arc::new(postcard(decoder)?));
-        }
-
-        let name = postcard(decoder)?;
-        Ok(Self { name, hooks })
+    /// Reads the block that [`Self::put`] wrote.
+    pub fn read(decoder: &mut Decoder<'_>) -> Result<(u64, Self), DecodeError> {
+        let invalid = |_| DecodeError::Invalid("claim");
+        let ((claim, name), rest) = postcard::take_from_bytes(decoder.block()?).map_err(invalid)?;
+        let hooks = match rest {
+            [] => None,
+            _ => Some(Arc::new(postcard::from_bytes(rest).map_err(invalid)?)),
+        };
+        Ok((claim, Self { name, hooks }))
     }
 }

@@ -26,16 +26,19 @@ const SLICES: u64 = 64;
 pub(crate) const ENTRIES_MAX: usize = SLICES as usize + 2;
 
 /// The times and counts of recent deliveries, oldest first.
+///
+/// A delivery counts for `MARGIN_MILLIS` longer than the window. The clock has whole milliseconds, so the delivery may
+/// have happened almost 1 ms after its recorded time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RateWindow(VecDeque<(Timestamp, u32)>);
+pub(crate) struct RateWindow<const MARGIN_MILLIS: u64 = 1>(VecDeque<(Timestamp, u32)>);
 
-impl RateWindow {
+impl<const MARGIN_MILLIS: u64> RateWindow<MARGIN_MILLIS> {
     /// Returns how many deliveries the rate allows at this time.
     pub(crate) fn room(&self, rate: Rate, at: Timestamp) -> u64 {
         let counted = self
             .0
             .iter()
-            .filter(|(time, _)| leaves_window_at(rate, *time) > at);
+            .filter(|(time, _)| Self::leaves_window_at(rate, *time) > at);
         u64::from(rate.jobs).saturating_sub(counted.map(|(_, count)| u64::from(*count)).sum())
     }
 
@@ -46,19 +49,19 @@ impl RateWindow {
             newer += u64::from(*count);
             newer >= u64::from(rate.jobs)
         })?;
-        Some(leaves_window_at(rate, *time)).filter(|until| *until > at)
+        Some(Self::leaves_window_at(rate, *time)).filter(|until| *until > at)
     }
 
     /// Returns the time at which the last delivery leaves the window.
     pub(crate) fn empty_at(&self, rate: Rate) -> Option<Timestamp> {
-        self.0.back().map(|(time, _)| leaves_window_at(rate, *time))
+        self.0.back().map(|(time, _)| Self::leaves_window_at(rate, *time))
     }
 
     /// Records deliveries, and removes the entries that have left the window.
     pub(crate) fn record(&mut self, rate: Rate, at: Timestamp, deliveries: u32) {
         while self
             .0
-            .pop_front_if(|(time, _)| leaves_window_at(rate, *time) <= at)
+            .pop_front_if(|(time, _)| Self::leaves_window_at(rate, *time) <= at)
             .is_some()
         {}
 
@@ -89,16 +92,15 @@ impl RateWindow {
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
+
+    fn leaves_window_at(rate: Rate, time: Timestamp) -> Timestamp {
+        time.plus_seconds(rate.per_seconds)
+            .plus(Duration::from_millis(MARGIN_MILLIS))
+    }
 }
 
 fn slice(rate: Rate, time: Timestamp) -> u64 {
     time.as_millis() / (u64::from(rate.per_seconds) * 1_000).div_ceil(SLICES).max(1)
-}
-
-/// Returns the time at which a delivery leaves the window. The clock has whole milliseconds, so the delivery may have
-/// happened almost 1 ms after `time`.
-fn leaves_window_at(rate: Rate, time: Timestamp) -> Timestamp {
-    time.plus_seconds(rate.per_seconds).plus(Duration::from_millis(1))
 }
 
 #[cfg(test)]
@@ -109,7 +111,7 @@ mod tests {
     fn a_greedy_worker_gets_nearly_the_rate_and_never_more() {
         for (jobs, per_seconds, step) in [(1, 1, 1), (7, 2, 3), (100, 1, 1), (1_000, 10, 7)] {
             let rate = Rate { jobs, per_seconds };
-            let mut window = RateWindow::default();
+            let mut window: RateWindow = RateWindow::default();
             let mut starts = Vec::new();
             let window_millis = u64::from(per_seconds) * 1_000;
             for millis in (0..20 * window_millis).step_by(step) {
@@ -134,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_window_that_keeps_growing_stays_small_and_forgets_nothing() {
-        let mut window = RateWindow::default();
+        let mut window: RateWindow = RateWindow::default();
         let mut millis = 0;
         let mut recorded = 0;
         for per_seconds in [1, 10, 100, 1_000] {

@@ -14,13 +14,16 @@ use super::rate_window::{Rate, RateWindow};
 
 /// Bytes charged for a throttle and its timer, in addition to its name and its window.
 const THROTTLE_BYTES: usize = 256;
+/// Time that is added to the window of a group. Jobs reach a provider some milliseconds after their delivery, and not
+/// evenly, so without a margin the provider sees more calls in its window than the rate allows.
+const MARGIN_MILLIS: u64 = 50;
 /// Interval at which idle throttles are removed, so that one tick removes many.
 const REMOVAL_MILLIS: u64 = 10_000;
 
 /// The recent deliveries and the hold of one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Throttle {
-    pub(crate) window: RateWindow,
+    pub(crate) window: RateWindow<MARGIN_MILLIS>,
     /// The end of the latest hold that a worker has requested.
     pub(crate) held_until: Timestamp,
     /// Whether no message of the group may start. Only the timer ends a block, so that the order of service does not

@@ -93,8 +93,6 @@ impl Partition {
         self.check_groups(&groups);
         self.check_tasks();
         self.check_limits();
-        self.check_lifetimes();
-        self.check_throttles();
         self.check_hosting();
         self.check_archives();
     }

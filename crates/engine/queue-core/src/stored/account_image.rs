@@ -241,7 +241,9 @@ impl<'a> SnapshotSubset<'a> {
             .iter()
             .rposition(|(is_empty, _)| !is_empty)
             .map_or(0, |last| last + 1);
-        out.extend(blocks.iter().take(count).flat_map(|(_, bytes)| bytes));
+        for (_, bytes) in &blocks[..count] {
+            put_block(out, bytes);
+        }
         Ok(())
     }
 

@@ -63,6 +63,9 @@ pub(crate) type Sections = (
     Option<StoredHosting>,
 );
 
+/// The decoded sections that hold fields of the queues.
+pub(crate) type QueueSections = (Holds, WorkerStates);
+
 /// Writes all sections.
 pub(crate) fn write(
     out: &mut dyn Write,
@@ -192,7 +195,7 @@ pub(crate) fn read(
     input: &mut dyn Read,
     operations: &mut Operations,
     is_there: impl Fn(Home) -> bool,
-) -> Result<(Sections, (Holds, WorkerStates), Vec<Archive>), RestoreError> {
+) -> Result<(Sections, QueueSections, Vec<Archive>), RestoreError> {
     let mut jobs = Tables::default();
     let mut topics = TopicTable::default();
     let mut hosting = None;

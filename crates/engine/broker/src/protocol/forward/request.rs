@@ -352,8 +352,7 @@ fn put_receive(out: &mut Vec<u8>, receive: &Receive) {
 
     match &receive.worker {
         Some(worker) => {
-            put_postcard(out, &receive.sent_as.0);
-            worker.put(out);
+            worker.put(out, receive.sent_as.0);
             if !receive.others.is_empty() {
                 put_postcard(out, &receive.others);
             }
@@ -365,8 +364,9 @@ fn put_receive(out: &mut Vec<u8>, receive: &Receive) {
 
 fn claim(kind: u8, decoder: &mut Decoder<'_>) -> Result<Receive, DecodeError> {
     let mut claim = receive(decoder)?;
-    claim.sent_as = WaiterId(postcard(decoder)?);
-    claim.worker = Some(Claimant::read(decoder)?);
+    let (sent_as, worker) = Claimant::read(decoder)?;
+    claim.sent_as = WaiterId(sent_as);
+    claim.worker = Some(worker);
 
     if kind == kind::CLAIM_FROM_QUEUES {
         claim.others = postcard(decoder)?;

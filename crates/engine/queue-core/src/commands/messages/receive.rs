@@ -68,14 +68,7 @@ pub(in crate::commands) fn apply(
     id: QueueId,
     request: &Request<'_>,
 ) -> Result<Outcome, QueueError> {
-    partition.mark_as_used(id);
-    if let Some(worker) = request.worker {
-        partition.declare_hooks(id, worker);
-    }
-    if partition.queue(id).is_some_and(Queue::has_blocked_groups) {
-        let fired = partition.release_groups(SETTLE_STEP.min(partition.work_left.on_request()));
-        partition.work_left.spend_on_request(fired);
-    }
+    prepare(partition, id, request);
 
     let clock = partition.clock;
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
@@ -147,6 +140,18 @@ pub(in crate::commands) fn apply(
     }
     record(partition, id, (&taken, take.starts), timeout, attempt);
     Ok(Outcome::Received(taken))
+}
+
+/// Records that the queue has a reader, and releases the groups whose block has ended since the last tick.
+fn prepare(partition: &mut Partition, id: QueueId, request: &Request<'_>) {
+    partition.mark_as_used(id);
+    if let Some(worker) = request.worker {
+        partition.declare_hooks(id, worker);
+    }
+    if partition.queue(id).is_some_and(Queue::has_blocked_groups) {
+        let fired = partition.release_groups(SETTLE_STEP.min(partition.work_left.on_request()));
+        partition.work_left.spend_on_request(fired);
+    }
 }
 
 /// Updates the queue's counters after a receive, and remembers the attempt id so that the receive can be retried.

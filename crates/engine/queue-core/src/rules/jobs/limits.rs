@@ -181,8 +181,12 @@ impl Partition {
         Ok(())
     }
 
-    /// Panics if a queue's counts of waiting and grouped messages are wrong, or its limiter is invalid.
+    /// Panics if a queue's counts of waiting and grouped messages are wrong, or its limiter or a timer of its limits is
+    /// invalid.
     pub(crate) fn check_limits(&self) {
+        self.check_lifetimes();
+        self.check_throttles();
+
         let mut counted: BTreeMap<QueueId, (u64, u64)> = BTreeMap::new();
         let waiting: BTreeSet<_> = self
             .jobs_waiting_in_flight()

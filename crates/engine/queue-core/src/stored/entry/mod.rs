@@ -335,10 +335,7 @@ fn put_receive(out: &mut Vec<u8>, command: &Command) {
     out.push(u8::from(*is_long_poll));
     put_attempt(out, attempt.as_ref());
     match worker {
-        Some(worker) => {
-            put_postcard(out, name);
-            worker.put(out);
-        }
+        Some(worker) => worker.put(out, *name),
         None => put_name(out, *name),
     }
 }
@@ -654,7 +651,7 @@ fn receive(kind: u8, decoder: &mut Decoder<'_>) -> Result<Command, DecodeError> 
     };
     let (name, worker) = match kind {
         kind::RECEIVE_NAMED => (decoder.u64()?, None),
-        kind::CLAIM => (postcard(decoder)?, Some(Claimant::read(decoder)?)),
+        kind::CLAIM => Claimant::read(decoder).map(|(name, worker)| (name, Some(worker)))?,
         _ => (0, None),
     };
 
