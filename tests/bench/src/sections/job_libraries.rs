@@ -176,7 +176,7 @@ pub(super) fn on_server(command: &mut Command, server: &Server) -> Result<Value>
 }
 
 /// Runs a program against a new Redis, and notes how durable that was.
-fn on_redis(command: &mut Command, durability: &mut String) -> Result<Value> {
+pub(super) fn on_redis(command: &mut Command, durability: &mut String) -> Result<Value> {
     let redis = Redis::start(ALWAYS)?;
     *durability = redis.to_string();
     figures(command.env("REDIS_URL", redis.url()))

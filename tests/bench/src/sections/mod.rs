@@ -33,6 +33,7 @@ mod snapshots;
 mod start;
 mod static_binary;
 mod survivor;
+mod tenants;
 mod topics;
 mod webhooks;
 mod workflows;
@@ -47,7 +48,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 76] = [
+pub(crate) const SECTIONS: [(&str, Section); 80] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -88,6 +89,10 @@ pub(crate) const SECTIONS: [(&str, Section); 76] = [
     ("job-libraries, python", job_libraries::python),
     ("job-libraries, round trip", job_libraries::round_trip),
     ("job-libraries, sick worker", job_libraries::sick_worker),
+    ("tenants, failing customer", tenants::failing_customer),
+    ("tenants, provider's rate", tenants::provider_rate),
+    ("tenants, blocked groups", tenants::blocked_groups),
+    ("tenants, idle workers", tenants::idle_workers),
     ("jobs, schedules through failovers", schedules::failover),
     ("jobs, idle schedules", schedules::idle),
     ("workflows, steps", workflows::steps),
