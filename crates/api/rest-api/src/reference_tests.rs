@@ -34,8 +34,8 @@ call: nothing happens twice. A repeated replay gets 409, and a message for an in
   failure or of progress, such a half becomes U+FFFD. Other fields refuse it.
 - A claimed job's `own_max_attempts` says whether the job has its own limit, which wins over the handler's.
 - Jobs of a FIFO queue need a `group`, and run in order: a claim holds at most one job of each group.
-- A `send:` key submits jobs. A `recv:` key claims jobs, makes the calls that take a `lease`, and reads payloads. Both can show and list
-  jobs. Run, cancel, replay, discard, and changes of schedules and limits need a key without scopes.
+- A `send:` key submits jobs, and cancels one that has never started. A `recv:` key claims jobs, makes the calls that take a `lease`, and
+  reads payloads. Both can show and list jobs. Every other change needs a key without scopes.
 - `GET /openapi.json` has the types of all requests and answers.
 - Operators can make every call on the control port, below `/api/v1/tenants/{tenant}`. Their changes go into the audit log.
 - On a server with 10,000 jobs or more, lists and groups can be up to a second old.
@@ -52,12 +52,13 @@ An error response has an `error` with `code`, `message`, `cause`, `hint` and `re
 | 400 | `invalid` | the request is not valid; the message names the field and its rule |
 | 403 | `access_denied` | the key or the queue's policy does not allow it |
 | 404 | `not_found` | there is no such queue or job, or it belongs to another account |
-| 409 | `job_conflict` | the id belongs to a job with another kind, payload or version; in a replay, another job has taken the `unique_key` |
+| 409 | `job_conflict` | the id belongs to a job with another kind, payload or version, or the `unique_key` to a job of another kind; in a replay, another job has taken the `unique_key` |
 | 409 | `lease_lost` | the lease has expired, or the job has ended or gone to another worker |
 | 409 | `job_ended` | the job has succeeded, or was cancelled or discarded |
 | 409 | `inbox_full` | the job has too many unread messages; nothing was stored |
 | 409 | `job_quarantined` | a quarantined job cannot be run now; replay it |
 | 409 | `not_quarantined` | only a quarantined job can be replayed as it is |
+| 409 | `too_late` | a signal's wait has timed out, or a job that has expired is replayed without a payload |
 | 409 | `undos_due` | a replay would drop the parts of a workflow whose undos are due |
 | 409 | `replay_running` | a replay of the quarantine is already running |
 | 413 | `too_large` | the jobs of one call have more than 1 MiB |

@@ -96,7 +96,7 @@ const RETRIES: Guide<'_> = (
     &[
         "succeeded in attempt 2",
         "bad_address  send_receipt  1",
-        "reporting attempt 2: the bank is down",
+        "pay_out failed with ConnectionError: the bank is down",
         "replayed",
         "total: 2 succeeded",
     ],
@@ -108,6 +108,7 @@ const IDEMPOTENCY: Guide<'_> = (
         "statement-42-2020-05 is queued",
         "one job: True",
         "jobs for three changes: 1",
+        "it renders: {'revision': 3}",
         "sales,42",
     ],
 );
@@ -140,6 +141,7 @@ const LIMITS: Guide<'_> = (
     &[
         "started: acme-1 globex-1\n",
         "running: 2\n",
+        "scheduled: 3\nof acme: 2\ncancelled: 2\n",
         "order: password-reset-1 newsletter-1",
     ],
 );
