@@ -23,17 +23,19 @@ use crate::topics::{stream, webhook};
 
 /// Calls that support a dry run. These calls change state only through broker writes, and a dry run stops at the first
 /// write.
-const DRY_RUNS: [&str; 20] = [
+const DRY_RUNS: [&str; 22] = [
     "AddGroup",
     "CancelJob",
     "DeleteSchedule",
     "DiscardJob",
+    "PauseJobs",
     "PauseSchedule",
     "PutSchedule",
     "RemoveArchive",
     "RemoveGroup",
     "RemoveLimits",
     "ReplayJob",
+    "ResumeJobs",
     "ResumeSchedule",
     "RunJob",
     "RunSchedule",

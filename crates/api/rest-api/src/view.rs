@@ -201,6 +201,7 @@ pub(super) fn timeline_view<'a>(
             entries.map(|(name, text)| (name.into(), text.into())).collect()
         }),
         output: None,
+        own_max_attempts: job.has_own_max_attempts(),
         earlier_errors: Vec::new(),
         timeline: job
             .timeline()

@@ -47,6 +47,9 @@ pub struct TimelineView<'a> {
     #[serde(skip_deserializing)]
     #[schemars(!skip_deserializing)]
     pub output: Option<&'a RawValue>,
+    /// Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply
+    #[serde(default)]
+    pub own_max_attempts: bool,
     pub timeline: Vec<EventView<'a>>,
     /// Up to 9 failures before the last one, oldest first; only with `payload=true`, and until the job ends
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -186,7 +186,7 @@ impl SimulatedQueue {
             is_long_poll: true,
             attempt: None,
             name: 0,
-            worker,
+            worker: worker.map(Into::into),
         });
 
         let Outcome::Received(deliveries) = outcome else {

@@ -274,6 +274,7 @@ impl Client {
                 .then_some(WallTime::from_millis(WALL_MILLIS + now + 30_000));
             job.via = SubmissionSource::Call;
             job.extras.timeout_seconds = rng.percent(20).then_some(20);
+            job.extras.expires_seconds = rng.percent(20).then_some(15);
             job.extras.unique_key = rng.percent(10).then(|| UniqueKey("key".into()));
         }
 
@@ -301,7 +302,7 @@ impl Client {
             is_long_poll: false,
             attempt: (!is_claim && rng.percent(50)).then(|| [rng.pick(&[0, 1, 2]); 16]),
             name: 0,
-            worker: is_claim.then(|| Word::known("worker").into()),
+            worker: is_claim.then(|| crate::tenants::claimant(rng.percent(50))),
         }
     }
 
@@ -328,7 +329,11 @@ impl Client {
                 let chosen = ChosenMessages::Listed(vec![(handle.sequence, handle.slot)]);
                 return self.dispose(queue, DisposalAction::Delete, chosen);
             }
-            8 => WorkerReport::snooze(seconds),
+            8 => WorkerReport::Snooze {
+                seconds,
+                holds_group: self.rng.percent(50),
+                is_unstarted: self.rng.percent(50),
+            },
             step => WorkerReport::Fail {
                 failure: failure(step > 9),
                 retry_after_seconds: Some(seconds),

@@ -446,6 +446,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
                         code: Some(Word::known("boom")),
                         kind: Some(Word::known("export")),
                         payload_version: Some(3),
+                        group: None,
                     },
                     rate: Some(50),
                     canary: 10,

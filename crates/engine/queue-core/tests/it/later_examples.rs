@@ -9,6 +9,7 @@ pub(crate) fn all() -> Vec<(&'static str, Command)> {
     all.extend(crate::disposals::examples());
     all.extend(crate::successes::examples());
     all.extend(crate::job_limits::examples());
+    all.extend(crate::tenants::stored::examples());
     all.extend(crate::job_extras::examples());
     all.extend(crate::job_workers::examples());
     all.extend(crate::placement::examples());

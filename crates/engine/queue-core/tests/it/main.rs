@@ -53,5 +53,6 @@ mod sign_outs;
 mod spare_copies;
 mod successes;
 mod tasks;
+mod tenants;
 mod totality;
 mod workflows;

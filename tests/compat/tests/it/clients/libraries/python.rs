@@ -17,6 +17,16 @@ fn clients_make_every_call_and_carry_traces() -> Result<()> {
 }
 
 #[test]
+fn an_application_declares_tasks_and_controls_its_queues() -> Result<()> {
+    pytest("test_{tasks,queue_control,groups}.py", &[])
+}
+
+#[test]
+fn the_example_for_many_customers_survives_kills() -> Result<()> {
+    pytest("test_tenants_example.py", &[])
+}
+
+#[test]
 fn workers_claim_run_and_report_jobs() -> Result<()> {
     pytest("test_worker.py", &[])
 }

@@ -21,6 +21,16 @@ PUT /limits/high | {"rate":{"jobs":0,"per_seconds":1}} | rate.jobs must be
 PUT /limits/high | {"rate":{"jobs":1,"per_seconds":86401}} | rate.per_seconds must be
 PUT /limits/high | {"rate":{"jobs":1}} | per_seconds
 PUT /limits/high | {"rate":5} | rate: invalid type
+PUT /limits/high | {"rate_per_group":{"jobs":0,"per_seconds":1}} | rate_per_group.jobs must be
+PUT /limits/high | {"quarantine_seconds":0} | quarantine_seconds must be
+POST /claims/high | {"on_failure":["a b"]} | on_failure
+POST /jobs/high/cancel | {} | needs a filter
+POST /jobs/high/cancel | {"group":""} | group must be
+POST /jobs/high/cancel | {"prefix":""} | prefix must not be empty
+POST /jobs/high/cancel | {"all":true,"after":"x"} | after must be
+POST /jobs/high/discard | {"state":"running"} | does not apply
+PUT /jobs/high/a | {"unique_key":"k","replace":true} | replace must be
+PUT /jobs/high/a | {"expires_seconds":0} | expires_seconds must be
 PUT /limits/high | {"concurency":1} | concurency
 POST /claims/high | {"max":101} | max must be
 POST /claims | {"queues":["high"],"wait_seconds":21} | wait_seconds must be

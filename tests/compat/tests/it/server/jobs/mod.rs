@@ -14,3 +14,4 @@ pub(crate) mod rules;
 pub(crate) mod schedules;
 pub(crate) mod schemas;
 pub(crate) mod search;
+mod tenants;

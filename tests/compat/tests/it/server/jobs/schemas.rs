@@ -69,10 +69,17 @@ POST /schedules/{queue}/{name}/run s {"id":"d"}
 GET /schedules/{queue}/{name} s?payload=true {}
 GET /schedules/{queue} -?max=1 {}
 DELETE /schedules/{queue}/{name} s {}
-PUT /limits/{queue} - {"concurrency":1,"concurrency_per_group":1,"rate":{"jobs":1,"per_seconds":1}}
+PUT /limits/{queue} - {"concurrency":1,"concurrency_per_group":1,"rate":{"jobs":1,"per_seconds":1},"rate_per_group":{"jobs":1,"per_seconds":1},"quarantine_seconds":600}
 GET /limits/{queue} - {}
 DELETE /limits/{queue} - {}
-GET /jobs/{queue} -?max=3 {}"#;
+PUT /jobs/{queue}/{id} r {"unique_key":"r","unique_until":"started","replace":true,"expires_seconds":60,"on_failure":true,"group":"g"}
+POST /reports/{queue} - {"reports":[{"id":"r","step":"check"}],"claim":{"on_failure":["*"]}}
+POST /jobs/{queue}/pause - {}
+POST /jobs/{queue}/resume - {}
+POST /jobs/{queue}/run - {"all":true,"dry_run":true}
+POST /jobs/{queue}/cancel - {"group":"g"}
+POST /jobs/{queue}/discard - {"code":"bad"}
+GET /jobs/{queue} -?max=3&group=g {}"#;
 
 #[test]
 fn every_call_about_jobs_takes_and_answers_what_its_schemas_say() -> Result<()> {
