@@ -71,3 +71,13 @@ def shared(lasting_deployment: Deployment) -> Iterator[Deployment]:
     """A deployment with a worker of release 2. A scenario uses its own ids and files, and leaves no handler blocked."""
     yield lasting_deployment
     lasting_deployment.print_logs()
+
+
+@pytest.fixture(scope="session")
+def released_libraries(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The folder with the libraries of the latest release."""
+    from releases import LATEST, unpack  # Imports `workflows.handovers`, which must first be registered above.
+
+    folder = tmp_path_factory.mktemp("released")
+    unpack(LATEST / "libraries.tar.gz", folder)
+    return str(folder / "clients")

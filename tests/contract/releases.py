@@ -31,6 +31,11 @@ def recordings(fixture: Path) -> list[tuple[str, str]]:
     return [(name, subject) for name in handovers(fixture) for subject in RELEASED_SUBJECTS]
 
 
+def released_worker(subject: str, libraries: str) -> dict[str, str]:
+    """Returns the settings of a worker with the latest release's library in the subject's language. No fixture has that of Rust."""
+    return {"subject": subject if subject in RELEASED_SUBJECTS else "asyncio", "libraries": libraries}
+
+
 def unpack(archive: Path, folder: Path, prefix: str = "") -> None:
     with tarfile.open(archive) as opened:
         opened.extractall(folder, (member for member in opened if member.name.startswith(prefix)), filter="data")

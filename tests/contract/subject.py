@@ -37,6 +37,8 @@ class Settings:
     max_attempts: int | None = None
     release: int = 1
     duplicate: bool = False
+    # The hooks: "own" for those of `work` and the workflows, and "default" for the worker's default as well.
+    on_failure: str | None = None
     workflows: Sequence[str] = ("workflow",)
     # The folder with the Python and Node.js libraries.
     libraries: str = os.environ.get("CONTRACT_LIBRARIES", str(REPOSITORY / "clients"))

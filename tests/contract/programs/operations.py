@@ -15,7 +15,7 @@ from pathlib import Path
 from queue import Queue
 from typing import Any
 
-from holdfast import AsyncClient, AsyncJobHandle, Client, Job, JobFailed, JobHandle, NewJob, Permanent, WaitTimedOut
+from holdfast import AsyncClient, AsyncJobHandle, Client, Job, JobFailed, JobHandle, NewJob, Permanent, Snooze, WaitTimedOut
 
 Op = dict[str, Any]
 
@@ -87,6 +87,8 @@ class Run:
             raise Broken("secret" + "-text")
         if "errors" in op and sum(line.startswith(f"{self.job.id} {name} ") for line in lines("steps")) <= op["errors"]:
             raise Broken("secret" + "-text")
+        if "snooze_group" in op and create(f"{self.job.id}.{name}.snoozed"):
+            raise Snooze(op["snooze_group"], group=True)
         if op.get("decline"):
             raise Declined(reason="no funds")
         if "pages" in op:
@@ -102,7 +104,7 @@ class Run:
 
     def follow(self, op: Op) -> None:
         payload = self.job.payload if op["follow"] is None else {"ops": op["follow"]}
-        self.job.follow_up(self.job.kind, payload, id=self.job.id if op.get("again") else op.get("id"))
+        self.job.follow_up(self.job.kind, payload, id=self.job.id if op.get("again") else op.get("id"), **chosen(op, "group"))
 
 
 class PlainRun(Run):
@@ -513,7 +515,7 @@ def is_held(op: Op) -> bool:
 
 
 def children(op: Op) -> list[NewJob]:
-    return [NewJob(child["kind"], child["payload"]).in_queue(child.get("queue", "jobs")) for child in op["children"]]
+    return [NewJob(child["kind"], child["payload"], **chosen(child, "group")).in_queue(child.get("queue", "jobs")) for child in op["children"]]
 
 
 def chosen(op: Op, *names: str) -> dict[str, Any]:

@@ -6,33 +6,35 @@ import asyncio
 import json
 import os
 import time
+from functools import partial
 from typing import Any
 
-from holdfast import Client, Job, Permanent, Snooze, Worker, current_job
-from operations import POLL_SECONDS, AsyncRun, Broken, PlainRun
+from holdfast import Client, Job, Permanent, RetryAfter, Snooze, Worker, current_job
+from operations import POLL_SECONDS, AsyncRun, Broken, PlainRun, append, create
 
 SETTINGS = json.loads(os.environ["CONTRACT_SETTINGS"])
 NAME = SETTINGS["name"]
+SLOW_HOOK_SECONDS = 2
 
 
-def work(action: str, seconds: float = 0) -> dict[str, Any]:
+def work(action: str, seconds: float = 0, delay: str | None = None) -> dict[str, Any]:
     job = begin()
     while must_wait(job, action):
         job.sleep(POLL_SECONDS)
     if action == "save" and not job.last_checkpoint:
         job.checkpoint("place")
         raise Snooze(0)
-    return finish(job, action, seconds)
+    return finish(job, action, seconds, delay)
 
 
-async def work_async(action: str, seconds: float = 0) -> dict[str, Any]:
+async def work_async(action: str, seconds: float = 0, delay: str | None = None) -> dict[str, Any]:
     job = begin()
     while must_wait(job, action):
         await asyncio.sleep(POLL_SECONDS)
     if action == "save" and not job.last_checkpoint:
         await job.checkpoint_async("place")
         raise Snooze(0)
-    return finish(job, action, seconds)
+    return finish(job, action, seconds, delay)
 
 
 def handle(job: Job) -> dict[str, Any]:
@@ -87,7 +89,7 @@ def must_wait(job: Job, action: str) -> bool:
     return action == "wait" and not os.path.exists("open")
 
 
-def finish(job: Job, action: str, seconds: float) -> dict[str, Any]:
+def finish(job: Job, action: str, seconds: float, delay: str | None) -> dict[str, Any]:
     if is_sick(job):
         innermost()
     elif action == "fail":
@@ -96,6 +98,15 @@ def finish(job: Job, action: str, seconds: float) -> dict[str, Any]:
         raise Permanent("rejected")
     elif action == "snooze" and not os.path.exists("open"):
         raise Snooze(0)
+    elif action == "snooze_group" and create(f"{job.id}.snoozed"):
+        raise Snooze(seconds, group=True)
+    elif action == "retry_after":
+        raise RetryAfter(delay)
+    elif action == "postpone":
+        raise Snooze(delay)
+    elif action == "times":
+        times = {name: round(getattr(job, name).timestamp() * 1000) for name in ("created", "run_at", "expires_at")}
+        return {**times, "group": job.group}
     elif action == "block":
         time.sleep(seconds)
     elif action == "follow":
@@ -119,23 +130,59 @@ def innermost() -> None:
     raise Broken("secret" + "-text")
 
 
+def hook(name: str, job: Job, error: Any) -> None:
+    if begin_hook(name, job, error) == "slow":
+        job.sleep(SLOW_HOOK_SECONDS)
+        create(f"{job.id}.hook.ended")
+
+
+async def hook_async(name: str, job: Job, error: Any) -> None:
+    if begin_hook(name, job, error) == "slow":
+        await asyncio.sleep(SLOW_HOOK_SECONDS)
+        create(f"{job.id}.hook.ended")
+
+
+def begin_hook(name: str, job: Job, error: Any) -> str | None:
+    """Records the hook's arguments, does what the job's metadata `hook` names, and returns that name."""
+    of_job = {field: getattr(job, field) for field in ("kind", "group", "payload", "metadata")}
+    of_error = {field: getattr(error, field) for field in ("code", "reason", "message", "error_type", "stack", "step")}
+    append("failures", json.dumps({"hook": name, "worker": NAME, "job": job.id, **of_job, **of_error}))
+
+    action = job.metadata.get("hook")
+    if action == "fail":
+        innermost()
+    elif action == "snooze" and create(f"{job.id}.hook.snoozed"):
+        raise Snooze(0)
+    elif action == "exit" and create(f"{job.id}.hook.crashed"):
+        os._exit(1)
+    return action
+
+
+def hook_option(name: str, *settings: str) -> dict[str, Any]:
+    """Returns the option `on_failure` under these settings, and otherwise no option, because released libraries lack it."""
+    function = hook_async if SETTINGS["subject"] == "asyncio" else hook
+    return {"on_failure": partial(function, name)} if SETTINGS["on_failure"] in settings else {}
+
+
 worker = Worker(
     Client(),
     ["jobs", "urgent", "bulk"],
     processes=SETTINGS["processes"] or SETTINGS["concurrency"],
     **{name: SETTINGS[name] for name in ("name", "concurrency", "lease_seconds", "stop_seconds", "create_queues")},
+    **hook_option("default", "default"),
 )
 options = {name: SETTINGS[name] for name in ("timeout_seconds", "max_attempts")}
 options.update(output=True, process=SETTINGS["subject"] == "processes")
 task, handler, mailer = (work_async, handle_async, mail_async) if SETTINGS["subject"] == "asyncio" else (work, handle, mail)
+own_hook = hook_option("own", "own", "default")
 
-worker.task(kind="work", **options)(task)
+worker.task(kind="work", **options, **own_hook)(task)
 worker.task(kind="mail", **options)(mailer)
 interpreter = flow_async if SETTINGS["subject"] == "asyncio" else flow
 worker.task(kind="plain", **options)(interpreter)
 worker.workflow(kind="quiet", **{**options, "output": False})(interpreter)
 for kind in dict.fromkeys(["flow", *SETTINGS["workflows"]]):
-    worker.workflow(kind=kind, **options)(interpreter)
+    worker.workflow(kind=kind, **options, **own_hook)(interpreter)
 worker.on("other", **options)(handler)
 elsewhere = worker.task(kind="remote", queue="elsewhere", **options)(task)
 if SETTINGS["release"] == 2:

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 from deployment import Deployment
-from releases import EARLIER, LATEST, handovers, recordings, unpack
+from releases import EARLIER, LATEST, handovers, recordings, released_worker, unpack
 from stored_server import StoredServer
 from subject import REPOSITORY
 
 from workflows.flows import REJECTED, ROLLBACK, child, gather, needs_steps, select, step, submit, undoable
-from workflows.handovers import HANDOVERS, RECORDED_ACCOUNT, RELEASED_SUBJECTS
+from workflows.handovers import HANDOVERS, RECORDED_ACCOUNT
 
 pytestmark = [needs_steps, pytest.mark.not_for(**dict.fromkeys(["threads", "processes"], "its records are those of `asyncio`"))]
 
@@ -60,19 +60,6 @@ def test_the_libraries_read_each_others_records(deployment: Deployment) -> None:
     assert [deployment.undos("cart")[-1]["step_key"]] == deployment.step_keys()["cart"]["charge"]
     assert [each["then"] for each in deployment.output("saga")[:2]] == ["undo-0", "undo-1"]
     assert deployment.step_runs("saga") == {"ship": 1, "undo-0": 1, "undo-1": 1, "between": 1}
-
-
-@pytest.fixture(scope="session")
-def released_libraries(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """The folder with the libraries of the latest release."""
-    folder = tmp_path_factory.mktemp("released")
-    unpack(LATEST / "libraries.tar.gz", folder)
-    return str(folder / "clients")
-
-
-def released_worker(subject: str, libraries: str) -> dict[str, str]:
-    """Returns the settings of a worker with the latest release's library in the subject's language. No fixture has that of Rust."""
-    return {"subject": subject if subject in RELEASED_SUBJECTS else "asyncio", "libraries": libraries}
 
 
 @pytest.mark.parametrize("name", handovers(LATEST))
