@@ -2,9 +2,11 @@
 
 from ._client.async_client import AsyncClient
 from ._client.client import Client
-from ._client.errors import BatchError, HoldfastError, JobFailed
+from ._client.errors import BatchError, HoldfastError, JobFailed, LastFailure
+from ._client.filters import Counts, JobFilters
 from ._client.handle import AsyncJobHandle, JobHandle
-from ._client.submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
+from ._client.submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission, TaskOptions
+from ._client.task import Task
 from ._integrations.rehearsal import run_twice
 from ._replay.job import Job, Saved, current_job
 from ._replay.steps import Selected, StepOptions, Steps
@@ -18,7 +20,6 @@ from ._values.endings import (
     Unsupported,
     WaitTimedOut,
 )
-from ._worker.task import Task
 from ._worker.worker import Worker
 from .outbox import enqueue, enqueue_async
 
@@ -28,11 +29,14 @@ __all__ = [
     "Backoff",
     "BatchError",
     "Client",
+    "Counts",
     "HoldfastError",
     "Job",
     "JobFailed",
+    "JobFilters",
     "JobHandle",
     "JobOptions",
+    "LastFailure",
     "NewJob",
     "Permanent",
     "Rate",
@@ -48,6 +52,7 @@ __all__ = [
     "Submission",
     "Suspended",
     "Task",
+    "TaskOptions",
     "Unsupported",
     "WaitTimedOut",
     "Worker",

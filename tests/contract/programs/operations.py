@@ -515,7 +515,7 @@ def is_held(op: Op) -> bool:
 
 
 def children(op: Op) -> list[NewJob]:
-    return [NewJob(child["kind"], child["payload"], **chosen(child, "group")).in_queue(child.get("queue", "jobs")) for child in op["children"]]
+    return [NewJob(each["kind"], each["payload"], **chosen(each, "group")).in_queue(each.get("queue", "jobs")) for each in op["children"]]
 
 
 def chosen(op: Op, *names: str) -> dict[str, Any]:

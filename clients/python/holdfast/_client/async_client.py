@@ -7,20 +7,22 @@ import math
 import os
 import secrets
 import time
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from functools import partial
-from typing import Any, TypeVar, Unpack
+from typing import Any, TypeVar, Unpack, cast
 from urllib.parse import quote, urlencode
 
-from .._values.options import Duration, Name, normalize, seconds, text, whole_seconds
+from .._values.options import Duration, Name, count, normalize, require_known, seconds, text, whole_seconds
 from .._values.plain import deferred_exact_json, encode
 from . import middleware as _middleware
 from . import recording
 from . import tracing as _tracing
 from .errors import BatchError, HoldfastError
+from .filters import Counts, JobFilters, ReplayOptions, State, bulk_body, list_query, replay_body
 from .handle import AsyncJobHandle, JobHandle
-from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
+from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission, TaskOptions
+from .task import Task, UntypedTask
 from .wire.credentials import Given
 from .wire.endpoint import Endpoint, Request, path_of, refusal
 from .wire.transport import AsyncTransport, BlockingTransport, Transport
@@ -66,6 +68,13 @@ class AsyncClient:
         """Adds middleware around each submission: a function that takes the `Submission` and yields once."""
         self._middleware.append(_middleware.as_context_manager(middleware))
         return middleware
+
+    def task(self, kind: str = "", *, queue: str, **options: Unpack[TaskOptions]) -> UntypedTask:
+        """Declares a task that `Worker.handle` implements, so that a program can submit its jobs without importing the handler.
+
+        The task takes any arguments by name. As a decorator, it takes its signature from a function whose body is never run.
+        """
+        return UntypedTask(self, queue, kind, options)
 
     async def submit(self, queue: str, id: Name | None = None, kind: str = "", payload: Any = None,
                      **options: Unpack[JobOptions]) -> AsyncJobHandle:
@@ -157,16 +166,63 @@ class AsyncClient:
                 return found
             query["after"] = page["next"]
 
+    def jobs(self, queue: str, *, state: State | None = None, kind: str | None = None, code: str | None = None, group: Name | None = None,
+             payload_version: int | None = None, prefix: str | None = None, limit: int | None = None) -> AsyncIterator[AsyncJobHandle]:
+        """Yields the queue's jobs that match all given filters, in the order of their ids, and at most `limit`. Reads pages as needed."""
+        query = list_query(state=state, kind=kind, code=code, group=group, payload_version=payload_version, prefix=prefix)
+        return self._list(queue, query, math.inf if limit is None else count(limit, "limit"))
+
+    async def counts(self, queue: str) -> Counts:
+        """Returns the number of the queue's jobs in each state."""
+        page = await self._ask("GET", path_of("jobs", queue) + "?max=0", None, "counts")
+        numbers = {**page["counts"], "scheduled": page["scheduled"], "due": page["due"]}
+        return cast(Counts, {name: numbers[name] for name in Counts.__annotations__})
+
+    async def pause(self, queue: str) -> dict[str, Any]:
+        """Stops the queue's deliveries until it is resumed. Running jobs continue, and submissions are accepted."""
+        return await self._ask("POST", path_of("jobs", queue, "pause"), None, "paused")
+
+    async def resume(self, queue: str) -> dict[str, Any]:
+        """Resumes a paused queue."""
+        return await self._ask("POST", path_of("jobs", queue, "resume"), None, "paused")
+
+    async def cancel_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Cancels the queued, waiting and running jobs that match, and returns their number. Needs a filter, or `all=True`."""
+        return await self._act_on_jobs(queue, "cancel", bulk_body(filters, all))
+
+    async def discard_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Discards the quarantined jobs that match, and returns their number. Needs a filter, or `all=True`."""
+        return await self._act_on_jobs(queue, "discard", bulk_body(filters, all))
+
+    async def run_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Makes the queued and waiting jobs that match due now, and returns their number. Needs a filter, or `all=True`."""
+        return await self._act_on_jobs(queue, "run", bulk_body(filters, all))
+
+    async def replay_jobs(self, queue: str, **options: Unpack[ReplayOptions]) -> dict[str, Any]:
+        """Starts a replay of the quarantined jobs that match, which continues in the server. Returns the replay's status."""
+        return await self._ask("POST", path_of("quarantine", queue, "replay"), replay_body(options), "status")
+
     async def create_queue(self, queue: str) -> None:
         """Creates a queue with default settings, unless it exists."""
         body = {"QueueName": queue, "Attributes": {"FifoQueue": "true"} if queue.endswith(".fifo") else {}}
         await self._call(Request("POST", "/", encode(body), expect="QueueUrl", action="CreateQueue"))
 
-    async def set_schedule(self, queue: str, name: str, kind: str, payload: Any = None,
-                           **options: Unpack[ScheduleOptions]) -> dict[str, Any]:
-        """Creates or replaces a schedule. The call is idempotent, so an application can make it at every start."""
-        fields = normalize({"kind": kind, "payload": payload, **options})
-        schedule = await self._ask("PUT", path_of("schedules", queue, text(name, "name")), fields, "name")
+    async def set_schedule(self, queue: str | Task[..., Any], name: str, kind: str | Task[..., Any] | Mapping[str, Any] | None = None,
+                           payload: Any = None, **options: Unpack[ScheduleOptions]) -> dict[str, Any]:
+        """Creates or replaces a schedule. The call is idempotent, so an application can make it at every start.
+
+        A task can stand for the queue and the kind, as in `set_schedule(report, "nightly", {"tenant": "acme"}, cron="@daily")`. The
+        payload then holds the task's arguments, and the task's options apply.
+        """
+        require_known(options, ScheduleOptions, "a schedule")
+        if isinstance(queue, Task):
+            if kind is not None and payload is not None:
+                raise TypeError("a task's schedule has the task's kind, so it takes only a name and a payload")
+            queue, kind, payload = queue.queue, queue, payload if kind is None else kind
+
+        fields = kind._schedule_fields(payload, options) if isinstance(kind, Task) else {"kind": kind, "payload": payload, **options}
+        put = partial(self._ask, "PUT", path_of("schedules", queue, text(name, "name")), normalize(fields), "name")
+        schedule = await self._in_queue(queue, isinstance(kind, Task) and kind._implementation.creates_queue, put)
         if warning := schedule.get("warning"):
             log.warning("schedule %s/%s: %s", queue, name, warning["message"])
         return schedule
@@ -215,9 +271,12 @@ class AsyncClient:
         await self._transport.retry(delete, self._retry_seconds)
 
     async def set_limits(self, queue: str, *, concurrency: int | None = None, concurrency_per_group: int | None = None,
-                         rate: Rate | None = None) -> dict[str, Any]:
-        """Replaces all three limits of a queue. The limits apply across all workers."""
-        limits = {"concurrency": concurrency, "concurrency_per_group": concurrency_per_group, "rate": rate}
+                         rate: Rate | None = None, rate_per_group: Rate | None = None,
+                         quarantine_seconds: Duration | None = None) -> dict[str, Any]:
+        """Replaces all limits of a queue. The limits apply across all workers. A quarantined job is discarded after `quarantine_seconds`.
+        """
+        limits = {"concurrency": concurrency, "concurrency_per_group": concurrency_per_group, "rate": rate,
+                  "rate_per_group": rate_per_group, "quarantine_seconds": quarantine_seconds}
         given = {name: limit for name, limit in limits.items() if limit is not None}
         return await self._ask("PUT", path_of("limits", queue), normalize(given), "concurrency")
 
@@ -240,6 +299,9 @@ class AsyncClient:
         twin._twins = {}
         return twin
 
+    def _in_mode(self, is_async: bool) -> AsyncClient:
+        return self if is_async == self._is_async else self._over(AsyncTransport if is_async else BlockingTransport)
+
     @property
     def _is_async(self) -> bool:
         return not isinstance(self._transport, BlockingTransport)
@@ -260,6 +322,27 @@ class AsyncClient:
     async def _change(self, path: str, body: Mapping[str, Any]) -> AsyncJobHandle:
         return AsyncJobHandle(await self._ask("POST", path, body, "state"), self)
 
+    async def _list(self, queue: str, query: dict[str, Any], left: float) -> AsyncIterator[AsyncJobHandle]:
+        while left > 0:
+            parameters = urlencode({**query, "max": min(left, BATCH_JOBS_MAX)}, quote_via=quote)
+            page = await self._ask("GET", f"{path_of('jobs', queue)}?{parameters}", None, "jobs")
+            for job in page["jobs"]:
+                yield AsyncJobHandle(job, self)
+
+            if not page.get("next"):
+                return
+            left -= len(page["jobs"])
+            query["after"] = page["next"]
+
+    async def _act_on_jobs(self, queue: str, action: str, body: dict[str, Any]) -> int:
+        done = 0
+        while True:
+            page = await self._ask("POST", path_of("jobs", queue, action), body, "done")
+            done += int(page["done"])
+            if page.get("next") is None:
+                return done
+            body["after"] = page["next"]
+
     async def _wait(self, queue: str, id: Name, timeout: Duration | None, output: bool = False) -> dict[str, Any]:
         timeout = None if timeout is None else seconds(timeout, "timeout")
         left = math.inf if timeout is None else max(timeout, 0)
@@ -278,29 +361,32 @@ class AsyncClient:
 
     async def _submit_one(self, queue: str, job: NewJob, creates_queue: bool = False) -> AsyncJobHandle:
         job = recording.identified(queue, job)
-        submit = partial(self._submit_now, queue, job, creates_queue)
+        submit = partial(self._in_queue, queue, creates_queue, partial(self._submit_now, queue, job))
         if job._step and (recorder := recording.current()):
             return AsyncJobHandle(await recorder.call(job._step, self._is_async, submit), self)
         return await submit()
 
-    async def _submit_now(self, queue: str, job: NewJob, creates_queue: bool) -> AsyncJobHandle:
+    async def _submit_now(self, queue: str, job: NewJob) -> AsyncJobHandle:
         submission = Submission(queue, job)
+        await self._submit([submission], self._put)
+        return AsyncJobHandle(submission.job or {}, self)
+
+    async def _in_queue[T](self, queue: str, creates_queue: bool, call: Callable[[], Awaitable[T]]) -> T:
+        """Makes a call about a queue. With `creates_queue`, creates a missing queue and repeats the call."""
         try:
-            await self._submit([submission], self._put)
+            return await call()
         except HoldfastError as error:
             if error.code != "not_found" or not creates_queue:
                 raise
-        else:
-            return AsyncJobHandle(submission.job or {}, self)
 
         await self.create_queue(queue)
-        return await self._submit_now(queue, job, False)
+        return await call()
 
-    async def _submit_many(self, queue: str, jobs: Iterable[NewJob]) -> list[Any]:
+    async def _submit_many(self, queue: str, jobs: Iterable[NewJob], is_recorded: bool = False) -> list[Any]:
         """Returns each job's handle or error."""
         results: list[Any] = []
         remaining = iter(jobs)
-        while batch := [Submission(queue, job) for job in itertools.islice(remaining, BATCH_JOBS_MAX)]:
+        while batch := [Submission(queue, job, is_recorded) for job in itertools.islice(remaining, BATCH_JOBS_MAX)]:
             await self._submit(batch, self._post)
             results += [submission.error or AsyncJobHandle(submission.job or {}, self) for submission in batch]
         return results
@@ -315,7 +401,7 @@ class AsyncClient:
 
         async def submit() -> dict[str, Any]:
             exceptions: dict[str, Any] = {}
-            for place, result in enumerate(await self._submit_many(queue, jobs)):
+            for place, result in enumerate(await self._submit_many(queue, jobs, is_recorded=True)):
                 if isinstance(result, HoldfastError):
                     exceptions[str(place)] = {"error": [result.status, result.code, result.message]}
                 elif (result.queue, result.id) != (queue, jobs[place].id):
@@ -355,11 +441,13 @@ class AsyncClient:
     async def _put(self, batch: list[Submission], trace: Mapping[str, str]) -> None:
         for submission in batch:
             path = path_of("jobs", submission.queue, submission.id)
-            submission.job = await self._ask("PUT", path, submission._fields(trace), "state")
+            submission._accept(await self._ask("PUT", path, submission._request_fields(trace), "state"))
+            if submission.error:
+                raise submission.error
 
     async def _post(self, batch: list[Submission], trace: Mapping[str, str]) -> None:
         for queue, submissions in itertools.groupby(batch, lambda submission: submission.queue):
-            entries = [(submission, encode({"id": submission.id, **submission._fields(trace)})) for submission in submissions]
+            entries = [(submission, encode({"id": submission.id, **submission._request_fields(trace)})) for submission in submissions]
             for part in _split(entries):
                 with suppress(_Unavailable):  # The error is already stored on each failed submission.
                     await self._transport.retry(partial(self._post_once, queue, part), self._retry_seconds)
@@ -376,8 +464,10 @@ class AsyncClient:
             return
 
         for (submission, _), result in zip(entries, results, strict=False):
-            submission.job = result.get("job")
-            submission.error = refusal(result["status"], result["error"]) if "error" in result else None
+            if "error" in result:
+                submission.error = refusal(result["status"], result["error"])
+            else:
+                submission._accept(result["job"])
 
         entries[:] = [entry for entry in entries if entry[0].error and entry[0].error.retryable]
         if entries:

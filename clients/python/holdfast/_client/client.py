@@ -1,14 +1,16 @@
 """The blocking client of the job API."""
 
 import os
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import Any, TypeVar, Unpack
 
 from .._values.options import Duration, Name
 from .async_client import AsyncClient
 from .errors import BatchError, HoldfastError
+from .filters import Counts, JobFilters, ReplayOptions, State
 from .handle import AsyncJobHandle, JobHandle
-from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
+from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission, TaskOptions
+from .task import Task, UntypedTask
 from .wire.transport import BlockingTransport, run_now
 
 __all__ = ["Client", "HoldfastError"]
@@ -43,6 +45,13 @@ class Client:
     def use(self, middleware: M) -> M:
         """Adds middleware around each submission: a function that takes the `Submission` and yields once."""
         return self._calls.use(middleware)
+
+    def task(self, kind: str = "", *, queue: str, **options: Unpack[TaskOptions]) -> UntypedTask:
+        """Declares a task that `Worker.handle` implements, so that a program can submit its jobs without importing the handler.
+
+        The task takes any arguments by name. As a decorator, it takes its signature from a function whose body is never run.
+        """
+        return self._calls.task(kind, queue=queue, **options)
 
     def submit(self, queue: str, id: Name | None = None, kind: str = "", payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Submits a job and returns its handle. Generates a random id if `id` is omitted."""
@@ -101,12 +110,51 @@ class Client:
         """Returns a job's parts, optionally of one `type`: step, child, signal, message or timer. `prefix` requires `type`."""
         return run_now(self._calls.parts(queue, id, output=output, type=type, prefix=prefix))
 
+    def jobs(self, queue: str, *, state: State | None = None, kind: str | None = None, code: str | None = None, group: Name | None = None,
+             payload_version: int | None = None, prefix: str | None = None, limit: int | None = None) -> Iterator[JobHandle]:
+        """Yields the queue's jobs that match all given filters, in the order of their ids, and at most `limit`. Reads pages as needed."""
+        return self._handles(self._calls.jobs(queue, state=state, kind=kind, code=code, group=group, payload_version=payload_version,
+                                              prefix=prefix, limit=limit))
+
+    def counts(self, queue: str) -> Counts:
+        """Returns the number of the queue's jobs in each state."""
+        return run_now(self._calls.counts(queue))
+
+    def pause(self, queue: str) -> dict[str, Any]:
+        """Stops the queue's deliveries until it is resumed. Running jobs continue, and submissions are accepted."""
+        return run_now(self._calls.pause(queue))
+
+    def resume(self, queue: str) -> dict[str, Any]:
+        """Resumes a paused queue."""
+        return run_now(self._calls.resume(queue))
+
+    def cancel_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Cancels the queued, waiting and running jobs that match, and returns their number. Needs a filter, or `all=True`."""
+        return run_now(self._calls.cancel_jobs(queue, all=all, **filters))
+
+    def discard_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Discards the quarantined jobs that match, and returns their number. Needs a filter, or `all=True`."""
+        return run_now(self._calls.discard_jobs(queue, all=all, **filters))
+
+    def run_jobs(self, queue: str, *, all: bool = False, **filters: Unpack[JobFilters]) -> int:
+        """Makes the queued and waiting jobs that match due now, and returns their number. Needs a filter, or `all=True`."""
+        return run_now(self._calls.run_jobs(queue, all=all, **filters))
+
+    def replay_jobs(self, queue: str, **options: Unpack[ReplayOptions]) -> dict[str, Any]:
+        """Starts a replay of the quarantined jobs that match, which continues in the server. Returns the replay's status."""
+        return run_now(self._calls.replay_jobs(queue, **options))
+
     def create_queue(self, queue: str) -> None:
         """Creates a queue with default settings, unless it exists."""
         run_now(self._calls.create_queue(queue))
 
-    def set_schedule(self, queue: str, name: str, kind: str, payload: Any = None, **options: Unpack[ScheduleOptions]) -> dict[str, Any]:
-        """Creates or replaces a schedule. The call is idempotent, so an application can make it at every start."""
+    def set_schedule(self, queue: str | Task[..., Any], name: str, kind: str | Task[..., Any] | Mapping[str, Any] | None = None,
+                     payload: Any = None, **options: Unpack[ScheduleOptions]) -> dict[str, Any]:
+        """Creates or replaces a schedule. The call is idempotent, so an application can make it at every start.
+
+        A task can stand for the queue and the kind, as in `set_schedule(report, "nightly", {"tenant": "acme"}, cron="@daily")`. The
+        payload then holds the task's arguments, and the task's options apply.
+        """
         return run_now(self._calls.set_schedule(queue, name, kind, payload, **options))
 
     def schedule(self, queue: str, name: str, *, payload: bool = False) -> dict[str, Any]:
@@ -134,9 +182,12 @@ class Client:
         run_now(self._calls.delete_schedule(queue, name))
 
     def set_limits(self, queue: str, *, concurrency: int | None = None, concurrency_per_group: int | None = None,
-                   rate: Rate | None = None) -> dict[str, Any]:
-        """Replaces all three limits of a queue. The limits apply across all workers."""
-        return run_now(self._calls.set_limits(queue, concurrency=concurrency, concurrency_per_group=concurrency_per_group, rate=rate))
+                   rate: Rate | None = None, rate_per_group: Rate | None = None,
+                   quarantine_seconds: Duration | None = None) -> dict[str, Any]:
+        """Replaces all limits of a queue. The limits apply across all workers. A quarantined job is discarded after `quarantine_seconds`.
+        """
+        return run_now(self._calls.set_limits(queue, concurrency=concurrency, concurrency_per_group=concurrency_per_group, rate=rate,
+                                              rate_per_group=rate_per_group, quarantine_seconds=quarantine_seconds))
 
     def limits(self, queue: str) -> dict[str, Any]:
         """Returns a queue's limits, and how many of its jobs are `running`."""
@@ -152,3 +203,10 @@ class Client:
 
     def _handle(self, call: Coroutine[Any, Any, AsyncJobHandle]) -> JobHandle:
         return JobHandle(run_now(call), self._calls)
+
+    def _handles(self, jobs: AsyncIterator[AsyncJobHandle]) -> Iterator[JobHandle]:
+        async def next_job() -> AsyncJobHandle | None:
+            return await anext(jobs, None)
+
+        while job := run_now(next_job()):
+            yield JobHandle(job, self._calls)

@@ -53,4 +53,32 @@ class JobFailed(Exception):
         return f"job {self.job['queue']}/{self.job['id']} is {self.state}" + (f": {self.code}" if self.code else "")
 
     def __repr__(self) -> str:
-        return f"JobFailed({str(self)!r})"
+        return f"{type(self).__name__}({str(self)!r})"
+
+
+class LastFailure(JobFailed):
+    """The error that the hook `on_failure` receives. `state` is the state that the job gets after the hook.
+
+    `reason` is why the job ends: `max_attempts`, `worker_crashed`, `expired`, `unsupported`, or the code of a permanent error. `code`
+    is the same, except that after `max_attempts` it is the code of the last attempt, such as `timeout` or `ValueError`. `error_type`,
+    `stack` and the failed `step` are None if they are not known.
+    """
+
+    code: str
+
+    def __init__(self, claim: Mapping[str, Any]):
+        error = claim["error"]
+        job = {name: claim.get(name) for name in ("queue", "id", "kind", "error", "error_code", "failed_step")}
+        super().__init__({**job, "state": "discarded" if error["code"] == "expired" else "quarantined"})
+
+        self.reason: str = error["code"]
+        self.code = (self.reason == "max_attempts" and claim.get("error_code")) or self.reason
+        self.error_type: str | None = error.get("error_type")
+        self.stack: str | None = error.get("stack")
+        self.step: str | None = claim.get("failed_step")
+        if self.stack:  # Tracebacks and error trackers show notes.
+            self.add_note(self.stack.rstrip())
+
+    def __str__(self) -> str:
+        # Include the message, because this error exists to be reported. The library itself never logs it.
+        return ": ".join(filter(None, (f"job {self.job['queue']}/{self.job['id']} failed", self.code, self.message)))

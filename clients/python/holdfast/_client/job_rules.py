@@ -32,6 +32,8 @@ def check(queue: str, id: str, fields: Mapping[str, Any]) -> None:
         raise ValueError("a job in a FIFO queue cannot have a run_at in the future, or delay_seconds")
     if given.get("unique_until", "ended") != "ended" and "unique_key" not in given:
         raise ValueError("unique_until needs a unique_key")
+    if given.get("replace") and given.get("unique_until") != "started":
+        raise ValueError('replace needs a unique_key and unique_until="started"')
 
     if _message_bytes(id, given, fields["payload"]) > _MESSAGE_BYTES_MAX:
         raise ValueError("payload must be less than 1 MiB of JSON, with the metadata (try: pass the key of the data instead)")
@@ -111,11 +113,13 @@ _RULES: dict[str, tuple[Callable[[Any], bool], str]] = {
     "payload_version": (_between(0, 2**32 - 1), "a whole number, such as 2"),
     "max_attempts": (_between(1, 1000), "a whole number from 1 to 1000"),
     "timeout_seconds": (_between(1, 30 * _DAY), "from 1 second to 30 days"),
+    "expires_seconds": (_between(1, 400 * _DAY), "from 1 second to 400 days"),
     "delay_seconds": (_between(0, 400 * _DAY), "from 0 seconds to 400 days"),
     "run_at": (_is_near, "a datetime or a time in RFC 3339, at most 400 days ahead"),
     "group": (_matches(r"[!-~]{1,128}"), "1 to 128 ASCII letters, digits and punctuation marks"),
     "unique_key": (lambda key: isinstance(key, str) and 1 <= len(key.encode()) <= 256, "a text of 1 to 256 bytes"),
     "unique_until": (_matches("ended|started|failed"), '"ended", "started" or "failed"'),
+    "replace": (lambda value: isinstance(value, bool), "True or False"),
     "backoff": (_is_backoff, "a dict of first_seconds <= max_seconds <= 7 days, factor from 1 to 100, and jitter from 0 to 1"),
     "metadata": (_is_metadata, f"up to 7 texts that are not empty, with names of {_NAME} that are not reserved"),
     "source": (_matches(r"[\w.-]{1,64}"), f"1 to 64 {_NAME}"),

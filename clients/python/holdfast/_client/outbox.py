@@ -16,7 +16,7 @@ from .submission import JobOptions, NewJob, Submission
 TABLE = "holdfast_outbox"
 _TABLE_NAME = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)?", re.ASCII)
 _COLUMNS = {"kind", "payload", "payload_version", "run_at", "delay_seconds"}
-_OPTIONS = {"max_attempts", "timeout_seconds", "backoff", "unique_key", "unique_until", "metadata", "group"}
+_OPTIONS = {"max_attempts", "timeout_seconds", "expires_seconds", "backoff", "unique_key", "unique_until", "replace", "metadata", "group"}
 _OPTIONS_BYTES_MAX = 64 << 10
 
 

@@ -11,6 +11,7 @@ from typing import NoReturn
 
 from .._client.drivers import is_django_loaded
 from .._worker.handlers import django as _django
+from .._worker.handlers.handler import check_hook
 
 _IN_MANAGE_PY = re.compile(rf"""^[^#\n]*["']{_django.SETTINGS_VARIABLE}["']\s*(?:,|\]\s*=)\s*["']([\w.]+)["']\s*(?:[,)#]|$)""", re.M)
 
@@ -47,11 +48,16 @@ def restart_with(settings: str) -> NoReturn:
 
 
 def import_tasks() -> None:
-    """Imports the module `tasks` of each installed app, and the modules in `HOLDFAST["IMPORTS"]`."""
+    """Imports the module `tasks` of each installed app, the modules in `HOLDFAST["IMPORTS"]`, and the worker's default hook."""
     from django.conf import settings
-    from django.utils.module_loading import autodiscover_modules
+    from django.utils.module_loading import autodiscover_modules, import_string
 
     autodiscover_modules("tasks")
     options = getattr(settings, "HOLDFAST", None)
-    for module in options.get("IMPORTS", ()) if isinstance(options, dict) else ():
+    if not isinstance(options, dict):
+        return
+
+    for module in options.get("IMPORTS", ()):
         importlib.import_module(module)
+    if isinstance(path := options.get("WORKER", {}).get("on_failure"), str):
+        check_hook(import_string(path))

@@ -7,11 +7,13 @@ import json
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from .._client.async_client import AsyncClient
 from .._client.errors import HoldfastError
 from .._client.submission import NewJob
+from .._client.task import Task
 from .._client.wire.transport import run_now
 from .._replay.history import OTHER_PARTS_MAX, ROLLBACK, Part
 from .._replay.job import Job, is_async
@@ -19,9 +21,10 @@ from .._replay.mode import ASYNC, BLOCKING
 from .._replay.runs import deliver, output_of
 from .._values.endings import Permanent, Snooze, Unsupported
 from .._values.failures import blame_of
+from .._values.options import Name, normalize
 from .._values.output import word
 from .._values.plain import exact_json
-from .._worker.task import Task
+from .._worker.handlers.handler import Handler
 
 # A part takes up to two deliveries, and a gather takes up to three.
 _DELIVERIES_MAX = 3 * OTHER_PARTS_MAX
@@ -30,7 +33,8 @@ _ATTEMPTS = 10
 
 def run_twice(handler: Callable[..., Any], payload: Any = None, *, id: str = "test-1", payload_version: int = 1,
               signals: Mapping[str, Any] | None = None, children: Mapping[str, Callable[[Job], Any]] | None = None,
-              workflow: bool = False, messages: Mapping[str, Iterable[Any]] | None = None) -> Any:
+              workflow: bool = False, messages: Mapping[str, Iterable[Any]] | None = None, group: Name | None = None,
+              metadata: Mapping[str, Name] | None = None) -> Any:
     """Tests a handler without a server: runs the handler, then runs it again as if the worker had died before reporting success.
 
     The simulated worker also dies once after each step's code, before the result is recorded. When the handler waits, children,
@@ -39,16 +43,38 @@ def run_twice(handler: Callable[..., Any], payload: Any = None, *, id: str = "te
 
     `handler` takes the `Job`, or is a workflow whose arguments are in `payload`. With `workflow=True`, a plain handler is a workflow too,
     and may have steps. A failed step or undo is retried until its last attempt. Other errors propagate to the test. A `select` gets the
-    messages of its channels in turn, and then its signals.
+    messages of its channels in turn, and then its signals. `group` and `metadata` are the job's, and default to those of a workflow.
     """
     claim = {"id": id, "queue": "test", "kind": "test", "payload": payload, "payload_version": payload_version}
     signals = {name: exact_json(value, f"the signal {name}") for name, value in (signals or {}).items()}
     inbox = {channel: exact_json(list(values), f"the channel {channel}") for channel, values in (messages or {}).items()}
-    if isinstance(handler, Task) and handler._handler.is_workflow:
-        claim.update(kind=handler.kind, queue=handler.queue, payload=handler.new_job(**payload or {})._encoded().payload)
-        claim.update(payload_version=handler._options.get("payload_version") or payload_version)
+    given: dict[str, Any] = {name: value for name, value in {"group": group, "metadata": metadata}.items() if value is not None}
+
+    if isinstance(handler, Task) and _handler_of(handler).is_workflow:
+        job = handler.options(**given).new_job(**payload or {})._encoded()
+        claim.update(_fields_of(job.options), kind=job.kind, queue=handler.queue, payload=job.payload)
+        claim.update(payload_version=job.options.get("payload_version") or payload_version)
         return Rehearsal(claim, signals, children or {}, inbox).run_task(handler)
-    return Rehearsal(claim, signals, children or {}, inbox).run(handler, is_async(handler), workflow)
+    return Rehearsal({**claim, **_fields_of(given)}, signals, children or {}, inbox).run(handler, is_async(handler), workflow)
+
+
+def _handler_of(task: Task[..., Any]) -> Handler:
+    handler: Handler | None = task._implementation.handler
+    if not handler:
+        raise LookupError(f"the task {task.kind} has no implementation (try: import the module that passes it to worker.handle)")
+    return handler
+
+
+def _fields_of(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the fields that the claim of a job with these options would have, if the job were submitted now."""
+    given = normalize({name: value for name, value in options.items() if value is not None})
+    created = datetime.now(UTC)
+    run_at = datetime.fromisoformat(given["run_at"]) if "run_at" in given else created + timedelta(seconds=given.get("delay_seconds", 0))
+
+    fields = {"created": created.isoformat(), "run_at": run_at.isoformat(), "group": given.get("group"), "metadata": given.get("metadata")}
+    if "expires_seconds" in given:
+        fields["expires_at"] = (run_at + timedelta(seconds=given["expires_seconds"])).isoformat()
+    return fields
 
 
 class Rehearsal:
@@ -73,9 +99,10 @@ class Rehearsal:
         self._lock = threading.Lock()
 
     def run_task(self, task: Task[..., Any]) -> Any:
-        self._claim["max_attempts"] = task._handler.max_attempts or _ATTEMPTS
-        self._claim["backoff"] = task._handler.backoff
-        return self.run(task._handler.function, task._handler.is_async, task._handler.is_workflow)
+        handler = _handler_of(task)
+        self._claim["max_attempts"] = handler.max_attempts or _ATTEMPTS
+        self._claim["backoff"] = handler.backoff
+        return self.run(handler.function, handler.is_async, handler.is_workflow)
 
     def run(self, handler: Callable[[Job], Any], is_async: bool, is_workflow: bool) -> Any:
         """Delivers the job until the handler has returned twice, and returns its last value."""
@@ -127,6 +154,7 @@ class Rehearsal:
         """Runs a child and returns the fields of its part. Errors that a worker would retry propagate to the test."""
         claim: dict[str, Any] = {name: child[name] for name in ("id", "queue", "kind", "payload", "key", "returns") if name in child}
         claim.update(payload_version=child.get("payload_version") or 1, parent={name: self._claim[name] for name in ("queue", "id")})
+        claim.update(_fields_of({"group": self._claim["group"], **child}))
         function = self._handlers.get(child["kind"])
         task = self._tasks[child["id"]]
         if not (function or task):
@@ -135,8 +163,8 @@ class Rehearsal:
         rehearsal = Rehearsal(claim, self._signals, self._handlers, self._messages)
         try:
             value = rehearsal.run(function, is_async(function), False) if function else rehearsal.run_task(task)
-            has_output = function or task._handler.output or claim.get("returns")
-            reader: Any = task._handler.function if task else function
+            has_output = function or _handler_of(task).output or claim.get("returns")
+            reader: Any = task._implementation.handler.function if task and task._implementation.handler else function
             return {"state": "succeeded", "output": output_of(rehearsal._job, reader, value) if has_output else None}
         except Exception as error:
             cause = blame_of(error)

@@ -20,8 +20,6 @@ Actor = Union[threading.Thread, "asyncio.Task[Any]"]
 # A function that sends one request about the job's parts.
 Send = Callable[[str, dict[str, Any]], Awaitable[dict[str, Any]]]
 
-# The `Job` whose handler is running.
-_current: ContextVar[Any] = ContextVar("holdfast_job")
 # The step whose code is running.
 _stepping: ContextVar[Stepping | None] = ContextVar("holdfast_step", default=None)
 

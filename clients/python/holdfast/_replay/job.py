@@ -11,13 +11,14 @@ from datetime import datetime
 from typing import Any, NamedTuple, NoReturn, Unpack
 
 from .._client.errors import HoldfastError
+from .._client.running import running_job
 from .._client.submission import JobOptions, NewJob
 from .._client.wire.transport import run_now
 from .._values.endings import Permanent, Stopped, Suspended, in_seconds
 from .._values.options import Duration, Name
 from .._values.references import HandleMaker, without_client
 from .._values.stack import shorten
-from .delivery import Actor, Send, Stepping, _current, _stepping
+from .delivery import Actor, Send, Stepping, _stepping
 from .driver import Mailbox
 from .history import History
 from .mode import Mode
@@ -110,8 +111,22 @@ class Job:
     @property
     def scheduled_at(self) -> datetime | None:
         """The UTC time of the schedule tick that submitted the job, however late the job runs. None for other jobs."""
-        tick = self._claim.get("scheduled_at")
-        return datetime.fromisoformat(tick.replace("Z", "+00:00")) if tick else None
+        return self._time("scheduled_at")
+
+    @property
+    def created(self) -> datetime | None:
+        """The UTC time at which the job was created. None for a message that was not submitted as a job."""
+        return self._time("created")
+
+    @property
+    def run_at(self) -> datetime | None:
+        """The UTC time at which the job was first due: the end of its delay, or else `created`."""
+        return self._time("run_at") or self.created
+
+    @property
+    def expires_at(self) -> datetime | None:
+        """The UTC time after which no attempt starts, or None if the job has no `expires_seconds`."""
+        return self._time("expires_at")
 
     @property
     def parent(self) -> dict[str, str] | None:
@@ -122,6 +137,7 @@ class Job:
     def steps(self) -> Steps:
         """The job's durable steps: `run`, `gather`, `sleep`, `signal`, `receive`, `select` and `rollback`. Only a workflow has steps."""
         if not self._steps:
+            self._reject_in_hook("steps")
             vars(self).setdefault("_steps", Steps(self))  # Two threads may race here, and must get the same object.
         assert self._steps
         return self._steps
@@ -168,11 +184,14 @@ class Job:
         """
         if isinstance(kind, NewJob) and (payload is not None or id is not None or options):
             raise TypeError("a NewJob has its own payload, id and options")
+        self._reject_in_hook("follow-ups")
         self._refuse_in_step("a follow-up")
         if self._is_continuing:
             raise Suspended
 
         given = kind if isinstance(kind, NewJob) else NewJob(kind, payload, id=id, **options)
+        if given.options.get("replace"):
+            raise Permanent("invalid_follow_up", "a follow-up cannot have replace (try: submit the job, or pass replace=False)")
         try:
             job = given._encoded()
         except (TypeError, ValueError) as error:
@@ -184,6 +203,7 @@ class Job:
     def continue_with(self, payload: Any = None, **options: Unpack[JobOptions]) -> NoReturn:
         """Leaves the handler as a wait does, and starts the workflow over with this payload. The job keeps the options that are not given.
         """
+        self._reject_in_hook("follow-ups")
         if not self._is_workflow:
             raise Permanent("invalid_follow_up", "only a workflow can continue its job (try: use worker.workflow)")
 
@@ -216,12 +236,20 @@ class Job:
         self._stopped.wait(left)
         self.check()
 
+    def _time(self, field: str) -> datetime | None:
+        return datetime.fromisoformat(text) if (text := self._claim.get(field)) else None
+
+    def _reject_in_hook(self, what: str) -> None:
+        if self._claim.get("on_failure"):
+            raise Permanent("invalid", f"on_failure cannot use {what}, because its job has failed (try: submit another job)")
+
     def _own_step(self) -> Stepping | None:
         """Returns the step whose code is the caller, if it is a step of this job."""
         step = _stepping.get()
         return step if step and step.job._states is self._states else None
 
     async def _checkpoint(self, tell: _Tell, text: str) -> None:
+        self._reject_in_hook("checkpoints")
         if step := self._own_step():
             await self._renew(tell, checkpoint=text, checkpoint_step=step.name)
             step.state.checkpoint = text
@@ -230,6 +258,7 @@ class Job:
 
     async def _effect(self, tell: _Tell, call: Callable[..., Awaitable[Any]], key: str, probe: Callable[[str], Any],
                       run: Callable[[str], Any], publish: Callable[[str, str], Any] | None) -> str:
+        self._reject_in_hook("effects")
         if self._result:
             raise Permanent("second_effect", "a job has one effect; submit another job for the next one")
 
@@ -355,10 +384,7 @@ class Job:
 
 def current_job() -> Job:
     """Returns the job that the calling task or handler is running. Raises `LookupError` outside a job."""
-    try:
-        job: Job = _current.get()
-    except LookupError:
-        raise LookupError("no job is running in this thread or task") from None
+    job: Job = running_job()
     return job
 
 

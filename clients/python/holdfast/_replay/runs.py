@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._client import recording
+from .._client.running import _current
 from .._values.endings import Suspended
 from .._values.failures import is_final, leaves_of
 from .._values.output import checked_output
@@ -12,7 +13,7 @@ from .._values.recorded import copy_of, record
 from .._values.signature import return_annotation
 from . import transactions
 from .branches import neighbours
-from .delivery import _current, current_actor
+from .delivery import current_actor
 from .job import Job, invoke
 from .mode import Mode
 from .step.own_calls import OwnCalls

@@ -14,9 +14,10 @@ from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from .._client.drivers import is_django_loaded
+from .._client.running import _current
 from .._values import lazy_imports
 from .._values.endings import Permanent
-from .delivery import Delivery, _current, _stepping, current_actor
+from .delivery import Delivery, _stepping, current_actor
 from .mode import Mode
 
 # PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR of libpq.

@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 
+from .delays import Delay, read_delay
 from .options import Duration
 
 
@@ -21,18 +22,32 @@ class WaitTimedOut(Permanent):
 
 
 class RetryAfter(Exception):
-    """Fails this attempt, and sets the delay before the next attempt, up to 7 days."""
+    """Fails this attempt, and sets the delay before the next attempt, up to 7 days.
 
-    def __init__(self, seconds: Duration, message: str = ""):
+    The delay may be the value of a Retry-After header. If it is missing or cannot be read, the job's backoff applies.
+    """
+
+    seconds: int | None = None
+
+    def __init__(self, seconds: Delay, message: str = ""):
         super().__init__(message)
-        self.seconds = in_seconds(seconds)
+        self.seconds = read_delay(seconds)
 
 
 class Snooze(Exception):
-    """Postpones the job by up to 7 days without using up an attempt."""
+    """Postpones the job by up to 7 days without using up an attempt. With `group`, no other job of its group starts meanwhile either.
 
-    def __init__(self, seconds: Duration):
-        self.seconds = in_seconds(seconds)
+    The delay may be the value of a Retry-After header. If it is missing or cannot be read, it is the first delay of the job's backoff.
+    """
+
+    seconds: int | None = None
+    group = False
+
+    def __init__(self, seconds: Delay, *, group: bool = False):
+        if not isinstance(group, bool):
+            raise TypeError(f"group must be True or False, got {group!r}: a job can hold back only its own group")
+        self.seconds = read_delay(seconds)
+        self.group = group
 
 
 class Unsupported(Exception):

@@ -1,7 +1,7 @@
 """Converts options to the types that the API takes: whole seconds, text and timestamps. The server checks their ranges."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
@@ -19,6 +19,12 @@ Name = str | int | UUID
 def normalize(options: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _CONVERSIONS[name](value, name) if value is not None and name in _CONVERSIONS else value
             for name, value in options.items()}
+
+
+def require_known(options: Iterable[str], known: Any, owner: str) -> None:
+    """Raises `TypeError` for an option that the `TypedDict` `known` lacks."""
+    if unknown := set(options) - known.__optional_keys__:
+        raise TypeError(f"{owner} has no option {min(unknown)}")
 
 
 def seconds(value: object, name: str) -> float:
@@ -78,10 +84,11 @@ def _metadata(value: object, name: str) -> dict[str, str]:
 
 _CONVERSIONS: dict[str, Callable[[Any, str], Any]] = {
     **dict.fromkeys(("delay_seconds", "timeout_seconds", "every_seconds", "first_seconds", "max_seconds", "per_seconds"), whole_seconds),
+    **dict.fromkeys(("expires_seconds", "quarantine_seconds"), whole_seconds),
     **dict.fromkeys(("max_attempts", "payload_version", "concurrency", "concurrency_per_group", "jobs"), count),
     **dict.fromkeys(("kind", "group", "unique_key", "unique_until", "source"), text),
     **dict.fromkeys(("run_at", "created"), _timestamp),
-    **dict.fromkeys(("backoff", "rate"), lambda value, name: normalize(_mapping(value, name))),
+    **dict.fromkeys(("backoff", "rate", "rate_per_group"), lambda value, name: normalize(_mapping(value, name))),
     "timezone": _zone,
     "metadata": _metadata,
     "payload": plain,

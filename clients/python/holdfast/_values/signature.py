@@ -28,6 +28,22 @@ class Signature:
             raise TypeError("a task's arguments are sent by name, so it cannot have *args or positional-only parameters")
         self._rest = next((each.name for each in parameters if each.kind is each.VAR_KEYWORD), "")
         self._required = {each.name for each in parameters if each.default is each.empty} - {self._rest}
+        # A declaration without a body may write `...` for a default that only its implementation knows.
+        self.defaults = {each.name: each.default for each in parameters if each.default is not each.empty and each.default is not ...}
+
+    @property
+    def names(self) -> list[str] | None:
+        """The names of the parameters, or None if any name is accepted."""
+        return None if self._rest else list(self._signature.parameters)
+
+    def check_implementation(self, function: Callable[..., Any]) -> None:
+        """Raises `TypeError` unless `function` accepts every call that fits this signature."""
+        other = signature_of(function)
+        try:
+            other.bind(**dict.fromkeys(self._signature.parameters.keys() - {self._rest}))
+            other.bind(**dict.fromkeys(self._required | self.defaults.keys()))
+        except TypeError as error:
+            raise TypeError(f"the function must take the task's arguments by name: {error}") from None
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Returns the arguments of a call by name."""

@@ -16,6 +16,7 @@ from .._client.errors import HoldfastError
 from .._client.refused_field import refused_field
 from .._client.wire.sts import NoSession
 from .._replay.job import Job
+from .._replay.step.backoff import delay_seconds
 from .._values.endings import Stopped
 from .breaker import Breaker
 from .handlers.child import Child
@@ -43,13 +44,10 @@ class Attempt:
         self.job._states.on_change = self._note_running_steps
         self.job._link = engine.mailbox, self._call_about_parts
         self.job._add_parts_now = self._add_parts_now
-        if kept := engine.kept.take(self.job):
-            claim["kept"] = kept
-        self.job._cached_history = engine.histories.take(self.job)
 
-        self._handler = engine.handler_of(self.job)
-        if self._handler:
-            self.job._is_workflow = self._handler.is_workflow
+        self._handler = self._prepare()
+        self._invoker = engine.invoker
+        self._probed: list[Breaker] = []  # The open breakers whose probe this attempt is.
         self._has_step_failed = False
         self._limit: dict[str, int] = {}
         self.timeout: Timeout | None = None
@@ -129,6 +127,17 @@ class Attempt:
         if self.timeout and self.has_begun and not self.job._reason:
             self.timeout.excuse(seconds, self._engine.settings.lease_seconds, self._retreat)
 
+    def _prepare(self) -> Handler | None:
+        """Gives the job what this worker has cached for it, and returns the job's handler."""
+        job = self.job
+        if kept := self._engine.kept.take(job):
+            job._claim["kept"] = kept
+        job._cached_history = self._engine.histories.take(job)
+
+        handler = self._engine.handler_of(job)
+        job._is_workflow = bool(handler and handler.is_workflow)
+        return handler
+
     def _retreat(self) -> None:
         if self._engine.watchdog.may_retreat(self):
             self.halt("crowded")
@@ -148,11 +157,10 @@ class Attempt:
         if job._reason:
             return self._halted()
 
-        breaker = self._engine.breaker_of(job.kind)
         self._interruptible = asyncio.current_task()
         try:
             try:
-                outcome = await self._work(handler, breaker) or self._halted()
+                outcome = await self._work(handler) or self._halted()
             except asyncio.CancelledError:
                 if self._interruptible:  # Not a halt: the loop is closing.
                     raise
@@ -160,13 +168,14 @@ class Attempt:
 
             if job._is_suspended:
                 # Treat a suspension as a success, because the next real success of this kind may be days away.
-                if breaker.is_open and not self._has_step_failed:
-                    self._engine.record(job.kind, has_failed=False)
+                breakers = self._engine.breakers
+                if (breakers.of_kind(job.kind).is_open or breakers.open_for_group(job)) and not self._has_step_failed:
+                    self._record(has_failed=False)
                 return None
 
             if outcome and self._is_dispatched and job._reason in (None, "timeout"):
                 if outcome.step == "succeed" or outcome.is_transient_failure:
-                    self._engine.record(job.kind, outcome.is_transient_failure)
+                    self._record(outcome.is_transient_failure)
             return outcome
         finally:
             self._interruptible = None
@@ -174,19 +183,23 @@ class Attempt:
                 self.timeout.cancel()
                 self._limit_wait(None)
             self._free_slots()
-            breaker.leave(self)
+            for breaker in self._probed:
+                breaker.leave(self)
             if not self._is_handler_running:
                 self._free_child()
             elif self.has_begun:
                 self._engine.abandon(self)
 
-    async def _work(self, handler: Handler, breaker: Breaker) -> Outcome | None:
+    def _record(self, has_failed: bool) -> None:
+        self._engine.record(self.job, has_failed)
+
+    async def _work(self, handler: Handler) -> Outcome | None:
         job = self.job
         engine = self._engine
         self._apply_limits(handler)
 
-        if not await self._wait_for_turn(handler, breaker):
-            return self._give_back(engine.pacing.give_back(job), counted_seconds=30)
+        if snooze := await self._wait_for_turn(handler):
+            return snooze
 
         if self.timeout:
             # Exclude the heartbeat from the wait limit. Otherwise no job would ever begin over a slow network.
@@ -230,7 +243,7 @@ class Attempt:
         if self.timeout:
             self.timeout.begin()
         self.has_begun = True
-        return await self._engine.invoker.run(handler, self.job, self._child)
+        return await self._invoker.run(handler, self.job, self._child)
 
     def _apply_limits(self, handler: Handler) -> None:
         job = self.job
@@ -244,28 +257,46 @@ class Attempt:
             job.timeout_seconds = seconds
             self._lease.heartbeat.update(self._limit)  # The server may fail the attempt before the worker's report arrives.
 
-    async def _wait_for_turn(self, handler: Handler, breaker: Breaker) -> bool:
-        """Acquires a slot, and a child process if the handler needs one. Returns false if the circuit breaker blocks the job."""
+    async def _wait_for_turn(self, handler: Handler) -> Outcome | None:
+        """Acquires a slot, and a child process if the handler needs one. Returns a snooze if a circuit breaker blocks the job."""
         job = self.job
         engine = self._engine
-        # A job that crashed two workers in a row runs alone, so that it cannot take other jobs down with it.
-        is_alone = job._claim.get("crashes", 0) >= 2
-        if self.timeout and self.timeout.is_own:
-            # A snooze resets the server's crash count, so a job that has crashed waits longer before it is returned.
-            self._limit_wait(self.timeout.seconds / 2 if is_alone else self.timeout.wait_seconds)
-        await self._take(engine.slots, engine.slots.size if is_alone else 1)
 
-        if breaker.is_open:
-            if not (engine.pacing.may_probe(job) or self._counts_snoozes) or breaker.probe:
-                return False
-            await asyncio.sleep(breaker.start_probe(self))
-        else:
+        # A failing group's jobs are returned or paused before they take a slot, so that they delay no other group.
+        if breaker := engine.breakers.open_for_group(job):
+            cannot_pause = self.timeout and self.timeout.is_own and breaker.probe_pause > self.timeout.wait_seconds
+            if breaker.probe or cannot_pause:
+                return Outcome("snooze", {"seconds": breaker.next_snooze()})
+            await self._probe(breaker)
+        await self._take_slots()
+
+        breaker = engine.breakers.of_kind(job.kind)
+        if not breaker.is_open:
             engine.pacing.note_other_work()
+        elif (engine.pacing.may_probe(job) or self._counts_snoozes) and not breaker.probe:
+            await self._probe(breaker)
+        else:
+            return self._give_back(engine.pacing.give_back(job), counted_seconds=30)
 
         if handler.process:
             await self._take(engine.process_slots, 1)
             self._child = await engine.processes.take(handler.function, job.timeout_seconds)
-        return True
+        return None
+
+    async def _probe(self, breaker: Breaker) -> None:
+        """Makes this attempt the only one that runs behind an open breaker, and waits for its turn."""
+        breaker.probe = self
+        self._probed.append(breaker)
+        if pause := breaker.probe_pause:
+            await asyncio.sleep(pause)
+
+    async def _take_slots(self) -> None:
+        # A job that crashed two workers in a row runs alone, so that it cannot take other jobs down with it.
+        is_alone = self.job._claim.get("crashes", 0) >= 2
+        if self.timeout and self.timeout.is_own:
+            # A snooze resets the server's crash count, so a job that has crashed waits longer before it is returned.
+            self._limit_wait(self.timeout.seconds / 2 if is_alone else self.timeout.wait_seconds)
+        await self._take(self._engine.slots, self._engine.slots.size if is_alone else 1)
 
     def _limit_wait(self, seconds: float | None) -> None:
         """Returns the job to its queue unless the job begins within `seconds`. None removes the limit."""
@@ -340,6 +371,8 @@ class Attempt:
             if outcome.is_transient_failure and self._handler and self._handler.backoff and may_replace:
                 fields = {**fields, "backoff": self._handler.backoff}
             fields = {**fields, **self._limit}
+        elif step == "snooze":
+            fields = self._snooze_fields(fields)
 
         try:
             await self._send(step, fields)
@@ -350,6 +383,12 @@ class Attempt:
                 log.warning("job %s: cannot report %s: %s", self.job._label, step, error.code)
         except (TypeError, ValueError) as error:
             await self._report(failure("permanent", "report_refused", error), may_replace=False)
+
+    def _snooze_fields(self, fields: dict[str, Any]) -> dict[str, Any]:
+        if fields["seconds"] is None:
+            fields = {**fields, "seconds": delay_seconds(self.job._claim.get("backoff"), failures=1)}
+        # A job whose handler was not called must not use up the rate of its queue or group.
+        return fields if self.has_begun else {**fields, "ran": False}
 
     def _log_failure(self, code: str, failure_class: str) -> None:
         """Logs a failure without its message, which may quote the payload. A workflow's cancel is only reported as a failure."""
@@ -412,7 +451,7 @@ class Attempt:
         details = f"step {retry['name']}, attempt {retry['attempt']}, next in {retry['seconds']} s"
         log.warning("job %s failed: %s (%s)", self.job._label, retry["code"], details)
         self._has_step_failed = True
-        self._engine.record(self.job.kind, has_failed=True)
+        self._record(has_failed=True)
 
     def _note_running_steps(self, announcement: dict[str, Any]) -> None:
         """Adds the running steps to the heartbeats, so that the server can name them after a crash. Called on the handler's thread."""

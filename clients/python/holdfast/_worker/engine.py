@@ -16,6 +16,7 @@ from .._client.wire.transport import pause_after
 from .._values.plain import encode
 from . import health as _health
 from .attempt import Attempt
+from .hook_attempt import HookAttempt
 from .shared import CLEANUP_SECONDS, Shared
 from .watchdog import LoopBlocked
 
@@ -25,6 +26,8 @@ log = logging.getLogger("holdfast")
 # response would count as crashed.
 CLAIM_WAIT_SECONDS = 2
 CLAIM_JOBS_MAX = 100
+# Maximum number of kinds with a hook that a claim can list.
+HOOK_KINDS_MAX = 256
 # The lowest feature level of a server that a worker supports, and the release that has that level.
 BASELINE = 26
 BASELINE_RELEASE = "0.4.0"
@@ -92,7 +95,7 @@ class Engine(Shared):
 
             await self._require_baseline(claims)
             for claim in claims:
-                attempt = Attempt(self, claim)
+                attempt = (HookAttempt if claim.get("on_failure") else Attempt)(self, claim)
                 self._attempts.add(attempt)
                 if self.is_stopping():
                     attempt.halt("shutdown")
@@ -149,7 +152,7 @@ class Engine(Shared):
         # Allow the next claim to overlap with at most one round of reports.
         free = self.slots.free - max(0, self.reporting - self.slots.size)
         if not self._has_healthy_kinds():
-            return min(free, sum(self._breakers[kind].probe is None for kind in self._open_kinds))
+            return min(free, sum(self.breakers.of_kind(kind).probe is None for kind in self._open_kinds))
         return free
 
     def _why_not_live(self) -> list[str]:
@@ -182,6 +185,8 @@ class Engine(Shared):
         # The first claim does not wait, so that the worker learns immediately whether the endpoint is correct.
         wait_seconds = CLAIM_WAIT_SECONDS if served and self._has_healthy_kinds() and not settings.until_empty else 0
         body = {"worker": settings.name, "max": count, "wait_seconds": wait_seconds, "lease_seconds": settings.lease_seconds}
+        if kinds := self._kinds_with_hooks():
+            body["on_failure"] = kinds
 
         if len(queues) == 1:
             return Request("POST", path_of("claims", queues[0]), encode(body), "jobs", wait_seconds, served=served)
@@ -189,6 +194,10 @@ class Engine(Shared):
             # Weighted shuffle: with exponentially distributed keys, each queue comes first in proportion to its weight.
             queues = [queue for _, queue in sorted(zip(map(random.expovariate, settings.weights), queues, strict=False))]
         return Request("POST", "/claims", encode({**body, "queues": queues}), "jobs", wait_seconds, served=served)
+
+    def _kinds_with_hooks(self) -> list[str]:
+        kinds = list(dict.fromkeys(handler.kind for handler in self.settings.handlers if handler.on_failure and handler.kind))
+        return ["*"] if self.settings.on_failure or len(kinds) > HOOK_KINDS_MAX else kinds
 
     async def _drain(self) -> None:
         self.stop()

@@ -20,8 +20,8 @@ class Lease:
         self._engine = engine
         self._loop = engine.loop
         self._halt = halt
-        self._queue = claim["queue"]
-        self._id = claim["id"]
+        self.queue = claim["queue"]
+        self.id = claim["id"]
         self._token = claim["lease"]
         self._seconds = engine.settings.lease_seconds
         self.heartbeat: dict[str, Any] = {"lease_seconds": self._seconds}  # The fields sent with each heartbeat.
@@ -33,17 +33,20 @@ class Lease:
         self._progress_sent: dict[str, Any] | None = None
         self._progress_at = 0.0
         self._is_progress_due = self._is_ending = self._is_lost = False
+        # A plain message cannot be cancelled, and a cancel does not stop a hook.
+        if claim["kind"] is not None and not claim.get("on_failure"):
+            engine.checks.add(self)
 
     async def send(self, step: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Sends a report, and retries while the server is unavailable."""
-        reports = self._engine.reports(self._queue)
+        reports = self._engine.reports(self.queue)
         fields = {"lease": self._token, **fields}
         client = self._engine.client
-        return await client._transport.retry(lambda: reports.send(self._id, step, fields), client._retry_seconds)
+        return await client._transport.retry(lambda: reports.send(self.id, step, fields), client._retry_seconds)
 
     async def send_once(self, step: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Sends a report once, with a short timeout. Bypasses the queue of ordinary reports, which may be large or hang."""
-        return await self._engine.reports(self._queue, is_urgent=True).send(self._id, step, {"lease": self._token, **fields})
+        return await self._engine.reports(self.queue, is_urgent=True).send(self.id, step, {"lease": self._token, **fields})
 
     async def step(self, step: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Sends a report for a running job, and halts the job if it was cancelled or has lost its lease."""
@@ -58,10 +61,9 @@ class Lease:
 
     def note_cancel(self, answer: dict[str, Any]) -> None:
         """Passes on the cancel that a response reports, if any."""
-        if answer.get("cancel"):
-            self._halt("cancelled")
-        elif answer.get("cancelling"):
-            self._halt("cancelling")
+        if answer.get("cancel") or answer.get("cancelling"):
+            self._engine.checks.discard(self)
+            self._halt("cancelled" if answer.get("cancel") else "cancelling")
 
     def show(self, progress: dict[str, Any]) -> None:
         """Stores the latest progress and schedules a heartbeat to send it. Called on the handler's thread."""
@@ -80,13 +82,14 @@ class Lease:
             await self._renew()
 
     def renew_now(self) -> None:
-        """Sends a heartbeat immediately, because the fields in `heartbeat` have changed."""
+        """Sends a heartbeat immediately, because the fields in `heartbeat` have changed, or a check has found a cancel."""
         self._is_changed = True
         if not self._renewal:
             self._renew_at(self._loop.time())
 
     def release(self) -> None:
-        """Ends the heartbeats."""
+        """Ends the heartbeats and the checks."""
+        self._engine.checks.discard(self)
         self._is_released = True
         self._timer.cancel()
 
@@ -138,7 +141,7 @@ class Lease:
             if news and not is_lease_lost(error) and self._loop.time() < self._expires:
                 # The progress may have caused the error. Drop this value, because renewing the lease matters more.
                 self._progress_sent = progress
-                log.warning("job %s/%s: cannot report progress: %s", self._queue, self._id, error.code)
+                log.warning("job %s/%s: cannot report progress: %s", self.queue, self.id, error.code)
             elif not error.retryable or self._loop.time() >= self._expires:
                 self.release()
                 self._lose()

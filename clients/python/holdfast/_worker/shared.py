@@ -13,8 +13,9 @@ from .._client.wire.shortcut import Shortcut
 from .._replay.driver import Mailbox
 from .._replay.job import Job
 from . import health as _health
-from .breaker import Breaker
-from .handlers.handler import Handler, Invoker
+from .breaker import Breakers
+from .checks import Checks
+from .handlers.handler import Handler, Hook, Invoker
 from .handlers.processes import ProcessPool
 from .handlers.runners import Runners
 from .histories import Histories
@@ -47,6 +48,7 @@ class Settings:
     health: str | None
     middleware: list[Callable[[Job], Any]]
     handlers: list[Handler]
+    on_failure: Hook | None
     until_empty: bool = False
 
 
@@ -62,7 +64,9 @@ class Shared:
         self.client = settings.client._over(lambda _: self._transport)
         self.invoker = Invoker(self.client, settings.middleware)
         self.processes = ProcessPool(settings.module)
+        self.breakers = Breakers()
         self.pacing = Pacing()
+        self.checks = Checks(self._transport, self.spawn)
         self.runners = Runners(settings.concurrency, handler_loop)
         self.watchdog = Watchdog(self.runners, settings.lease_seconds, self.wake, self.give_up)
         self.slots = Slots(settings.concurrency)
@@ -78,7 +82,6 @@ class Shared:
         self._attempts: set[Watched] = set()
         self._stopped_handlers: set[Watched] = set()
         self._abandoned: set[Watched] = set()
-        self._breakers: dict[str | None, Breaker] = {}
         self._reports: dict[tuple[str, bool], Reports] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._changed = asyncio.Event()
@@ -104,14 +107,13 @@ class Shared:
         """Sets the crowded flag, which pauses claims. Set when a job could not begin in time, and cleared when a handler ends."""
         self._is_crowded = is_crowded
 
-    def record(self, kind: str | None, has_failed: bool) -> None:
-        """Records a success or a transient failure in the kind's circuit breaker."""
+    def record(self, job: Job, has_failed: bool) -> None:
+        """Records a success or a transient failure in the job's circuit breakers."""
         if self.settings.until_empty:  # An open breaker snoozes jobs, so the queue would look empty too early.
             return
-        breaker = self.breaker_of(kind)
-        breaker.record(has_failed)
-        if breaker.is_open != (kind in self._open_kinds):
-            self._open_kinds ^= {kind}
+        self.breakers.record(job, has_failed)
+        if self.breakers.of_kind(job.kind).is_open != (job.kind in self._open_kinds):
+            self._open_kinds ^= {job.kind}
             self.pacing = Pacing()
 
     def wake(self) -> None:
@@ -128,11 +130,6 @@ class Shared:
             if handler.kind == job.kind and job.payload_version in handler.versions:
                 return handler
         return None
-
-    def breaker_of(self, kind: str | None) -> Breaker:
-        if kind not in self._breakers:
-            self._breakers[kind] = Breaker(kind)
-        return self._breakers[kind]
 
     def reports(self, queue: str, is_urgent: bool = False) -> Reports:
         if (queue, is_urgent) not in self._reports:

@@ -18,6 +18,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils import timezone
 
 from .._client import job_rules, outbox, recording
+from .._client.derived import check_task_options, derive
 from .._client.errors import HoldfastError
 from .._client.submission import NewJob, Submission
 from .._client.wire.transport import run_now
@@ -29,9 +30,11 @@ from .._values.output import checked_output
 from .._values.signature import signature_of
 from ._framework import BaseTaskBackend, base, exceptions, signals
 from ._results import result_of, update
+from ._task import HoldfastTask
 from ._worker import client, worker
 
-_JOB_OPTIONS = ("max_attempts", "timeout_seconds", "backoff")
+_HANDLER_OPTIONS = ("max_attempts", "timeout_seconds", "backoff")
+_JOB_OPTIONS = (*_HANDLER_OPTIONS, "expires_seconds")
 _OPTIONS = ("submit", "database", *_JOB_OPTIONS)
 _RESULT_ID = re.compile(r"([\w-]{1,80}(?:\.fifo)?):(\w[\w.-]{0,127})", re.ASCII)
 
@@ -42,6 +45,7 @@ _tasks: dict[str, Any] = {}
 class HoldfastBackend(BaseTaskBackend):
     """Runs each task as a job, whose kind is the function's dotted path."""
 
+    task_class = HoldfastTask
     supports_defer = True
     supports_async_task = True
     supports_get_result = True
@@ -70,19 +74,22 @@ class HoldfastBackend(BaseTaskBackend):
             raise TypeError("a task cannot contain `yield`")
         kind = _kind(task)
         if kind not in _tasks:
+            _check_options(task)
+            limits = {name: value for name, value in self._job_options.items() if name in _HANDLER_OPTIONS}
+            worker.on(kind, output=True, on_failure=getattr(task, "on_failure", None), **limits)(partial(_run, type(self), task))
             _tasks[kind] = task
-            worker.on(kind, output=True, **self._job_options)(partial(_run, type(self), task))
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         self.validate_task(task)
-        _bind(task, args, kwargs)
+        options = derive({**self._job_options, **_own_options(task)}, _bind(task, args, kwargs))
 
         queue = task.queue_name
-        job = recording.identified(queue, NewJob(_kind(task), run_at=task.run_after, **self._job_options))
+        job = recording.identified(queue, NewJob(_kind(task), run_at=task.run_after, **options))
+        job._has_hook = bool(getattr(task, "on_failure", None) or worker._options["on_failure"])
         result = result_of(task, {"queue": queue, "id": job.id, "state": "queued", "payload": {"args": args, "kwargs": kwargs}})
         job.payload = {"args": result.args, "kwargs": result.kwargs}  # The result has applied Django's rules for arguments.
         if queue.endswith(".fifo"):
-            job.options["group"] = job.kind
+            job.options.setdefault("group", job.kind)
 
         def send(job: NewJob) -> None:
             if self._when == "outbox":
@@ -137,10 +144,23 @@ def _kind(task: Any) -> str:
     return f"{path.encode('ascii', 'ignore').decode()[-51:]}-{hashlib.sha256(path.encode()).hexdigest()[:12]}"
 
 
-def _bind(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    """Raises `TypeError` if the arguments do not fit the task."""
+def _own_options(task: Any) -> dict[str, Any]:
+    """Returns the job options of the task's definition. A task that was defined for another backend has none."""
+    return {name: value for name in ("group", "expires_seconds") if (value := getattr(task, name, None)) is not None}
+
+
+def _check_options(task: Any) -> None:
+    parameters = signature_of(task.func).parameters
+    takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+    check_task_options(_own_options(task), None if takes_any else list(parameters)[task.takes_context:])
+
+
+def _bind(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the arguments by name, with the defaults. Raises `TypeError` if the arguments do not fit the task."""
     context = [None] if task.takes_context else []
-    signature_of(task.func).bind(*context, *args, **kwargs)
+    call = signature_of(task.func).bind(*context, *args, **kwargs)
+    call.apply_defaults()
+    return {**call.arguments, **call.kwargs}
 
 
 def _submit(queue: str, job: NewJob) -> None:

@@ -6,6 +6,7 @@ It restarts PostgreSQL when the file $RESTART_REQUEST appears.
 import asyncio
 import importlib
 import os
+import pickle
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -36,6 +37,8 @@ def site(server):
     django.setup()
     for alias in connections:
         call_command("migrate", database=alias, verbosity=0)
+    with connection.cursor() as cursor:
+        cursor.execute("create table failures (job text, hook text, code text)")
     dispatch = ["holdfast", "outbox", "run", "--database", "dbname=postgres", "--listen", "127.0.0.1:0"]
     with server.account(), running(SITE), subprocess.Popen(dispatch) as dispatcher:
         yield
@@ -185,6 +188,28 @@ def test_the_backend_retries_and_shows_the_last_error(standard):
     assert (never.status, never.attempts) == ("FAILED", 2) and never.finished_at
     assert never.errors[0].exception_class is ConnectionError
     assert "in fail_until" in never.errors[0].traceback and "not yet" in never.errors[0].traceback
+
+
+def hook_runs(result):
+    with connection.cursor() as cursor:
+        cursor.execute("select hook, code from failures where job = %s", [finished(result).id.partition(":")[2]])
+        return cursor.fetchall()
+
+
+@pytest.mark.parametrize("backend", ["default", "on_commit", "outbox"])
+def test_a_task_of_the_backend_has_a_group_a_lifetime_and_a_hook(standard, backend):
+    export = pickle.loads(pickle.dumps(standard.export.using(backend=backend)))
+    result = export.enqueue("acme")
+    assert hook_runs(result) == [("own", "closed")]
+
+    job = find(result.id.partition(":")[2])
+    assert (result.backend, job["group"], job["expires_seconds"]) == (backend, "acme", 3600)
+    with pytest.raises(ValueError, match="function for group"):
+        export.enqueue(None)
+
+
+def test_the_settings_name_the_default_hook(standard):
+    assert hook_runs(standard.fail_until.enqueue(3)) == [("default", "ConnectionError")]
 
 
 def test_the_backend_defers_a_task(standard):

@@ -50,7 +50,7 @@ def test_the_breaker_slows_only_its_kind_and_costs_its_jobs_nothing(client, star
     assert caplog.text.count("circuit breaker closed for kind crm") == 1
 
 
-def test_long_waits_are_kept_and_one_beyond_the_limit_names_it(client, start):
+def test_long_waits_are_kept_and_cut_at_seven_days(client, start):
     worker = Worker(client, "q")
 
     @worker.on("wait")
@@ -60,8 +60,7 @@ def test_long_waits_are_kept_and_one_beyond_the_limit_names_it(client, start):
     start(worker)
     for how in ("retry", "snooze"):
         assert wait_of(client.submit("q", kind="wait", payload=[how, 86_400])) == 86_400
-        failure = failure_of(client.submit("q", kind="wait", payload=[how, 604_801]))
-        assert failure.startswith("invalid_delay") and "604800 seconds (7 days)" in failure
+        assert wait_of(client.submit("q", kind="wait", payload=[how, 604_801])) == 604_800
 
 
 def test_the_backoff_of_a_job_wins_over_that_of_its_handler(client, start):

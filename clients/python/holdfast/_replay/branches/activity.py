@@ -19,8 +19,9 @@ from typing import Any
 from weakref import WeakKeyDictionary, ref
 
 from ..._client import recording
+from ..._client.running import _current
 from ..._values.lazy_imports import is_application
-from ..delivery import Actor, Delivery, _current, _stepping
+from ..delivery import Actor, Delivery, _stepping
 from ..thresholds import QUIET_SECONDS, QUIET_TURNS
 from .limiters import coroutines_of, has_queued_task, is_entering_block
 

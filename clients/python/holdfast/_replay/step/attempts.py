@@ -3,25 +3,25 @@
 import asyncio
 import contextvars
 import logging
-import math
 import threading
 import time
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any, NamedTuple
 
 from ..._client.errors import HoldfastError
+from ..._client.running import _current
 from ..._client.wire.transport import run_now
+from ..._values.delays import read_delay
 from ..._values.endings import Permanent, RetryAfter, Snooze, Suspended, Unsupported
 from ..._values.failures import Blame, blame, blame_of, code_of, describe, leaves_of
 from ..._values.output import checked_output
 from ..._values.stack import details_of, frames_of, message_of
 from .. import transactions
 from ..call import Call
-from ..delivery import Delivery, Stepping, _current, _stepping, is_last_attempt, key_of
+from ..delivery import Delivery, Stepping, _stepping, is_last_attempt, key_of
 from ..mode import Event
 from ..run import Run
-from .backoff import DELAY_SECONDS_MAX, delay_seconds
+from .backoff import delay_seconds
 from .running import tracked
 from .timed import call_with_timeout
 
@@ -146,7 +146,7 @@ class Attempts:
             retries_alone = not call.is_direct and not run.is_unattended(call)
             if self._is_final(error, retries_alone):
                 return self._failure(error, has_timed_out)
-            if retries_alone and not _concerns_job(error):
+            if retries_alone and not isinstance(error, (Snooze, Unsupported)):
                 run.retry(call, self._retry(error, has_timed_out))
                 return None
         return self._rejected(error if blame_of(error) else blame(error, Blame(call.name)))
@@ -185,8 +185,9 @@ class Attempts:
         """Returns the report of a failed attempt."""
         name = self._call.name
         attempt = self._state.attempts + 1
-        next_delay = partial(delay_seconds, self._code.backoff or self._job._claim.get("backoff"), attempt)
-        seconds = math.ceil(max(error.seconds, 0)) if isinstance(error, RetryAfter) else next_delay()
+        seconds = read_delay(error.seconds) if isinstance(error, RetryAfter) else None
+        if seconds is None:
+            seconds = delay_seconds(self._code.backoff or self._job._claim.get("backoff"), attempt)
 
         if not (has_timed_out or isinstance(error, RetryAfter)):
             log.warning("job %s raised at:\n%s", self._job._label, frames_of(error).rstrip())
@@ -194,14 +195,6 @@ class Attempts:
         code = "timeout" if has_timed_out else code_of(error)
         message = message_of(f"step {name}: {message_of(error)}")
         return {"name": name, "attempt": attempt, "seconds": seconds, "code": code, "message": message, **details_of(error)}
-
-
-def _concerns_job(error: Exception) -> bool:
-    """Returns whether the error ends the delivery. That includes an invalid delay, which the job's report rejects."""
-    if isinstance(error, RetryAfter):
-        seconds = getattr(error, "seconds", None)
-        return not (isinstance(seconds, (int, float)) and seconds <= DELAY_SECONDS_MAX)
-    return isinstance(error, (Snooze, Unsupported))
 
 
 def _is_rejection(error: Exception) -> bool:

@@ -5,7 +5,6 @@ import random
 from collections.abc import Mapping
 from typing import Any
 
-DELAY_SECONDS_MAX = 7 * 86_400
 _DEFAULTS = {"first_seconds": 5, "factor": 2, "jitter": 0.5}
 _DEFAULT_MAX_SECONDS = 900
 

@@ -293,7 +293,7 @@ def _pack(error: BaseException) -> bytes:
         elif isinstance(error, RetryAfter):
             recipe = RetryAfter, (error.seconds, str(error))
         elif isinstance(error, Snooze):
-            recipe = Snooze, (error.seconds,)
+            recipe = partial(Snooze, group=error.group), (error.seconds,)
         elif isinstance(error, Unsupported):
             recipe = Unsupported, (str(error),)
         else:

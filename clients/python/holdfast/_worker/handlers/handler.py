@@ -3,22 +3,27 @@
 This code runs on the handler's thread or event loop, never on the engine's loop.
 """
 
+import inspect
 import logging
 from collections.abc import Callable, Container, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from typing import Any
 
 from ..._client import middleware as _middleware
 from ..._client.async_client import AsyncClient
 from ..._client.drivers import is_django_loaded
+from ..._client.errors import LastFailure
+from ..._client.running import _current
 from ..._client.submission import Backoff, NewJob, Submission
-from ..._replay.delivery import _current, key_of
+from ..._replay.delivery import key_of
 from ..._replay.job import Job
 from ..._replay.mode import ASYNC, BLOCKING
 from ..._replay.runs import deliver, output_of
+from ..._values.delays import DELAY_SECONDS_MAX
 from ..._values.endings import Permanent, RetryAfter, Snooze, Stopped, Suspended, Unsupported
 from ..._values.plain import encode
+from ..._values.signature import signature_of
 from ..._values.stack import frames_of
 from . import django as _django
 from . import outcome as _outcome
@@ -27,12 +32,14 @@ from .outcome import Outcome
 
 log = logging.getLogger("holdfast")
 
+Hook = Callable[[Job, LastFailure], object]
+
 TIMEOUT_SECONDS_MAX = 30 * 86_400
 ATTEMPTS_MAX = 1000
 FOLLOW_UP_BYTES_MAX = 1024 * 1024
 _BACKOFF_RANGES = {
-    "first_seconds": (0, _outcome.DELAY_SECONDS_MAX),
-    "max_seconds": (0, _outcome.DELAY_SECONDS_MAX),
+    "first_seconds": (0, DELAY_SECONDS_MAX),
+    "max_seconds": (0, DELAY_SECONDS_MAX),
     "factor": (1, 100),
     "jitter": (0, 1),
 }
@@ -45,12 +52,13 @@ class Handler:
     is_async: bool
     versions: Container[int]
     decode: Callable[[Any], Any] | None
-    output: bool
-    process: bool
-    max_attempts: int | None
-    timeout_seconds: int | None
-    backoff: Backoff | None
+    output: bool = False
+    process: bool = False
+    max_attempts: int | None = None
+    timeout_seconds: int | None = None
+    backoff: Backoff | None = None
     is_workflow: bool = False
+    on_failure: Hook | None = None
 
     def __post_init__(self) -> None:
         # Validate at registration, because the server would see these settings only once a job is running.
@@ -66,11 +74,28 @@ class Handler:
             low, high = _BACKOFF_RANGES[name]
             if not isinstance(value, (int, float)) or not low <= value <= high:
                 raise ValueError(f"backoff's {name} must be a number from {low} to {high}, such as 1")
-        if backoff.get("max_seconds", _outcome.DELAY_SECONDS_MAX) < backoff.get("first_seconds", 0):
+        if backoff.get("max_seconds", DELAY_SECONDS_MAX) < backoff.get("first_seconds", 0):
             raise ValueError("backoff's max_seconds must be at least its first_seconds")
 
         if self.process and (self.is_async or "<" in getattr(self.function, "__qualname__", "")):
             raise TypeError("a handler with process=True must be a plain function at the top level of a module")
+
+        check_hook(self.on_failure)
+        if self.on_failure and self.kind is None:
+            raise ValueError("on_failure needs a kind, because a message that was not submitted as a job is never quarantined")
+
+
+def check_hook(hook: Hook | None) -> None:
+    """Raises `TypeError` for a hook that cannot run, which would otherwise go unnoticed until a job fails for the last time."""
+    if hook is None:
+        return
+    if inspect.isgeneratorfunction(hook) or inspect.isasyncgenfunction(hook):
+        raise TypeError("on_failure cannot contain `yield`")
+    try:
+        with suppress(ValueError):  # Some built-in functions have no signature.
+            signature_of(hook).bind("job", "error")
+    except TypeError as error:
+        raise TypeError(f"on_failure must be a function that takes the job and the error: {error}") from None
 
 
 @dataclass(frozen=True)
@@ -183,7 +208,8 @@ class Invoker:
                 # A trace alone would count as new metadata, and replace the metadata that a continuation keeps.
                 own_trace = {} if job._keeps_options and not submission.metadata else trace
                 try:
-                    entries.append({"id": submission.id, "queue": submission.queue, **submission._fields(own_trace)})
+                    fields = submission._request_fields(own_trace, may_inherit=True)
+                    entries.append({"id": submission.id, "queue": submission.queue, **fields})
                 except (TypeError, ValueError) as error:
                     raise Permanent(error_code, f"jobs[{len(entries)}]: {error}") from error
         return entries

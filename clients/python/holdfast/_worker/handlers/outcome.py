@@ -1,10 +1,9 @@
 """The report that ends an attempt, built from the handler's return value or exception."""
 
-import math
 from typing import Any, NamedTuple
 
 from ..._client.job_rules import is_part_name
-from ..._replay.step.backoff import DELAY_SECONDS_MAX as DELAY_SECONDS_MAX
+from ..._values.delays import read_delay
 from ..._values.endings import Permanent, RetryAfter, Snooze, Unsupported
 from ..._values.failures import blame_of
 from ..._values.output import word
@@ -50,16 +49,8 @@ def _of_class(error: BaseException) -> Outcome:
         return failure("unsupported", "unsupported", error)
     if not isinstance(error, (RetryAfter, Snooze)):
         return failure("transient", type(error).__name__, error)
-    seconds = _delay(error)
-    if seconds is None:
-        return failure("permanent", "invalid_delay", f"{type(error).__name__} takes up to {DELAY_SECONDS_MAX} seconds (7 days)")
-    if isinstance(error, Snooze):
-        return Outcome("snooze", {"seconds": seconds})
-    return failure("transient", "retry_after", error, retry_after_seconds=seconds)
 
-
-def _delay(error: RetryAfter | Snooze) -> int | None:
-    try:
-        return math.ceil(max(error.seconds, 0)) if error.seconds <= DELAY_SECONDS_MAX else None
-    except (TypeError, AttributeError):
-        return None
+    seconds = read_delay(error.seconds)  # A subclass may have set the attribute itself.
+    if isinstance(error, Snooze):  # The attempt replaces a missing delay, because it knows the backoff.
+        return Outcome("snooze", {"seconds": seconds, **({"group": True} if error.group else {})})
+    return failure("transient", "retry_after", error, **({} if seconds is None else {"retry_after_seconds": seconds}))

@@ -11,4 +11,4 @@ TASKS = {
     "on_commit": {**BACKEND, "OPTIONS": {"submit": "on_commit"}},
     "outbox": {**BACKEND, "OPTIONS": {"submit": "outbox"}},
 }
-HOLDFAST = {"IMPORTS": ["store.standard"]}
+HOLDFAST = {"IMPORTS": ["store.standard"], "WORKER": {"on_failure": "store.standard.note_any_failure"}}

@@ -1,7 +1,10 @@
 """Tasks of `django.tasks` or its backport."""
 
 import django
+from asgiref.sync import sync_to_async
 from django.contrib.contenttypes.models import ContentType
+from django.db import connection
+from holdfast import Permanent
 
 if django.VERSION < (6,):
     from django_tasks import task
@@ -24,3 +27,17 @@ def fail_until(context, attempt):
     if context.attempt < attempt:
         raise ConnectionError("not yet")
     return context.task_result.id
+
+
+def note_failure(job, error, hook="own"):
+    with connection.cursor() as cursor:
+        cursor.execute("insert into failures values (%s, %s, %s)", [job.id, hook, error.code])
+
+
+async def note_any_failure(job, error):
+    await sync_to_async(note_failure)(job, error, "default")
+
+
+@task(group=lambda tenant: tenant, expires_seconds=3600, on_failure=note_failure)
+def export(tenant):
+    raise Permanent("closed")
