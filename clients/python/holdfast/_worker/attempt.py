@@ -30,6 +30,9 @@ from .timeout import Timeout
 
 log = logging.getLogger("holdfast")
 
+# The feature level from which a snooze may have the field `ran`. A cluster has a lower level until all its nodes are upgraded.
+RAN_FEATURE_LEVEL = 27
+
 
 class Attempt:
     def __init__(self, engine: Shared, claim: dict[str, Any]):
@@ -388,7 +391,9 @@ class Attempt:
         if fields["seconds"] is None:
             fields = {**fields, "seconds": delay_seconds(self.job._claim.get("backoff"), failures=1)}
         # A job whose handler was not called must not use up the rate of its queue or group.
-        return fields if self.has_begun else {**fields, "ran": False}
+        if not self.has_begun and self.job._claim["feature_level"] >= RAN_FEATURE_LEVEL:
+            fields = {**fields, "ran": False}
+        return fields
 
     def _log_failure(self, code: str, failure_class: str) -> None:
         """Logs a failure without its message, which may quote the payload. A workflow's cancel is only reported as a failure."""
