@@ -125,12 +125,11 @@ def test_a_delay_is_used_if_it_can_be_read_and_otherwise_the_backoff(shared: Dep
 
 @pytest.mark.not_for(command="the action is one of the libraries' programs")
 def test_a_handler_knows_when_its_job_was_created_was_due_and_expires(shared: Deployment) -> None:
-    shared.submit("timed", action="times", delay_seconds=HOUR, expires_seconds=DAY, group="acme")
-    job = shared.job("timed")
-    shared.server.advance(HOUR + 1)
+    shared.submit("timed", action="times", run_at="2020-05-17T12:00:00.250Z", expires_seconds=DAY, group="acme")
+    job = shared.wait_until("timed", "succeeded")
 
     times = {name: round(datetime.fromisoformat(job[name]).timestamp() * 1000) for name in ("created", "run_at", "expires_at")}
-    assert shared.output("timed") == {**times, "group": "acme"}
+    assert job["output"] == {**times, "group": "acme"}
 
 
 def test_a_cancel_reaches_a_silent_handler_long_before_its_next_heartbeat(deployment: Deployment) -> None:

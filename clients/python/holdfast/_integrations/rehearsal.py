@@ -69,11 +69,11 @@ def _fields_of(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the fields that the claim of a job with these options would have, if the job were submitted now."""
     given = normalize({name: value for name, value in options.items() if value is not None})
     created = datetime.now(UTC)
-    run_at = datetime.fromisoformat(given["run_at"]) if "run_at" in given else created + timedelta(seconds=given.get("delay_seconds", 0))
+    due = datetime.fromisoformat(given["run_at"]) if "run_at" in given else created + timedelta(seconds=given.get("delay_seconds", 0))
 
-    fields = {"created": created.isoformat(), "run_at": run_at.isoformat(), "group": given.get("group"), "metadata": given.get("metadata")}
+    fields = {"created": created.isoformat(), **{name: given.get(name) for name in ("run_at", "group", "metadata")}}
     if "expires_seconds" in given:
-        fields["expires_at"] = (run_at + timedelta(seconds=given["expires_seconds"])).isoformat()
+        fields["expires_at"] = (due + timedelta(seconds=given["expires_seconds"])).isoformat()
     return fields
 
 

@@ -120,8 +120,8 @@ class Job:
 
     @property
     def run_at(self) -> datetime | None:
-        """The UTC time at which the job was first due: the end of its delay, or else `created`."""
-        return self._time("run_at") or self.created
+        """The UTC time that the job was submitted to start at, or None if the submission had no `run_at`."""
+        return self._time("run_at")
 
     @property
     def expires_at(self) -> datetime | None:

@@ -109,9 +109,7 @@ def test_a_missing_delay_is_that_of_the_handlers_or_the_steps_backoff(client):
 
     snoozed, retried = postpone.submit(), call.submit()
     worker.drain()
-    assert snoozed.refresh()["timeline"][-1]["seconds"] == 700
-    due = datetime.fromisoformat(retried.refresh()["run_at"]) - datetime.fromisoformat(retried["created"])
-    assert 800 <= due.total_seconds() < 800 + LIMIT
+    assert [job.refresh()["timeline"][-1]["seconds"] for job in (snoozed, retried)] == [700, 800]
 
 
 def reports_of(front, step):

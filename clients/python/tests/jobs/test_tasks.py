@@ -252,7 +252,7 @@ def test_a_rehearsal_has_the_times_and_passes_the_group_on():
     @worker.task(expires_seconds=60)
     def part():
         job = current_job()
-        return [job.group, (job.expires_at - job.run_at).total_seconds()]
+        return [job.group, (job.expires_at - job.created).total_seconds()]
 
     @worker.workflow(group=lambda tenant: tenant)
     def whole(tenant):
@@ -260,5 +260,5 @@ def test_a_rehearsal_has_the_times_and_passes_the_group_on():
 
     assert run_twice(whole, {"tenant": "acme"}) == [["acme", 60], [None, 60]]
     job = run_twice(lambda job: job, group=7, metadata={"a": 1})
-    assert (job.group, job.metadata, job.expires_at) == ("7", {"a": "1"}, None)
-    assert job.created == job.run_at <= datetime.now(UTC)
+    assert (job.group, job.metadata, job.run_at, job.expires_at) == ("7", {"a": "1"}, None, None)
+    assert job.created <= datetime.now(UTC)
