@@ -336,7 +336,8 @@ class Attempt:
         if self._given_up:
             return self._given_up
         if reason == "timeout":
-            names = self.job._interrupted_steps()
+            # The run of a handler in a child process is known only by the steps that the child has announced.
+            names = self.job._interrupted_steps() or self._lease.heartbeat.get("steps", [])
             listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
             place = f"{'steps' if len(names) > 1 else 'step'} {listed}: " if names else ""
             return failure("transient", "timeout", f"{place}the attempt took more than {self.job.timeout_seconds} seconds")

@@ -185,6 +185,7 @@ class Worker:
         require_known(options, HandlerOptions, "a handler")
 
         def register(function: Callable[..., Any]) -> Callable[..., Any]:
+            _refuse_generator(function)
             if not isinstance(task, UntypedTask):
                 task._signature.check_implementation(function)
             self._implement(task, function, options, workflow)
@@ -270,6 +271,7 @@ class Worker:
             of_jobs["max_attempts"] = options["max_attempts"]
 
         def register(function: Callable[P, R]) -> Task[P, R]:
+            _refuse_generator(function)
             task = Task(function, self._calls, queue, options.get("kind") or function.__name__, of_jobs)
             self._implement(task, function, of_handler, is_workflow)
             return task
@@ -277,7 +279,6 @@ class Worker:
         return register(function) if function else register
 
     def _implement(self, task: Task[..., Any], function: Callable[..., Any], options: Mapping[str, Any], is_workflow: bool) -> None:
-        _refuse_generator(function)
         lazy_imports.register_handler(function)
 
         limits = normalize({name: task._options.get(name) if options.get(name) is None else options[name] for name in _LIMITS})

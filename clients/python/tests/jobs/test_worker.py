@@ -332,8 +332,10 @@ def test_a_submission_that_a_quarantined_job_blocks_is_logged(client, start, cap
     worker = Worker(client, "q")
     worker.on("fail", max_attempts=1)(lambda job: 1 / 0)
     start(worker)
-    for until_when in ("ended", "failed", "ended"):
+    for until_when in ("ended", "failed"):
         client.submit("q", until_when, "fail", unique_key=until_when, unique_until=until_when).wait(LIMIT)
+    with pytest.raises(HoldfastError, match="job_quarantined"):
+        client.submit("q", "ended", "fail", unique_key="ended", unique_until="ended")
     assert client.submit("q", "free", "fail", unique_key="failed").id == "free" and "unique key" not in caplog.text
     client.submit("q", kind="fail", unique_key="ended")
     client.submit_many("q", [NewJob("fail", unique_key="ended")])
