@@ -9,6 +9,15 @@ export type Seconds = number | TemporalDuration;
 /** A point in time: a `Date`, a text in RFC 3339, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. */
 export type PointInTime = Date | string | { readonly [Symbol.toStringTag]: "Temporal.Instant" | "Temporal.ZonedDateTime" };
 
+/** An id, a group or a unique key. A number becomes text. */
+export type Key = string | number | bigint;
+
+/**
+ * A delay, such as the value of a `Retry-After` header: a length of time, a number as text, or the time to wait for, also as an HTTP date.
+ * It is rounded up to whole seconds, and cut to 7 days. A value that is missing, negative or unreadable means that no delay is given.
+ */
+export type Delay = Seconds | bigint | PointInTime | null | undefined;
+
 /** Settings that are left out come from the environment. Without `endpoint`, a client follows the fixture of a running test. */
 export interface ClientOptions {
   endpoint?: string;
@@ -51,23 +60,27 @@ export interface SubmitOptions {
   maxAttempts?: number;
   runAt?: PointInTime;
   delaySeconds?: Seconds;
-  /** The message group; required on FIFO queues. */
-  group?: string;
+  /** The job's lifetime, counted from when it is first due: 1 second to 400 days. No attempt starts later, and the job is discarded as `expired`. */
+  expiresSeconds?: Seconds;
+  /** The group, such as a customer; required on FIFO queues. A follow-up or child inherits the running job's group, unless this is null. */
+  group?: Key | null;
   /** The time limit of one attempt, counted from its delivery. Overrides the handler's timeout. */
   timeoutSeconds?: Seconds;
   /** The delays between attempts. Overrides the handler's backoff. */
   backoff?: Backoff;
-  /** A deduplication key. While an unfinished job of the queue has this key, a submission returns that job, with its id. */
-  uniqueKey?: string;
-  /** The moment at which the job releases its unique key: its end, its first delivery, or its end or quarantine. Default: ended. */
+  /** A deduplication key. While another job of the queue holds this key, a submission returns that job, or rejects if its kind differs. */
+  uniqueKey?: Key;
+  /** The moment at which the job releases its unique key: its end, its first delivery, or its end or quarantine. Default: failed. */
   uniqueUntil?: "ended" | "started" | "failed";
-  /** Up to 7 entries for the handler and its middleware. */
-  metadata?: Record<string, string>;
+  /** Gives the queued holder of the unique key this payload, start time and options. Needs `uniqueUntil: "started"`. */
+  replace?: boolean;
+  /** Up to 7 entries for the handler and its middleware. A number becomes text. */
+  metadata?: Record<string, Key | undefined>;
 }
 
 export interface JobOptions extends SubmitOptions {
   /** Default: a random id, which stays the same across the client's retries. */
-  id?: string;
+  id?: Key;
 }
 
 export interface NewJob<Payload = unknown> extends JobOptions {
@@ -75,7 +88,7 @@ export interface NewJob<Payload = unknown> extends JobOptions {
   payload?: Payload;
 }
 
-export interface FollowUp<Payload = unknown> extends NewJob<Payload> {
+export interface FollowUp<Payload = unknown> extends Omit<NewJob<Payload>, "replace"> {
   /** Default: the queue of the task that created the follow-up, else the queue of the running job. */
   queue?: string;
 }
@@ -101,43 +114,118 @@ export interface BackoffRecord {
   jitter: number;
 }
 
-/** A job as the server describes it. */
+/** A pending wait of a workflow. */
+export interface WaitRecord {
+  for: "time" | "signal" | "message" | "select" | "children" | "cancelled_children" | "retry" | "room";
+  name: string;
+  of?: string;
+  channels?: string[];
+  signals?: string[];
+  since: string;
+  until: string;
+}
+
+export interface TimelineEvent {
+  event: string;
+  at: string;
+  attempt?: number;
+  epoch?: number;
+  code?: string;
+  seconds?: number;
+  number?: number;
+  worker?: string;
+  source?: string;
+  added?: string;
+  skipped?: string;
+}
+
+/** A job as the server describes it. Times are texts in RFC 3339. */
 export interface JobRecord {
   id: string;
   queue: string;
   kind: string | null;
   payload_version: number;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
+  group?: string | null;
   attempt: number;
   max_attempts: number;
-  result: { key: string; state: "reserved" | "saved"; sha256?: string; size?: number } | null;
-  error: { class: "transient" | "permanent" | "unsupported"; code: string; message: string; error_type?: string | null; stack?: string | null } | null;
-  timeline?: { event: string; at: string; [detail: string]: unknown }[];
+  created: string | null;
+  run_at: string | null;
+  expires_seconds?: number;
+  expires_at?: string;
   timeout_seconds?: number | null;
   backoff?: BackoffRecord | null;
   unique_key?: string | null;
-  progress?: Progress | null;
+  unique_until?: SubmitOptions["uniqueUntil"];
+  /** The base of the job's idempotency keys, if not its queue and id. */
+  key?: string;
   /** The name of the schedule that submitted the job. */
   schedule?: string | null;
+  scheduled_at?: string;
+
+  /** Only if the request set `payload`. So are `body`, `metadata` and `earlier_errors`. */
+  payload?: unknown;
+  /** Takes the place of `payload` for a text that is not JSON. */
+  body?: string;
+  metadata?: Record<string, string>;
+  /** Only if the request set `output`. */
+  output?: unknown;
   output_bytes?: number | null;
+  result: { key: string; state: "reserved" | "saved"; sha256?: string; size?: number } | null;
+  progress?: Progress | null;
+  running?: { since: string; worker?: string };
+  /** The reason why the job does not run. */
+  wait?: { reason: string; until?: string; name?: string; children?: number; others?: number; held_back?: boolean };
+
+  error: { class: "transient" | "permanent" | "unsupported"; code: string; message: string; error_type?: string | null; stack?: string | null } | null;
+  /** The code of the last attempt, also if `error.code` is `max_attempts`. */
+  error_code?: string;
+  failed_step?: string;
+  earlier_errors?: { at: string; attempt: number; code: string; message: string }[];
+
+  timeline?: TimelineEvent[];
+  events_left_out?: number;
+  /** The number of replays. */
+  epoch: number;
+  /** The number of leases that have expired in a row. */
+  crashes: number;
+  /** The number of repeated submissions. */
+  repetitions: number;
+  last_repetition?: string | null;
+  /** The number of submissions that ran nothing, because this job holds their unique key in quarantine. */
+  blocked_submissions?: number;
+  /** The number of calls from workers that had lost their lease. */
+  late_calls: number;
+
   /** The number of the job's steps, children, signals and timers. `client.parts` lists them. */
   parts?: number;
+  parts_forgotten?: boolean;
+  /** The parts that a replay has dropped. */
+  dropped?: { steps: number; signals: number; children: number; messages?: number };
   /** The number of the job's children in each state. */
   children?: Record<JobRecord["state"], number>;
-  /** The wait that is due first. */
-  waiting_for?: { for: "time" | "signal" | "message" | "select" | "children" | "cancelled_children" | "retry" | "room"; name: string; of?: string; since: string; until: string };
-  /** All of the job's waits. */
-  waits?: NonNullable<JobRecord["waiting_for"]>[];
   parent?: { queue: string; id: string };
+  /** Whether the job's parent needs its output. */
+  returns?: boolean;
+  continuations?: number;
+  unfinished_steps?: { name: string; attempts: number; running: boolean; retry_at?: string }[];
+  /** The wait that is due first. */
+  waiting_for?: WaitRecord;
+  /** All of the job's waits. A list of jobs has only the first three, and their number in `waits_total`. */
+  waits?: WaitRecord[];
+  waits_total?: number;
+  woken_by?: string;
+  accepts_divergence?: boolean;
   /** The number of messages in the job's inbox that no `receive` has taken. */
   unread?: number;
   /** Whether the job was cancelled, and goes on for its undos. */
   cancelling?: boolean;
+  /** Whether a library of version 0.4.0 has run the job with its option `cleanup`. */
+  cleanup?: boolean;
   /** The steps whose undos are due. */
   undos?: string[];
   /** The steps whose undos a forced cancel or a discard has skipped. */
   skipped_undos?: string[];
-  [field: string]: unknown;
 }
 
 /** A step, child, signal, received message or timer of a job, as the server describes it. */
@@ -174,41 +262,29 @@ export interface PartsOptions {
 
 export interface SendOptions {
   /** Makes a repeat harmless: 1 to 128 printable ASCII characters. Default: a random id, which stays the same across the client's retries. */
-  id?: string;
+  id?: Key;
+}
+
+type CamelCase<Name> = Name extends `${infer First}_${infer Rest}` ? `${First}${Capitalize<CamelCase<Rest>>}` : Name;
+
+type SharedFields = Omit<JobRecord, "result" | "wait" | "output">;
+
+type HandleFields = Readonly<SharedFields> & { readonly [Name in keyof SharedFields as CamelCase<Name>]: SharedFields[Name] };
+
+/** The job's fields, each in camel case and under the server's name. Nested objects have only the server's names. */
+export interface JobHandle<Output = unknown> extends HandleFields {
+  /** The job's `result` field: the key that `job.effect` has reserved or saved. */
+  readonly effectResult: JobRecord["result"];
+  /** The job's `wait` field: the reason why the job does not run. */
+  readonly waitState?: JobRecord["wait"];
+  /** Only after `result()`, or `get` with `output`. */
+  readonly output?: Output;
 }
 
 /** A snapshot of a job. The handle's methods update its fields. A handle that a workflow has recorded has only `queue` and `id` until then. */
+// eslint-disable-next-line @typescript-eslint/no-unsafe-declaration-merging -- A class cannot declare mapped fields by itself.
 export class JobHandle<Output = unknown> {
   private constructor();
-  readonly id: string;
-  readonly queue: string;
-  readonly kind: string | null;
-  readonly payload_version: number;
-  readonly state: JobRecord["state"];
-  readonly attempt: number;
-  readonly max_attempts: number;
-  /** The job's `result` field: the key that `job.effect` has reserved or saved. */
-  readonly effectResult: JobRecord["result"];
-  readonly error: JobRecord["error"];
-  readonly timeline?: JobRecord["timeline"];
-  readonly timeout_seconds?: number | null;
-  readonly backoff?: BackoffRecord | null;
-  readonly unique_key?: string | null;
-  readonly progress?: Progress | null;
-  readonly schedule?: string | null;
-  readonly output_bytes?: number | null;
-  readonly parts?: number;
-  readonly children?: JobRecord["children"];
-  readonly waiting_for?: JobRecord["waiting_for"];
-  readonly waits?: JobRecord["waits"];
-  readonly parent?: JobRecord["parent"];
-  readonly unread?: number;
-  readonly cancelling?: boolean;
-  readonly undos?: string[];
-  readonly skipped_undos?: string[];
-  /** Only after `result()`, or `get` with `output`. */
-  readonly output?: Output;
-  readonly [field: string]: unknown;
   /**
    * Waits for the job to end, and returns its output. Rejects with `JobFailed` if the job is quarantined, cancelled or discarded. Rejects
    * with an error named `TimeoutError` if the timeout expires; the job itself continues.
@@ -251,7 +327,7 @@ export interface Submission {
 /** Wraps the submission of each job, and returns the result of `next`. The middleware added first is the outermost. */
 export type SubmitMiddleware = (submission: Submission, next: () => Promise<JobRecord>) => JobRecord | Promise<JobRecord>;
 
-export interface ScheduleOptions extends Omit<NewJob, "id" | "runAt" | "delaySeconds"> {
+export interface ScheduleOptions extends Omit<NewJob, "id" | "runAt" | "delaySeconds" | "replace"> {
   /** An IANA name. Default: UTC. */
   timezone?: string;
   /** The missed ticks that run after a time when no server was up. Default: latest. */
@@ -261,7 +337,14 @@ export interface ScheduleOptions extends Omit<NewJob, "id" | "runAt" | "delaySec
   paused?: boolean;
 }
 
-export type NewSchedule = ScheduleOptions & ({ cron: string; everySeconds?: never } | { everySeconds: Seconds; cron?: never });
+type Timing = { cron: string; everySeconds?: never } | { everySeconds: Seconds; cron?: never };
+
+export type NewSchedule = ScheduleOptions & Timing;
+
+/** The schedule of a task. A schedule lacks a task's `id`, `runAt`, `delaySeconds` and `replace`, so such a default must be cleared here. */
+export type TaskSchedule<Payload> = Omit<ScheduleOptions, "kind" | "payload"> & Timing
+  & { id?: undefined; runAt?: undefined; delaySeconds?: undefined; replace?: false }
+  & (undefined extends Payload ? { payload?: Payload } : { payload: Payload });
 
 /** A schedule as the server describes it. */
 export interface ScheduleRecord {
@@ -278,70 +361,180 @@ export interface ScheduleRecord {
   next: string[];
   last: { at: string; job_id: string } | null;
   skipped: number;
-  [field: string]: unknown;
+  /** The tick that has yet to be submitted, if it is late. */
+  overdue?: { at: string; cause: string } | null;
+  warning?: { message: string } | null;
+  payload_version: number;
+  /** Only if the request set `payload`. */
+  payload?: unknown;
+  /** Takes the place of `payload` for a text that is not JSON. */
+  body?: string;
+  metadata: Record<string, string>;
+  group?: string | null;
+  max_attempts?: number | null;
+  timeout_seconds?: number | null;
+  expires_seconds?: number | null;
+  backoff?: BackoffRecord | null;
+  unique_key?: string | null;
+  unique_until?: SubmitOptions["uniqueUntil"] | null;
+}
+
+/** At most `jobs` jobs start in any window of `perSeconds`. */
+export interface Rate {
+  jobs: number;
+  perSeconds: Seconds;
 }
 
 /** Limits that hold across all workers of a queue. */
 export interface NewLimits {
   concurrency?: number;
   concurrencyPerGroup?: number;
-  rate?: { jobs: number; perSeconds: Seconds };
+  rate?: Rate;
+  /** The rate of each group. Jobs without a group are exempt. */
+  ratePerGroup?: Rate;
+  /** The time after which a quarantined job is discarded: 1 second to 400 days. */
+  quarantineSeconds?: Seconds;
 }
 
 /** Limits as the server describes them. */
 export interface LimitsRecord {
+  queue: string;
   concurrency: number | null;
   concurrency_per_group: number | null;
   rate: { jobs: number; per_seconds: number } | null;
+  rate_per_group: { jobs: number; per_seconds: number } | null;
+  quarantine_seconds: number | null;
   running: number;
+}
+
+/** A job must match all filters. */
+export interface JobFilters {
+  state?: JobRecord["state"];
+  kind?: string;
+  /** The code of the job's error. */
+  code?: string;
+  group?: Key;
+  payloadVersion?: number;
+  /** The start of the job's id. */
+  prefix?: string;
+}
+
+export interface ListOptions extends JobFilters {
+  /** The maximum number of jobs. Default: all. */
+  limit?: number;
+}
+
+/** The jobs of a bulk action: at least one filter, or `all`. A filter that is undefined, null or empty is a `TypeError`. */
+export interface Selection extends JobFilters {
+  all?: boolean;
+}
+
+export interface BulkReplayOptions extends Omit<JobFilters, "state" | "prefix"> {
+  /** Jobs per second. */
+  rate?: number;
+  /** The number of jobs that must end before the others start. If one of them is quarantined again, the replay stops. */
+  canary?: number;
+  max?: number;
+}
+
+/** The replay of a queue's quarantined jobs, as the server describes it. */
+export interface BulkReplayRecord {
+  status: "running" | "completed" | "cancelled" | "stopped";
+  started: string;
+  to_replay: number;
+  replayed: number;
+  succeeded: number;
+  quarantined: number;
+  skipped: number;
+  kind: string | null;
+  code: string | null;
+  group?: string | null;
+  payload_version: number | null;
+  rate: number | null;
+  canary: number | null;
+  max: number | null;
+}
+
+/** The number of a queue's jobs in each state. A queued job is either `scheduled` for later, or `due`. */
+export type JobCounts = Record<"scheduled" | "due" | Exclude<JobRecord["state"], "queued">, number>;
+
+export interface ReplayOptions {
+  payload?: unknown;
+  payloadVersion?: number;
+  group?: Key;
+  fresh?: boolean;
+  keepSteps?: boolean;
+  acceptPath?: boolean;
 }
 
 export class Client {
   constructor(options?: ClientOptions);
   use(middleware: SubmitMiddleware): this;
-  /** Submits a job. Submitting the same id and payload again returns the existing job. */
+  /** Declares a task without its handler, which `worker.handle` adds. */
+  task<Payload = void, Output = unknown>(kind: string, options: DeclaredTaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Output, Output>;
+  task<Payload = void, Output = unknown>(kind: string, options: DeclaredTaskOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Output>;
+  /**
+   * Submits a job. Submitting the same id and payload again returns the existing job. If that job was cancelled or discarded, the call rejects
+   * with the code `job_ended`, and if it is quarantined, with `job_quarantined`.
+   */
   submit<Output = unknown>(queue: string, job: NewJob): Promise<JobHandle<Output>>;
   /** Submits a job, and returns the server's record, in which `result` is a field. The job's handle is in `handle`. */
-  submit(queue: string, id: string | null | undefined, kind: string, payload?: unknown, options?: SubmitOptions): Promise<SubmittedJob>;
+  submit(queue: string, id: Key | null | undefined, kind: string, payload?: unknown, options?: SubmitOptions): Promise<SubmittedJob>;
   /** Submits any number of jobs, 100 per request. Rejects with `BatchError` if any job fails; the other jobs stay submitted. */
   submitMany<Output = unknown>(queue: string, jobs: Iterable<NewJob>): Promise<JobHandle<Output>[]>;
   /** Returns a job with its timeline. */
-  job(queue: string, id: string, options?: GetOptions): Promise<JobRecord>;
+  job(queue: string, id: Key, options?: GetOptions): Promise<JobRecord>;
   /** Returns a job with its timeline, as a handle. */
-  get<Output = unknown>(queue: string, id: string, options?: GetOptions): Promise<JobHandle<Output>>;
+  get<Output = unknown>(queue: string, id: Key, options?: GetOptions): Promise<JobHandle<Output>>;
   /** Cancels a job. A running job ends when its handler stops, and a workflow after its undos. `force` ends either at once. */
-  cancel(queue: string, id: string, options?: { force?: boolean }): Promise<JobHandle>;
+  cancel(queue: string, id: Key, options?: { force?: boolean }): Promise<JobHandle>;
   /**
    * Returns a quarantined job to its queue. With a new payload, a cancelled or discarded job can run again too. A workflow keeps its parts,
    * unless `fresh` is set, or the payload changes without `keepSteps`. `acceptPath` lets a workflow that has `diverged` take its new path.
    */
-  replay(queue: string, id: string, options?: { payload?: unknown; payloadVersion?: number; group?: string; fresh?: boolean; keepSteps?: boolean; acceptPath?: boolean }): Promise<JobHandle>;
+  replay(queue: string, id: Key, options?: ReplayOptions): Promise<JobHandle>;
   /** Makes a delayed or waiting job due now. A workflow's wait ends as timed out. */
-  run(queue: string, id: string): Promise<JobHandle>;
-  discard(queue: string, id: string, options?: { code?: string }): Promise<JobHandle>;
+  run(queue: string, id: Key): Promise<JobHandle>;
+  discard(queue: string, id: Key, options?: { code?: string }): Promise<JobHandle>;
+  /** Returns the matching jobs in the order of their ids, and fetches each page when it is reached. */
+  jobs(queue: string, options?: ListOptions): AsyncIterableIterator<JobHandle>;
+  counts(queue: string): Promise<JobCounts>;
+  /** Stops deliveries from the queue. Running jobs go on, and submissions are accepted. */
+  pause(queue: string): Promise<{ queue: string; paused: boolean }>;
+  resume(queue: string): Promise<{ queue: string; paused: boolean }>;
+  /** Cancels the selected jobs that are queued, waiting or running, and returns their number. */
+  cancelJobs(queue: string, selection: Selection): Promise<number>;
+  /** Discards the selected jobs that are quarantined, and returns their number. */
+  discardJobs(queue: string, selection: Selection): Promise<number>;
+  /** Makes the selected jobs that are delayed or waiting due now, and returns their number. */
+  runJobs(queue: string, selection: Selection): Promise<number>;
+  /** Starts a replay of the matching quarantined jobs, which goes on in the server. */
+  replayJobs(queue: string, options?: BulkReplayOptions): Promise<BulkReplayRecord>;
   /**
    * Sends up to 1 MiB of JSON (default: null) to the job's `steps.signal` of this name. The signal may arrive before the job waits, and may
    * be sent again. Rejects with the code `job_conflict` if the value differs from an earlier one, `too_late` after the wait's timeout, or
    * `job_ended`. A value that would arrive as another type, such as a `Date` or any other instance of a class, is a `TypeError`.
    */
-  signal(queue: string, id: string, name: string, value?: unknown): Promise<PartRecord>;
+  signal(queue: string, id: Key, name: string, value?: unknown): Promise<PartRecord>;
   /**
    * Adds up to 1 MiB of JSON (default: null) to the job's inbox. `steps.receive` takes the messages of a channel once each, in order. Rejects
    * with the code `inbox_full`, `job_ended`, or `job_conflict` if the message's id is known with another value. Checks the value as `signal` does.
    */
-  send(queue: string, id: string, channel: string, value?: unknown, options?: SendOptions): Promise<void>;
+  send(queue: string, id: Key, channel: string, value?: unknown, options?: SendOptions): Promise<void>;
   /** Returns all parts of a job, ordered by type and then by name as text. */
-  parts(queue: string, id: string, options?: PartsOptions): Promise<PartRecord[]>;
+  parts(queue: string, id: Key, options?: PartsOptions): Promise<PartRecord[]>;
   /** Creates a queue with default settings, unless it exists. */
   createQueue(queue: string): Promise<void>;
   /** Creates or updates a schedule. The call is idempotent, so an application can make it at every start. */
   setSchedule(queue: string, name: string, schedule: NewSchedule): Promise<ScheduleRecord>;
+  /** Creates or updates a schedule with the queue, the kind and the options of a task. */
+  setSchedule<Payload>(task: Task<Payload>, name: string, schedule: TaskSchedule<NoInfer<Payload>>): Promise<ScheduleRecord>;
   schedule(queue: string, name: string, options?: { payload?: boolean }): Promise<ScheduleRecord>;
   schedules(queue: string): Promise<ScheduleRecord[]>;
   pauseSchedule(queue: string, name: string): Promise<ScheduleRecord>;
   resumeSchedule(queue: string, name: string): Promise<ScheduleRecord>;
   /** Submits the schedule's job now, in addition to the regular ticks. */
-  runSchedule(queue: string, name: string, options?: { id?: string }): Promise<JobHandle>;
+  runSchedule(queue: string, name: string, options?: { id?: Key }): Promise<JobHandle>;
   deleteSchedule(queue: string, name: string): Promise<void>;
   /** Replaces all limits of a queue. */
   setLimits(queue: string, limits: NewLimits): Promise<LimitsRecord>;
@@ -357,6 +550,10 @@ export class HoldfastError extends Error {
   status: number;
   code: string;
   retryable: boolean;
+  /** The seconds of the response's `Retry-After`, or 0. */
+  retryAfter: number;
+  /** Whether the account, the memory or the disk is full. */
+  noRoom: boolean;
 }
 
 /** The error for a batch in which some jobs were not submitted. `status` and `code` come from the first failure. */
@@ -400,13 +597,13 @@ export interface EnqueueOptions {
 export function enqueue(connection: Transaction, queue: string, job: NewJob, options?: EnqueueOptions): Promise<string>;
 
 /** Inserts a signal for a job into the outbox table. It is sent after the job's own row, if the caller's transaction commits. */
-export function enqueueSignal(connection: Transaction, queue: string, id: string, name: string, value?: unknown, options?: { table?: string }): Promise<void>;
+export function enqueueSignal(connection: Transaction, queue: string, id: Key, name: string, value?: unknown, options?: { table?: string }): Promise<void>;
 
 /** Inserts a message for a job's inbox into the outbox table. A repeat with the same `options.id` adds nothing. */
-export function enqueueMessage(connection: Transaction, queue: string, id: string, channel: string, value?: unknown, options?: { id?: string; table?: string }): Promise<void>;
+export function enqueueMessage(connection: Transaction, queue: string, id: Key, channel: string, value?: unknown, options?: { id?: Key; table?: string }): Promise<void>;
 
 /** Inserts a cancel of a job into the outbox table. The dispatcher needs a key without scopes to publish it. */
-export function enqueueCancel(connection: Transaction, queue: string, id: string, options?: { force?: boolean; table?: string }): Promise<void>;
+export function enqueueCancel(connection: Transaction, queue: string, id: Key, options?: { force?: boolean; table?: string }): Promise<void>;
 
 /** `probe` and `run` may return `{ sha256, size }` to record a checksum. */
 export interface Effect {
@@ -544,6 +741,12 @@ export interface Job<Payload = unknown> {
   readonly attempt: number;
   /** The job's own attempt limit, else the handler's, else the default. Null for a plain message. */
   readonly maxAttempts: number | null;
+  /** The time of the submission. Null for a plain message. */
+  readonly created: Date | null;
+  /** The time at which a delayed job was first due. Null for a job that was due at once. */
+  readonly runAt: Date | null;
+  /** The time after which no attempt starts. Null for a job without `expiresSeconds`. */
+  readonly expiresAt: Date | null;
   /** The time of the tick, for a job of a schedule. */
   readonly scheduledAt: Date | null;
   /** The job whose `steps.gather` added this job as a child. */
@@ -576,12 +779,18 @@ export interface WorkflowJob<Payload = unknown> extends Job<Payload> {
    * Leaves the handler with `Suspended`, and continues the job with this payload. No later call begins. The job keeps its group, unique key,
    * metadata and other options.
    */
-  continueWith(payload: Payload, options?: SubmitOptions): never;
+  continueWith(payload: Payload, options?: Omit<SubmitOptions, "replace">): never;
 }
 
 export type Handler<Payload = unknown> = (job: Job<Payload>) => unknown;
 
-export interface HandlerOptions {
+/**
+ * Runs at least once, for up to 5 minutes, before a job is quarantined or expires. The job has no steps, follow-ups, effects or checkpoints
+ * here. If `decode` throws, its payload is the plain JSON.
+ */
+export type FailureHook<Payload = unknown> = (job: Job<Payload>, error: LastFailure) => unknown;
+
+export interface HandlerOptions<Payload = unknown> {
   /** The time limit of one attempt, unless the job has its own. Default: none. */
   timeoutSeconds?: Seconds;
   /** The delays between attempts, unless the job has its own backoff. */
@@ -592,13 +801,38 @@ export interface HandlerOptions {
   bigints?: boolean;
   /** Stores the handler's return value (up to 1 MiB of JSON) as the job's output. Always on for a workflow's child. Default: false. */
   output?: boolean;
+  /** Checks or converts the payload. If it throws, the job is quarantined as `invalid_payload`. */
+  decode?(payload: unknown): Payload | Promise<Payload>;
+  /** Default: the worker's. */
+  onFailure?(job: Job<Payload>, error: LastFailure): unknown;
+}
+
+export interface OnOptions<Payload = unknown> extends HandlerOptions<Payload> {
+  /** The payload versions that the handler takes. Default: that of the task, or 1. */
+  versions?: number[];
+}
+
+export interface HandleOptions<Payload = unknown> extends OnOptions<Payload> {
+  /** Gives the handler `job.steps`, as `worker.workflow` does. */
+  workflow?: boolean;
+}
+
+/** The options of a task's jobs. An option at the call wins. A function that returns no group or no key is a `TypeError`. */
+export interface TaskDefaults<Payload = unknown> extends Omit<JobOptions, "group" | "uniqueKey"> {
+  group?: Key | null | ((payload: Payload) => Key);
+  uniqueKey?: Key | ((payload: Payload) => Key);
+}
+
+export interface DeclaredTaskOptions<Payload = unknown> extends TaskDefaults<Payload> {
+  queue: string;
+  /** Makes the task's handler store its return value as the job's output. */
+  output?: boolean;
 }
 
 /** The handler's options, and defaults for the task's jobs. */
-export interface TaskOptions<Payload = unknown> extends HandlerOptions, Omit<SubmitOptions, keyof HandlerOptions> {
+export interface TaskOptions<Payload = unknown> extends HandlerOptions<Payload>, Omit<TaskDefaults<Payload>, keyof HandlerOptions> {
   /** Default: the worker's first queue. */
   queue?: string;
-  decode?(payload: unknown): Payload | Promise<Payload>;
 }
 
 type Decoding<Payload> = TaskOptions<Payload> & { decode(payload: unknown): Payload | Promise<Payload> };
@@ -618,12 +852,13 @@ export type Sendable<T> = unknown extends T ? T : T extends Json ? T : T extends
 /** The type `T` after a round trip through JSON. For example, a `Date` becomes a string. */
 export type Received<T> = unknown extends T ? T : T extends Json ? T : T extends { toJSON(): infer Plain } ? Plain : { [Key in keyof T]: Received<T[Key]> };
 
-/** Submits jobs of one kind. The worker that defined it need not run in this process. */
+/** Submits jobs of one kind. Its handler need not be in this process. */
 export interface Task<Payload = unknown, Output = unknown, Returned = unknown> {
   readonly queue: string;
   readonly kind: string;
   submit(payload: Payload, options?: JobOptions): Promise<JobHandle<Output>>;
-  submitMany(payloads: Iterable<Payload>): Promise<JobHandle<Output>[]>;
+  /** Submits a job with these options for each payload. */
+  submitMany(payloads: Iterable<Payload>, options?: SubmitOptions): Promise<JobHandle<Output>[]>;
   /** Builds a job without submitting it. `job.followUp` and `steps.gather` use the task's queue; calls with a queue argument use that queue. */
   newJob(payload: Payload, options?: JobOptions): TaskJob<Payload, Output, Returned>;
   /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
@@ -658,6 +893,8 @@ export interface WorkerOptions {
   createQueues?: boolean;
   /** Serves `GET /live` and `GET /ready` on `HOST:PORT` while the worker runs. Port 0 picks a free port. Default: off. */
   health?: string;
+  /** The hook of the handlers that have none, and of jobs that no worker supports. */
+  onFailure?: FailureHook;
 }
 
 export interface RunOptions {
@@ -669,7 +906,10 @@ export class Worker {
   /** A list of queues is served in strict order, and an object by weight, such as `{ urgent: 3, bulk: 1 }`. At most 16. */
   constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: WorkerOptions);
   /** Adds the handler of a kind, by default for version 1. Throws if a version has a handler already. */
-  on<Payload>(kind: string | null, handler: Handler<Payload>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
+  on<Payload>(kind: string | null, handler: Handler<Payload>, options?: OnOptions<Payload>): this;
+  /** Adds the handler of a task from `client.task`. Throws if the worker does not serve the task's queue. */
+  handle<Payload, Returned>(task: Task<Payload, unknown, Returned>, handler: (payload: Payload, job: WorkflowJob<Payload>) => NoInfer<Returned | PromiseLike<Returned>>, options: HandleOptions<NoInfer<Payload>> & { workflow: true }): this;
+  handle<Payload, Returned>(task: Task<Payload, unknown, Returned>, handler: (payload: Payload, job: Job<Payload>) => NoInfer<Returned | PromiseLike<Returned>>, options?: HandleOptions<NoInfer<Payload>>): this;
   /** Adds a handler that takes the payload, and returns the task that submits its jobs. */
   task<Payload, Output>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Received<Awaited<Output>>, Awaited<Output>>;
   task<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
@@ -677,7 +917,7 @@ export class Worker {
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Received<Awaited<Output>>, Awaited<Output>>;
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined, Awaited<Output>>;
   task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>, unknown, Awaited<Output>>;
-  /** Adds a handler like `task`, which gets `job.steps`. The output keeps its types, as a step's result does. Throws for an unknown option. */
+  /** Adds a handler like `task`, which gets `job.steps`. The output keeps its types, as a step's result does. */
   workflow<Payload, Output>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Awaited<Output>, Awaited<Output>>;
   workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined, Awaited<Output>>;
   workflow<Payload, Output = unknown>(kind: string, handler: (payload: Payload, job: WorkflowJob<Payload>) => Output, options: Decoding<Payload>): Task<Payload, unknown, Awaited<Output>>;
@@ -699,16 +939,35 @@ export class Permanent extends Error {
   code: string;
 }
 
-/** Fails this attempt and sets the delay before the next attempt, up to 7 days. */
+/** Fails this attempt and sets the delay before the next attempt. Without a delay, the backoff applies. */
 export class RetryAfter extends Error {
-  constructor(seconds: Seconds, message?: string);
-  seconds: number;
+  constructor(delay?: Delay, message?: string);
+  seconds: number | null;
 }
 
-/** Postpones the job for up to 7 days, without using up an attempt. */
+/**
+ * Postpones the job without using up an attempt. Without a delay, the backoff's first delay applies. With `group`, no job of the job's group
+ * starts before then.
+ */
 export class Snooze extends Error {
-  constructor(seconds: Seconds);
-  seconds: number;
+  constructor(delay?: Delay, options?: { group?: boolean });
+  seconds: number | null;
+  group: boolean;
+}
+
+export type LastFailureFields = Partial<Pick<LastFailure, "code" | "reason" | "message" | "errorType" | "step">> & { stack?: string | null };
+
+/** The error that `onFailure` gets, with the message and the stack of the job's last error. A test can build one. */
+export class LastFailure extends Error {
+  constructor(fields?: LastFailureFields);
+  /** The code of the last attempt, such as `timeout` or `TypeError`, or else the reason. */
+  code: string;
+  /** `max_attempts`, `worker_crashed`, `expired`, `unsupported`, or the code of a permanent error. */
+  reason: string;
+  /** The name of the last error's type. */
+  errorType: string | null;
+  /** The step of a workflow that the error came from. */
+  step: string | null;
 }
 
 /** Unwinds a handler whose job continues in another delivery, as after a wait. Even if the handler catches the error, no further step runs. */
@@ -740,11 +999,11 @@ export interface WorkflowStandIns {
  * For tests, without a server: runs a handler, then runs it again as if the worker had died before reporting success. For a workflow, the
  * worker also dies after each step's code has run but before the step is recorded. Sleeps end at once, and children run in the same way.
  */
-export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number; workflow?: false } & WorkflowStandIns): Promise<void>;
+export function runTwice<Payload>(handler: Handler<Payload>, payload: Payload, options?: { id?: Key; payloadVersion?: number; workflow?: false } & WorkflowStandIns): Promise<void>;
 /** Runs a handler twice as a workflow. A step that throws is retried without a real delay, up to its last attempt. */
-export function runTwice<Payload>(handler: (job: WorkflowJob<Payload>) => unknown, payload: Payload, options: { id?: string; payloadVersion?: number; workflow: true } & WorkflowStandIns): Promise<void>;
-/** Runs the handler of a task from `worker.task` or `worker.workflow` twice. */
-export function runTwice<Payload>(handler: Task<Payload>, payload: Payload, options?: { id?: string; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
+export function runTwice<Payload>(handler: (job: WorkflowJob<Payload>) => unknown, payload: Payload, options: { id?: Key; payloadVersion?: number; workflow: true } & WorkflowStandIns): Promise<void>;
+/** Runs the handler of a task twice. */
+export function runTwice<Payload>(handler: Task<Payload>, payload: Payload, options?: { id?: Key; payloadVersion?: number } & WorkflowStandIns): Promise<void>;
 
 /**
  * For tests, without a server: builds a job's first attempt, to call a handler or middleware with. `members` replace the job's fields and

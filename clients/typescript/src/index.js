@@ -1,5 +1,5 @@
 export { Client } from "./client/client.js";
-export { Permanent, RetryAfter, Snooze, Stopped, Suspended, Unsupported } from "./values/errors.js";
+export { LastFailure, Permanent, RetryAfter, Snooze, Stopped, Suspended, Unsupported } from "./values/errors.js";
 export { ChildError } from "./replay/gather.js";
 export { JobFailed, JobHandle } from "./client/handle.js";
 export { HoldfastError } from "./client/http.js";

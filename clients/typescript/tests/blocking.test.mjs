@@ -83,3 +83,59 @@ describe("a blocked event loop", { concurrency: true }, () => {
     assert.deepEqual([await worker.ended, (await worker.handles[0].refresh()).state], [[0, null], "succeeded"]);
   });
 });
+
+describe("the workers of a process", { concurrency: true }, () => {
+  /** Runs a program that has `workers`, one for each of `count` new queues, and lists in `threads` those that it has started. */
+  async function startProgram(t, count, options, code) {
+    const queues = await Promise.all(Array.from({ length: count }, () => newQueue()));
+    const program = `import assert from "node:assert/strict";
+      import { writeSync } from "node:fs";
+      import { setTimeout as sleep } from "node:timers/promises";
+      import { Client, Worker } from "holdfast-queue";
+      const block = (millis) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
+      const [client, threads] = [new Client(), []];
+      process.on("worker", (thread) => threads.push(thread));
+      const workers = ${JSON.stringify(queues)}.map((queue) => new Worker(client, queue, ${JSON.stringify(options)}));
+      ${code}`;
+    const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
+    t.after(() => child.kill("SIGKILL"));
+    const started = { child, queues, log: "", ended: once(child, "close") };
+    child.stderr.on("data", (text) => (started.log += text));
+    return started;
+  }
+
+  test("share one thread and one signal listener, which end with the last worker", async (t) => {
+    const program = await startProgram(t, 12, {}, `
+      const tasks = workers.map((worker) => worker.task("k", () => {}));
+      const runs = workers.map((worker) => worker.run());
+      await assert.rejects(new Worker(client, "missing").run(), { code: "not_found" });
+      workers[0].stop();
+      await runs[0];
+      for (const task of tasks.slice(1)) await (await task.submit()).result(${LIMIT});
+      assert.deepEqual([threads.length, process.listenerCount("SIGTERM"), process.listenerCount("SIGINT")], [1, 1, 1]);
+
+      process.kill(process.pid, "SIGTERM");
+      await Promise.all(runs);
+      assert.deepEqual([threads[0].threadId, process.listenerCount("SIGTERM")], [-1, 0]);
+
+      const job = await tasks[0].submit();
+      await workers[0].drain();
+      assert.deepEqual([threads.length, (await job.refresh()).state], [2, "succeeded"]);`);
+    assert.deepEqual([await program.ended, program.log], [[0, null], ""]);
+  });
+
+  test("all give their jobs back when one of them blocks beyond a stop", async (t) => {
+    const program = await startProgram(t, 3, { leaseSeconds: 4, stopSeconds: 1 }, `
+      for (const worker of workers) worker.on("wait", () => (writeSync(2, "waiting\\n"), sleep(600_000))).on("block", () => (writeSync(2, "blocking\\n"), block()));
+      await Promise.all(workers.map((worker) => worker.run()));`);
+    const waiting = await client.submit(program.queues[0], { kind: "wait" });
+    await until(() => program.log.includes("waiting"));
+    await client.submit(program.queues[1], { id: "culprit", kind: "block" });
+    await until(() => program.log.includes("blocking"));
+    program.child.kill("SIGTERM");
+
+    assert.deepEqual(await program.ended, [1, null]);
+    assert.deepEqual(program.log.match(/blocked beyond stopSeconds by job \S+/g), [`blocked beyond stopSeconds by job ${program.queues[1]}/culprit:`]);
+    assert.deepEqual([(await waiting.refresh()).attempt, waiting.crashes], [0, 0]);
+  });
+});

@@ -102,10 +102,10 @@ describe("declarations", { concurrency: true }, () => {
   test("a submission that a quarantined job blocks is logged", async (t) => {
     const lines = [];
     const { worker, start } = await setUp(t, { client: new Client({ log: (line) => lines.push(line) }) });
-    const task = worker.task("k", () => Promise.reject(new Permanent("no")), { uniqueKey: "kept" });
+    const task = worker.task("k", () => Promise.reject(new Permanent("no")), { uniqueKey: "kept", uniqueUntil: "ended" });
     start();
     for (const id of ["a", "b"]) assert.equal((await (await task.submit(1, { id, uniqueKey: "freed", uniqueUntil: "failed" })).wait(LIMIT)).id, id);
-    for (const id of ["holder", "holder"]) await (await task.submit(1, { id })).wait(LIMIT);
+    await (await task.submit(1, { id: "holder" })).wait(LIMIT);
     assert.deepEqual(lines, []);
     await Promise.all([task.submit(1), task.submitMany([1])]);
     assert.deepEqual(lines.map((line) => line.includes("quarantined job holder")), [true, true]);

@@ -93,16 +93,25 @@ describe("a handler", { concurrency: true }, () => {
     }
   });
 
-  test("can wait for days, and is told the limit", async (t) => {
-    const { worker, start } = await setUp(t);
-    const task = worker.task("k", ([isSnooze, seconds]) => Promise.reject(isSnooze ? new Snooze(seconds) : new RetryAfter(seconds)));
-    start();
-    for (const isSnooze of [false, true]) {
-      const [day, tooLong] = await task.submitMany([[isSnooze, DAY], [isSnooze, 7 * DAY + 1]]);
-      await inState(day, "waiting");
-      assert.equal(day.timeline.at(-1).seconds, DAY);
-      await assert.rejects(tooLong.result(LIMIT), { code: "invalid_delay" });
-      assert.match(tooLong.error.message, /7 days/);
+  test("waits for the delay that it asks for, up to 7 days, or else for its backoff", async (t) => {
+    const { worker } = await setUp(t);
+    const backoff = { firstSeconds: 700, jitter: 0 };
+    const raise = ([isSnooze, delay]) => Promise.reject(isSnooze ? new Snooze(delay) : new RetryAfter(delay));
+    const task = worker.task("k", raise, { backoff });
+    const flow = worker.workflow("flow", (payload, { steps }) => steps.run("call", () => raise(payload)), { backoff });
+
+    const cases = [[DAY, DAY], [" 300 ", 300], [7 * DAY + 1, 7 * DAY], [null, 700], ["soon", 700], [null, 400, { backoff: { firstSeconds: 400, jitter: 0 } }]];
+    const jobs = [];
+    for (const [delay, seconds, options] of cases) {
+      for (const each of [task, flow]) for (const isSnooze of [false, true]) jobs.push([await each.submit([isSnooze, delay], options), seconds]);
+    }
+    await worker.drain();
+
+    for (const [job, seconds] of jobs) {
+      const { state, timeline, waitingFor } = await job.refresh();
+      const waited = waitingFor ? (Date.parse(waitingFor.until) - Date.parse(waitingFor.since)) / 1000 : timeline.at(-1).seconds;
+      assert.equal(state, "waiting");
+      assert.ok(waited <= seconds + 1 && waited > seconds - LIMIT, `${job.kind} waits ${waited} s instead of ${seconds} s`);
     }
   });
 
@@ -110,14 +119,13 @@ describe("a handler", { concurrency: true }, () => {
     const { worker, start } = await setUp(t);
     const fail = () => Promise.reject(new Error());
     const task = worker.task("k", fail, { backoff: { firstSeconds: 700, jitter: 0 } });
-    const wrong = worker.task("wrong", fail, { backoff: { factor: 0 } });
     start();
     for (const [backoff, seconds] of [[undefined, 700], [{ firstSeconds: 300, jitter: 0 }, 300]]) {
       const job = await task.submit(null, { backoff });
       await inState(job, "waiting");
       assert.equal(events(job, "retry_scheduled")[0].seconds, seconds);
     }
-    await assert.rejects((await wrong.submit()).result(LIMIT), { code: "report_refused" });
+    assert.throws(() => worker.task("wrong", fail, { backoff: { factor: 0 } }), /backoff.factor must be/);
   });
 
   test("that hangs is stopped by its own timeout or the job's, and frees its slot", async (t) => {
@@ -189,10 +197,9 @@ describe("a handler", { concurrency: true }, () => {
     assert.deepEqual(seen, ["broken", "timeout"]);
   });
 
-  test("cannot be a generator, and is warned of an unknown option", () => {
-    const lines = [];
-    const worker = new Worker(client, "q", { concurency: 4, log: (line) => lines.push(line) }).on("k", () => {}, { timeout: 1 });
-    assert.deepEqual(lines, ["concurency", "timeout"].map((name) => `the option ${name} is not known, and is ignored`));
+  test("cannot be a generator, or no function", () => {
+    const worker = new Worker(client, "q");
+    assert.throws(() => worker.on("k", undefined), /a handler must be a function/);
     assert.throws(() => worker.on("k", function* () { yield; }), /generator/);
     assert.throws(() => worker.task("k", async function* () { yield; }), /generator/);
   });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { once, setMaxListeners } from "node:events";
+import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,9 +10,6 @@ import { Client, Worker } from "holdfast-queue";
 
 /** Seconds after which a test gives up waiting. */
 export const LIMIT = 60;
-
-// Every worker listens for signals.
-setMaxListeners(0, process);
 
 export const client = new Client();
 

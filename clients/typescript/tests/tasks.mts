@@ -2,7 +2,7 @@
 
 /// <reference lib="esnext.temporal" />
 
-import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue, runTwice, testJob } from "holdfast-queue";
+import { type AttemptMiddleware, BatchError, ChildError, Client, type Connection, type Handler, type Job, JobFailed, type JobRecord, RetryAfter, Snooze, type Task, Worker, enqueue, runTwice, testJob } from "holdfast-queue";
 
 const client = new Client().use((submission, next) => {
   submission.metadata.user = "ada";
@@ -151,3 +151,42 @@ const timed = worker.workflow("timed", async (_: void, { steps }) => {
 await (await timed.submit(undefined, { runAt: Temporal.Now.zonedDateTimeISO() })).result(hour);
 // @ts-expect-error: a time without a zone is not a point in time.
 await timed.submit(undefined, { runAt: Temporal.Now.plainDateTimeISO() });
+
+// A handle has the job's fields in camel case, and nothing else.
+const handle = await add.submit({ a: 1, b: 2 }, { id: 7, group: 42, uniqueKey: 7n, metadata: { user: 5 }, expiresSeconds: hour });
+typed(handle.maxAttempts).is<number>(true);
+typed(handle.waitingFor?.name).is<string | undefined>(true);
+// @ts-expect-error: there is no such field.
+export const misspelt = handle.stat;
+// @ts-expect-error: a record has no index signature either.
+export const misspeltInRecord = (await client.job("q", 7)).stat;
+await add.submitMany([{ a: 1, b: 2 }], { group: 42, delaySeconds: 5 });
+// @ts-expect-error: the jobs cannot share an id.
+await add.submitMany([{ a: 1, b: 2 }], { id: "a" });
+
+const report = client.task<{ tenant: number }, string>("report", { queue: "bulk", output: true, group: ({ tenant }) => tenant, uniqueKey: ({ tenant }) => `t-${tenant}` });
+typed(await (await report.submit({ tenant: 1 })).result()).is<string>(true);
+worker.handle(report, async ({ tenant }, job) => `${tenant.toFixed()} ${job.created?.getTime()} ${job.parent?.id}`, {
+  onFailure: (job, error) => [job.payload.tenant.toFixed(), error.reason.length],
+});
+worker.handle(report, ({ tenant }, job) => job.steps.run("name", () => tenant.toFixed()), { workflow: true });
+// @ts-expect-error: the handler must return the task's output.
+worker.handle(report, ({ tenant }) => tenant);
+// @ts-expect-error: only a workflow has steps.
+worker.handle(report, (_, job) => job.steps.key("name"));
+worker.handle(client.task("tick", { queue: "bulk" }), () => {});
+await client.setSchedule(report, "nightly", { cron: "@daily", payload: { tenant: 1 } });
+await client.setSchedule(ping, "often", { everySeconds: 5 });
+// @ts-expect-error: the schedule needs the task's payload.
+await client.setSchedule(report, "nightly", { cron: "@daily" });
+
+worker.task("call", async ({ url }: { url: string; tenant: string }, job) => {
+  job.followUp(ping.newJob(undefined, { group: null }));
+  const delay = (await fetch(url)).headers.get("retry-after");
+  throw job.group ? new Snooze(delay, { group: true }) : new RetryAfter(delay);
+}, { group: (payload) => payload.tenant, onFailure: (job) => job.payload.url.length });
+// @ts-expect-error: a group function must find a group.
+worker.task("optional", (payload: { tenant?: string }) => payload, { group: (payload) => payload.tenant });
+
+for await (const job of client.jobs("q", { group: 42, state: "queued" })) typed(job.payloadVersion).is<number>(true);
+typed((await client.counts("q")).due + (await client.cancelJobs("q", { group: 42 }))).is<number>(true);

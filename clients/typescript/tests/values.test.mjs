@@ -5,7 +5,7 @@ import { describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { Client, RetryAfter, Snooze, Worker, enqueue, enqueueMessage, enqueueSignal, runTwice } from "holdfast-queue";
 import { startServer } from "holdfast-queue/testing";
-import { settingsOf } from "../src/client/client.js";
+import { settingsOf } from "../src/client/settings.js";
 import { LIMIT, client, newQueue, setUp } from "./harness.mjs";
 
 const unused = { query: () => assert.fail("nothing may be inserted") };
@@ -88,6 +88,19 @@ describe("values", { concurrency: true }, () => {
     start();
     const child = await client.get(queue, await (await parent.submit(payload)).result(LIMIT));
     for (const job of [await echo.submit(payload), ...(await echo.submitMany([payload])), child]) assert.deepEqual(await job.result(LIMIT), payload);
+  });
+
+  test("a delay is read from a header's value, and is otherwise not given", () => {
+    const readable = [[3, 3], [2.1, 3], ["3", 3], [" 1.5\t", 2], [3n, 3], [0, 0], ["0", 0], [Infinity, 604_800], ["Sun, 06 Nov 1994 08:49:37 GMT", 0], [new Date(0), 0]];
+    const unreadable = [null, undefined, NaN, "", " ", "soon", "3 s", "0x10", "March 5", -1, "-1", true, [], {}, new Date(NaN), Temporal.Duration.from("P1M")];
+    for (const [delay, seconds] of [...readable, ...unreadable.map((delay) => [delay, null])]) {
+      assert.deepEqual([new RetryAfter(delay).seconds, new Snooze(delay).seconds], [seconds, seconds], String(delay));
+    }
+
+    const later = new Date(Date.now() + 3600_000);
+    const [weekday, day, month, year, time] = later.toUTCString().replace(",", "").split(" ");
+    const dates = [later.toUTCString(), `Sunday, ${day}-${month}-${year.slice(2)} ${time} GMT`, `${weekday} ${month} ${day.replace(/^0/, " ")} ${time} ${year}`];
+    for (const date of [...dates, later, later.toISOString(), later.toTemporalInstant()]) assert.ok(Math.abs(new RetryAfter(date).seconds - 3600) < LIMIT, String(date));
   });
 
   test("durations are rounded up and numbers become text", async (t) => {

@@ -1,10 +1,11 @@
 // How a worker shares its slots among kinds and queues, and how many requests it makes.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RetryAfter, Worker } from "holdfast-queue";
-import { LIMIT, behindProxy, client, events, gate, never, newQueue, refusal, setUp, until } from "./harness.mjs";
+import { LIMIT, behindProxy, client, events, gate, inState, never, newQueue, refusal, setUp, until } from "./harness.mjs";
 
 const numbers = (count) => Array.from({ length: count }, (_, at) => at);
 const counts = async (queue) => (await client.call("GET", `/jobs/${queue}?max=1`)).counts;
@@ -51,6 +52,43 @@ describe("a worker", { concurrency: true }, () => {
     const { worker, crm } = await withOpenBreaker(t);
     await crm.submitMany(numbers(300).map(() => false));
     await (await worker.task("mail", () => {}).submit()).result(LIMIT);
+  });
+
+  test("that breaks on the lease thread leaves the others running", async (t) => {
+    const { worker, start } = await setUp(t);
+    const finish = gate();
+    const job = await worker.task("k", () => finish).submit();
+    start();
+    await inState(job, "running");
+
+    const proxy = await behindProxy(() => [200, '{"jobs":7}']);
+    await assert.rejects(new Worker(proxy.client, "q").run(), TypeError);
+
+    finish.open();
+    await job.result(LIMIT);
+  });
+
+  test("frees the address of its probe when it stops beside another worker", async (t) => {
+    (await setUp(t)).start();
+    const { queue, worker, lines } = await setUp(t, { health: "127.0.0.1:0" });
+    await worker.drain();
+
+    await new Worker(client, queue, { health: lines[0].split("//")[1], log: () => {} }).drain();
+  });
+
+  test("checks its running jobs together, and so learns of a cancel without waiting for a heartbeat", async (t) => {
+    const proxy = await behindProxy();
+    const { worker, start } = await setUp(t, { client: proxy.client, concurrency: 2, leaseSeconds: 3000 });
+    const task = worker.task("k", (_, { signal }) => once(signal, "abort").then(() => signal.throwIfAborted()));
+    const [cancelled, other] = await task.submitMany([1, 2]);
+    start();
+
+    const checks = () => proxy.calls.flatMap(({ fields }) => (fields.reports?.[0].step === "check" ? [fields.reports] : []));
+    await until(() => checks().length > 0);
+    assert.deepEqual(checks()[0], [cancelled, other].map(({ id }) => ({ id, step: "check" })));
+
+    await cancelled.cancel();
+    assert.deepEqual([(await cancelled.wait(LIMIT)).state, cancelled.lateCalls, (await other.refresh()).state], ["cancelled", 0, "running"]);
   });
 
   test("serves queues in strict order, and waits on all of them", async (t) => {

@@ -15,7 +15,7 @@ const thrower = (error) => () => Promise.reject(error);
 const names = async ({ queue, id }, type) => (await client.parts(queue, id, { type })).map(({ name }) => name);
 const ending = (calls, end) => calls.filter(({ method, path }) => method === "POST" && path.endsWith(end));
 /** Returns the steps that went to the server for a job's attempts, alone or in batches. Polls of waits are left out. */
-const stepsOf = (calls) => calls.filter(({ fields }) => !fields.stay).flatMap(({ method, path, fields }) => fields.reports?.map(({ step }) => step) ?? (method === "POST" && path.startsWith("/jobs") ? path.split("/").at(-1) : []));
+const stepsOf = (calls) => calls.filter(({ fields }) => !fields.stay).flatMap(({ method, path, fields }) => fields.reports?.map(({ step }) => step).filter((step) => step !== "check") ?? (method === "POST" && path.startsWith("/jobs") ? path.split("/").at(-1) : []));
 
 /** Returns a worker whose calls pass a proxy. `submit` does not, and takes the job's handler. */
 async function watched(t, answer, options) {

@@ -1,29 +1,22 @@
 // The calls of the job API. The public API is documented in index.d.ts.
 
 import { checkSentValue } from "../values/json.js";
+import { OPTIONS, checkOptions } from "../values/options.js";
 import { checkName } from "../values/rules.js";
 import { toSeconds } from "../values/time.cjs";
-import { PAGE_PARTS_MAX, newId, toFields, toText } from "./fields.js";
+import { PAGE_PARTS_MAX, newId, toFields, toText, withoutUnset } from "./fields.js";
 import { JobHandle, handleOf } from "./handle.js";
 import { HoldfastError, logRenewals, pathOf, queryOf, retry, send } from "./http.js";
+import { actOnJobs, countJobs, listJobs, replayJobs } from "./queue-control.js";
 import { currentRecorder, holdSentValue, recordBatch, recordSubmission } from "./recording.js";
-import { settingsFrom } from "./settings.js";
+import { configure, settingsOf } from "./settings.js";
 import { BatchError, Submitter } from "./submitter.js";
+import { Task } from "./task.js";
 
 /** @typedef {import("../index.js").NewJob} NewJob */
 
-/**
- * The settings of each client. They are kept outside the client, so that logging a client cannot print its secret key.
- * @type {WeakMap<Client, () => import("./http.js").Settings>}
- */
-const allSettings = new WeakMap();
-
-/** @param {Client} client */
-export function settingsOf(client) {
-  const settings = allSettings.get(client);
-  if (!settings) throw new TypeError("expected a Client");
-  return settings();
-}
+/** A workflow repeats a recorded submission after a crash, and the job may have ended by then. */
+const RECORDED = { mayRepeatEnded: true };
 
 export class Client {
   #submitter;
@@ -31,13 +24,13 @@ export class Client {
 
   /** @param {import("../index.js").ClientOptions} options */
   constructor(options = {}) {
+    checkOptions("Client", options, OPTIONS.client);
     const { middleware = [], log = (/** @type {string} */ line) => console.warn(line) } = options;
-    const settings = settingsFrom(options);
-    allSettings.set(this, settings);
-    logRenewals(settings(), log);
+    configure(this, options);
+    logRenewals(settingsOf(this), log);
 
     this.#log = log;
-    this.#submitter = new Submitter(this, settings, log);
+    this.#submitter = new Submitter(this, () => settingsOf(this), log);
     this.#submitter.middleware.push(...middleware);
   }
 
@@ -48,15 +41,32 @@ export class Client {
   }
 
   /**
+   * @param {string} kind
+   * @param {import("../index.js").DeclaredTaskOptions<any>} options
+   */
+  task(kind, options) {
+    checkOptions(`the task ${kind}`, options, OPTIONS.declaredTask);
+    const { queue, output, ...defaults } = options;
+    if (!queue) throw new TypeError(`the task ${kind} needs a queue, such as { queue: "mail" }`);
+
+    return new Task(this, kind, defaults, { queue, output });
+  }
+
+  /**
    * @param {string} queue
-   * @param {NewJob | string | null | undefined} id
+   * @param {NewJob | import("../index.js").Key | null | undefined} id
    * @param {string} [kind]
    * @param {unknown} [payload]
    * @param {import("../index.js").SubmitOptions} [options]
    */
   async submit(queue, id, kind, payload = null, options = {}) {
-    if (id && typeof id === "object" && kind === undefined) return this.#submit(queue, id);
-    const handle = await this.#submit(queue, { kind: /** @type {string} */ (kind), payload, ...options, id: toText("id", id)?.toString() });
+    if (id && typeof id === "object") {
+      if (kind !== undefined) throw new TypeError("a job's options belong into the job, as in submit(queue, { kind, payload, delaySeconds })");
+      return this.#submit(queue, id);
+    }
+
+    checkOptions("submit", options, OPTIONS.job.filter((name) => name !== "id"));
+    const handle = await this.#submit(queue, { kind: /** @type {string} */ (kind), payload, ...options, id: id ?? undefined });
     // In this form of the call, `result` is a field of the job, not a method. `handle` is not enumerable, so that the
     // job compares and prints as a plain object.
     return Object.defineProperty({ ...handle.toJSON() }, "handle", { value: handle });
@@ -65,13 +75,16 @@ export class Client {
   /**
    * @param {string} queue
    * @param {Iterable<NewJob>} jobs
+   * @param {undefined} [options]
    */
-  async submitMany(queue, jobs) {
+  async submitMany(queue, jobs, options) {
+    if (options !== undefined) throw new TypeError("the options of client.submitMany belong into each job (try: task.submitMany(payloads, options))");
+
     const list = [...jobs];
     const record = currentRecorder();
     if (!record || list.length === 0) return this.#submitBatch(queue, list);
 
-    const places = await recordBatch(record, queue, list, (jobs) => this.#submitBatch(queue, jobs));
+    const places = await recordBatch(record, queue, list, (jobs) => this.#submitBatch(queue, jobs, RECORDED));
     return places.map((place) => handleOf(this, place));
   }
 
@@ -80,7 +93,10 @@ export class Client {
    * @param {string} id
    * @param {import("../index.js").GetOptions} options
    */
-  job(queue, id, { payload, output, plain, wait: length = 0 } = {}) {
+  async job(queue, id, options = {}) {
+    checkOptions("a request for a job", options, OPTIONS.get);
+    const { payload, output, plain, wait: length = 0 } = options;
+
     const wait = Math.ceil(toSeconds("wait", length));
     return this.call("GET", pathOf("jobs", queue, id) + queryOf({ payload, output, plain, wait }), undefined, { timeoutMillis: (wait + 10) * 1000 });
   }
@@ -95,7 +111,8 @@ export class Client {
   }
 
   /** @type {JobCall} */
-  async cancel(queue, id, options) {
+  async cancel(queue, id, options = {}) {
+    checkOptions("cancel", options, ["force"]);
     const cancel = () => this.#change(pathOf("jobs", queue, id, "cancel"), options);
     const record = currentRecorder();
     if (!record) return cancel();
@@ -105,7 +122,8 @@ export class Client {
   }
 
   /** @type {JobCall} */
-  replay(queue, id, options) {
+  async replay(queue, id, options = {}) {
+    checkOptions("replay", options, OPTIONS.replay);
     return this.#change(pathOf("jobs", queue, id, "replay"), options);
   }
 
@@ -115,8 +133,55 @@ export class Client {
   }
 
   /** @type {JobCall} */
-  discard(queue, id, options) {
+  async discard(queue, id, options = {}) {
+    checkOptions("discard", options, ["code"]);
     return this.#change(pathOf("jobs", queue, id, "discard"), options);
+  }
+
+  /**
+   * @param {string} queue
+   * @param {import("../index.js").ListOptions} options
+   */
+  jobs(queue, options = {}) {
+    return listJobs(this, queue, options);
+  }
+
+  /** @param {string} queue */
+  counts(queue) {
+    return countJobs(this, queue);
+  }
+
+  /** @param {string} queue */
+  pause(queue) {
+    return this.call("POST", pathOf("jobs", queue, "pause"), undefined, { expect: "paused" });
+  }
+
+  /** @param {string} queue */
+  resume(queue) {
+    return this.call("POST", pathOf("jobs", queue, "resume"), undefined, { expect: "paused" });
+  }
+
+  /** @type {BulkCall} */
+  cancelJobs(queue, selection) {
+    return actOnJobs(this, queue, "cancel", selection);
+  }
+
+  /** @type {BulkCall} */
+  discardJobs(queue, selection) {
+    return actOnJobs(this, queue, "discard", selection);
+  }
+
+  /** @type {BulkCall} */
+  runJobs(queue, selection) {
+    return actOnJobs(this, queue, "run", selection);
+  }
+
+  /**
+   * @param {string} queue
+   * @param {import("../index.js").BulkReplayOptions} options
+   */
+  replayJobs(queue, options = {}) {
+    return replayJobs(this, queue, options);
   }
 
   /**
@@ -141,13 +206,14 @@ export class Client {
    * @param {unknown} [value]
    * @param {import("../index.js").SendOptions} options
    */
-  async send(queue, id, channel, value = null, { id: given } = {}) {
+  async send(queue, id, channel, value = null, options = {}) {
+    checkOptions("send", options, ["id"]);
     checkName(channel);
     const record = currentRecorder();
     const checked = record ? holdSentValue(value) : () => checkSentValue(value);
 
     const send = async (key = newId()) => {
-      await this.call("POST", pathOf("jobs", queue, id, "inbox", channel), { output: checked(), id: toText("id", given) ?? key }, { expect: "channel" });
+      await this.call("POST", pathOf("jobs", queue, id, "inbox", channel), { output: checked(), id: toText("id", options.id) ?? key }, { expect: "channel" });
       return null;
     };
     await (record ? record({ verb: "send", subject: channel }, send) : send());
@@ -158,7 +224,10 @@ export class Client {
    * @param {string} id
    * @param {import("../index.js").PartsOptions} options
    */
-  async parts(queue, id, { type, prefix, output } = {}) {
+  async parts(queue, id, options = {}) {
+    checkOptions("parts", options, OPTIONS.parts);
+    const { type, prefix, output } = options;
+
     const all = [];
     let after;
     do {
@@ -179,12 +248,17 @@ export class Client {
   }
 
   /**
-   * @param {string} queue
+   * @param {string | Task} target
    * @param {string} name
-   * @param {import("../index.js").NewSchedule} schedule
+   * @param {import("../index.js").NewSchedule} definition
    */
-  async setSchedule(queue, name, { payload = null, ...fields }) {
-    const schedule = await this.call("PUT", pathOf("schedules", queue, name), toFields({ payload, ...fields }), { expect: "name" });
+  async setSchedule(target, name, definition) {
+    const queue = target instanceof Task ? target.queue : target;
+    const options = withoutUnset(target instanceof Task ? scheduleOf(target, definition) : definition, ["id", "runAt", "delaySeconds", "replace"]);
+    checkOptions("a schedule", options, OPTIONS.schedule);
+
+    const fields = toFields({ ...options, payload: options.payload ?? null, group: options.group ?? undefined });
+    const schedule = await this.call("PUT", pathOf("schedules", queue, name), fields, { expect: "name" });
     if (schedule.warning) this.#log(`schedule ${queue}/${name}: ${schedule.warning.message}`);
     return schedule;
   }
@@ -193,8 +267,9 @@ export class Client {
    * @param {string} queue
    * @param {string} name
    */
-  schedule(queue, name, { payload = false } = {}) {
-    return this.call("GET", pathOf("schedules", queue, name) + queryOf({ payload }), undefined, { expect: "name" });
+  async schedule(queue, name, options = {}) {
+    checkOptions("a request for a schedule", options, ["payload"]);
+    return this.call("GET", pathOf("schedules", queue, name) + queryOf(options), undefined, { expect: "name" });
   }
 
   /** @param {string} queue */
@@ -222,8 +297,12 @@ export class Client {
   /**
    * @param {string} queue
    * @param {string} name
+   * @param {{ id?: import("../index.js").Key }} options
    */
-  async runSchedule(queue, name, { id = `${name}-${newId()}` } = {}) {
+  async runSchedule(queue, name, options = {}) {
+    checkOptions("runSchedule", options, ["id"]);
+    const id = toText("id", options.id) ?? `${name}-${newId()}`;
+
     const job = await this.#change(pathOf("schedules", queue, name, "run"), { id });
     this.#submitter.warnIfBlocked(id, job.toJSON());
     return job;
@@ -247,6 +326,7 @@ export class Client {
    * @param {import("../index.js").NewLimits} limits
    */
   async setLimits(queue, limits) {
+    checkOptions("setLimits", limits, OPTIONS.limits);
     return this.call("PUT", pathOf("limits", queue), toFields(limits));
   }
 
@@ -278,17 +358,18 @@ export class Client {
    * @param {NewJob} job
    */
   async #submit(queue, job) {
-    const submit = async (/** @type {NewJob} */ job) => new JobHandle(this, await this.#submitter.submit(queue, job));
     const record = currentRecorder();
+    const submit = async (/** @type {NewJob} */ job) => new JobHandle(this, await this.#submitter.submit(queue, job, record && RECORDED));
     return record ? handleOf(this, await recordSubmission(record, queue, job, submit)) : submit(job);
   }
 
   /**
    * @param {string} queue
    * @param {NewJob[]} jobs
+   * @param {import("./submitter.js").Rules} [rules]
    */
-  async #submitBatch(queue, jobs) {
-    const results = (await Promise.allSettled(this.#submitter.submitMany(queue, jobs))).map((result) => {
+  async #submitBatch(queue, jobs, rules) {
+    const results = (await Promise.allSettled(this.#submitter.submitMany(queue, jobs, rules))).map((result) => {
       if (result.status === "fulfilled") return new JobHandle(this, result.value);
       return result.reason instanceof Error ? result.reason : new Error(String(result.reason));
     });
@@ -302,5 +383,15 @@ export class Client {
   }
 }
 
+/**
+ * Returns a schedule's definition with the kind and the options of a task.
+ * @param {Task} task
+ * @param {import("../index.js").NewSchedule} definition
+ */
+function scheduleOf(task, { cron, everySeconds, timezone, missed, overlap, paused, payload, ...options }) {
+  return { ...task.newJob(payload, options), cron, everySeconds, timezone, missed, overlap, paused };
+}
+
+/** @typedef {(queue: string, selection: import("../index.js").Selection) => Promise<number>} BulkCall */
 /** @typedef {(queue: string, id: string, options?: object) => Promise<JobHandle>} JobCall */
 /** @typedef {(queue: string, name: string) => Promise<unknown>} ScheduleCall */

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { checkPayload } from "../values/json.js";
+import { OPTIONS, checkOptions } from "../values/options.js";
 import { temporalTypeOf, toDate, toSeconds } from "../values/time.cjs";
 import { withTrace } from "./tracing.js";
 
@@ -10,16 +11,26 @@ export const PAGE_PARTS_MAX = 1000;
 const BATCH_ENTRIES_MAX = 100;
 /** Maximum size of a batch's entries. The server accepts 1 MiB, which leaves a margin for the bytes that it adds to each entry. */
 const BATCH_BYTES_MAX = 900 * 1024;
-/** @type {Record<string, string>} The options whose values are nested options, each with an example for error messages. */
-const NESTED_EXAMPLES = { backoff: "{ firstSeconds: 5, factor: 2 }", rate: "{ jobs: 100, perSeconds: 60 }" };
+const RATE = { known: OPTIONS.rate, example: "{ jobs: 100, perSeconds: 60 }" };
+/** @type {Record<string, { known: string[], example: string }>} The options whose values are nested options. */
+const NESTED = { backoff: { known: OPTIONS.backoff, example: "{ firstSeconds: 5, factor: 2 }" }, rate: RATE, ratePerGroup: RATE };
 const TEXT_OPTIONS = ["id", "group", "uniqueKey"];
 
 /** The key under which `task.newJob` stores its task in the job. A symbol survives a spread, and is never sent as an option. */
 export const TASK = Symbol.for("holdfast.task");
 
-/** @typedef {{ createsQueue: boolean, rehearse: import("../index.js").Handler<any> }} TaskNote `runTwice` calls `rehearse` to run a child job. */
+/**
+ * The facts about a task that its jobs need. A worker that handles the task adds the last two.
+ * @typedef {object} TaskNote
+ * @property {string} queue
+ * @property {number} payloadVersion
+ * @property {boolean} [output]
+ * @property {boolean} [createsQueue]
+ * @property {boolean} [hasHook]
+ * @property {import("../index.js").Handler<any>} [rehearse] Runs a job of the task in `runTwice`.
+ */
 
-/** @type {(job: object) => TaskNote & { queue: string } | undefined} */
+/** @type {(job: object) => TaskNote | undefined} */
 export const taskOf = (job) => Reflect.get(job, TASK);
 
 export const newId = () => randomUUID().replaceAll("-", "");
@@ -38,15 +49,38 @@ export function toFields(options) {
 }
 
 /**
- * Returns the fields of a job that a running job adds: a follow-up or a child. The payload is not checked.
+ * Returns the field `on_failure` of a submission. A job can expire before any worker has declared the hook of its kind.
+ * @param {{ expiresSeconds?: unknown }} job
+ */
+export const announceHook = (job) => (job.expiresSeconds && taskOf(job)?.hasHook) || undefined;
+
+/**
+ * Returns the options without those that are switched off, for a call that lacks them. A caller can thus clear a task's default.
+ * @template {object} Options
+ * @param {Options} options
+ * @param {string[]} names
+ */
+export function withoutUnset(options, names) {
+  const rest = { ...options };
+  for (const name of names) if (!Reflect.get(rest, name)) Reflect.deleteProperty(rest, name);
+  return rest;
+}
+
+/**
+ * Returns the fields of a job that a running job adds: a follow-up or a child. The payload is not checked. Without a group, the job
+ * inherits that of the running job, which `group: null` prevents.
+ * @param {string} taker
  * @param {import("../index.js").FollowUp} job
  * @param {boolean} [tracing]
  * @returns {Record<string, any>}
  */
-export function followUpFields({ id, payload = null, ...options }, tracing) {
+export function followUpFields(taker, job, tracing) {
+  const { id, payload = null, ...options } = withoutUnset(job, ["replace"]);
+  checkOptions(taker, options, OPTIONS.followUp);
+
   const queue = options.queue ?? taskOf(options)?.queue;
   const { metadata, ...rest } = toFields(options);
-  return { ...rest, id: toText("id", id) ?? newId(), queue, payload, metadata: tracing ? withTrace(metadata) : metadata };
+  return { ...rest, id: toText("id", id) ?? newId(), queue, payload, on_failure: announceHook(job), metadata: tracing ? withTrace(metadata) : metadata };
 }
 
 /**
@@ -66,8 +100,10 @@ function toValue(name, value) {
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`${name} must be a finite number, not ${value}`);
   if (value instanceof Date && Number.isNaN(value.getTime())) throw new TypeError(`${name} is an invalid date (try: new Date("2027-12-31T09:00:00Z"))`);
   if (typeof value === "number" && name.endsWith("Seconds")) return Math.ceil(value);
-  if (!Object.hasOwn(NESTED_EXAMPLES, name)) return value;
-  if (typeof value !== "object" || value === null || temporalTypeOf(value)) throw new TypeError(`${name} must be an object, such as ${NESTED_EXAMPLES[name]}`);
+  if (!Object.hasOwn(NESTED, name)) return value;
+
+  if (typeof value !== "object" || value === null || temporalTypeOf(value)) throw new TypeError(`${name} must be an object, such as ${NESTED[name].example}`);
+  checkOptions(name, value, NESTED[name].known);
   return toFields(value);
 }
 

@@ -1,5 +1,7 @@
 // The submitter's handle to a job, which can wait for the job to finish.
 
+/// <reference lib="esnext.collection" />
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { HANDLE, decode } from "../values/recorded.js";
 import { toSeconds } from "../values/time.cjs";
@@ -17,6 +19,14 @@ const TIMER_MILLIS_MAX = 2 ** 31 - 1;
 /** Minimum interval between polls. It applies when the server responds early, as it does during shutdown. */
 const POLL_MILLIS_MIN = 250;
 const UNFINISHED = ["queued", "running", "waiting"];
+/** @type {Map<string, string[]>} The names under which a handle shows each field of a job. These two fields would hide methods. */
+const NAMES = new Map([["result", ["effectResult"]], ["wait", ["waitState"]]]);
+
+/**
+ * Returns the server's name of a field, and the name in camel case.
+ * @param {string} field
+ */
+const namesOf = (field) => NAMES.getOrInsertComputed(field, () => [...new Set([field, field.replace(/_(.)/g, (_, letter) => letter.toUpperCase())])]);
 
 export class JobFailed extends Error {
   name = "JobFailed";
@@ -100,9 +110,11 @@ export class JobHandle {
   /** @param {JobRecord} record */
   #show(record) {
     // Remove the fields that only the previous record had, because they would be stale.
-    for (const name in this.#record) if (!(name in record)) Reflect.deleteProperty(this, name);
-    const { result, ...fields } = (this.#record = record);
-    return Object.assign(this, fields, { effectResult: result });
+    for (const field in this.#record) if (!(field in record)) for (const name of namesOf(field)) Reflect.deleteProperty(this, name);
+
+    this.#record = record;
+    for (const [field, value] of Object.entries(record)) for (const name of namesOf(field)) Reflect.set(this, name, value);
+    return this;
   }
 
   /** @param {string} query */

@@ -29,6 +29,7 @@ const TIMEOUT_MILLIS = 10_000;
  * @property {AbortSignal} [signal]
  * @property {string} [expect] A field that the response must have. It distinguishes a real response from a proxy's page with status 200.
  * @property {boolean} [served] Whether Holdfast has responded at this endpoint before. If so, a response from anything else is an outage.
+ * @property {boolean} [withStatus] Whether to return `{ status, answer }` instead of the response alone.
  * @property {string} [action] The action, if this is a call of the SQS API.
  */
 
@@ -98,7 +99,7 @@ export function logRenewals({ endpoint, role }, log) {
  * @param {SendOptions} options
  * @returns {Promise<any>}
  */
-async function sendWithKey(settings, method, path, body, { timeoutMillis = TIMEOUT_MILLIS, signal, expect, served = false, action }) {
+async function sendWithKey(settings, method, path, body, { timeoutMillis = TIMEOUT_MILLIS, signal, expect, served = false, withStatus, action }) {
   body &&= escapeNoncharacters(body);
   const url = new URL(settings.endpoint + path);
   const target = action && `AmazonSQS.${action}`;
@@ -114,7 +115,7 @@ async function sendWithKey(settings, method, path, body, { timeoutMillis = TIMEO
   let answer;
   try {
     answer = parseExactly(text);
-    if (status >= 200 && status < 300 && (!expect || expect in answer)) return answer;
+    if (status >= 200 && status < 300 && (!expect || expect in answer)) return withStatus ? { status, answer } : answer;
   } catch {
     answer = undefined;
   }
@@ -189,9 +190,15 @@ function sign({ key, region, basic }, method, url, body, target) {
 /** @param {string[]} parts */
 export const pathOf = (...parts) => parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 
+/**
+ * Encodes a value of a query as SigV4 does, which leaves fewer characters alone than `encodeURIComponent`.
+ * @param {string | number | boolean} value
+ */
+const encodeValue = (value) => encodeURIComponent(value).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
+
 /** @param {Record<string, string | number | boolean | undefined>} parameters */
 export function queryOf(parameters) {
-  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [`${name}=${encodeURIComponent(value)}`] : []));
+  const given = Object.entries(parameters).flatMap(([name, value]) => (value ? [`${name}=${encodeValue(value)}`] : []));
   return given.length > 0 ? `?${given.join("&")}` : "";
 }
 

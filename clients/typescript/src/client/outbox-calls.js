@@ -2,6 +2,7 @@
 
 import { inspect } from "node:util";
 import { checkSentValue } from "../values/json.js";
+import { checkOptions } from "../values/options.js";
 import { checkFields } from "../values/rules.js";
 import { queryOn } from "./drivers.js";
 import { newId, toText } from "./fields.js";
@@ -22,10 +23,11 @@ const MESSAGE_ID = /^[!-~]{1,128}$/;
  * @param {unknown} value
  * @param {{ table?: string }} options
  */
-export async function enqueueSignal(connection, queue, id, name, value = null, { table } = {}) {
+export async function enqueueSignal(connection, queue, id, name, value = null, options = {}) {
+  checkOptions("enqueueSignal", options, ["table"]);
   checkRecipient(queue, "name", name);
   // The random suffix keeps an earlier row from hiding this one: a continued or replayed job takes the same signal again.
-  await insertCall(connection, { queue, id, path: `signals/${name}/${newId()}`, value, table });
+  await insertCall(connection, { queue, id, path: `signals/${name}/${newId()}`, value, table: options.table });
 }
 
 /**
@@ -36,12 +38,13 @@ export async function enqueueSignal(connection, queue, id, name, value = null, {
  * @param {unknown} value
  * @param {{ id?: string, table?: string }} options
  */
-export async function enqueueMessage(connection, queue, id, channel, value = null, { id: given, table } = {}) {
+export async function enqueueMessage(connection, queue, id, channel, value = null, options = {}) {
+  checkOptions("enqueueMessage", options, ["id", "table"]);
   checkRecipient(queue, "channel", channel);
-  const messageId = toText("id", given) ?? newId();
+  const messageId = toText("id", options.id) ?? newId();
   if (!MESSAGE_ID.test(messageId)) throw new TypeError("a message's id must be 1 to 128 ASCII letters, digits and punctuation marks");
 
-  await insertCall(connection, { queue, id, path: `inbox/${channel}/${messageId}`, value, table });
+  await insertCall(connection, { queue, id, path: `inbox/${channel}/${messageId}`, value, table: options.table });
 }
 
 /**
@@ -50,8 +53,9 @@ export async function enqueueMessage(connection, queue, id, channel, value = nul
  * @param {string} id
  * @param {{ force?: boolean, table?: string }} options
  */
-export async function enqueueCancel(connection, queue, id, { force, table } = {}) {
-  await insertCall(connection, { queue, id, path: `cancel/${newId()}`, value: { force: Boolean(force) }, table });
+export async function enqueueCancel(connection, queue, id, options = {}) {
+  checkOptions("enqueueCancel", options, ["force", "table"]);
+  await insertCall(connection, { queue, id, path: `cancel/${newId()}`, value: { force: Boolean(options.force) }, table: options.table });
 }
 
 /**

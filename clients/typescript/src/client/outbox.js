@@ -1,6 +1,7 @@
 // Writes a job into the outbox table, inside the caller's PostgreSQL transaction.
 
 import { escapeNoncharacters } from "../values/json.js";
+import { OPTIONS, checkOptions } from "../values/options.js";
 import { checkFields, checkRow } from "../values/rules.js";
 import { queryOn } from "./drivers.js";
 import { newId, toFields } from "./fields.js";
@@ -11,18 +12,21 @@ import { withTrace } from "./tracing.js";
  * @param {import("../index.js").Transaction} connection
  * @param {string} queue
  * @param {import("../index.js").NewJob} job
- * @param {import("../index.js").EnqueueOptions} options
+ * @param {import("../index.js").EnqueueOptions} settings
  */
-export async function enqueue(connection, queue, job, { table = "holdfast_outbox", tracing = true } = {}) {
+export async function enqueue(connection, queue, job, settings = {}) {
+  checkOptions("enqueue", settings, OPTIONS.enqueue);
+  checkOptions("the outbox", job, ["kind", "payload", ...OPTIONS.job]);
+  const { table = "holdfast_outbox", tracing = true } = settings;
+
   const query = queryOn(connection);
   const { id: given, kind, payload: value = null, payload_version, run_at, delay_seconds, ...rest } = toFields(job);
   const [id, payload] = [String(given ?? newId()), escapeNoncharacters(JSON.stringify(value))];
-  if ("queue" in rest) throw new TypeError("the outbox has no option queue");
   if (run_at !== undefined && delay_seconds !== undefined) throw new TypeError("give runAt or delaySeconds, not both");
   checkFields({ ...rest, queue: queue ?? "", id, kind: kind ?? "", payload, payload_version, run_at, delay_seconds });
 
   const isFifo = queue.endsWith(".fifo");
-  const options = JSON.stringify({ ...rest, group: isFifo ? undefined : rest.group });
+  const options = JSON.stringify({ ...rest, group: isFifo ? undefined : (rest.group ?? undefined), replace: rest.replace || undefined });
   const start = delay_seconds > 0 ? new Date(Date.now() + delay_seconds * 1000) : run_at;
   /** @type {Record<string, unknown>} Only strings, numbers and null: the drivers disagree on undefined and on dates. */
   const row = {

@@ -13,12 +13,33 @@ const FIXTURES = Symbol.for("holdfast.fixtures");
 const fixtures = () => Reflect.get(globalThis, FIXTURES) ?? [];
 
 /**
+ * The settings of each client. They are kept outside the client, so that logging a client cannot print its secret key.
+ * @type {WeakMap<object, () => Settings>}
+ */
+const allSettings = new WeakMap();
+
+/** @param {object} client */
+export function settingsOf(client) {
+  const settings = allSettings.get(client);
+  if (!settings) throw new TypeError("expected a Client");
+  return settings();
+}
+
+/**
+ * @param {object} client
+ * @param {import("../index.js").ClientOptions} options
+ */
+export function configure(client, options) {
+  allSettings.set(client, settingsFrom(options));
+}
+
+/**
  * Returns a function that returns the current settings. A module often creates its client on import, before a test has an account, so a
  * client without an explicit endpoint follows the active fixture. A client created in a test keeps that test's account while the test runs.
  * @param {import("../index.js").ClientOptions} options
  * @returns {() => Settings}
  */
-export function settingsFrom(options) {
+function settingsFrom(options) {
   if (options.endpoint !== undefined) {
     const fixed = resolve(options, process.env);
     return () => fixed;

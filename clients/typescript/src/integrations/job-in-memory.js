@@ -25,6 +25,17 @@ const WHOLE = { depth: null, maxArrayLength: null, maxStringLength: null, sorted
 /** @type {(value: unknown) => unknown} */
 const toJson = (value) => JSON.parse(JSON.stringify(checkSentValue(value ?? null)));
 
+/**
+ * Returns the times of a job that is submitted now.
+ * @param {Record<string, any>} job
+ */
+function timesOf({ run_at, delay_seconds = 0, expires_seconds }) {
+  const now = Date.now();
+  const due = run_at ? new Date(run_at).getTime() : now + delay_seconds * 1000;
+  const toText = (/** @type {number} */ millis) => new Date(millis).toISOString();
+  return { created: toText(now), run_at: toText(due), expires_at: expires_seconds ? toText(Math.max(due, now) + expires_seconds * 1000) : null };
+}
+
 /** @implements {Link} */
 export class JobInMemory {
   /** @type {import("../replay/link.js").Claim & { failures: number }} */
@@ -59,10 +70,11 @@ export class JobInMemory {
    * @param {Record<string, any>} job The job's fields, as in the HTTP API.
    * @param {StandIns} standIns
    */
-  constructor({ id, queue, kind, payload, payload_version = 1, group, metadata, max_attempts, timeout_seconds, backoff, key, parent, returns }, standIns) {
+  constructor(job, standIns) {
+    const { id, queue, kind, payload, payload_version = 1, group, metadata, max_attempts, timeout_seconds, backoff, key, parent, returns } = job;
     const digest = createHash("sha256").update(inspect([kind, payload_version, payload], WHOLE)).digest("hex").slice(0, 16);
     const fields = { id, queue, kind, payload, payload_version, group, metadata, timeout_seconds, backoff, digest, key, parent, returns };
-    this.#claim = { ...fields, attempt: 0, failures: 0, lease: "", row: 0, max_attempts: max_attempts ?? ATTEMPTS_MAX };
+    this.#claim = { ...fields, ...timesOf(job), attempt: 0, failures: 0, lease: "", row: 0, max_attempts: max_attempts ?? ATTEMPTS_MAX };
     this.#standIns = standIns;
     this.#inbox = new Map(Object.entries(standIns.messages ?? {}).map(([channel, values]) => [channel, [...values]]));
   }
@@ -259,7 +271,7 @@ export class JobInMemory {
 
     const place = { queue: job.queue ?? this.#claim.queue, id: job.id };
     const parent = { queue: this.#claim.queue, id: this.#claim.id };
-    const inMemory = new JobInMemory({ ...job, ...place, parent }, { ...this.#standIns, cancelAt: undefined });
+    const inMemory = new JobInMemory({ group: this.#claim.group, ...job, ...place, parent }, { ...this.#standIns, cancelAt: undefined });
 
     try {
       const ended = await inMemory.run(handler, { output: true });

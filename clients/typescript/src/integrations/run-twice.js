@@ -1,9 +1,9 @@
 // For tests: runs a handler through the crashes that it must survive, with a job that is kept in memory.
 
 import { Client } from "../client/client.js";
-import { taskOf, toFields } from "../client/fields.js";
+import { taskOf, toFields, toText } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
-import { checkOptions } from "../values/rules.js";
+import { checkOptions } from "../values/options.js";
 import { JobInMemory } from "./job-in-memory.js";
 
 /** @typedef {import("../index.js").WorkflowStandIns} StandIns */
@@ -17,7 +17,7 @@ const toHandle = (job) => handleOf(new Client(), job);
 /**
  * @param {Handler | import("../index.js").Task<any>} subject
  * @param {unknown} payload
- * @param {{ id?: string, payloadVersion?: number, workflow?: boolean } & StandIns} options
+ * @param {{ id?: import("../index.js").Key, payloadVersion?: number, workflow?: boolean } & StandIns} options
  */
 export async function runTwice(subject, payload, options = {}) {
   checkOptions("runTwice", options, OPTIONS);
@@ -25,9 +25,9 @@ export async function runTwice(subject, payload, options = {}) {
 
   const described = typeof subject === "function" ? undefined : subject.newJob(payload);
   const handler = described ? taskOf(described)?.rehearse : subject;
-  if (typeof handler !== "function") throw new TypeError("runTwice needs a handler, or what worker.task or worker.workflow returns");
+  if (typeof handler !== "function") throw new TypeError("runTwice needs a handler, or a task that has one in this process");
 
-  const defaults = toFields({ maxAttempts: described?.maxAttempts, group: described?.group, metadata: described?.metadata });
-  const job = { ...defaults, id, queue: "test", kind: described?.kind ?? "test", payload, payload_version: payloadVersion ?? described?.payloadVersion };
+  const defaults = toFields({ ...described, payload: undefined });
+  const job = { ...defaults, id: toText("id", id), queue: "test", kind: described?.kind ?? "test", payload, payload_version: payloadVersion ?? described?.payloadVersion };
   await new JobInMemory(job, standIns).run(handler, { isWorkflow: workflow, toHandle });
 }

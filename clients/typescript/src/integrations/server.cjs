@@ -76,6 +76,9 @@ class Server {
 
   /** @param {import("../testing/index.cjs").ServerOptions} options */
   static async start(options = {}) {
+    const unknown = Object.keys(options).find((name) => !["args", "config"].includes(name));
+    if (unknown !== undefined) throw new TypeError(`a test server has no option ${unknown}; its options are args and config, and clock in useHoldfast`);
+
     const { directory, stop } = launch(options);
     try {
       return await new Server(directory, stop).ready();

@@ -1,5 +1,6 @@
 // For tests: builds a job to call a handler or middleware with.
 
+import { checkOptions } from "../values/options.js";
 import { JobInMemory } from "./job-in-memory.js";
 
 /**
@@ -11,6 +12,7 @@ import { JobInMemory } from "./job-in-memory.js";
 export function testJob(payload, members = {}) {
   const { id = "test-1", queue = "test", kind = "test" } = members;
   const job = /** @type {import("../index.js").WorkflowJob} */ (new JobInMemory({ id, queue, kind }, {}).startAttempt());
+  checkOptions("testJob", members, Object.keys(job).filter((name) => name !== "payload"));
 
   return { ...job, ...members, payload };
 }

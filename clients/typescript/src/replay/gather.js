@@ -178,14 +178,14 @@ export class Gather {
 
     try {
       if (typeof job !== "object" || job === null || "then" in job) throw new TypeError("it must describe a job, as task.newJob(payload) does");
-      const { payload, ...fields } = followUpFields(job, tracing);
+      const { payload, on_failure, ...fields } = followUpFields("a child", job, tracing);
       if (fields.unique_key) throw new TypeError("a child cannot have a uniqueKey");
       checkFields({ ...fields, kind: fields.kind ?? "" }, "", "a child");
 
       const hasRandomId = (job.id ?? undefined) === undefined;
       const identity = { key: hasRandomId ? keyOf(claim, `child\n${name}`) : undefined, returns: true };
 
-      const text = JSON.stringify({ name, job: { ...fields, payload: checkPayload(payload), ...identity }, random_id: hasRandomId || undefined });
+      const text = JSON.stringify({ name, job: { ...fields, on_failure, payload: checkPayload(payload), ...identity }, random_id: hasRandomId || undefined });
       const bytes = Buffer.byteLength(escapeNoncharacters(text));
       if (bytes > CHILD_BYTES_MAX) throw new Permanent("too_large", `the child ${name} has ${bytes} bytes; the limit is 1 MiB (try: store the data elsewhere)`);
 

@@ -37,6 +37,13 @@
  * @property {string[]} [undos] The marked steps, whose undos are due.
  * @property {boolean} [cleanup] Whether version 0.4.0 ran the job with `cleanup`, so that its steps may lack their marks.
  * @property {boolean} [cancelling]
+ * @property {string} [created]
+ * @property {string | null} [run_at]
+ * @property {string | null} [expires_at]
+ * @property {boolean} [on_failure] Whether this is the failure delivery. Only then does the worker get the next three fields.
+ * @property {import("../index.js").JobRecord["error"]} [error]
+ * @property {string} [error_code]
+ * @property {string} [failed_step]
  * @property {number} row The job's row on the board, added by the lease thread.
  */
 
@@ -69,6 +76,7 @@
  * Settings and state shared by all attempts of one handler.
  * @typedef {object} Handling
  * @property {boolean} [isWorkflow]
+ * @property {boolean} [isHook] Whether the hook `onFailure` runs in place of a handler.
  * @property {boolean} [output] Whether the handler's return value is stored.
  * @property {boolean} [bigints]
  * @property {Partial<import("../index.js").BackoffRecord>} [backoff]

@@ -421,6 +421,11 @@ export class Run {
    * @param {unknown} error
    */
   retry(step, error) {
+    // A parallel step may have snoozed the job already, which must not cost the group its hold.
+    const earlier = this.stop?.waits ? undefined : this.stop?.error;
+    const holdsLonger = error instanceof Snooze && error.group && earlier instanceof Snooze && (!earlier.group || Number(error.seconds) > Number(earlier.seconds));
+    if (holdsLonger) this.stop = { ...this.stop, error, step };
+
     this.halt({ error, raised: new Suspended(`the job goes on at ${step} in another delivery`), step });
   }
 

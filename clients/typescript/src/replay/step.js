@@ -1,7 +1,7 @@
 // A step or an undo: the attempts of its code, up to the record of its result or its last failure.
 
 import { clearTimeout, setTimeout } from "node:timers";
-import { DELAY_SECONDS_MAX, delaySeconds } from "../values/backoff.js";
+import { delaySeconds, readDelay } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Stopped, Unsupported } from "../values/errors.js";
 import { toStepOutput } from "../values/output.js";
 import { codeOf, toDocument } from "../values/recorded-error.js";
@@ -204,7 +204,7 @@ export class Step {
     const retriesAlone = this.#isLasting || attempt.isCancelled || !(run.ending && call.isUnattended);
     if (this.#isFinal(error, retriesAlone)) return this.#failure(error);
 
-    const concernsJob = error instanceof Snooze || error instanceof Unsupported || (error instanceof RetryAfter && !(error.seconds <= DELAY_SECONDS_MAX));
+    const concernsJob = error instanceof Snooze || error instanceof Unsupported;
     if (!retriesAlone || run.stop || concernsJob) {
       run.retry(call.name, error);
       throw error;
@@ -252,7 +252,7 @@ export class Step {
     const number = this.#state.attempts + 1;
 
     const backoff = this.#settings.backoff ?? attempt.claim.backoff ?? attempt.handling.backoff;
-    const seconds = error instanceof RetryAfter ? Math.ceil(Math.max(error.seconds, 0)) : delaySeconds(backoff, number);
+    const seconds = (error instanceof RetryAfter ? readDelay(error.seconds) : null) ?? delaySeconds(backoff, number);
     const code = error instanceof TimeoutError ? error.code : codeOf(error);
 
     // The message may quote the payload, so it is not logged.

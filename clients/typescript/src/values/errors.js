@@ -1,6 +1,7 @@
-// The errors that end an attempt.
+// The errors that end an attempt, and the error that describes the end of a job.
 
-import { toSeconds } from "./time.cjs";
+import { readDelay } from "./backoff.js";
+import { checkOptions } from "./options.js";
 
 export class Permanent extends Error {
   /**
@@ -15,20 +16,25 @@ export class Permanent extends Error {
 
 export class RetryAfter extends Error {
   /**
-   * @param {import("../index.js").Seconds} seconds
+   * @param {import("../index.js").Delay} [delay]
    * @param {string} [message]
    */
-  constructor(seconds, message) {
+  constructor(delay, message) {
     super(message);
-    this.seconds = toSeconds("the delay of RetryAfter", seconds);
+    this.seconds = readDelay(delay);
   }
 }
 
 export class Snooze extends Error {
-  /** @param {import("../index.js").Seconds} seconds */
-  constructor(seconds) {
+  /**
+   * @param {import("../index.js").Delay} [delay]
+   * @param {{ group?: boolean }} options
+   */
+  constructor(delay, options = {}) {
     super();
-    this.seconds = toSeconds("the delay of Snooze", seconds);
+    checkOptions("Snooze", options, ["group"]);
+    this.seconds = readDelay(delay);
+    this.group = Boolean(options.group);
   }
 }
 
@@ -46,3 +52,18 @@ export class Suspended extends Snooze {
 export class Stopped extends Error {}
 
 export class Unsupported extends Error {}
+
+export class LastFailure extends Error {
+  name = "LastFailure";
+
+  /** @param {import("../index.js").LastFailureFields} fields */
+  constructor({ code = "error", reason = code, message, errorType, stack, step } = {}) {
+    super(message || code);
+    this.code = code;
+    this.reason = reason;
+    this.errorType = errorType ?? null;
+    this.step = step ?? null;
+    // The frames of the worker that runs the hook would make an error tracker merge all failures.
+    this.stack = stack ?? `${this.name}: ${this.message}`;
+  }
+}

@@ -34,6 +34,8 @@ const RULES = {
   delay_seconds: [(seconds) => Number(seconds) <= 400 * DAY, "a number of seconds, at most 400 days"],
   max_attempts: whole(1, 1000),
   timeout_seconds: whole(1, 30 * DAY),
+  expires_seconds: whole(1, 400 * DAY),
+  replace: [(value) => typeof value === "boolean", "true or false"],
   group: [matches(/^[!-~]{1,128}$/), "1 to 128 ASCII letters, digits and punctuation marks"],
   unique_key: [(key) => matches(/^\P{Surrogate}+$/u)(key) && Buffer.byteLength(key) <= 256, "a text of 1 to 256 bytes"],
   unique_until: [matches(/^(ended|started|failed)$/), '"ended", "started" or "failed"'],
@@ -58,19 +60,6 @@ export function checkName(name, toError = (message) => new TypeError(message)) {
 }
 
 /**
- * Throws for an option that would be ignored, such as a time-out under another name.
- * @param {string} taker
- * @param {unknown} options
- * @param {string[]} known
- * @param {(message: string) => Error} toError
- */
-export function checkOptions(taker, options, known, toError = (message) => new TypeError(message)) {
-  if (typeof options !== "object" || options === null) throw toError(`the options of ${taker} must be an object, such as { seconds: 3600 }`);
-  const unknown = Object.keys(options).find((key) => !known.includes(key));
-  if (unknown !== undefined) throw toError(`${taker} has no option ${unknown}; its options are ${known.slice(0, -1).join(", ")} and ${known.at(-1)}`);
-}
-
-/**
  * Throws a TypeError that names the first field that the server would reject.
  * @param {Record<string, any>} fields The fields as in the HTTP API, but with the payload as JSON text.
  */
@@ -85,6 +74,7 @@ export function checkFields(fields, prefix = "", taker = "the outbox") {
   }
 
   if ((fields.unique_until ?? "ended") !== "ended" && !fields.unique_key) throw new TypeError("uniqueUntil needs a uniqueKey");
+  if (fields.replace && fields.unique_until !== "started") throw new TypeError('replace needs a uniqueKey, and uniqueUntil: "started"');
   const startsLater = fields.delay_seconds > 0 || (fields.run_at && new Date(fields.run_at).getTime() > Date.now());
   if (startsLater && fields.queue?.endsWith(".fifo")) throw new TypeError("a job in a FIFO queue cannot have a runAt in the future, or delaySeconds");
 }

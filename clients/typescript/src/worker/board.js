@@ -1,4 +1,4 @@
-// The state that a worker's two threads share. The board is in shared memory, because a blocked event loop neither
+// The state that a worker shares with the lease thread. The board is in shared memory, because a blocked event loop neither
 // sends nor reads messages.
 
 /** @typedef {{ process: Int32Array, worker: Uint32Array, firstRow: number }} BoardMemory */
@@ -9,9 +9,9 @@ export const [UNKNOWN, TIMED_OUT] = [0, -1];
 /** Number of rows on the board. Each claimed job has a row, so this also limits a worker's jobs. */
 export const ROWS = 2 ** 16;
 
-const [RUNNING, EXITING, PROCESS_CELLS] = [0, 1, 2];
-const [PULSE, STOPPING, BREAKER_OPEN, WORKER_CELLS] = [0, 1, 2, 3];
-const [DEADLINE, EXTENSION, ROW_CELLS] = [0, 1, 2];
+const [RUNNING, EXITING, PULSE, PROCESS_CELLS] = [0, 1, 2, 3];
+const [STOPPING, BREAKER_OPEN, WORKER_CELLS] = [0, 1, 2];
+const [DEADLINE, EXTENSION, STARTED, ROW_CELLS] = [0, 1, 2, 3];
 const WORKERS_MAX = 2 ** 31 / ROWS - 1;
 
 /** @type {Int32Array | undefined} Shared by all workers of a process, because they share one event loop. */
@@ -22,6 +22,11 @@ let workers = 0;
 export function sharedClock() {
   const [seconds, nanos] = process.hrtime();
   return seconds * 1e3 + nanos / 1e6;
+}
+
+/** Shows the lease thread that the event loop is not blocked. */
+export function advancePulse() {
+  if (processCells) Atomics.add(processCells, PULSE, 1);
 }
 
 export class Board {
@@ -38,19 +43,36 @@ export class Board {
   get running() { return Atomics.load(this.memory.process, RUNNING); }
   set running(row) { this.memory.process[RUNNING] = row; }
 
-  /** Whether the watchdog of any worker is about to end the process. */
+  /** Whether the watchdog is about to end the process. */
   get isExiting() { return Atomics.load(this.memory.process, EXITING) === 1; }
   set isExiting(value) { Atomics.store(this.memory.process, EXITING, Number(value)); }
 
   /** A counter that stops advancing while the event loop is blocked. */
-  get pulse() { return Atomics.load(this.memory.worker, PULSE); }
-  set pulse(value) { Atomics.store(this.memory.worker, PULSE, value); }
+  get pulse() { return Atomics.load(this.memory.process, PULSE); }
 
   get isStopping() { return Atomics.load(this.memory.worker, STOPPING) === 1; }
   set isStopping(value) { Atomics.store(this.memory.worker, STOPPING, Number(value)); }
 
   get hasOpenBreaker() { return Atomics.load(this.memory.worker, BREAKER_OPEN) === 1; }
   set hasOpenBreaker(value) { Atomics.store(this.memory.worker, BREAKER_OPEN, Number(value)); }
+
+  /**
+   * Prepares a row for a new job.
+   * @param {number} row
+   */
+  clear(row) {
+    this.memory.worker.fill(0, cell(row, 0), cell(row, ROW_CELLS));
+  }
+
+  /** @param {number} row */
+  hasStarted(row) {
+    return Atomics.load(this.memory.worker, cell(row, STARTED)) === 1;
+  }
+
+  /** @param {number} row */
+  noteStart(row) {
+    this.memory.worker[cell(row, STARTED)] = 1;
+  }
 
   /**
    * Returns when a job times out, in milliseconds after its arrival; 0 if it has not started or has no timeout.

@@ -2,21 +2,23 @@
 // requests.
 
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
-import { settingsOf } from "../client/client.js";
 import { HoldfastError, backoff } from "../client/http.js";
+import { settingsOf } from "../client/settings.js";
 import { outsideScope } from "../values/scope.js";
 import { followPromises, unfollowPromises } from "./attribution.js";
 import { ROWS, sharedClock } from "./board.js";
 import { Execution } from "./execution.js";
+import { hookRoute, hookedKinds } from "./failure-hook.js";
 import { Attempt } from "./job.js";
-import { SUSPENDED, failure, replacement, snooze } from "./outcome.js";
-import { SIGNALS } from "./process.js";
+import { SUSPENDED, failure, replacement, unrun } from "./outcome.js";
+import { isListening, listenForSignals } from "./process.js";
 import { Slots } from "./slots.js";
 import { LeaseThread } from "./thread.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
 /**
- * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health" | "leaseSeconds" | "stopSeconds">>
+ * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health" | "leaseSeconds" | "stopSeconds" | "onFailure">>
+ *   & Pick<import("../index.js").WorkerOptions, "onFailure">
  *   & { leaseSeconds: number, stopSeconds: number, health?: import("./health.js").Address, routes: import("./execution.js").Route[] }} Options
  */
 
@@ -88,12 +90,12 @@ export class Engine {
   };
 
   async run() {
-    for (const signal of SIGNALS) process.on(signal, this.stop);
+    const stopListening = listenForSignals(this.stop);
     await this.#thread.start().catch((error) => this.#fail(error));
     this.#turnSoon();
 
     await this.#wait(() => this.#stopAt !== undefined && !this.#isClaiming);
-    for (const signal of SIGNALS) process.off(signal, this.stop);
+    stopListening();
     clearTimeout(this.#pause);
 
     const isIdle = () => this.#executions.size === 0;
@@ -119,8 +121,7 @@ export class Engine {
         if (execution) this.#stopJob(execution, reason);
       },
       signalled: (signal) => {
-        // A program may have removed the worker's listeners, to decide for itself when it stops.
-        if (this.#stopAt !== undefined || process.listeners(signal).includes(this.stop)) return this.stop();
+        if (this.#stopAt !== undefined || isListening(this.stop, signal)) return this.stop();
         thread.board.isStopping = false;
         this.#turnSoon();
       },
@@ -169,7 +170,7 @@ export class Engine {
       if (this.#stopAt === undefined) return this.#turn();
       // Return unstarted jobs only after the last claim has completed, because that claim would take them again.
       if (!this.#isClaiming) for (const execution of this.#unstarted) this.#stopJob(execution, "shutdown");
-      this.#thread.flush(0);
+      this.#thread.flush();
       this.#wake?.();
     });
   }
@@ -184,7 +185,7 @@ export class Engine {
     const max = startable > 0 || this.#isClaiming || this.#pause || board.isStopping ? 0 : this.#claimSize(hasOpenBreaker);
     this.#isClaiming ||= max > 0;
     if (max > 0) this.#hasClaimedIdle = this.#executions.size === 0;
-    this.#thread.flush(max);
+    this.#thread.flush(max > 0 ? { max, on_failure: hookedKinds(this.#options) } : undefined);
     if (startable === 0 || board.isStopping) return;
 
     // Each job starts in a callback of its own. Promises settle between callbacks, so a job that has finished writes its report before
@@ -221,8 +222,9 @@ export class Engine {
 
     this.#unstarted.delete(execution);
     const admission = this.#slots.admit(execution);
-    if (admission !== "started") return void this.#finish(execution, snooze(admission));
+    if (admission !== "started") return void this.#finish(execution, unrun(admission, execution.attempt.claim.feature_level));
 
+    this.#thread.board.noteStart(execution.attempt.claim.row);
     this.#breakerPauseMillis = 0;
     // A workflow's request may have scheduled this turn, and must not record the client calls of another job.
     outsideScope(() => this.#work(execution)).catch((error) => this.#fail(error));
@@ -251,8 +253,10 @@ export class Engine {
     // A lease cannot have begun before its claim was sent.
     const provenUntil = asked + offset + (this.#options.leaseSeconds * 1000) / 3;
     for (const claim of jobs) {
-      const route = this.#options.routes.find(({ kind, versions }) => kind === claim.kind && versions.includes(claim.payload_version ?? 1));
-      const runsAlone = (claim.crashes ?? 0) >= CRASHES_ALONE && jobs.length === 1;
+      const handlerRoute = this.#options.routes.find(({ kind, versions }) => kind === claim.kind && versions.includes(claim.payload_version ?? 1));
+      const route = claim.on_failure ? hookRoute(claim, handlerRoute, this.#options.onFailure) : handlerRoute;
+      // The crashes that a failure delivery shows are the handler's.
+      const runsAlone = (claim.crashes ?? 0) >= CRASHES_ALONE && jobs.length === 1 && !claim.on_failure;
       const execution = new Execution(new Attempt(claim, host.link, route), route, host, { arrived: arrived + offset, provenUntil, runsAlone });
       this.#executions.set(claim.lease, execution);
       this.#unstarted.add(execution);
@@ -323,7 +327,7 @@ export class Engine {
     if (isGivenBack) this.#claimMax = 1;
     if (!this.#unstarted.delete(execution)) return execution.attempt.stop(isGivenBack ? "lease_lost" : reason);
     this.#slots.remove(execution);
-    this.#finish(execution, isGivenBack || reason === "shutdown" ? snooze(0) : execution.stopped(reason));
+    this.#finish(execution, isGivenBack || reason === "shutdown" ? unrun(0, execution.attempt.claim.feature_level) : execution.stopped(reason));
   }
 
   /**
@@ -345,14 +349,16 @@ export class Engine {
    */
   async #report(execution, outcome, mayCreateQueues = true) {
     const { attempt } = execution;
-    const { step, fields } = outcome;
+    const { step } = outcome;
+    const fields = execution.fieldsOf(outcome);
     const isCancelled = attempt.isCancelled && fields.code === "cancelled" && fields.class === "permanent";
     if (isCancelled) this.#options.log(`job ${attempt.label} cancelled`);
     // The message may quote the payload, so it is not logged.
+    else if (step === "fail" && execution.isHook) this.#options.log(`job ${attempt.label}: onFailure failed: ${fields.code}`);
     else if (step === "fail") this.#options.log(`job ${attempt.label} failed: ${fields.code} (${fields.class})`);
 
     try {
-      await this.#thread.tell(attempt.claim, step, execution.fieldsOf(outcome));
+      await this.#thread.tell(attempt.claim, step, fields);
       return true;
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;

@@ -29,6 +29,7 @@ import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessag
  * @property {(payload: unknown) => unknown} [decode]
  * @property {number} [timeoutSeconds]
  * @property {number} [maxAttempts]
+ * @property {import("../index.js").FailureHook<any>} [onFailure]
  */
 
 /**
@@ -82,6 +83,11 @@ export class Execution {
     }
   }
 
+  /** Whether the hook `onFailure` runs in place of the handler. */
+  get isHook() {
+    return Boolean(this.route?.isHook);
+  }
+
   /** Whether the job has waited for so much of its own timeout that it should not start. */
   get hasWaitedTooLong() {
     const seconds = this.attempt.claim.timeout_seconds;
@@ -95,9 +101,12 @@ export class Execution {
   /**
    * Returns the fields of an outcome's report.
    * @param {Outcome} outcome
+   * @returns {Outcome["fields"]}
    */
   fieldsOf({ step, fields, thrown, failedStep }) {
     if (step !== "fail") return fields;
+    // A hook is not retried, and the job keeps its original error.
+    if (this.isHook) return { class: "permanent", code: fields.code };
 
     const max_attempts = fields.class === "transient" ? this.#maxAttempts : undefined;
     const failed_step = isName(failedStep) ? failedStep : undefined;
@@ -111,7 +120,7 @@ export class Execution {
    */
   run() {
     const { attempt, route } = this;
-    if (attempt.claim.cancel && !attempt.isWorkflow) return Promise.resolve(failure("transient", "cancelled"));
+    if (attempt.claim.cancel && !attempt.isWorkflow && !this.isHook) return Promise.resolve(failure("transient", "cancelled"));
     if (!route) return Promise.resolve(failure("unsupported", "unsupported", "this worker has no handler for the kind and version"));
 
     return new Promise((resolve, reject) => {
@@ -147,7 +156,7 @@ export class Execution {
    */
   stopped(reason) {
     const { label, misuse } = this.attempt;
-    if (misuse) return requested(misuse);
+    if (misuse) return requested(misuse, this.attempt);
     if (reason === "cancelled") return failure("transient", reason);
     if (reason === "timeout") return failure("transient", reason, timeoutMessage(this.attempt), { backoff: this.route?.backoff });
     this.#host.log(`job ${label} stopped: ${reason}`);
@@ -201,7 +210,8 @@ export class Execution {
       hasAwaited = typeof payload?.then === "function";
       job.payload = hasAwaited ? await payload : payload;
     } catch (error) {
-      return undecodable(error);
+      // The payload may be the cause of the failure, so a hook gets it undecoded.
+      if (!this.isHook) return undecodable(error);
     }
 
     try {
@@ -215,7 +225,8 @@ export class Execution {
 
       if (!job.timeoutSeconds && route.timeoutSeconds) this.#startHandlerTimeout(route.timeoutSeconds);
       const { middleware, link } = this.#host;
-      const output = await through(link.tracing ? [traceAttempt, ...middleware] : middleware, job, () => this.#handle(route));
+      const layers = this.isHook ? [] : link.tracing ? [traceAttempt, ...middleware] : middleware;
+      const output = await through(layers, job, () => this.#handle(route));
       if (attempt.isLeaving) return SUSPENDED;
 
       // A handler that blocked the event loop kept the timer from firing.
@@ -235,7 +246,7 @@ export class Execution {
    * @returns {Outcome}
    */
   #failed(error) {
-    const outcome = requested(error) ?? this.#thrown(error);
+    const outcome = requested(error, this.attempt) ?? this.#thrown(error);
     const cause = this.attempt.causeOf(error);
     return { ...(cause ? causedBy(outcome, cause) : outcome), thrown: error, failedStep: cause?.step };
   }

@@ -10,6 +10,7 @@ import { unwinding } from "../replay/unwinding.js";
 import { Permanent, Stopped, Suspended, Unsupported } from "../values/errors.js";
 import { checkPayload } from "../values/json.js";
 import { toOutput } from "../values/output.js";
+import { OPTIONS, checkOptions } from "../values/options.js";
 import { currentScope } from "../values/scope.js";
 import { cut } from "../values/text.js";
 
@@ -71,6 +72,9 @@ function followStep(attempt, job, field, ownField) {
 
   Object.defineProperty(job, field, { get, set, configurable: true, enumerable: true });
 }
+
+/** @param {string | null | undefined} time */
+const dateOf = (time) => (time ? new Date(time) : null);
 
 /** The worker's side of one attempt. The handler only sees `job`. */
 export class Attempt {
@@ -166,7 +170,7 @@ export class Attempt {
     if (this.#replay) return this.#replay.follow(handle);
 
     // A task that was cancelled as a workflow has undos that only a workflow can run.
-    if (this.claim.cancelling) throw this.#noteMisuse();
+    if (this.claim.cancelling && !this.handling.isHook) throw this.#noteMisuse();
     return handle();
   }
 
@@ -204,6 +208,7 @@ export class Attempt {
    * @param {unknown} result
    */
   toOutput(result) {
+    if (this.handling.isHook) return undefined;
     if (!this.claim.returns && (!this.handling.output || result === undefined)) return undefined;
     return toOutput(result ?? null, { keepsTypes: this.keepsOutputTypes });
   }
@@ -247,8 +252,10 @@ export class Attempt {
     this.throwIfStopped();
   }
 
-  /** Returns the steps of a task, each of which ends the attempt. */
+  /** Returns the steps of a task, each of which ends the attempt, or those of a hook. */
   #unsupportedSteps() {
+    if (this.handling.isHook) return Object.fromEntries([...STEPS_CALLS, "key"].map((call) => [call, () => this.#rejectInHook("steps")]));
+
     const reject = () => {
       const rejection = ++this.#rejectedCalls > REJECTED_CALLS_MAX ? new Promise(() => {}) : Promise.reject(this.#noteMisuse());
       rejection.catch(() => {});
@@ -258,6 +265,11 @@ export class Attempt {
       throw this.#noteMisuse();
     };
     return { ...Object.fromEntries(STEPS_CALLS.map((call) => [call, reject])), key };
+  }
+
+  /** @param {string} what */
+  #rejectInHook(what) {
+    if (this.handling.isHook) throw new Permanent("invalid", `onFailure cannot use ${what}, because the job has already failed (try: submit a job with the client)`);
   }
 
   #noteMisuse() {
@@ -286,7 +298,10 @@ export class Attempt {
       key: claim.key ?? this.label,
       attempt: claim.attempt,
       maxAttempts: this.maxAttempts,
-      scheduledAt: claim.scheduled_at ? new Date(claim.scheduled_at) : null,
+      created: dateOf(claim.created),
+      runAt: dateOf(claim.run_at),
+      expiresAt: dateOf(claim.expires_at),
+      scheduledAt: dateOf(claim.scheduled_at),
       parent: claim.parent ? { ...claim.parent } : null,
       payload: claim.body ?? payload,
       payloadVersion: claim.payload_version ?? 1,
@@ -299,6 +314,7 @@ export class Attempt {
       followUp: (job) => (refuseIfOutdated(), this.#followUp(job)),
       effect: (key, steps) => {
         refuseIfOutdated();
+        this.#rejectInHook("an effect");
         if (this.effect) throw new Permanent("second_effect", "a job has one effect; submit another job for the next one");
         return (this.effect = this.#effect(claim.result?.key ?? key, steps));
       },
@@ -320,6 +336,7 @@ export class Attempt {
 
   /** @param {string} checkpoint */
   async #checkpoint(checkpoint) {
+    this.#rejectInHook("a checkpoint");
     const { step } = this;
     if (!step) {
       await this.renew({ checkpoint });
@@ -336,6 +353,7 @@ export class Attempt {
   /** @type {import("../index.js").WorkflowJob["continueWith"]} */
   #continueWith(payload, options) {
     const { id, queue, kind, payload_version } = this.claim;
+    checkOptions("continueWith", options ?? {}, OPTIONS.continuation, (message) => new Permanent("invalid_follow_up", message));
 
     // A trace alone would count as new metadata, and replace the job's.
     const tracing = Boolean(options?.metadata) && this.#link.tracing;
@@ -347,7 +365,10 @@ export class Attempt {
   }
 
   /** @param {import("../index.js").Progress} progress */
-  #progress({ done, total, text }) {
+  #progress(progress) {
+    checkOptions("progress", progress, OPTIONS.progress);
+    const { done, total, text } = progress;
+
     // Validate here, because progress is sent in the background, where the handler would not see the server's error.
     if (![done, total].every((count) => count === undefined || (Number.isSafeInteger(count) && count >= 0))) {
       throw new RangeError("done and total must be whole numbers from 0, such as { done: 3, total: 10 }");
@@ -357,8 +378,17 @@ export class Attempt {
 
   /** @param {import("../index.js").FollowUp} job */
   #followUp(job, tracing = this.#link.tracing) {
+    this.#rejectInHook("a follow-up");
     this.#replay?.steps.refuseInsideStep("a follow-up");
-    const fields = followUpFields(job, tracing);
+
+    let fields;
+    try {
+      fields = followUpFields("a follow-up", job, tracing);
+    } catch (error) {
+      // Another attempt would add the same follow-up.
+      throw error instanceof TypeError ? new Permanent("invalid_follow_up", error.message) : error;
+    }
+
     const isOwn = fields.id === this.claim.id && (fields.queue ?? this.claim.queue) === this.claim.queue;
     if (this.isWorkflow) fields.key = this.#followUpKey(isOwn, (job.id ?? undefined) !== undefined);
     else if (isOwn) this.#link.log(`job ${this.label}: a follow-up with the job's own id adds nothing (try: worker.workflow, where it continues the job)`);

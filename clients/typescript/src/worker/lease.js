@@ -14,6 +14,7 @@ import { HoldfastError } from "../client/http.js";
  * @property {number | null | undefined} timeoutSeconds The job's own timeout.
  * @property {number} waitedMillis Total time for which other jobs have blocked the event loop since this job started.
  * @property {boolean} isFinished Whether the main thread has reported the job's end.
+ * @property {number | undefined} featureLevel The level of the server that delivered the job.
  * @property {Promise<unknown> | undefined} givenBack
  * @property {Promise<unknown> | undefined} waiting A pending wait request, whose response decides whether the lease ends.
  * @property {boolean} isSuspended Whether a wait has ended the lease.

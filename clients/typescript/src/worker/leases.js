@@ -1,16 +1,17 @@
-// The lease thread: it claims jobs, renews their leases and reports their steps, even while a handler blocks the main thread.
-// Claims are made here too: a job that arrived on a blocked thread would get no heartbeats.
+// One worker's part of the lease thread: it claims jobs, renews their leases and reports their steps, even while a
+// handler blocks the main thread. Claims are made here too: a job that arrived on a blocked thread would get no heartbeats.
 
 import { setImmediate } from "node:timers";
 import { HoldfastError, logRenewals, pack, pathOf, queryOf, retry, send } from "../client/http.js";
 import { Board, sharedClock } from "./board.js";
+import { Checks } from "./checks.js";
 import { serveHealth } from "./health.js";
 import { Lease } from "./lease.js";
 import { Mailbox } from "./mailbox.js";
+import { unrun } from "./outcome.js";
 import { watchSignals } from "./process.js";
 import { drawOrder } from "./queues.js";
 import { Reporter } from "./reporter.js";
-import { Watchdog } from "./watchdog.js";
 
 /** @typedef {import("../replay/link.js").Claim} Claim */
 /** @typedef {import("./lease.js").Held} Held */
@@ -30,6 +31,7 @@ const PARTS_CALLS = {
 const OPTIONAL_FIELDS = /** @type {const} */ ([
   "checkpoint", "result", "crashes", "cancel", "group", "timeout_seconds", "own_max_attempts", "scheduled_at",
   "parts", "children", "parent", "key", "returns", "failures", "woken_by", "accepts_divergence", "backoff", "steps", "wait_names", "undos", "cleanup", "cancelling",
+  "expires_at", "on_failure",
 ]);
 
 export class Leases {
@@ -40,6 +42,7 @@ export class Leases {
   #mailbox;
   #stepReporters;
   #heartbeatReporters;
+  #checks;
   /** @type {Map<string, Held>} By lease. */
   #held = new Map();
   /** @type {number[]} */
@@ -48,8 +51,11 @@ export class Leases {
   #outgoing;
   #served = false;
   #reachesServer = false;
-  /** @type {Watchdog | undefined} */
-  #watchdog;
+  #isClosed = false;
+  /** @type {{ isStuck: boolean } | undefined} */
+  #watch;
+  /** @type {(() => void) | undefined} */
+  #unwatch;
   /** @type {(() => void) | undefined} */
   #unwatchSignals;
   /** @type {{ url: string, close(): void } | undefined} */
@@ -57,13 +63,14 @@ export class Leases {
 
   /**
    * @param {import("node:worker_threads").MessagePort} port
-   * @param {import("./messages.js").Setup & { board: import("./board.js").BoardMemory, mailbox: SharedArrayBuffer }} setup
+   * @param {import("./messages.js").Join["setup"]} setup
    */
   constructor(port, setup) {
     const { settings, queues, leaseSeconds } = (this.#setup = setup);
     this.#port = port;
     this.#board = new Board(setup.board);
     this.#mailbox = new Mailbox(setup.mailbox);
+    this.#checks = new Checks(settings);
 
     /** @param {ConstructorParameters<typeof Reporter>[2]} options */
     const reporters = (options) => Object.fromEntries(queues.map((queue) => [queue.name, new Reporter(settings, queue.name, options)]));
@@ -72,17 +79,20 @@ export class Leases {
     this.#stepReporters = reporters({ requestsMax: 2 });
     this.#heartbeatReporters = reporters({ timeoutMillis: Math.max(Math.floor((leaseSeconds * 1000) / 3), 1000) });
 
-    port.on("message", (message) => this.#receive(message));
+    port.on("message", (message) => this.#receive(message).catch(this.#crash));
     this.#serveHealth().then(
       () => port.postMessage({ probe: this.#probe?.url }),
       (error) => port.postMessage({ error: `the health probe cannot listen: ${error.message}` }),
     );
   }
 
-  /** Starts the duties that need a separate thread: watching the main thread and signals, and forwarding log lines. */
-  watch() {
-    logRenewals(this.#setup.settings, (line) => this.#message().lines.push(line));
-    this.#watchdog = new Watchdog(this, this.#board, this.#setup);
+  /**
+   * Starts the duties that need a separate thread: watching the main thread and signals.
+   * @param {import("./watchdog.js").Watchdog} watchdog
+   */
+  watch(watchdog) {
+    this.#watch = watchdog.add(this, this.#board, this.#setup);
+    this.#unwatch = () => watchdog.remove(this);
     if (!this.#setup.hearsSignals) return;
     this.#unwatchSignals = watchSignals((signal) => {
       this.#unwatchSignals?.();
@@ -91,15 +101,8 @@ export class Leases {
     });
   }
 
-  /** Releases the leases, the probe and the port. Only needed if the leases are kept on the main thread, since a thread's exit does the same. */
-  close() {
-    for (const token of this.#held.keys()) this.#forget(token);
-    this.#probe?.close();
-    this.#port.close();
-  }
-
   takeSteps() {
-    for (const step of this.#mailbox.takeAll()) this.#take(step);
+    for (const step of this.#mailbox.takeAll()) this.#take(step).catch(this.#crash);
   }
 
   unfinished() {
@@ -114,7 +117,8 @@ export class Leases {
     if (job.givenBack || job.lease.isReleased) return job.givenBack;
     if (job.waiting) return job.waiting;
 
-    const snooze = () => this.#stepReporters[job.queue].send(job.id, "snooze", JSON.stringify({ lease: job.token, seconds: 0 }));
+    const fields = this.#board.hasStarted(job.row) ? { seconds: 0 } : unrun(0, job.featureLevel).fields;
+    const snooze = () => this.#stepReporters[job.queue].send(job.id, "snooze", JSON.stringify({ lease: job.token, ...fields }));
     this.#message().stops.push([job.token, "given_back"]);
     job.lease.release();
     return (job.givenBack = job.lease.end(() => retry(this.#setup.leaseSeconds, snooze)).catch((error) => {
@@ -122,10 +126,28 @@ export class Leases {
     }));
   }
 
+  /** Ends all heartbeats and watches. The thread itself goes on for the other workers. */
+  #end() {
+    this.#isClosed = true;
+    for (const token of this.#held.keys()) this.#forget(token);
+    this.#unwatch?.();
+    this.#unwatchSignals?.();
+    this.#probe?.close();
+  }
+
+  /**
+   * Fails this worker alone. An uncaught error would end the thread, and with it the heartbeats of all workers.
+   * @param {unknown} error
+   */
+  #crash = (error) => {
+    this.#end();
+    this.#message().crash ??= error instanceof Error ? error : new Error(String(error));
+  };
+
   async #serveHealth() {
     if (!this.#setup.health) return;
     this.#probe = await serveHealth(this.#setup.health, () => ({
-      stuck: this.#watchdog?.isStuck ?? false,
+      stuck: this.#watch?.isStuck ?? false,
       stopping: this.#board.isStopping,
       server_unreachable: !this.#reachesServer,
       breaker_open: this.#board.hasOpenBreaker,
@@ -133,15 +155,20 @@ export class Leases {
   }
 
   /** @param {import("./messages.js").ToThread} message */
-  #receive({ step, release = [], max, note, isStopping }) {
+  async #receive({ step, release = [], claim, note, isStopping, isClosing }) {
+    if (isClosing) {
+      this.#end();
+      return this.#port.close();
+    }
+
     if (note) return this.#held.get(note[0])?.lease.note(note[1], note[2]);
     // A signal to a worker that is already stopping ends the process.
     if (isStopping) this.#unwatchSignals?.();
 
     this.takeSteps();
-    if (step) this.#take(step);
+    if (step) this.#take(step).catch(this.#crash);
     for (const token of release) this.#forget(token);
-    if (max && !this.#board.isExiting) this.lastClaim = this.#claim(max);
+    if (claim && !this.#isClosed && !this.#board.isExiting) this.lastClaim = this.#claim(claim).catch(this.#crash);
   }
 
   /** Returns the next message to the main thread. The message is sent at the end of this event loop iteration. */
@@ -214,23 +241,27 @@ export class Leases {
     const job = this.#held.get(token);
     if (!job) return;
     job.lease.release();
+    this.#checks.remove(job);
     this.#held.delete(token);
     this.#freeRows.push(job.row);
   }
 
-  /** @param {number} wanted */
+  /** @param {import("./messages.js").Wanted} wanted */
   async #claim(wanted) {
-    const { queues, name, leaseSeconds } = this.#setup;
+    const { settings, queues, name, leaseSeconds } = this.#setup;
     const asked = sharedClock();
     const order = drawOrder(queues);
-    const max = Math.min(wanted, CLAIM_JOBS_MAX);
-    const fields = { worker: name, max, lease_seconds: leaseSeconds };
+    const fields = { ...wanted, worker: name, max: Math.min(wanted.max, CLAIM_JOBS_MAX), lease_seconds: leaseSeconds };
+    // The workers of the thread share a role's session, whose failures must reach a worker that still runs.
+    if (this.#watch) logRenewals(settings, (line) => this.#message().lines.push(line));
 
     try {
       // Send the claim with pending reports if possible, because two simultaneous requests would usually take two
       // commits.
       const along = await this.#stepReporters[order[0]].claim(fields);
       const jobs = along ?? (await this.#claimAlone(order, fields));
+      if (this.#isClosed) return;
+
       const arrived = sharedClock();
       this.#served = this.#reachesServer = true;
       this.#message().claimed = { jobs: jobs.map((job) => compactClaim(job, this.#hold(job, arrived))), asked, arrived };
@@ -260,19 +291,27 @@ export class Leases {
    * @param {Claim} job
    * @param {number} arrived
    */
-  #hold({ queue, id, lease: token, timeout_seconds: timeoutSeconds }, arrived) {
+  #hold(job, arrived) {
+    const { queue, id, lease: token, timeout_seconds: timeoutSeconds, feature_level: featureLevel } = job;
     const { leaseSeconds } = this.#setup;
     const lease = new Lease({
       leaseSeconds,
       heartbeat: (fields) => this.#heartbeat(queue, id, { lease: token, lease_seconds: leaseSeconds, ...fields }),
-      stop: (reason) => this.#message().stops.push([token, reason]),
+      stop: (reason) => {
+        this.#checks.remove(held);
+        this.#message().stops.push([token, reason]);
+      },
       log: (line) => this.#message().lines.push(`job ${queue}/${id}: ${line}`),
     });
 
     const row = this.#freeRows.pop() ?? this.#board.memory.firstRow + this.#held.size;
-    this.#board.setDeadline(row, 0);
-    this.#board.setExtension(row, 0);
-    this.#held.set(token, { queue, id, token, lease, row, arrived, timeoutSeconds, waitedMillis: 0, isFinished: false, givenBack: undefined, waiting: undefined, isSuspended: false });
+    this.#board.clear(row);
+
+    /** @type {Held} */
+    const held = { queue, id, token, lease, row, arrived, timeoutSeconds, featureLevel, waitedMillis: 0, isFinished: false, givenBack: undefined, waiting: undefined, isSuspended: false };
+    this.#held.set(token, held);
+    // A plain message, which has no digest, cannot be cancelled.
+    if (job.digest && !job.cancel && !job.cancelling) this.#checks.add(held);
     return row;
   }
 
@@ -299,8 +338,9 @@ export class Leases {
  * @returns {Claim}
  */
 function compactClaim(job, row) {
-  const { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest } = job;
-  const claim = { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest, row };
+  const { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest, created, run_at } = job;
+  const claim = { id, queue, kind, attempt, lease, payload, body, payload_version, metadata, max_attempts, feature_level, digest, created, run_at, row };
   for (const name of OPTIONAL_FIELDS) if (job[name] || job[name] === "") Reflect.set(claim, name, job[name]);
+  if (job.on_failure) Object.assign(claim, { error: job.error, error_code: job.error_code, failed_step: job.failed_step });
   return claim;
 }

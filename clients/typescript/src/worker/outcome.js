@@ -1,7 +1,7 @@
 // Chooses the outcome to report to the server when an attempt has ended.
 
 import { refusedField } from "../client/refused-field.js";
-import { DELAY_SECONDS_MAX } from "../values/backoff.js";
+import { delaySeconds, readDelay } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Unsupported } from "../values/errors.js";
 import { messageOf } from "../values/stack.js";
 import { word } from "../values/text.js";
@@ -12,6 +12,8 @@ import { word } from "../values/text.js";
 export const SUSPENDED = { step: "wait", fields: {} };
 
 const STEP_NAMES_MAX = 5;
+/** The feature level from which a snooze has `ran`. A job must also get back to a server that is too old for the worker. */
+const UNRUN_LEVEL = 27;
 
 /**
  * @param {import("./job.js").Attempt} attempt
@@ -70,18 +72,27 @@ export function failure(failureClass, code, error, fields) {
 export const snooze = (seconds) => ({ step: "snooze", fields: { seconds } });
 
 /**
+ * Returns the snooze of a job whose handler was not called, so that the delivery does not count against the queue's rates.
+ * @param {number} seconds
+ * @param {number} featureLevel
+ * @returns {Outcome}
+ */
+export const unrun = (seconds, featureLevel = 0) => ({ step: "snooze", fields: { seconds, ran: featureLevel >= UNRUN_LEVEL ? false : undefined } });
+
+/**
  * Returns the outcome that a handler requested by throwing one of the library's errors.
  * @param {unknown} error
+ * @param {import("./job.js").Attempt} attempt
+ * @returns {Outcome | undefined}
  */
-export function requested(error) {
+export function requested(error, { claim, handling }) {
   if (error instanceof Permanent) return failure("permanent", error.code, error);
   if (error instanceof Unsupported) return failure("unsupported", "unsupported", error);
   if (!(error instanceof RetryAfter || error instanceof Snooze)) return undefined;
-  const seconds = Math.ceil(Math.max(error.seconds, 0));
-  if (seconds > DELAY_SECONDS_MAX) {
-    return failure("permanent", "invalid_delay", `a delay of ${seconds} seconds is beyond the limit of 7 days (${DELAY_SECONDS_MAX} seconds)`);
-  }
-  return error instanceof Snooze ? snooze(seconds) : failure("transient", "retry_after", error, { retry_after_seconds: seconds });
+
+  const seconds = readDelay(error.seconds);
+  if (error instanceof RetryAfter) return failure("transient", "retry_after", error, seconds === null ? { backoff: handling.backoff } : { retry_after_seconds: seconds });
+  return { step: "snooze", fields: { seconds: seconds ?? delaySeconds(claim.backoff ?? handling.backoff, 1), group: error.group || undefined } };
 }
 
 /**

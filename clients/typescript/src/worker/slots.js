@@ -3,7 +3,7 @@
 // A job holds a slot from its start until the server confirms its report, so a handler that kills the process cannot
 // lose a finished job. The claim for that slot does not wait for the confirmation.
 
-import { Breaker } from "./breaker.js";
+import { Breakers } from "./breaker.js";
 import { SUSPENDED, failure } from "./outcome.js";
 
 /** @typedef {import("./execution.js").Execution} Execution */
@@ -21,7 +21,7 @@ export class Slots {
   #suspect;
   /** Whether claims pause until the running jobs end, because the suspect was given back and a claim would only fetch it again. */
   #isDraining = false;
-  /** @type {Map<string | null, Breaker>} The breakers of the kinds that have a handler. */
+  /** @type {Map<string | null, Breakers>} The breakers of the kinds that have a handler. */
   #breakers = new Map();
 
   /**
@@ -33,6 +33,7 @@ export class Slots {
     this.#log = log;
   }
 
+  /** Whether the breaker of a whole kind is open. The breaker of a group never slows the worker down. */
   get hasOpenBreaker() {
     for (const breaker of this.#breakers.values()) if (breaker.isOpen) return true;
     return false;
@@ -89,12 +90,14 @@ export class Slots {
   admit(execution) {
     const breaker = this.#breakerOf(execution);
     const { claim } = execution.attempt;
-    if (this.#ready.delete(execution) && breaker && !breaker.admits(claim.attempt)) {
-      return breaker.snoozeSeconds((this.#refusingSince ??= performance.now()));
+    if (this.#ready.delete(execution) && breaker) {
+      const seconds = breaker.groupSnoozeSeconds(claim.group, claim.attempt);
+      if (seconds !== undefined) return seconds;
+      if (!breaker.admits(claim.attempt)) return breaker.snoozeSeconds((this.#refusingSince ??= performance.now()));
     }
 
     if (!breaker?.isOpen) this.#refusingSince = undefined;
-    if (breaker) breaker.running++;
+    breaker?.countRunning(claim.group, 1);
     this.#handling++;
     this.#taken++;
     return "started";
@@ -109,13 +112,15 @@ export class Slots {
     this.#handling--;
     const breaker = this.#breakerOf(execution);
     if (!breaker) return;
-    breaker.running--;
-    if (!(outcome === SUSPENDED && execution.hasStepFailed)) breaker.record(outcome);
+
+    const { group } = execution.attempt.claim;
+    breaker.countRunning(group, -1);
+    if (!(outcome === SUSPENDED && execution.hasStepFailed)) breaker.record(group, outcome);
   }
 
   /** @param {Execution} execution */
   stepFailed(execution) {
-    this.#breakerOf(execution)?.record(failure("transient", "step"));
+    this.#breakerOf(execution)?.record(execution.attempt.claim.group, failure("transient", "step"));
   }
 
   /** @param {Execution} execution */
@@ -126,8 +131,8 @@ export class Slots {
 
   /** @param {Execution} execution */
   #breakerOf({ route }) {
-    if (!route) return undefined;
-    if (!this.#breakers.has(route.kind)) this.#breakers.set(route.kind, new Breaker(route.kind, this.#log));
+    if (!route || route.isHook) return undefined;
+    if (!this.#breakers.has(route.kind)) this.#breakers.set(route.kind, new Breakers(route.kind, this.#log));
     return this.#breakers.get(route.kind);
   }
 }

@@ -1,13 +1,13 @@
-// The main thread's interface to the lease thread in leases.js. Steps are batched, so that a round of jobs takes one
-// message.
+// A worker's interface to its part of the lease thread, in leases.js. Steps are batched, so that a round of jobs takes
+// one message.
 
 import { once, setMaxListeners } from "node:events";
-import { clearInterval, setInterval } from "node:timers";
-import { MessageChannel, Worker as Thread, isMainThread } from "node:worker_threads";
+import { MessageChannel, isMainThread } from "node:worker_threads";
 import { HoldfastError, retry } from "../client/http.js";
-import { Board, PULSE_MILLIS } from "./board.js";
+import { Board, advancePulse } from "./board.js";
 import { Leases } from "./leases.js";
 import { Mailbox } from "./mailbox.js";
+import { joinThread } from "./shared-thread.js";
 
 /** @typedef {import("../replay/link.js").Claim} Claim */
 /** @typedef {import("./messages.js").Claimed} Claimed */
@@ -28,11 +28,13 @@ import { Mailbox } from "./mailbox.js";
 export class LeaseThread {
   board = new Board();
   #mailbox = new Mailbox();
-  /** @type {{ on(event: string, listener: (value: any) => void): unknown, postMessage(message: object): void } | undefined} */
+  /** @type {import("node:worker_threads").MessagePort | undefined} */
   #port;
-  /** @type {(() => unknown) | undefined} */
-  #end;
-  #pulse = setInterval(() => this.board.pulse++, PULSE_MILLIS).unref();
+  /** @type {Promise<unknown> | undefined} */
+  #portClosed;
+  /** @type {(() => Promise<void>) | undefined} */
+  #leaveThread;
+  #hasStarted = false;
   #setup;
   #listener;
   #closed = new AbortController();
@@ -61,21 +63,35 @@ export class LeaseThread {
 
   /** Resolves when claims can begin. */
   async start() {
-    const [{ probe, error }] = await this.#startThread().catch((error) => this.#startWithoutThread(error));
+    const { probe, error } = await this.#startOnThread().catch((error) => this.#startWithoutThread(error));
     if (error) throw new Error(error);
     if (probe) this.#listener.log(`the health probe listens on ${probe}`);
-    this.#port?.on("message", (message) => this.#receive(message));
-    this.#port?.on("error", (error) => {
-      this.#refuseAll();
-      this.#listener.crashed(error);
+  }
+
+  #startOnThread() {
+    return this.#connect((port, reject) => {
+      this.#leaveThread = joinThread({ port, setup: this.#setup }, (error) => (this.#hasStarted ? this.#crash(error) : reject(error)));
     });
   }
 
-  async #startThread() {
-    const execArgv = process.execArgv.filter((flag) => flag === "--use-env-proxy");
-    const thread = new Thread(new URL("./holdfast-thread.js", import.meta.url), { workerData: this.#setup, execArgv });
-    [this.#port, this.#end] = [thread, () => thread.terminate()];
-    return once(thread, "message");
+  /**
+   * Opens a channel, and returns the first message of the other side.
+   * @param {(port: import("node:worker_threads").MessagePort, reject: (error: Error) => void) => void} handOver
+   * @returns {Promise<{ probe?: string, error?: string }>}
+   */
+  #connect(handOver) {
+    this.#port?.close();
+    const { port1, port2 } = new MessageChannel();
+    [this.#port, this.#portClosed] = [port1, once(port1, "close")];
+
+    return new Promise((resolve, reject) => {
+      port1.on("message", (message) => {
+        if ("answers" in message) return this.#receive(message);
+        this.#hasStarted = true;
+        resolve(message);
+      });
+      handOver(port2, reject);
+    });
   }
 
   /**
@@ -88,10 +104,7 @@ export class LeaseThread {
     const remedy = isForbidden ? "start node with --allow-worker" : "mark the package as external in your bundler, as with esbuild --external:holdfast-queue";
     this.#listener.log(`the heartbeat thread cannot start (${error.code ?? error}), so a handler that blocks the event loop can lose its lease (try: ${remedy})`);
 
-    const { port1, port2 } = new MessageChannel();
-    const leases = new Leases(port2, this.#setup);
-    [this.#port, this.#end] = [port1, () => leases.close()];
-    return once(port1, "message");
+    return this.#connect((port) => new Leases(port, this.#setup));
   }
 
   noteStop() {
@@ -153,20 +166,28 @@ export class LeaseThread {
   }
 
   /**
-   * Sends the pending steps and releases, with a claim of up to `max` jobs.
-   * @param {number} max
+   * Sends the pending steps and releases.
+   * @param {import("./messages.js").Wanted} [claim]
    */
-  flush(max) {
-    this.board.pulse++;
-    if (max + this.#release.length === 0 && !this.#hasSteps) return;
+  flush(claim) {
+    advancePulse();
+    if (!claim && this.#release.length === 0 && !this.#hasSteps) return;
     this.#hasSteps = false;
-    this.#port?.postMessage({ release: this.#release.splice(0), max });
+    this.#port?.postMessage({ release: this.#release.splice(0), claim });
   }
 
   async close() {
     this.#refuseAll();
-    await this.#end?.();
-    clearInterval(this.#pulse);
+    // The other side closes the port last, so that the probe's address is free again afterwards.
+    this.#port?.postMessage({ isClosing: true });
+    await this.#portClosed;
+    await this.#leaveThread?.();
+  }
+
+  /** @param {Error} error */
+  #crash(error) {
+    this.#refuseAll();
+    this.#listener.crashed(error);
   }
 
   #refuseAll() {
@@ -177,7 +198,7 @@ export class LeaseThread {
   }
 
   /** @param {FromThread} message */
-  #receive({ answers, stops, lines, claimed, signal }) {
+  #receive({ answers, stops, lines, claimed, signal, crash }) {
     if (signal) this.#listener.signalled(signal);
 
     for (const [ticket, cancel, error, whole] of answers) {
@@ -190,5 +211,6 @@ export class LeaseThread {
     if (claimed) this.#listener.claimed(claimed);
     for (const [lease, reason] of stops) this.#listener.stop(lease, reason);
     for (const line of lines) this.#listener.log(line);
+    if (crash) this.#crash(crash);
   }
 }

@@ -2,11 +2,12 @@
 
 import { hostname } from "node:os";
 import { types } from "node:util";
-import { toFields } from "../client/fields.js";
+import { TASK, toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { Task } from "../client/task.js";
 import { Kept, RunningCode } from "../replay/kept.js";
-import { checkFields, checkOptions } from "../values/rules.js";
+import { OPTIONS, checkOptions } from "../values/options.js";
+import { checkFields } from "../values/rules.js";
 import { word } from "../values/text.js";
 import { toSeconds } from "../values/time.cjs";
 import { TIMEOUT_SECONDS_MAX } from "../values/timeout.js";
@@ -14,13 +15,8 @@ import { Engine } from "./engine.js";
 import { parseAddress } from "./health.js";
 import { chooseQueues, parseQueues } from "./queues.js";
 
-/** @typedef {import("../index.js").HandlerOptions & { versions?: number[], decode?(payload: unknown): unknown }} RouteOptions */
+/** @typedef {import("../index.js").HandlerOptions<any> & { versions?: number[] }} RouteOptions */
 /** @typedef {(kind: string, handler: (payload: any, job: import("../index.js").Job<any>) => unknown, options?: import("../index.js").TaskOptions<any>) => Task} Define */
-
-const WORKFLOW_OPTIONS = [
-  "queue", "decode", "timeoutSeconds", "backoff", "maxAttempts", "bigints", "output",
-  "id", "payloadVersion", "runAt", "delaySeconds", "group", "uniqueKey", "uniqueUntil", "metadata",
-];
 
 export class Worker {
   #client;
@@ -49,8 +45,9 @@ export class Worker {
    * @param {import("../index.js").WorkerOptions} options
    */
   constructor(client, queue, options = {}) {
-    const { concurrency = 1, leaseSeconds = 30, stopSeconds = 25, name, log = console.warn, maxAbandoned, middleware = [], createQueues = false, health, ...unknown } = options;
-    warnOfUnknown(unknown, log);
+    checkOptions("Worker", options, OPTIONS.worker);
+    const { concurrency = 1, leaseSeconds = 30, stopSeconds = 25, name, log = console.warn, maxAbandoned, middleware = [], createQueues = false, health, onFailure } = options;
+    if (onFailure !== undefined) checkHandler("onFailure", onFailure);
     if (!(concurrency >= 1)) throw new RangeError("concurrency must be at least 1");
 
     this.#client = client;
@@ -65,6 +62,7 @@ export class Worker {
       createQueues,
       health: health ? parseAddress(health) : undefined,
       middleware: [...middleware],
+      onFailure,
       routes: [],
     };
   }
@@ -75,7 +73,24 @@ export class Worker {
    * @param {RouteOptions} options
    */
   on(kind, handler, options = {}) {
+    checkOptions(`the handler of ${kind}`, options, OPTIONS.on);
     this.#addRoute(kind, handler, options, false);
+    return this;
+  }
+
+  /**
+   * @param {Task} task
+   * @param {Parameters<Define>[1]} handler
+   * @param {RouteOptions & { workflow?: boolean }} options
+   */
+  handle(task, handler, options = {}) {
+    if (!(task instanceof Task)) throw new TypeError("handle needs a task, such as client.task(kind, { queue })");
+    checkOptions(`the handler of ${task.kind}`, options, OPTIONS.handle);
+
+    const served = this.#queues.map(({ name }) => name);
+    if (!served.includes(task.queue)) throw new RangeError(`the task ${task.kind} uses the queue ${task.queue}, but the worker serves only ${served.join(", ")}`);
+
+    this.#implement(task, handler, options, Boolean(options.workflow));
     return this;
   }
 
@@ -90,7 +105,6 @@ export class Worker {
    * @param {import("../index.js").TaskOptions<any>} options
    */
   workflow(kind, handler, options = {}) {
-    checkOptions(`the workflow ${kind}`, options, WORKFLOW_OPTIONS);
     return this.#define(kind, handler, options, true);
   }
 
@@ -105,14 +119,16 @@ export class Worker {
     else this.#isStopDue = !this.#isStopped;
   };
 
-  /** @param {import("../index.js").RunOptions} [options] */
-  run(options) {
-    return this.#run(options?.queues, false);
+  /** @param {import("../index.js").RunOptions} options */
+  async run(options = {}) {
+    checkOptions("run", options, ["queues"]);
+    return this.#run(options.queues, false);
   }
 
-  /** @param {import("../index.js").RunOptions} [options] */
-  drain(options) {
-    return this.#run(options?.queues || [...new Set([...this.#queues.map(({ name }) => name), ...this.#taskQueues])], true);
+  /** @param {import("../index.js").RunOptions} options */
+  async drain(options = {}) {
+    checkOptions("drain", options, ["queues"]);
+    return this.#run(options.queues || [...new Set([...this.#queues.map(({ name }) => name), ...this.#taskQueues])], true);
   }
 
   /**
@@ -121,10 +137,11 @@ export class Worker {
    * @param {RouteOptions} options
    * @param {boolean} isWorkflow
    */
-  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds: timeout, maxAttempts, backoff, bigints, output = false, ...unknown }, isWorkflow) {
-    const { routes, log } = this.#options;
-    warnOfUnknown(unknown, log);
-    checkHandler(handler);
+  #addRoute(kind, handler, { versions = [1], decode, timeoutSeconds: timeout, maxAttempts, backoff, bigints, output = false, onFailure }, isWorkflow) {
+    const { routes } = this.#options;
+    checkHandler("a handler", handler);
+    if (onFailure !== undefined) checkHandler("onFailure", onFailure);
+    if (onFailure && kind === null) throw new TypeError("a handler of plain messages cannot have onFailure, because the server knows hooks by kind");
 
     const timeoutSeconds = toSeconds("timeoutSeconds", timeout);
     if (timeoutSeconds !== undefined && !(timeoutSeconds > 0 && timeoutSeconds <= TIMEOUT_SECONDS_MAX)) {
@@ -135,7 +152,9 @@ export class Worker {
 
     const kept = { keptResults: this.#keptResults, keptParts: this.#keptParts, runningCode: this.#runningCode };
     const handling = { isWorkflow, output, bigints, ...kept, toHandle: this.#toHandle };
-    routes.push({ kind, handler, versions, decode, timeoutSeconds, maxAttempts, backoff: backoff && toFields(backoff), ...handling });
+    const route = { kind, handler, versions, decode, timeoutSeconds, maxAttempts, backoff: backoffFields(backoff), onFailure, ...handling };
+    routes.push(route);
+    return route;
   }
 
   /**
@@ -144,22 +163,39 @@ export class Worker {
    * @param {import("../index.js").TaskOptions<any>} options
    * @param {boolean} isWorkflow
    */
-  #define(kind, handler, { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, ...defaults }, isWorkflow) {
-    checkHandler(handler);
-    const options = { versions: [defaults.payloadVersion ?? 1], decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, output };
+  #define(kind, handler, options, isWorkflow) {
+    checkOptions(`the ${isWorkflow ? "workflow" : "task"} ${kind}`, options, OPTIONS.task);
+    const { queue = this.#queues[0].name, decode, timeoutSeconds, backoff, bigints, output, onFailure, ...defaults } = options;
+
+    const task = new Task(this.#client, kind, defaults, { queue, output, createsQueue: this.#options.createQueues });
+    this.#implement(task, handler, { decode, timeoutSeconds, maxAttempts: defaults.maxAttempts, backoff, bigints, onFailure }, isWorkflow);
+    this.#taskQueues.add(queue);
+    return task;
+  }
+
+  /**
+   * @param {Task} task
+   * @param {Parameters<Define>[1]} handler
+   * @param {RouteOptions} options
+   * @param {boolean} isWorkflow
+   */
+  #implement(task, handler, options, isWorkflow) {
+    const note = task[TASK];
+    const { versions = [note.payloadVersion], output = note.output } = options;
+    checkHandler("a handler", handler);
+    if (!versions.includes(note.payloadVersion)) throw new RangeError(`versions must include ${note.payloadVersion}, the payload version of the task ${task.kind}`);
+
     /** @type {import("../index.js").Handler<any>} */
     const handle = (job) => handler(job.payload, job);
-
-    this.#addRoute(kind, handle, options, isWorkflow);
-    this.#taskQueues.add(queue);
+    const { decode, timeoutSeconds, backoff, onFailure } = this.#addRoute(task.kind, handle, { ...options, versions, output }, isWorkflow);
 
     /** @type {import("../index.js").Handler<any>} */
     const rehearse = async (job) => {
-      Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? toSeconds("timeoutSeconds", timeoutSeconds) ?? null });
+      Object.assign(job, { timeoutSeconds: job.timeoutSeconds ?? timeoutSeconds ?? null });
       return handle(decode ? Object.assign(job, { payload: await decode(job.payload) }) : job);
     };
-    const handling = { isWorkflow, output, backoff: backoff && toFields(backoff), toHandle: this.#toHandle };
-    return new Task(this.#client, queue, kind, defaults, { createsQueue: this.#options.createQueues, rehearse: Object.assign(rehearse, { handling }) });
+    note.rehearse = Object.assign(rehearse, { handling: { isWorkflow, output, backoff, toHandle: this.#toHandle } });
+    note.hasHook ||= Boolean(onFailure ?? this.#options.onFailure);
   }
 
   /**
@@ -183,11 +219,14 @@ export class Worker {
 }
 
 /**
- * Rejects a generator function. Calling a generator does not run its body, so jobs would succeed with nothing done.
+ * Rejects a value that is no function, or a generator function. Calling a generator does not run its body, so jobs would succeed with
+ * nothing done.
+ * @param {string} what
  * @param {unknown} handler
  */
-function checkHandler(handler) {
-  if (types.isGeneratorFunction(handler)) throw new TypeError("a handler cannot be a generator (try: a plain or async function)");
+function checkHandler(what, handler) {
+  if (typeof handler !== "function") throw new TypeError(`${what} must be a function, got ${typeof handler}`);
+  if (types.isGeneratorFunction(handler)) throw new TypeError(`${what} cannot be a generator (try: a plain or async function)`);
 }
 
 /**
@@ -205,10 +244,11 @@ function checkVersions(kind, versions, routes) {
 }
 
 /**
- * Logs unknown options. They are not errors, because programs may pass their own settings along with the options.
- * @param {object} options
- * @param {(line: string) => void} log
+ * Returns a backoff as the server takes it, or throws if the server would reject it.
+ * @param {import("../index.js").Backoff | undefined} backoff
  */
-function warnOfUnknown(options, log) {
-  for (const name of Object.keys(options)) log(`the option ${name} is not known, and is ignored`);
+function backoffFields(backoff) {
+  const fields = toFields({ backoff });
+  checkFields(fields, "", "a handler");
+  return fields.backoff ?? undefined;
 }

@@ -64,6 +64,16 @@ fn declarations_hold() -> Result<()> {
 }
 
 #[test]
+fn the_declarations_match_the_library_and_the_server() -> Result<()> {
+    run("surface", &[])
+}
+
+#[test]
+fn groups_hooks_and_queue_control_work() -> Result<()> {
+    run("tenants", &[])
+}
+
+#[test]
 fn bundles_and_commonjs_projects_run() -> Result<()> {
     run("builds", &[])
 }
