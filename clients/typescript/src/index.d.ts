@@ -960,7 +960,7 @@ export type LastFailureFields = Partial<Pick<LastFailure, "code" | "reason" | "m
 /** The error that `onFailure` gets, with the message and the stack of the job's last error. A test can build one. */
 export class LastFailure extends Error {
   constructor(fields?: LastFailureFields);
-  /** The code of the last attempt, such as `timeout` or `TypeError`, or else the reason. */
+  /** After `max_attempts`, the code of the last attempt, such as `timeout` or `TypeError`. Otherwise the reason. */
   code: string;
   /** `max_attempts`, `worker_crashed`, `expired`, `unsupported`, or the code of a permanent error. */
   reason: string;

@@ -178,20 +178,17 @@ export class Run {
   }
 
   async copyPages(op, name) {
-    const marker = `${this.job.id}.${name}.stopped`;
     for (let page = Number(this.job.lastCheckpoint ?? 0); page < op.pages; page++) {
       appendFileSync("pages", `${this.job.id} ${name} ${page}\n`);
       await this.job.checkpoint(String(page + 1));
-      if (page !== op.stop_at || existsSync(marker)) continue;
-
-      writeFileSync(marker, "");
-      throw new Broken("secret-text");
+      if (page === op.stop_at && create(`${this.job.id}.${name}.stopped`)) throw new Broken("secret-text");
     }
   }
 
   finishStep(op, name) {
     const runs = () => readFileSync("steps", "utf8").split("\n").filter((line) => line.startsWith(`${this.job.id} ${name} `)).length;
     if ((op.fail && !existsSync("open")) || (op.errors && runs() <= op.errors)) throw new Broken("secret-text");
+    if (op.snooze_group !== undefined && create(`${this.job.id}.${name}.snoozed`)) throw new Snooze(op.snooze_group, { group: true });
     if (op.decline) throw new Declined({ reason: "no funds" });
     if (op.repeat) return op.value.repeat(op.repeat);
     return op.type ? SAMPLES[op.type] : op.value;
@@ -211,14 +208,12 @@ export class Run {
     }
   }
 
-  follow({ follow, again, id }) {
-    this.job.followUp({ kind: this.job.kind, payload: follow ? { ops: follow } : this.job.payload, id: again ? this.job.id : id });
+  follow({ follow, again, id, group }) {
+    this.job.followUp({ kind: this.job.kind, payload: follow ? { ops: follow } : this.job.payload, id: again ? this.job.id : id, ...given({ group }) });
   }
 
   freezes(op, name, place) {
-    const marker = `${this.job.id}.${name}.crashed`;
-    if (op.crash !== place || existsSync(marker)) return false;
-    writeFileSync(marker, "");
+    if (op.crash !== place || !create(`${this.job.id}.${name}.crashed`)) return false;
     appendFileSync(`${this.worker}.frozen`, `${this.job.id}\n`);
     this.isFrozen = true;
     return true;
@@ -227,6 +222,13 @@ export class Run {
 
 export async function waitFor({ signal }, condition) {
   while (!condition()) await sleep(POLL_MILLIS, undefined, { signal });
+}
+
+/** Creates a file, and returns whether it is new. */
+export function create(file) {
+  if (existsSync(file)) return false;
+  writeFileSync(file, "");
+  return true;
 }
 
 async function limit(work) {

@@ -1,8 +1,6 @@
 // One HTTP request and its response. node:http takes a third of the CPU time of `fetch`, so `fetch` is only used if the
 // program may have configured it.
 
-import http from "node:http";
-import https from "node:https";
 import { clearTimeout, setTimeout } from "node:timers";
 
 /** @typedef {{ method: string, headers: Record<string, string>, body?: string, timeoutMillis: number, signal?: AbortSignal }} Request */
@@ -16,7 +14,8 @@ const ORIGINAL_FETCH = globalThis.fetch;
 // Idle connections are closed sooner than most proxies would close them, so that a request rarely uses a closing
 // connection.
 const POOL = { keepAlive: true, timeout: 4000 };
-const agents = { http: new http.Agent(POOL), https: new https.Agent(POOL) };
+/** @type {Partial<Record<"http" | "https", import("node:http").Agent>>} */
+const agents = {};
 
 /**
  * @param {URL} url
@@ -32,7 +31,10 @@ export function exchange(url, request) {
 
 /** @type {typeof exchange} */
 function byNodeHttp(url, { method, headers, body, timeoutMillis, signal }) {
-  const [module, agent] = url.protocol === "https:" ? [https, agents.https] : [http, agents.http];
+  // An `import` of node:http also loads the implementation of `fetch`, which takes 15 MB on each thread.
+  const scheme = url.protocol === "https:" ? "https" : "http";
+  const module = process.getBuiltinModule(scheme);
+  const agent = (agents[scheme] ??= new module.Agent(POOL));
   if (body !== undefined) headers["content-length"] = String(Buffer.byteLength(body));
 
   return new Promise((resolve, reject) => {

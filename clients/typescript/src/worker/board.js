@@ -12,6 +12,7 @@ export const ROWS = 2 ** 16;
 const [RUNNING, EXITING, PULSE, PROCESS_CELLS] = [0, 1, 2, 3];
 const [STOPPING, BREAKER_OPEN, WORKER_CELLS] = [0, 1, 2];
 const [DEADLINE, EXTENSION, STARTED, ROW_CELLS] = [0, 1, 2, 3];
+const BOARD_CELLS = WORKER_CELLS + ROWS * ROW_CELLS;
 const WORKERS_MAX = 2 ** 31 / ROWS - 1;
 
 /** @type {Int32Array | undefined} Shared by all workers of a process, because they share one event loop. */
@@ -24,6 +25,13 @@ export function sharedClock() {
   return seconds * 1e3 + nanos / 1e6;
 }
 
+/**
+ * Returns shared memory of which only the used pages count towards the process. V8 maps a growable buffer, whereas it may have to clear
+ * all of an ordinary one.
+ * @param {number} bytes
+ */
+export const reserveShared = (bytes) => new SharedArrayBuffer(bytes, { maxByteLength: bytes });
+
 /** Shows the lease thread that the event loop is not blocked. */
 export function advancePulse() {
   if (processCells) Atomics.add(processCells, PULSE, 1);
@@ -34,7 +42,7 @@ export class Board {
   constructor(memory) {
     this.memory = memory ?? {
       process: (processCells ??= new Int32Array(new SharedArrayBuffer(4 * PROCESS_CELLS))),
-      worker: new Uint32Array(new SharedArrayBuffer(4 * (WORKER_CELLS + ROWS * ROW_CELLS))),
+      worker: new Uint32Array(reserveShared(4 * BOARD_CELLS), 0, BOARD_CELLS),
       firstRow: (1 + (workers++ % WORKERS_MAX)) * ROWS,
     };
   }

@@ -33,6 +33,7 @@ export function hookRoute(claim, route, defaultHook) {
 
   const hook = route?.onFailure ?? defaultHook;
   const reason = error?.code;
-  const failure = new LastFailure({ code: error_code ?? reason, reason, message: error?.message, errorType: error?.error_type, stack: error?.stack, step: failed_step });
+  const code = (reason === "max_attempts" && error_code) || reason;
+  const failure = new LastFailure({ code, reason, message: error?.message, errorType: error?.error_type, stack: error?.stack, step: failed_step });
   return { kind, versions: [], handler: (job) => hook?.(job, failure), decode: hook && route?.decode, bigints: route?.bigints, backoff: route?.backoff, isHook: true };
 }

@@ -2,7 +2,6 @@
 // loop.
 
 import { once } from "node:events";
-import { createServer } from "node:http";
 
 /** @typedef {{ host: string, port: number }} Address */
 /** @typedef {{ stuck: boolean, stopping: boolean, server_unreachable: boolean, breaker_open: boolean }} Faults */
@@ -22,7 +21,8 @@ export function parseAddress(text) {
  * @param {() => Faults} faults
  */
 export async function serveHealth({ host, port }, faults) {
-  const server = createServer(({ url = "" }, response) => {
+  // Not imported, for the reason in client/transport.js.
+  const server = process.getBuiltinModule("node:http").createServer(({ url = "" }, response) => {
     const [code, status, reasons] = answer(url.split("?")[0], faults());
     response.writeHead(code, { "content-type": "application/json", connection: "close" }).end(JSON.stringify({ status, reasons }));
   });

@@ -101,6 +101,10 @@ export class Leases {
     });
   }
 
+  get isIdle() {
+    return this.#held.size === 0;
+  }
+
   takeSteps() {
     for (const step of this.#mailbox.takeAll()) this.#take(step).catch(this.#crash);
   }

@@ -2,6 +2,8 @@
 // report can be stored before the next handler starts, and a round of jobs still takes only one message and one
 // request.
 
+import { reserveShared } from "./board.js";
+
 /** @typedef {{ ticket: number, queue: string, id: string, lease: string, step: string, body: string }} Step */
 
 const BYTES = 256 * 1024;
@@ -13,10 +15,10 @@ export class Mailbox {
   #length;
   #text;
 
-  constructor(memory = new SharedArrayBuffer(BYTES)) {
+  constructor(memory = reserveShared(BYTES)) {
     this.memory = memory;
     this.#length = new Int32Array(memory, 0, 1);
-    this.#text = Buffer.from(memory, this.#length.byteLength);
+    this.#text = Buffer.from(memory, this.#length.byteLength, BYTES - this.#length.byteLength);
   }
 
   /**

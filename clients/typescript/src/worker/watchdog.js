@@ -12,7 +12,7 @@ import { PULSE_MILLIS, TIMED_OUT, UNKNOWN, sharedClock } from "./board.js";
 import { exitProcess } from "./process.js";
 
 /** @typedef {import("./lease.js").Held} Held */
-/** @typedef {{ lastClaim: Promise<void>, takeSteps(): void, unfinished(): Held[], giveBack(job: Held): unknown }} Leases */
+/** @typedef {{ lastClaim: Promise<void>, isIdle: boolean, takeSteps(): void, unfinished(): Held[], giveBack(job: Held): unknown }} Leases */
 
 /** Maximum blocked time counted per check. A longer gap means that the whole process was suspended, not that the event loop was blocked. */
 const STEP_MILLIS_MAX = 500;
@@ -120,6 +120,9 @@ class Watch {
    */
   check(now, running, blockedMillis) {
     this.#stopAt = this.board.isStopping ? Math.min(this.#stopAt, now + this.#setup.stopSeconds * 1000) : Infinity;
+
+    if (blockedMillis === 0) this.#overdueMillis = 0;
+    if (blockedMillis === 0 && this.#leases.isIdle) return undefined;
 
     if (blockedMillis > 0) this.#leases.takeSteps();
     const jobs = this.#leases.unfinished();

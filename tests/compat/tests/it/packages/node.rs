@@ -215,9 +215,11 @@ fn the_node_pages_work_as_written() -> Result<()> {
     project.follow(README, &["Install", "Test your code"], &["pass 1"])?;
     project.follow_with_server(
         README,
-        &["Run jobs", "Middleware", "One effect"],
+        &["Run jobs", "Submit", "Middleware", "One effect"],
         &[
             "the sum is 5",
+            "invoice is queued",
+            "no invoice for acme: no_address",
             r#"{"job":"mail/welcome-7","attempt":1,"request":"r-42","outcome":"failed"}"#,
             "reported mail/welcome-7: no such mailbox",
             "the job was quarantined",
