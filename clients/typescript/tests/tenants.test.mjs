@@ -290,6 +290,23 @@ describe("onFailure", { concurrency: true }, () => {
     assert.doesNotMatch(lines.join(), /SECRET/);
   });
 
+  test("is not stopped by the cancel whose undo has failed", async (t) => {
+    const { worker } = await setUp(t);
+    const seen = [];
+    // Waits for the progress, and so for a heartbeat's response.
+    const onFailure = async (job, error) => {
+      job.progress({ done: 1 });
+      await until(async () => (await client.job(job.queue, job.id)).progress);
+      seen.push([error.reason, job.signal.aborted]);
+    };
+    const job = await worker.workflow("k", (_, { steps }) => steps.run("book", () => {}, { undo: reject }).then(() => steps.sleep("rest", 600)), { onFailure }).submit();
+    await worker.drain();
+    await job.cancel();
+    await worker.drain();
+
+    assert.deepEqual(seen, [["undo_failed", false]]);
+  });
+
   test("is announced by the submission of a job that can expire", async (t) => {
     const proxy = await behindProxy();
     const { queue, worker } = await setUp(t, { client: proxy.client });

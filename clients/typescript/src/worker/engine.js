@@ -320,8 +320,8 @@ export class Engine {
    * @param {string} reason
    */
   #stopJob(execution, reason) {
-    // A cancelled workflow must still start, to run its undos.
-    if (reason === "cancelled" && execution.attempt.isWorkflow) return execution.attempt.stop(reason);
+    // A cancelled workflow must still start, to run its undos, and a hook may be due because one of those has failed.
+    if (reason === "cancelled" && (execution.attempt.isWorkflow || execution.isHook)) return execution.attempt.stop(reason);
 
     const isGivenBack = reason === "given_back";
     if (isGivenBack) this.#claimMax = 1;

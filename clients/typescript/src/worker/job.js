@@ -215,6 +215,9 @@ export class Attempt {
 
   /** @param {string} reason */
   stop(reason) {
+    // A hook whose job has failed after a cancel, as in an undo, must not be stopped by that same cancel.
+    if (reason === "cancelled" && this.handling.isHook && (this.claim.cancel || this.claim.cancelling)) return;
+
     if (reason === "cancelled" && this.#replay) {
       this.isCancelled = true;
       return this.#replay.run.noteCancel();
