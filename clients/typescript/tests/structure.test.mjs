@@ -5,7 +5,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 
-const FOLDERS = ["values", "client", "replay", "worker", "integrations"];
+const FOLDERS = ["values", "client", "replay", "leases", "worker", "integrations"];
 /** In a type, these paths mean the declarations beside the entry points, which import nothing. */
 const DECLARATIONS = /import\("\.\.\/(index\.js|testing\/index\.cjs)"\)/g;
 const IMPORT = /(?:from |import |import\(|require\()"(\.[^"]+)"/g;

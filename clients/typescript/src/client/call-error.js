@@ -32,3 +32,13 @@ export function noAnswer(url, error) {
   if (/CERT|UNABLE_TO_VERIFY/.test(cause.code)) return new HoldfastError(0, "untrusted_certificate", `${cause.message} (try: set NODE_EXTRA_CA_CERTS)`);
   return new HoldfastError(0, "no_answer", `${url.host}: ${cause.message || cause.code} (try: check that the server is running)`);
 }
+
+/**
+ * Returns the top-level field that is invalid or too large, by parsing the message: batch entries have only a code and a message. The
+ * pattern is anchored at the start, because the rest of a message may quote names and values.
+ * @param {{ code: string, message: string }} error
+ */
+export function refusedField({ code, message }) {
+  if (!["invalid", "too_large"].includes(code)) return undefined;
+  return /^(\w+) (?:has|must be) /.exec(message)?.[1];
+}

@@ -2,7 +2,7 @@
 // that it delays.
 
 import * as v8 from "node:v8";
-import { UNKNOWN } from "./board.js";
+import { UNKNOWN } from "../leases/board.js";
 
 /** @typedef {{ row: number }} Owner */
 
@@ -10,14 +10,14 @@ const OWNER = Symbol("holdfast.job");
 
 /** @type {Owner | undefined} */
 let current;
-/** @type {Set<import("./board.js").Board>} The boards of the workers that need the hooks. */
+/** @type {Set<import("../leases/board.js").Board>} The boards of the workers that need the hooks. */
 const followers = new Set();
 /** @type {Function | undefined} */
 let removeHooks;
 
 /**
  * @template T
- * @param {import("./board.js").Board} board
+ * @param {import("../leases/board.js").Board} board
  * @param {Owner} owner
  * @param {() => T} work
  */
@@ -34,7 +34,7 @@ export function runAs(board, owner, work) {
 /**
  * Installs promise hooks that also attribute the code after an `await`. The hooks slightly slow down every promise in the process, so they
  * are only used for timeouts.
- * @param {import("./board.js").Board} board
+ * @param {import("../leases/board.js").Board} board
  */
 export function followPromises(board) {
   followers.add(board);
@@ -45,7 +45,7 @@ export function followPromises(board) {
   });
 }
 
-/** @param {import("./board.js").Board} board */
+/** @param {import("../leases/board.js").Board} board */
 export function unfollowPromises(board) {
   if (!followers.delete(board) || followers.size > 0) return;
   removeHooks?.();
@@ -54,7 +54,7 @@ export function unfollowPromises(board) {
 }
 
 /**
- * @param {import("./board.js").Board} board
+ * @param {import("../leases/board.js").Board} board
  * @param {Owner | undefined} owner
  */
 function enter(board, owner) {

@@ -4,22 +4,22 @@
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { HoldfastError, backoff } from "../client/http.js";
 import { settingsOf } from "../client/settings.js";
+import { ROWS, sharedClock } from "../leases/board.js";
+import { isListening, listenForSignals } from "../leases/process.js";
+import { LeaseThread } from "../leases/thread.js";
 import { outsideScope } from "../values/scope.js";
 import { followPromises, unfollowPromises } from "./attribution.js";
-import { ROWS, sharedClock } from "./board.js";
 import { Execution } from "./execution.js";
 import { hookRoute, hookedKinds } from "./failure-hook.js";
 import { Attempt } from "./job.js";
 import { SUSPENDED, failure, replacement, unrun } from "./outcome.js";
-import { isListening, listenForSignals } from "./process.js";
 import { Slots } from "./slots.js";
-import { LeaseThread } from "./thread.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
 /**
  * @typedef {Required<Omit<import("../index.js").WorkerOptions, "health" | "leaseSeconds" | "stopSeconds" | "onFailure">>
  *   & Pick<import("../index.js").WorkerOptions, "onFailure">
- *   & { leaseSeconds: number, stopSeconds: number, health?: import("./health.js").Address, routes: import("./execution.js").Route[] }} Options
+ *   & { leaseSeconds: number, stopSeconds: number, health?: import("../leases/health.js").Address, routes: import("./execution.js").Route[] }} Options
  */
 
 /** The oldest server that the worker supports. */
@@ -69,7 +69,7 @@ export class Engine {
 
   /**
    * @param {import("../client/client.js").Client} client
-   * @param {import("./queues.js").Queues} queues
+   * @param {import("../leases/queues.js").Queues} queues
    * @param {Options} options
    * @param {boolean} drains Whether to stop when no job is ready.
    */
@@ -231,7 +231,7 @@ export class Engine {
   }
 
   /**
-   * @param {import("./messages.js").Claimed} claimed
+   * @param {import("../leases/messages.js").Claimed} claimed
    * @param {import("./execution.js").Host} host
    */
   #accept({ jobs, asked, arrived, error }, host) {

@@ -4,6 +4,7 @@ import { clearTimeout, setTimeout } from "node:timers";
 import { setImmediate } from "node:timers/promises";
 import { through } from "../client/middleware.js";
 import { traceAttempt } from "../client/tracing.js";
+import { TIMED_OUT, UNKNOWN } from "../leases/board.js";
 import { runningAttempts } from "../replay/patience.js";
 import { Stopped } from "../values/errors.js";
 import { findBigint, findLoss, withBigints } from "../values/json.js";
@@ -11,7 +12,6 @@ import { isName } from "../values/rules.js";
 import { describeError, framesOf } from "../values/stack.js";
 import { TIMEOUT_SECONDS_MAX, TIMER_MILLIS_MAX, startMillisMax } from "../values/timeout.js";
 import { runAs } from "./attribution.js";
-import { TIMED_OUT, UNKNOWN } from "./board.js";
 import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessage, undecodable } from "./outcome.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
@@ -35,7 +35,7 @@ import { SUSPENDED, causedBy, failure, requested, snooze, success, timeoutMessag
 /**
  * The parts of the worker that an execution uses.
  * @typedef {object} Host
- * @property {import("./thread.js").LeaseThread} link
+ * @property {import("../leases/thread.js").LeaseThread} link
  * @property {import("../index.js").AttemptMiddleware[]} middleware
  * @property {(line: string) => void} log
  * @property {(execution: Execution, ended: Promise<Outcome | undefined>) => void} abandon Takes over a handler that outlives its attempt.

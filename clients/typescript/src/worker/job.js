@@ -9,8 +9,8 @@ import { Replay } from "../replay/replay.js";
 import { unwinding } from "../replay/unwinding.js";
 import { Permanent, Stopped, Suspended, Unsupported } from "../values/errors.js";
 import { checkPayload } from "../values/json.js";
-import { toOutput } from "../values/output.js";
 import { OPTIONS, checkOptions } from "../values/options.js";
+import { toOutput } from "../values/output.js";
 import { currentScope } from "../values/scope.js";
 import { cut } from "../values/text.js";
 

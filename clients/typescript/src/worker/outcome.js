@@ -1,6 +1,7 @@
 // Chooses the outcome to report to the server when an attempt has ended.
 
-import { refusedField } from "../client/refused-field.js";
+import { refusedField } from "../client/call-error.js";
+import { unrunFields } from "../leases/lease.js";
 import { delaySeconds, readDelay } from "../values/backoff.js";
 import { Permanent, RetryAfter, Snooze, Unsupported } from "../values/errors.js";
 import { messageOf } from "../values/stack.js";
@@ -12,8 +13,6 @@ import { word } from "../values/text.js";
 export const SUSPENDED = { step: "wait", fields: {} };
 
 const STEP_NAMES_MAX = 5;
-/** The feature level from which a snooze has `ran`. A job must also get back to a server that is too old for the worker. */
-const UNRUN_LEVEL = 27;
 
 /**
  * @param {import("./job.js").Attempt} attempt
@@ -72,12 +71,12 @@ export function failure(failureClass, code, error, fields) {
 export const snooze = (seconds) => ({ step: "snooze", fields: { seconds } });
 
 /**
- * Returns the snooze of a job whose handler was not called, so that the delivery does not count against the queue's rates.
+ * Returns the snooze of a job whose handler was not called.
  * @param {number} seconds
- * @param {number} featureLevel
+ * @param {number | undefined} featureLevel
  * @returns {Outcome}
  */
-export const unrun = (seconds, featureLevel = 0) => ({ step: "snooze", fields: { seconds, ran: featureLevel >= UNRUN_LEVEL ? false : undefined } });
+export const unrun = (seconds, featureLevel) => ({ step: "snooze", fields: unrunFields(seconds, featureLevel) });
 
 /**
  * Returns the outcome that a handler requested by throwing one of the library's errors.

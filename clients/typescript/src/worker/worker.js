@@ -5,6 +5,8 @@ import { types } from "node:util";
 import { TASK, toFields } from "../client/fields.js";
 import { handleOf } from "../client/handle.js";
 import { Task } from "../client/task.js";
+import { parseAddress } from "../leases/health.js";
+import { chooseQueues, parseQueues } from "../leases/queues.js";
 import { Kept, RunningCode } from "../replay/kept.js";
 import { OPTIONS, checkOptions } from "../values/options.js";
 import { checkFields } from "../values/rules.js";
@@ -12,8 +14,6 @@ import { word } from "../values/text.js";
 import { toSeconds } from "../values/time.cjs";
 import { TIMEOUT_SECONDS_MAX } from "../values/timeout.js";
 import { Engine } from "./engine.js";
-import { parseAddress } from "./health.js";
-import { chooseQueues, parseQueues } from "./queues.js";
 
 /** @typedef {import("../index.js").HandlerOptions<any> & { versions?: number[] }} RouteOptions */
 /** @typedef {(kind: string, handler: (payload: any, job: import("../index.js").Job<any>) => unknown, options?: import("../index.js").TaskOptions<any>) => Task} Define */

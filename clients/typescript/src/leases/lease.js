@@ -31,6 +31,15 @@ import { HoldfastError } from "../client/http.js";
 /** Delay before the first heartbeat, which confirms to the server that the claim arrived. A job that ends sooner confirms with its report. */
 const CONFIRM_MILLIS = 25;
 const NOTE_INTERVAL_MILLIS = 500;
+/** The feature level from which a snooze has `ran`. A cluster stays below it during a rolling upgrade. */
+const UNRUN_LEVEL = 27;
+
+/**
+ * Returns the fields of a snooze for a job whose handler was not called, so that the delivery does not count against the queue's rates.
+ * @param {number} seconds
+ * @param {number} featureLevel
+ */
+export const unrunFields = (seconds, featureLevel = 0) => ({ seconds, ran: featureLevel >= UNRUN_LEVEL ? false : undefined });
 
 export class Lease {
   isReleased = false;

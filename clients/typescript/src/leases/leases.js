@@ -6,9 +6,8 @@ import { HoldfastError, logRenewals, pack, pathOf, queryOf, retry, send } from "
 import { Board, sharedClock } from "./board.js";
 import { Checks } from "./checks.js";
 import { serveHealth } from "./health.js";
-import { Lease } from "./lease.js";
+import { Lease, unrunFields } from "./lease.js";
 import { Mailbox } from "./mailbox.js";
-import { unrun } from "./outcome.js";
 import { watchSignals } from "./process.js";
 import { drawOrder } from "./queues.js";
 import { Reporter } from "./reporter.js";
@@ -121,7 +120,7 @@ export class Leases {
     if (job.givenBack || job.lease.isReleased) return job.givenBack;
     if (job.waiting) return job.waiting;
 
-    const fields = this.#board.hasStarted(job.row) ? { seconds: 0 } : unrun(0, job.featureLevel).fields;
+    const fields = this.#board.hasStarted(job.row) ? { seconds: 0 } : unrunFields(0, job.featureLevel);
     const snooze = () => this.#stepReporters[job.queue].send(job.id, "snooze", JSON.stringify({ lease: job.token, ...fields }));
     this.#message().stops.push([job.token, "given_back"]);
     job.lease.release();
