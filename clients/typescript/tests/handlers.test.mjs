@@ -109,7 +109,7 @@ describe("a handler", { concurrency: true }, () => {
 
     for (const [job, seconds] of jobs) {
       const { state, timeline, waitingFor } = await job.refresh();
-      const waited = waitingFor ? (Date.parse(waitingFor.until) - Date.parse(waitingFor.since)) / 1000 : timeline.at(-1).seconds;
+      const waited = waitingFor ? (Date.parse(waitingFor.until) - Date.now()) / 1000 : timeline.at(-1).seconds;
       assert.equal(state, "waiting");
       assert.ok(waited <= seconds + 1 && waited > seconds - LIMIT, `${job.kind} waits ${waited} s instead of ${seconds} s`);
     }

@@ -91,12 +91,15 @@ describe("each declared option has an effect", { concurrency: true }, () => {
     metadata: { user: 9 }, backoff: { firstSeconds: 1, factor: 3, maxSeconds: 50, jitter: 0 }, runAt: new Date(Date.now() + 3600_000), delaySeconds: 3600,
   };
 
+  /** Pairs of option sets that a call cannot have together. */
+  const EXCLUSIVE = [[["runAt"], ["delaySeconds"]], [["cron"], ["everySeconds"]], [["acceptPath"], ["payload", "payloadVersion", "group", "fresh", "keepSteps"]]];
+
   /** Makes a call with all its options, and checks that `send` returns each among the fields that the server accepted. */
   async function assertSent(label, names, values, send) {
     assertSameNames(Object.keys(pick(values, names)), names, label);
-    const exclusive = [["runAt", "cron"], ["delaySeconds", "everySeconds"]].filter((some) => some.some((name) => names.includes(name)));
+    const exclusive = EXCLUSIVE.find(([[name]]) => names.includes(name)) ?? [[]];
 
-    for (const omitted of exclusive.length > 0 ? exclusive : [[]]) {
+    for (const omitted of exclusive) {
       const given = without(names, ...omitted);
       const fields = await send(pick(values, given));
       assert.deepEqual(given.filter((name) => (fields[snakeCase(name)] ?? null) === null), [], `${label} has dropped options`);
@@ -168,12 +171,17 @@ describe("each declared option has an effect", { concurrency: true }, () => {
     const timing = { cron: "@daily", everySeconds: 3600, timezone: "UTC", missed: "none", overlap: "skip", paused: true };
     const filters = { state: "queued", kind: "k", code: "no", group: "a!'()*~", payloadVersion: 0, prefix: "p" };
     const ofJob = (call) => async (own, queue, options) => call(own, await (await own.submit(queue, { kind: "k" })).cancel(), options);
+    const quarantined = async (queue) => {
+      const worker = new Worker(client, queue, { log() {} });
+      const { id } = await worker.task("k", () => Promise.reject(new Permanent("no"))).submit();
+      return worker.drain().then(() => id);
+    };
     const calls = {
       schedule: [{ ...JOB, ...timing }, (own, queue, options) => own.setSchedule(queue, "s", options)],
       limits: [{ concurrency: 2, concurrencyPerGroup: 1, rate, ratePerGroup: rate, quarantineSeconds: 60 }, (own, queue, options) => own.setLimits(queue, options)],
       get: [{ payload: true, output: true, plain: true, wait: 1 }, ofJob((own, { queue, id }, options) => own.get(queue, id, options))],
       parts: [{ type: "step", prefix: "p", output: true }, ofJob((own, { queue, id }, options) => own.parts(queue, id, options))],
-      replay: [{ ...JOB, fresh: false, keepSteps: true, acceptPath: true }, ofJob((own, { queue, id }, options) => own.replay(queue, id, options))],
+      replay: [{ ...JOB, fresh: false, keepSteps: true, acceptPath: true }, (own, queue, options) => quarantined(queue).then((id) => own.replay(queue, id, options))],
       list: [{ ...filters, limit: 5 }, (own, queue, options) => Array.fromAsync(own.jobs(queue, options))],
       bulkAction: [{ ...filters, all: true }, (own, queue, options) => own.cancelJobs(queue, options)],
       bulkReplay: [{ ...filters, rate: 5, canary: 1, max: 9 }, (own, queue, options) => own.replayJobs(queue, options)],
@@ -199,7 +207,7 @@ describe("each declared option has an effect", { concurrency: true }, () => {
       const seen = {};
       const probes = {
         timeoutSeconds: [77, () => seen.job.timeoutSeconds === 77],
-        backoff: [{ firstSeconds: 0 }, () => events(bad, "retry_scheduled")[0].seconds === 0],
+        backoff: [{ firstSeconds: 0 }, () => events(bad, "failed").length === 2],
         maxAttempts: [2, () => bad.state === "quarantined" && bad.attempt === 2],
         bigints: [true, () => seen.job.payload.decoded === 2n ** 64n + 1n],
         decode: [(decoded) => ({ decoded }), () => "decoded" in seen.job.payload],
