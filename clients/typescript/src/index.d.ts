@@ -149,6 +149,8 @@ export interface JobRecord {
   group?: string | null;
   attempt: number;
   max_attempts: number;
+  /** Whether the submission set `max_attempts`, so that a handler's limit does not apply. */
+  own_max_attempts?: boolean;
   created: string | null;
   run_at: string | null;
   expires_seconds?: number;
@@ -743,7 +745,7 @@ export interface Job<Payload = unknown> {
   readonly maxAttempts: number | null;
   /** The time of the submission. Null for a plain message. */
   readonly created: Date | null;
-  /** The time at which a delayed job was first due. Null for a job that was due at once. */
+  /** The `runAt` of the submission, if it had one. */
   readonly runAt: Date | null;
   /** The time after which no attempt starts. Null for a job without `expiresSeconds`. */
   readonly expiresAt: Date | null;

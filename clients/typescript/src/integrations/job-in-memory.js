@@ -33,7 +33,7 @@ function timesOf({ run_at, delay_seconds = 0, expires_seconds }) {
   const now = Date.now();
   const due = run_at ? new Date(run_at).getTime() : now + delay_seconds * 1000;
   const toText = (/** @type {number} */ millis) => new Date(millis).toISOString();
-  return { created: toText(now), run_at: toText(due), expires_at: expires_seconds ? toText(Math.max(due, now) + expires_seconds * 1000) : null };
+  return { created: toText(now), run_at: run_at ? toText(due) : null, expires_at: expires_seconds ? toText(Math.max(due, now) + expires_seconds * 1000) : null };
 }
 
 /** @implements {Link} */
