@@ -14,6 +14,7 @@ import { HoldfastError } from "../client/http.js";
  * @property {number | null | undefined} timeoutSeconds The job's own timeout.
  * @property {number} waitedMillis Total time for which other jobs have blocked the event loop since this job started.
  * @property {boolean} isFinished Whether the main thread has reported the job's end.
+ * @property {number | undefined} featureLevel The level of the server that delivered the job.
  * @property {Promise<unknown> | undefined} givenBack
  * @property {Promise<unknown> | undefined} waiting A pending wait request, whose response decides whether the lease ends.
  * @property {boolean} isSuspended Whether a wait has ended the lease.
@@ -30,6 +31,15 @@ import { HoldfastError } from "../client/http.js";
 /** Delay before the first heartbeat, which confirms to the server that the claim arrived. A job that ends sooner confirms with its report. */
 const CONFIRM_MILLIS = 25;
 const NOTE_INTERVAL_MILLIS = 500;
+/** The feature level from which a snooze has `ran`. A cluster stays below it during a rolling upgrade. */
+const UNRUN_LEVEL = 27;
+
+/**
+ * Returns the fields of a snooze for a job whose handler was not called, so that the delivery does not count against the queue's rates.
+ * @param {number} seconds
+ * @param {number} featureLevel
+ */
+export const unrunFields = (seconds, featureLevel = 0) => ({ seconds, ran: featureLevel >= UNRUN_LEVEL ? false : undefined });
 
 export class Lease {
   isReleased = false;
