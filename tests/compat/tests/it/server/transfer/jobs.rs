@@ -253,7 +253,8 @@ fn a_published_job_arrives_without_its_envelope() -> Result<()> {
     let site = Site::new()?;
     site.operator.run("topic create events")?;
     site.operator.run("sub create events from")?;
-    site.operator.run("topic publish events 42 --attr Holdfast.JobId=a")?;
+    site.operator
+        .run("topic publish events 42 --attr Holdfast.JobId=a")?;
 
     site.operator.run("export from --to published")?;
     site.operator.run("import published to")?;
