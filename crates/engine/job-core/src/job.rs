@@ -35,8 +35,8 @@ use crate::{
     Backoff, CANCELLED, Checkpoint, ErrorDetail, Extras, Failure, FailureClass, NewJob, SAFE_DEFAULTS_LEVEL,
     Spec, UniqueKey, UniqueUntil, Word, legacy,
 };
-pub use last_failure::{Failing, Hooks};
-pub use lifetime::{EXPIRED, Expiry};
+pub use last_failure::Hooks;
+pub use lifetime::EXPIRED;
 pub use parts::{PartState, Record};
 pub use setback::LEASE_EXPIRED;
 pub(crate) use setback::Setback;

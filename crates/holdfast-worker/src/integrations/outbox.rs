@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use types::{QueueName, WallTime};
 
 pub use super::outbox_call::Call;
+pub use super::outbox_insert::EnqueueError;
 use super::outbox_insert::Insert;
 use crate::client::trace;
 use crate::values::error::Error;
@@ -18,18 +19,6 @@ use crate::values::new_job::{NewJob, without_nulls};
 const INSERT: &str =
     "insert into holdfast_outbox (queue, job_id, kind, payload, order_key, payload_version, run_at";
 const INSERT_CALL: &str = "insert into holdfast_outbox (queue, job_id, kind, payload)";
-
-/// The reason that a job or a call was not added to the outbox.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum EnqueueError<E> {
-    /// The job or call is not valid, or conflicts with a row of the table.
-    #[error(transparent)]
-    Job(Error),
-    /// The insert failed.
-    #[error(transparent)]
-    Database(E),
-}
 
 /// Adds a job to the outbox in PostgreSQL, without committing. Returns false if the table already has a row with this
 /// queue and id.

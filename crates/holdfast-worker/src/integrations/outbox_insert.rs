@@ -6,9 +6,20 @@
 use client::jobs::Refusal;
 use serde_json::Value;
 
-use super::outbox::EnqueueError;
 use crate::values::error::Error;
 use crate::values::new_job::{NewJob, random_id};
+
+/// The reason that a job or a call was not added to the outbox.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EnqueueError<E> {
+    /// The job or call is not valid, or conflicts with a row of the table.
+    #[error(transparent)]
+    Job(Error),
+    /// The insert failed.
+    #[error(transparent)]
+    Database(E),
+}
 
 /// A query for the kind, version and payload of a row, without its condition.
 const EARLIER: &str = "select kind || ' ' || payload_version || ' ' || payload from holdfast_outbox";

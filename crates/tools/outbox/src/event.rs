@@ -63,7 +63,7 @@ impl fmt::Display for Event {
             } => write!(
                 f,
                 "warning: {queue}/{job_id} was not added, because the quarantined job {holder} holds its unique key \
-                 with unique_until=ended; replay that job, or discard it and publish the row again with `holdfast outbox replay`"
+                 with unique_until=ended; replay that job, or discard it and publish the row again with `holdfast outbox replay --since TIME`"
             ),
             Self::QueueFailed { queue, reason } => {
                 write!(f, "cannot publish to {queue:?}, will retry: {reason}")

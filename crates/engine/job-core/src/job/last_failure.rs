@@ -6,12 +6,11 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use types::Timestamp;
 
 use super::{EXPIRED, EventRefusal, Job, LEASE_EXPIRED, LeaseLoss, Moment, State, Verdict};
 use crate::limits::{CRASHES_MAX, HOOK_KINDS_MAX, HOOK_PASS_SECONDS_MAX, UNSUPPORTED_GRACE_SECONDS};
 use crate::timeline::EventKind;
-use crate::{Failure, FailureClass, SAFE_DEFAULTS_LEVEL, Word};
+use crate::{Failing, Failure, FailureClass, SAFE_DEFAULTS_LEVEL, Word};
 
 /// The kinds of jobs for which a worker has a failure hook.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,17 +61,6 @@ impl Hooks {
             Self::Kinds(kinds) => kinds.len(),
         }
     }
-}
-
-/// The state of a job whose failure hook is due or running.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failing {
-    /// State clock time of the last failure.
-    pub(super) since: Timestamp,
-    /// Whether the job's lifetime is over, so that the job is discarded and not quarantined.
-    is_expired: bool,
-    /// Number of leases that expired during the hook.
-    crashes: u8,
 }
 
 impl Job {

@@ -2,27 +2,14 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 
 use super::{Job, Moment, State, Verdict};
 use crate::timeline::EventKind;
-use crate::{Lineage, NewJob, Spec, UniqueUntil, Word};
+use crate::{Expiry, Lineage, NewJob, Spec, UniqueUntil, Word};
 
 /// The error code of a job that has outlived its lifetime, or the retention of its queue.
 pub const EXPIRED: &str = "expired";
-
-/// The end of a job's lifetime. The lifetime ends by whichever clock gets there first, because the state clock stops
-/// during an outage, and the wall clock can be set back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Expiry {
-    /// The end on the wall clock.
-    pub wall: WallTime,
-    /// The end on the state clock.
-    pub(crate) at: Timestamp,
-    /// Whether the next delivery resumes an attempt that has begun.
-    is_resuming: bool,
-}
 
 impl Expiry {
     fn has_passed(self, now: Moment) -> bool {

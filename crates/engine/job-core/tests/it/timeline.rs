@@ -40,5 +40,5 @@ fn the_stored_numbers_of_events_stay() {
     for (number, kind) in EventKind::ALL.iter().enumerate() {
         assert_eq!(*kind as usize, number, "{}", kind.name());
     }
-    assert_eq!(EventKind::ALL.len(), 25);
+    assert_eq!(EventKind::ALL.len(), 29);
 }

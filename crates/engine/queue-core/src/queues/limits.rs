@@ -7,8 +7,8 @@ use types::Timestamp;
 
 use super::limiter::JobLimits;
 use super::order::{Order, StandardOrder};
-use super::throttles::Throttles;
 use super::worker_state::WorkerState;
+use super::worker_state::throttles::Throttles;
 use crate::Queue;
 use crate::messages::header::{Delivery, Header};
 

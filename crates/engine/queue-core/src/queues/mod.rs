@@ -17,6 +17,5 @@ pub(crate) mod rate_window;
 pub(crate) mod retention_pause;
 pub(crate) mod tags;
 pub(crate) mod task;
-pub(crate) mod throttles;
 pub(crate) mod totals;
 pub(crate) mod worker_state;

@@ -6,7 +6,7 @@ use super::admin_queue::AdminQueue;
 use super::archive::{self, cannot_export, shown};
 use super::arguments::Export;
 use super::draft::Draft;
-use super::jobs::exported::Obstacles;
+use super::exported_job::Obstacles;
 use super::jobs::record::Record;
 use super::outcome::Outcome;
 use super::sender::{Queue, Sender};

@@ -8,7 +8,7 @@ use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
 use super::delayed::DelayedMessages;
 use super::download;
-use super::jobs::exported::Obstacles;
+use super::exported_job::Obstacles;
 use super::jobs::record::Record;
 use super::outcome::Outcome;
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};

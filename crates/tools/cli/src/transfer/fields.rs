@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::exported_job::ExportedJob;
 use super::jobs::JOB_ID;
-use super::jobs::exported::ExportedJob;
 use super::outgoing::OutgoingMessage;
 use crate::connection::member::read_object;
 use crate::connection::sqs_message::SqsAttribute;

@@ -13,6 +13,7 @@ mod delayed;
 mod download;
 mod draft;
 mod export;
+mod exported_job;
 mod fields;
 mod import;
 mod jobs;
@@ -31,7 +32,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 pub(crate) use admin_queue::{AdminQueue, MessageArg, Search};
-pub use jobs::exported::{ExportedJob, JobFacts};
+pub use exported_job::{ExportedJob, JobFacts};
 pub(crate) use pace::rate;
 pub use saved::{SavedMessage, SavedQueue, export_saved};
 
@@ -74,7 +75,7 @@ messages and returns them to the queue. This hides them meanwhile and raises the
 queue. A queue can have at most 120,000 messages in flight. If such an export is killed, its messages reappear within a minute.
 
 A job has its options in the field Job. A workflow with steps and a child cannot be imported: they give exit code 3, and --delete
-leaves them. Carry them with `holdfast backup create` and `holdfast restore --queue`.
+leaves them. Carry them with `holdfast backup create --to DIR` and `holdfast restore --queue`.
 
 --delete leaves messages in flight, and takes delayed messages only with an operator token that may read bodies and delete messages.
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::jobs::exported::ExportedJob;
+use super::exported_job::ExportedJob;
 use crate::connection::sqs_message::{SendEntry, SqsAttribute, SqsMessage};
 
 /// Maximum number of messages in an SQS batch.

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::arguments::Move;
 use super::delayed::{DelayedMessages, Delays};
-use super::jobs::exported::ExportedJob;
+use super::exported_job::ExportedJob;
 use super::jobs::record::{Record, dead_letter_source, job_id};
 use super::jobs::submission::deliver;
 use super::outgoing::{OutgoingMessage, batch_length};

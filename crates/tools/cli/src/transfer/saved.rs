@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
-use super::jobs::exported::{ExportedJob, Obstacles};
+use super::exported_job::{ExportedJob, Obstacles};
 use super::jobs::record::Record;
 use super::outcome::{Outcome, finish};
 use crate::connection::member::read_object;

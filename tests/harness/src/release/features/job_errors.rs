@@ -19,7 +19,7 @@ pub(in crate::release) fn add(site: &mut Site, account: &Account) -> Result<()> 
     site.rest(
         key,
         "PUT /jobs/errors/retried",
-        json!({ "payload": 1, "unique_key": "held" }),
+        json!({ "payload": 1, "unique_key": "held", "unique_until": "ended" }),
     )?;
 
     for code in ["busy", "still_busy"] {

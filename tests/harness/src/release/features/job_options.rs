@@ -128,7 +128,10 @@ pub(in crate::release) fn exercise(site: &mut Site, account: &Account) -> Result
             "PUT /jobs/reports/finished",
             json!({ "kind": "report", "payload": { "a": 2, "b": 1 } }),
         ),
-        ("PUT /jobs/reports/rival", json!({ "unique_key": "snoozed" })),
+        (
+            "PUT /jobs/reports/rival",
+            json!({ "kind": "report", "unique_key": "snoozed" }),
+        ),
         (
             "POST /jobs/reports/progressing/succeed",
             json!({ "lease": account.report_lease, "output": "done" }),

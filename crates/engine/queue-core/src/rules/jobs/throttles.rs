@@ -8,7 +8,7 @@ use std::sync::Arc;
 use types::{QueueId, Slot, Timestamp};
 
 use crate::queues::order::Order;
-use crate::queues::throttles::Throttle;
+use crate::queues::worker_state::throttles::Throttle;
 use crate::{Effect, Partition};
 
 impl Partition {

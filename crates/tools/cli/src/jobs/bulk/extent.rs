@@ -3,7 +3,7 @@
 use admin_model::jobs::{BulkJobAction, QueueMatches};
 use serde_json::{Value, json};
 
-use super::words;
+use super::outcome::words;
 use crate::connection::session::confirm;
 use crate::display::output::counted;
 use crate::invocation::dry_run;

@@ -2,6 +2,8 @@
 //! operation on the server, and watches its progress. A caller who has only an access key uses [`with_key`] instead.
 
 mod extent;
+mod outcome;
+mod targets;
 mod with_key;
 
 use std::collections::BTreeSet;
@@ -13,48 +15,25 @@ use admin_model::jobs::{
 use admin_model::operations::{Operation, OperationState, Progress};
 use admin_model::paths::AccountPath;
 use admin_model::route::Nothing;
-use clap::Args;
-use clap::builder::NonEmptyStringValueParser;
-use serde_json::json;
 
 use self::extent::{Extent, confirm_action};
+use self::outcome::{nothing_matches, output, require_all_done, summary_line};
+pub(super) use self::targets::Targets;
 use self::with_key::KeyAction;
 use super::filter::{Filter, account, operator_options};
 use super::printed::Output;
 use crate::connection::operator::Operator;
-use crate::connection::request::{Answer, documents};
+use crate::connection::request::Answer;
 use crate::connection::session::{Session, SessionOptions};
-use crate::display::output::{complain, counted};
+use crate::display::output::complain;
 use crate::invocation::dry_run;
 use crate::invocation::exit_code::report_incomplete;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::{queue_name, split_job};
 use crate::operations::ops;
-use crate::transfer::rate;
 
 /// Maximum number of job ids in one query, which keeps the URL short.
 const QUERY_IDS_MAX: usize = 40;
-
-#[derive(Debug, Args)]
-pub(super) struct Targets {
-    /// Jobs of one queue, such as exports/export-42, or the queue that a filter applies to [default: all queues].
-    #[arg(value_name = "QUEUE[/ID]", value_parser = NonEmptyStringValueParser::new())]
-    pub(super) names: Vec<String>,
-    /// Selects all jobs whose state allows the action.
-    #[arg(long)]
-    pub(super) all: bool,
-    #[command(flatten)]
-    pub(super) filter: Filter,
-    /// Maximum jobs per second; needs the operator token, except for the replay of one queue [default: no limit].
-    #[arg(long, value_name = "N/s", value_parser = rate)]
-    pub(super) rate: Option<u64>,
-    /// Prints the ID of the operation instead of waiting for it; needs the operator token.
-    #[arg(long)]
-    detach: bool,
-    /// Skips the confirmation.
-    #[arg(long)]
-    pub(super) yes: bool,
-}
 
 /// The bulk request for one account, with the counts for the confirmation prompt.
 struct Plan {
@@ -277,42 +256,6 @@ impl Targets {
     }
 }
 
-/// Fails if some of the `total` jobs that were named by id were skipped.
-fn require_all_done(skipped: u64, total: u64) -> Result<(), Failure> {
-    if skipped == 0 {
-        return Ok(());
-    }
-
-    Err(Failure::new(
-        Kind::Partial,
-        format!("{skipped} of {total} jobs were skipped"),
-        "they do not exist, or their state does not allow the action",
-        "check their states: holdfast jobs list",
-    ))
-}
-
-fn nothing_matches(action: BulkJobAction) -> Failure {
-    let (verb, states) = words(action);
-    Failure::new(
-        Kind::NotFound,
-        format!("there is nothing to {verb}"),
-        format!("no {states} job matches"),
-        "list the jobs: holdfast jobs list",
-    )
-}
-
-/// Returns the output of an action. An action with an access key has no `operations`.
-fn output(
-    action: BulkJobAction,
-    text: String,
-    (done, skipped): (u64, u64),
-    operations: &[Answer<Operation>],
-) -> Output {
-    let document =
-        json!({ "action": action, "done": done, "skipped": skipped, "operations": documents(operations) });
-    Output::new("jobs.bulk", text, document)
-}
-
 fn matches_query(action: BulkJobAction, tenant: Option<String>, criteria: JobCriteria) -> JobMatchesQuery {
     let JobCriteria {
         queue,
@@ -388,37 +331,6 @@ fn line(action: BulkJobAction, operation: &Progress) -> String {
     summary_line(action, source, operation.done, operation.skipped)
 }
 
-/// Formats the result of an action on the jobs of `source`, which is an account or a queue.
-fn summary_line(action: BulkJobAction, source: &str, done: u64, skipped: u64) -> String {
-    let or_other = match action {
-        BulkJobAction::Replay => {
-            ", or whose unique key is taken, or whose parent no longer wants them, or that have expired"
-        }
-        BulkJobAction::Run => ", or that are suspended workflows",
-        BulkJobAction::Cancel | BulkJobAction::Discard => "",
-    };
-    let skipped = match skipped {
-        0 => String::new(),
-        count => format!("; skipped {count} that had changed{or_other}"),
-    };
-
-    format!(
-        "{source}: {} completed for {}{skipped}\n",
-        words(action).0,
-        counted(done, "job")
-    )
-}
-
 pub(super) fn usage(cause: &str, hint: &str) -> Failure {
     Failure::new(Kind::Usage, "no job was changed", cause, hint)
-}
-
-/// Returns the verb for an action, and the job states in which the action is allowed.
-const fn words(action: BulkJobAction) -> (&'static str, &'static str) {
-    match action {
-        BulkJobAction::Run => ("run", "queued or waiting"),
-        BulkJobAction::Replay => ("replay", "quarantined"),
-        BulkJobAction::Cancel => ("cancel", "queued, waiting or running"),
-        BulkJobAction::Discard => ("discard", "quarantined"),
-    }
 }

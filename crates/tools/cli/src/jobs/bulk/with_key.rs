@@ -10,7 +10,8 @@ use rest_model::routes::{
 use rest_model::timeline::JobQuery;
 
 use super::extent::{Extent, confirm_action};
-use super::{Targets, nothing_matches, output, require_all_done, summary_line};
+use super::outcome::{nothing_matches, output, require_all_done, summary_line};
+use super::targets::Targets;
 use crate::connection::request::Request;
 use crate::connection::session::{Session, account_of};
 use crate::display::progress::Progress;

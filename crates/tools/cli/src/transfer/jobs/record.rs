@@ -6,12 +6,12 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::JOB_ID;
-use super::exported::{ExportedJob, JobFacts, Obstacles};
 use crate::connection::member::read_object;
 use crate::connection::request::Answer;
 use crate::connection::session::name_of;
 use crate::connection::sqs_message::SqsMessage;
 use crate::invocation::failure::{Failure, Kind};
+use crate::transfer::exported_job::{ExportedJob, JobFacts, Obstacles};
 use crate::transfer::sender::{Queue, Sender};
 
 /// One line of an export.

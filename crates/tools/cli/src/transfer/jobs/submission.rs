@@ -10,12 +10,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use types::WallTime;
 
-use super::exported::{ExportedJob, now};
+use super::JOB_ID;
 use super::record::show_job;
-use super::{JOB_ID, USE_A_BACKUP};
 use crate::connection::request::without_nulls;
 use crate::connection::session::name_of;
 use crate::invocation::failure::{Failure, Kind};
+use crate::transfer::exported_job::{ExportedJob, USE_A_BACKUP, now};
 use crate::transfer::outgoing::OutgoingMessage;
 use crate::transfer::sender::{Queue, Sender};
 

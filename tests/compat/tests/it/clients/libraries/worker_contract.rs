@@ -66,6 +66,16 @@ fn what_a_task_declares_holds() -> Result<()> {
 }
 
 #[test]
+fn one_customer_harms_no_other() -> Result<()> {
+    check("test_tenants.py")
+}
+
+#[test]
+fn the_last_failure_reaches_its_hook() -> Result<()> {
+    check_subjects(&LIBRARIES, "test_last_failure.py")
+}
+
+#[test]
 fn workflows_record_steps_and_wait_without_a_worker() -> Result<()> {
     check_subjects(&LIBRARIES, "test_workflows.py")
 }
@@ -102,6 +112,6 @@ fn generated_workflows_agree_with_the_reference() -> Result<()> {
 #[test]
 fn all_other_scenarios_hold() -> Result<()> {
     check(
-        "--ignore=test_{sick_workers,blocking_handlers,deploys,declarations,workflows}.py --ignore={workflows,generated}",
+        "--ignore=test_{sick_workers,blocking_handlers,deploys,declarations,tenants,last_failure,workflows}.py --ignore={workflows,generated}",
     )
 }

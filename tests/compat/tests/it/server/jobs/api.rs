@@ -28,7 +28,9 @@ fn a_replay_through_a_follower_waits_for_its_canary_and_outlives_the_leader() ->
         )?;
         work(server, Some(code))?;
     }
-    let again = shell.json("jobs submit exports/a --kind export --payload [1]")?;
+    let repeated = "jobs submit exports/a --kind export --payload [1]";
+    ensure!(shell.exits(repeated, 5)?.contains("job_quarantined"));
+    let again = shell.json("jobs show exports/a")?;
     ensure!(
         again["state"] == "quarantined" && again["repetitions"] == 1,
         "{again}"

@@ -66,11 +66,9 @@ fn only_a_key_without_scopes_controls_a_queue_and_a_sender_cancels_only_what_has
             server.admin().create_key("acme", json!({ "scopes": [scope] }))?,
         ))
     };
-    let (sender, worker, elsewhere) = (
-        scoped("send:exports")?,
-        scoped("recv:exports")?,
-        scoped("send:other")?,
-    );
+    let sender = scoped("send:exports")?;
+    let worker = scoped("recv:exports")?;
+    let elsewhere = scoped("send:other")?;
 
     for (verb, body) in [
         ("pause", json!({})),

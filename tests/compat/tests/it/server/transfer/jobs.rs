@@ -123,7 +123,8 @@ fn jobs_arrive_with_their_options_from_a_server_and_from_a_backup() -> Result<()
         assert_eq!(due["expires_at"], site.job("from/due")?["expires_at"]);
         assert_eq!(due["own_max_attempts"], false);
 
-        let (copy, original) = (site.job(&format!("{queue}/later"))?, site.job("from/later")?);
+        let copy = site.job(&format!("{queue}/later"))?;
+        let original = site.job("from/later")?;
         assert_eq!(copy["wait"]["until"], original["wait"]["until"]);
         ensure!(copy["expires_at"].as_str() > copy["run_at"].as_str(), "{copy}");
         ensure!(

@@ -1,9 +1,11 @@
 //! The state of a queue that its workers create: the throttles of groups, and the declared failure hooks.
 
+pub(crate) mod throttles;
+
 use job_core::Hooks;
 use serde::{Deserialize, Serialize};
 
-use super::throttles::Throttles;
+use self::throttles::Throttles;
 
 /// Bytes charged for each kind that has a failure hook.
 const HOOK_BYTES: u64 = 128;

@@ -8,9 +8,12 @@ use rest_model::time::Time;
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
-use super::USE_A_BACKUP;
 use crate::display::output::counted;
 use crate::invocation::failure::{Failure, Kind};
+
+/// The way to carry jobs that a transfer cannot.
+pub(super) const USE_A_BACKUP: &str =
+    "carry it with `holdfast backup create --to DIR` and `holdfast restore --queue`";
 
 /// A job as a server or a backup has it.
 #[derive(Debug)]

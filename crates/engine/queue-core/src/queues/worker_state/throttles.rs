@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use types::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::rate_window::{Rate, RateWindow};
+use crate::queues::rate_window::{Rate, RateWindow};
 
 /// Bytes charged for a throttle and its timer, in addition to its name and its window.
 const THROTTLE_BYTES: usize = 256;
