@@ -74,6 +74,7 @@ impl Transcript {
         let bytes = fs::read(folder.join(FILE))?;
         let mut transcript: Self = serde_json::from_slice(&bytes).context("cannot read the transcript")?;
         forget_ended_waits(&mut transcript.after_start);
+        name_the_holders_kind(&mut transcript.after_start);
         Ok(transcript)
     }
 
@@ -87,6 +88,20 @@ impl Transcript {
     /// Writes the transcript into a folder that will be archived.
     pub(super) fn write(&self, folder: &Path) -> Result<()> {
         Ok(fs::write(folder.join(FILE), serde_json::to_vec_pretty(self)?)?)
+    }
+}
+
+/// Accounts for a known difference. Up to 0.4.0, a submission of any kind returned the holder of its unique key, and the
+/// recorded probe has no kind. It is now a conflict unless it has the holder's kind. The expected answer stays as it is.
+fn name_the_holders_kind(steps: &mut [Step]) {
+    for step in steps {
+        if let Call::Rest { body, .. } = &mut step.call
+            && body.get("unique_key").is_some()
+            && body.get("kind").is_none()
+            && let Some(kind) = step.answer.get("kind").filter(|kind| kind.is_string())
+        {
+            body["kind"] = kind.clone();
+        }
     }
 }
 

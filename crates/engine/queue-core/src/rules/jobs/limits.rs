@@ -178,6 +178,9 @@ impl Partition {
             self.relist_throttles(id);
             self.time_quarantine(id);
         }
+
+        // Nobody waits on a partition that is being loaded, and the effects would appear among those of its next command.
+        self.effects.clear();
         Ok(())
     }
 
