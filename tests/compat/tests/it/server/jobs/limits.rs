@@ -170,7 +170,10 @@ fn limits_bind_sqs_clients_too_and_outlast_a_restart() -> Result<()> {
     server.kill()?;
     server.restart()?;
     let shown = call(&server, "GET /limits/high", &Value::Null)?;
-    let expected = json!({ "queue": "high", "concurrency": 2, "concurrency_per_group": null, "rate": limits["rate"], "running": 2 });
+    let expected = json!({
+        "queue": "high", "concurrency": 2, "concurrency_per_group": null, "rate": limits["rate"],
+        "rate_per_group": null, "quarantine_seconds": null, "running": 2,
+    });
     ensure!(shown == expected, "{shown}");
     running.iter().try_for_each(|job| succeed(&server, job))?;
     ensure!(

@@ -359,7 +359,7 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
         let caller = developer(&trio.nodes[other])?;
         caller.done(
             "PUT /limits/exports",
-            &json!({ "rate_per_group": { "jobs": 1, "per_seconds": 3_600 } }),
+            &json!({ "rate_per_group": { "jobs": 2, "per_seconds": 3_600 } }),
         )?;
         put(&caller, "held-1", json!({}))?;
         tell(
@@ -368,8 +368,11 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
             "snooze",
             json!({ "seconds": 3_600, "group": true }),
         )?;
-        put(&caller, "limited-1", json!({ "group": "acme" }))?;
-        tell(&caller, &claim(&caller)?, "succeed", json!({}))?;
+        for id in ["limited-0", "limited-1"] {
+            put(&caller, id, json!({ "group": "acme" }))?;
+            tell(&caller, &claim(&caller)?, "succeed", json!({}))?;
+        }
+        // A hook waits for its group's rate, of which this job leaves one delivery.
         put(&caller, "failed", json!({ "group": "globex", "kind": "export" }))?;
         tell(
             &caller,

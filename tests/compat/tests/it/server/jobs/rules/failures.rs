@@ -13,7 +13,8 @@ fn failure() -> Value {
 
 /// Submits a job to the queue `exports`, lets it fail, and returns the answer to the report.
 fn fail(owner: &Rest, id: &str, mut report: Value) -> Result<Value> {
-    owner.try_call(&format!("PUT /jobs/exports/{id}"), &json!({ "unique_key": id }))?;
+    let job = json!({ "unique_key": id, "unique_until": "ended" });
+    owner.try_call(&format!("PUT /jobs/exports/{id}"), &job)?;
     report["lease"] = owner.try_call("POST /claims/exports", &Value::Null)?.1["jobs"][0]["lease"].take();
     let (_, job) = owner.try_call(&format!("POST /jobs/exports/{id}/fail"), &report)?;
     ensure!(job["state"] == "quarantined", "{id}: {job}");
