@@ -6,8 +6,8 @@ use rest_model::job::CancelInput;
 use rest_model::routes;
 
 use super::{
-    Access, ApiError, Call, CallParams, Context, JobRefusal, JobView, Reply, Shape, parse_field, queue,
-    queue_for, refused, send_job_change, show,
+    Access, ApiError, Call, CallParams, Context, JobRefusal, JobView, Reply, Shape, parse_field, queue_for,
+    refused, send_job_change, show,
 };
 
 /// Number of times that a sender's cancel is tried while the job keeps changing, for example by replacements.
@@ -22,7 +22,8 @@ impl Call for CancelJob {
     const SUMMARY: &'static str = "Cancels the job. A running job ends when its worker stops or its lease expires. A workflow with \
          `undos` becomes `cancelling`, also in quarantine, and ends when a worker has run them. With `force`, any job ends at once, \
          and shows its `skipped_undos`. A key that may only send can cancel a job that has not started.";
-    const ACCESS: Access = Access::Owner;
+    // The least right that a caller needs. Only the owner may cancel a job that has started.
+    const ACCESS: Access = Access::Policy("SendMessage");
     const SHAPE: Option<Shape> = Shape::new::<CancelInput, JobView<'_>>(&[200]);
     type Body<'a> = CancelInput;
 
@@ -31,7 +32,7 @@ impl Call for CancelJob {
         path: CallParams<'a>,
         body: CancelInput,
     ) -> Result<Reply, ApiError> {
-        let key = match queue(context, path) {
+        let key = match queue_for(context, path.queue, Access::Owner) {
             Ok(key) => key,
             Err(denied) => return Box::pin(cancel_as_sender(context, path, denied)).await,
         };
