@@ -198,7 +198,7 @@ visit("a replay of failed children leaves those that their parent has gone on wi
   await parent("succeed");
   await enter(page, "/jobs/shop/orders/order-1");
   await page.push("Replay failed children…");
-  await page.sees("gone on without them are skipped", page.dialog);
+  await page.sees("gone on without them, are skipped", page.dialog);
   await page.submit("Replay 1 job");
   await page.sees("Replayed 0 of 1.", page.locator("body"));
   assert.equal(await stateOf("parcels/ship-0"), "quarantined");
