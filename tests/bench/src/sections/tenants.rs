@@ -1,4 +1,4 @@
-//! What one customer of an application costs the others, and what many groups and many workers cost.
+//! Benchmarks of jobs for many customers: a failing group, a rate per group, blocked groups and idle workers.
 
 use std::time::Instant;
 
