@@ -147,6 +147,8 @@ export interface JobRecord {
   payload_version: number;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   group?: string | null;
+  /** Present while only the failure hook is left to run: the state that follows it. */
+  next_state?: "quarantined" | "discarded" | "cancelled";
   attempt: number;
   max_attempts: number;
   /** Whether the submission set `max_attempts`, so that a handler's limit does not apply. */

@@ -176,10 +176,11 @@ class Submission:
         if job["id"] != self.id or self.id == self._generated_id or self._is_recorded:
             return
 
-        problem = f"nothing was submitted, because the id {self.id} belongs to a {job['state']} job"
-        if job["state"] == "quarantined":
+        state = job.get("next_state", job["state"])
+        problem = f"nothing was submitted, because the id {self.id} belongs to a {state} job"
+        if state == "quarantined":
             self.error = HoldfastError(409, "job_quarantined", f"{problem} (try: replay that job, or use another id)")
-        elif job["state"] in ("cancelled", "discarded"):
+        elif state in ("cancelled", "discarded"):
             remedy = 'use another id; to debounce, use unique_key with unique_until="started" and replace=True'
             self.error = HoldfastError(409, "job_ended", f"{problem} (try: {remedy})")
 

@@ -183,7 +183,8 @@ export class Submitter {
  * Throws if a submission has repeated the id of a job that will not run. The server treats that as any other repeat.
  * @param {JobRecord} job
  */
-function rejectIfEnded({ queue, id, state }) {
+function rejectIfEnded({ queue, id, ...record }) {
+  const state = record.next_state ?? record.state;
   if (state === "quarantined") {
     throw new HoldfastError(409, "job_quarantined", `job ${queue}/${id} is quarantined, so submitting its id again runs nothing (try: replay the job, or use another id)`);
   }

@@ -340,7 +340,7 @@ const fn error_text_by_status(status: u16) -> ErrorText {
         403 => ErrorText(
             "access_denied",
             "the credentials are wrong, or the key's scopes or the queue's policy deny the call",
-            "check the credentials and the key's scopes; run, cancel, replay, discard, and changes of schedules and limits need a key without scopes",
+            "check the credentials and the key's scopes; run, replay, discard, the cancel of a started job, and changes of schedules and limits need a key without scopes",
         ),
         408 | 500..=599 => ErrorText(
             "unavailable",

@@ -126,6 +126,7 @@ pub(super) fn job_view<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
         kind: job.spec.kind.as_deref().map(Into::into),
         payload_version: job.spec.payload_version,
         state: job.state.name().into(),
+        next_state: job.state_after_hook().map(|state| state.name().into()),
         attempt: job.attempt,
         max_attempts: job.max_attempts,
         epoch: job.epoch,
@@ -164,6 +165,7 @@ pub(super) fn claimed_job<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
     JobView {
         // The claim has its own field for the group, which a plain message has too.
         group: None,
+        run_at: job.extras().delayed_until.map(Time).or(view.run_at),
         summary: job.is_failing().then(|| SummaryJson {
             failed_step: job.failed_step().map(ToString::to_string),
             ..SummaryJson::default()

@@ -27,6 +27,9 @@ pub struct JobView<'a> {
     pub payload_version: u32,
     #[schemars(schema_with = "states")]
     pub state: Cow<'static, str>,
+    /// Present while only the job's failure hook is left to run: the state that follows the hook
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_state: Option<Cow<'static, str>>,
     pub attempt: u32,
     pub max_attempts: u16,
     /// Number of times the job was replayed

@@ -66,6 +66,8 @@ pub struct SubmitOutcome {
 pub struct AcceptedJob {
     pub id: String,
     pub state: String,
+    /// The state that follows the job's failure hook, if only that hook is left to run.
+    pub next_state: Option<String>,
 }
 
 impl AcceptedJob {

@@ -215,7 +215,9 @@ fn result_from_json(record: &Value, transport: &Transport) -> Result<JobHandle, 
 }
 
 /// Fails if the job whose id was submitted again will not run.
-fn reject_stopped(queue: &str, AcceptedJob { id, state }: &AcceptedJob) -> Result<(), Error> {
+fn reject_stopped(queue: &str, job: &AcceptedJob) -> Result<(), Error> {
+    let id = &job.id;
+    let state = job.next_state.as_ref().unwrap_or(&job.state);
     let (code, message, hint) = match state.as_str() {
         "cancelled" | "discarded" => (
             "job_ended",

@@ -13,7 +13,7 @@ pub(crate) struct RunJob;
 impl Call for RunJob {
     const METHOD: &'static str = routes::RunJob::METHOD_NAME;
     const PATH: &'static str = routes::RunJob::TEMPLATE;
-    const SUMMARY: &'static str = "Makes a job due now that is delayed or waits for its next attempt. A queued or running job stays as it is.";
+    const SUMMARY: &'static str = "Makes a job due now that is delayed or waits for its next attempt, and ends the hold of its group. A running job stays as it is.";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, JobView<'_>>(&[200]);
     type Body<'a> = EmptyBody;

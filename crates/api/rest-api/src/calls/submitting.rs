@@ -2,7 +2,7 @@
 
 use broker::{BrokerError, SubmitOutcome};
 use http::StatusCode;
-use job_core::{Job, JobId, NewJob, Replacement, Word};
+use job_core::{Job, JobId, NewJob, Replacement, UniqueKey, Word};
 use queue_core::{COMMAND_BYTES_MAX, EncryptedHead, EnqueueEntry, QueueError};
 use types::QueueKey;
 
@@ -74,11 +74,27 @@ pub(super) async fn submit(
                 None => results[position] = outcome(&new, submitted),
             }
         }
+
+        // A submission that has to be repeated must not overwrite a later one that has already replaced the holder.
+        pending.retain(|(position, entry)| {
+            let mut later = originals.iter().zip(&results).skip(position + 1);
+            let replaced = later.find_map(|(original, result)| {
+                let (_, job) = result.as_ref().ok()?;
+                (unique_key(original.as_ref()?) == unique_key(entry)).then(|| job.clone())
+            });
+            let Some(job) = replaced else { return true };
+            results[*position] = Ok((StatusCode::OK, job));
+            false
+        });
         if pending.is_empty() {
             break;
         }
     }
     Ok(results)
+}
+
+fn unique_key(entry: &EnqueueEntry) -> Option<&UniqueKey> {
+    entry.job.as_ref()?.extras.unique_key.as_ref()
 }
 
 async fn send(

@@ -86,10 +86,12 @@ impl<R> Owner<R> {
                 };
                 self.partition.can_start_more_than(*id, asked, at)
             };
-            !self.deliveries.is_peeked(*id)
-                && queue.rate_limited_until(at).is_none()
-                && ((self.partition.has_available(*id) && has_more())
-                    || (settles && self.has_due_timer(queue, at)))
+            let may_start = || {
+                queue.rate_limited_until(at).is_none()
+                    && ((self.partition.has_available(*id) && has_more())
+                        || (settles && self.has_due_timer(queue, at)))
+            };
+            !self.deliveries.is_peeked(*id) && (may_start() || self.partition.next_exempt_hook(*id).is_some())
         };
 
         if let Some(id) = waiter.queues().iter().copied().find(may_find) {

@@ -69,6 +69,15 @@ impl Job {
         self.extras().failing.is_some()
     }
 
+    /// Returns the state that a failing job will have after its hook.
+    pub fn state_after_hook(&self) -> Option<State> {
+        self.extras().failing.map(|failing| match failing.is_expired {
+            true if self.needs_worker_to_cancel() => State::Cancelled,
+            true => State::Discarded,
+            false => State::Quarantined,
+        })
+    }
+
     /// Returns whether the job's last delivery ran its failure hook to the end.
     pub fn has_run_hook(&self) -> bool {
         let kinds = self.events.iter().map(|event| event.kind);

@@ -196,7 +196,7 @@ impl Partition {
 
     /// Returns whether a receive from this queue would find a message, ignoring due timers and rate limits.
     pub fn has_available(&self, id: QueueId) -> bool {
-        self.queue(id).is_some_and(Queue::has_available)
+        self.queue(id).is_some_and(Queue::has_available) || self.next_exempt_hook(id).is_some()
     }
 
     /// Returns the handles that an earlier receive with this attempt id returned. If there are any, a new receive

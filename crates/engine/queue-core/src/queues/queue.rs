@@ -1,7 +1,7 @@
 //! One queue: its attributes, its counters, and the orders in which its messages are received and expire.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use types::{QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
@@ -166,6 +166,8 @@ pub struct Queue {
     pub(crate) scheduled_jobs: u64,
     /// FIFO queues: the number of messages that are in flight but not running, because their job is waiting.
     pub(crate) waiting_in_flight: u64,
+    /// The available messages whose job has only its failure hook left to run.
+    pub(crate) due_hooks: BTreeSet<(Sequence, Slot)>,
     /// Number of schedules. Their memory, `schedule_bytes`, is included in `own_bytes`.
     pub(crate) schedules: u32,
     pub(crate) schedule_bytes: u64,
@@ -222,6 +224,7 @@ impl Queue {
             live_jobs: 0,
             scheduled_jobs: 0,
             waiting_in_flight: 0,
+            due_hooks: BTreeSet::new(),
             schedules: 0,
             schedule_bytes: 0,
             totals: Totals::default(),
@@ -558,6 +561,7 @@ impl Queue {
         self.attempts = Attempts::default();
         self.record.is_fair = false;
         self.waiting_in_flight = 0;
+        self.due_hooks.clear();
         self.scheduled_jobs = 0;
         self.totals.streak = None;
 

@@ -404,7 +404,8 @@ impl Submit {
 /// Fails if a submission repeats the id of a job that will not run. `tenant` is the `--tenant` option for the hint.
 fn require_effective(job: &Job, tenant: &str) -> Result<(), Failure> {
     let name = job.name().to_string();
-    let (code, hint) = match &*job.state {
+    let state = job.next_state.as_ref().unwrap_or(&job.state);
+    let (code, hint) = match &**state {
         "cancelled" | "discarded" => (
             "job_ended",
             "use another ID; to supersede a delayed job, submit with --unique-key KEY --unique-until started --replace"
@@ -417,7 +418,7 @@ fn require_effective(job: &Job, tenant: &str) -> Result<(), Failure> {
         _ => return Ok(()),
     };
 
-    let cause = format!("{name} is {}, and its ID stays taken ({code})", job.state);
+    let cause = format!("{name} is {state}, and its ID stays taken ({code})");
     Err(Failure::new(Kind::Precondition, "nothing was submitted", cause, hint).with_code(code, None))
 }
 

@@ -491,7 +491,12 @@ impl Partition {
 
         let slot = found.slot;
         let is_hidden = slot.is_some_and(|slot| self.slab.header(slot).delivery != Delivery::Available);
-        self.change_job(row, |job, now| job.run_now(is_hidden, now))
+        self.change_job(row, |job, now| job.run_now(is_hidden, now))?;
+
+        if let Some(slot) = slot.filter(|_| found.job.state != State::Running) {
+            self.lift_hold(slot);
+        }
+        Ok(())
     }
 
     fn replay_job_afresh(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {

@@ -90,7 +90,7 @@ pub(in crate::commands) fn apply(
     // Work out how many messages the queue's limits and the account's quota allow.
     let queue = &partition.queues[&id];
     let allowed = queue.starts_allowed(clock);
-    if queue.is_paused || allowed == 0 {
+    if queue.is_paused || (allowed == 0 && partition.next_exempt_hook(id).is_none()) {
         return Ok(Outcome::Received(Vec::new()));
     }
     if queue.is_at_limit() {
@@ -102,7 +102,9 @@ pub(in crate::commands) fn apply(
         };
     }
 
-    let room = allowed.min(queue.in_flight_max - queue.counters.in_flight);
+    let room = queue
+        .free_slots()
+        .min(queue.in_flight_max - queue.counters.in_flight);
     let per_group = queue.group_limit();
     let account_room = partition.accounts.room(queue.key().tenant, Quota::InFlight);
     if account_room == Some(0) {
@@ -131,7 +133,7 @@ pub(in crate::commands) fn apply(
         claimed_bytes: 0,
         starts: 0,
     };
-    take.run_with_timers();
+    take.run_within_rate(allowed);
 
     let taken = take.taken;
     let partition = take.partition;
@@ -255,6 +257,31 @@ struct Take<'a> {
 }
 
 impl Take<'_> {
+    /// Takes the failure hooks that no rate or hold applies to, or else at most `allowed` other messages.
+    fn run_within_rate(&mut self, allowed: u64) {
+        self.take_exempt_hooks();
+        if self.taken.is_empty() && allowed > 0 {
+            self.max = self.max.min(usize::try_from(allowed).unwrap_or(usize::MAX));
+            self.run_with_timers();
+        }
+    }
+
+    fn take_exempt_hooks(&mut self) {
+        while self.taken.len() < self.max
+            && let Some(slot) = self.partition.next_exempt_hook(self.id)
+        {
+            match self.step(slot, !self.taken.is_empty()) {
+                Step::Taken(slot) if self.partition.has_due_hook(slot) => {
+                    self.count_claimed_bytes(slot);
+                    self.lease(slot);
+                }
+                // Undos that take the place of a hook wait like any attempt.
+                Step::Taken(_) | Step::Gone => {}
+                Step::Enough => break,
+            }
+        }
+    }
+
     /// Takes messages. If none is available, fires due timers and tries again.
     fn run_with_timers(&mut self) {
         self.run();

@@ -1,10 +1,18 @@
 //! Decides who gets a job that is about to be delivered. A failing job goes only to a worker that has its failure hook,
 //! and a job whose lifetime is over goes to no handler.
+//!
+//! A hook is no attempt, so no rate or hold delays it. Each queue lists its due hooks, to find them in blocked groups.
+
+use std::collections::BTreeSet;
 
 use job_core::{Hooks, RowId, Verdict, WaitReason};
 use types::{QueueId, Slot};
 
-use crate::{Claimant, Partition, Queue};
+use crate::messages::header::Delivery;
+use crate::{Claimant, Effect, Partition, Queue};
+
+/// Maximum number of due hooks that are inspected to find one whose group has a free slot.
+const INSPECTED_HOOKS_MAX: usize = 64;
 
 /// The way in which a receive can take an available job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,8 +59,62 @@ impl Partition {
 
     /// Returns whether any job of a queue waits for its failure hook.
     pub fn has_failing_jobs(&self, id: QueueId) -> bool {
-        let has_jobs = self.queue(id).is_some_and(Queue::has_jobs);
-        has_jobs && self.jobs.wait_counts(self.home(id))[WaitReason::OnFailure as usize] > 0
+        self.queue(id).is_some_and(Queue::has_jobs)
+            && self.jobs.wait_counts(self.home(id))[WaitReason::OnFailure as usize] > 0
+    }
+
+    /// Returns the oldest message whose failure hook can run now, if a rate or a hold may keep a receive from finding it.
+    #[inline]
+    pub fn next_exempt_hook(&self, id: QueueId) -> Option<Slot> {
+        let queue = self.queue(id).filter(|queue| !queue.due_hooks.is_empty())?;
+        let may_block = queue.limits().rate.is_some() || queue.has_blocked_groups();
+        if !may_block || queue.is_paused || queue.is_at_limit() || queue.free_slots() == 0 {
+            return None;
+        }
+
+        let most = queue.limits().concurrency_per_group.unwrap_or(u32::MAX);
+        let mut oldest = queue.due_hooks.iter().take(INSPECTED_HOOKS_MAX);
+        oldest.find_map(|&(_, slot)| {
+            let group = self.slab.header(slot).group;
+            let has_slot = if queue.is_fifo() {
+                self.groups.head(group) == Some(slot) && self.room_in_fifo_group(group, most) > 0
+            } else {
+                self.is_below_limit(group, most)
+            };
+            has_slot.then_some(slot)
+        })
+    }
+
+    /// Returns whether a live message is available, and only the failure hook of its job is left to run.
+    pub(crate) fn has_due_hook(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        header.delivery == Delivery::Available
+            && self.has_failing_jobs(header.queue)
+            && self.job_in_hand(slot).is_some_and(|job| job.is_failing())
+    }
+
+    /// Updates the due hooks of a queue, after a live message or its job has changed.
+    pub(crate) fn list_hook(&mut self, slot: Slot) {
+        let header = *self.slab.header(slot);
+        let is_due = self.has_due_hook(slot);
+        let queue = self.queues.get_mut(&header.queue);
+        let due_hooks = &mut queue.expect("a live message has a queue").due_hooks;
+
+        if !is_due {
+            due_hooks.remove(&(header.sequence, slot));
+        } else if due_hooks.insert((header.sequence, slot)) {
+            self.effects.push(Effect::Available(header.queue));
+        }
+    }
+
+    /// Panics if the due hooks of a queue are listed wrongly.
+    pub(crate) fn check_hooks(&self) {
+        let slots = self.jobs.slots();
+        let due: BTreeSet<_> = slots
+            .filter(|slot| self.is_live(*slot) && self.has_due_hook(*slot))
+            .collect();
+        let listed = self.queues.values().flat_map(|queue| &queue.due_hooks);
+        assert_eq!(due, listed.map(|(_, slot)| *slot).collect(), "the due hooks");
     }
 
     /// Returns whether a claim declares a failure hook that its queue does not know yet.

@@ -165,7 +165,9 @@ impl Partition {
         match verdict {
             Verdict::Keep => {}
             Verdict::Show | Verdict::Delay(0) => {
-                if self.slab.header(slot).delivery != Delivery::Available {
+                if self.slab.header(slot).delivery == Delivery::Available {
+                    self.list_hook(slot);
+                } else {
                     self.show(slot);
                 }
             }

@@ -155,17 +155,26 @@ impl Partition {
             .collect()
     }
 
-    pub(crate) fn is_waiting_in_flight(&self, slot: Slot) -> bool {
+    fn is_waiting_in_flight(&self, slot: Slot) -> bool {
         self.slab.header(slot).delivery == Delivery::InFlight
             && self.slab.history(slot).token == LeaseToken(0)
             && self.is_live(slot)
             && self.job_at_home(slot).is_some()
     }
 
+    /// Rebuilds what the limits know about the message of a job that was just loaded or adopted.
+    pub(crate) fn relist_job(&mut self, slot: Slot) {
+        if self.is_waiting_in_flight(slot) {
+            self.wait_in_flight(slot);
+        } else if self.is_live(slot) {
+            self.list_hook(slot);
+        }
+    }
+
     /// Installs the limiters of the queues. Called on load, after the job messages are marked.
     pub(crate) fn restore_limits(&mut self, limiters: Limiters) -> Result<(), DecodeError> {
-        for slot in self.jobs_waiting_in_flight() {
-            self.wait_in_flight(slot);
+        for slot in self.jobs.slots().collect::<Vec<_>>() {
+            self.relist_job(slot);
         }
         for (id, limiter) in limiters {
             let queue = self.queues.get_mut(&id);
@@ -189,6 +198,7 @@ impl Partition {
     pub(crate) fn check_limits(&self) {
         self.check_lifetimes();
         self.check_throttles();
+        self.check_hooks();
 
         let mut counted: BTreeMap<QueueId, (u64, u64)> = BTreeMap::new();
         let waiting: BTreeSet<_> = self

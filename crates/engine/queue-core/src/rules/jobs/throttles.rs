@@ -63,6 +63,17 @@ impl Partition {
         }
     }
 
+    /// Ends the hold of a message's group. The group's rate still applies.
+    pub(crate) fn lift_hold(&mut self, slot: Slot) {
+        let header = self.slab.header(slot);
+        let name = self.groups.name(header.group);
+        if self.queues[&header.queue].blocks_group(&name) {
+            self.change_throttle(header.queue, &name, |throttle| {
+                throttle.held_until = Timestamp::ZERO
+            });
+        }
+    }
+
     /// Updates all throttles of a queue after its `rate_per_group` has changed.
     pub(crate) fn settle_throttles(&mut self, id: QueueId) {
         let throttles = self.queues[&id]

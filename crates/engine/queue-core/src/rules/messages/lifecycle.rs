@@ -139,6 +139,7 @@ impl Partition {
 
         self.change_order(slot, &header, to);
         if header.is_job {
+            self.list_hook(slot);
             self.update_aging(slot);
         }
         if header.delivery == Delivery::Delayed {
@@ -177,6 +178,7 @@ impl Partition {
             self.effects.push(Effect::Available(header.queue));
         }
 
+        queue.due_hooks.remove(&(header.sequence, slot));
         if let Some(moving) = &mut queue.record.moving {
             moving.left(header.sequence);
             queue.selected.remove(&header.sequence);

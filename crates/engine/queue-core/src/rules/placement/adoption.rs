@@ -195,8 +195,8 @@ impl Partition {
         groups.values().for_each(|index| self.relist_group(*index));
 
         for (_, slot) in &live {
-            if self.slab.header(*slot).is_job && self.is_waiting_in_flight(*slot) {
-                self.wait_in_flight(*slot);
+            if self.slab.header(*slot).is_job {
+                self.relist_job(*slot);
             }
         }
 

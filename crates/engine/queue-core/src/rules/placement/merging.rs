@@ -393,8 +393,8 @@ impl Partition {
             if self.queues[&header.queue].is_fifo() {
                 self.refresh_group(header.group);
             }
-            if header.is_job && self.is_waiting_in_flight(slot) {
-                self.wait_in_flight(slot);
+            if header.is_job {
+                self.relist_job(slot);
             }
         }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use job_core::limits::{CRASHES_MAX, HOOK_TIMEOUT_SECONDS, UNSUPPORTED_GRACE_SECONDS};
 use job_core::{EventRefusal, Hooks, State, UniqueKey, UniqueUntil, Word};
-use queue_core::{Claimant, JobChange, Outcome, WorkerReport};
+use queue_core::{Claimant, JobChange, JobLimits, Outcome, Rate, WorkerReport};
 
-use super::{LEASE_SECONDS, claimant, job, retry};
+use super::{LEASE_SECONDS, claimant, hold, job, per_group, retry};
 use crate::job_queue::{JobQueue, permanent};
 
 /// Returns a queue whose job 0 has failed for good at a worker with a hook.
@@ -147,4 +147,48 @@ fn a_job_that_waits_for_its_hook_can_be_cancelled_but_not_replayed() {
         Ok(State::Cancelled)
     );
     queue.restart();
+}
+
+#[test]
+fn no_rate_delays_a_hook() {
+    let of_queue = JobLimits {
+        rate: Some(Rate {
+            jobs: 1,
+            per_seconds: 3_600,
+        }),
+        ..JobLimits::default()
+    };
+    for is_fifo in [false, true] {
+        for limits in [of_queue, per_group(1, 3_600)] {
+            let mut queue = JobQueue::new(is_fifo, true);
+            queue.set_limits(limits);
+            queue.submit(job(0, "a", |_| {}));
+            queue.submit(job(1, "a", |_| {}));
+            let (lease, _) = queue.claim_with_hook();
+            assert_eq!(queue.work(lease, permanent("broken")), Ok(State::Waiting));
+            queue.restart();
+
+            let (lease, _) = queue.claim_with_hook();
+            assert_eq!(
+                queue.work(lease, WorkerReport::Succeed(None)),
+                Ok(State::Quarantined)
+            );
+            assert_eq!(queue.claim_ids(), [0; 0]);
+        }
+    }
+}
+
+#[test]
+fn a_job_that_expires_in_a_held_group_gets_its_hook_at_once() {
+    let mut queue = JobQueue::new(false, true);
+    queue.run(job(0, "a", |_| {}), hold(3_600));
+    queue.submit(job(1, "a", |job| {
+        job.extras.expires_seconds = Some(5);
+        job.extras.has_hook = true;
+    }));
+    queue.pass(5_001);
+
+    let ((id, _), job) = queue.claim_with_hook();
+    assert_eq!(id, 1);
+    assert_eq!(job.state_after_hook(), Some(State::Discarded));
 }

@@ -224,9 +224,10 @@ impl Run {
         self.apply(&Command::LimitJobs { queue, limits });
     }
 
-    /// Returns whether the hold and the limits of a group let one more of its jobs start.
-    fn has_room(&self, group: &str) -> bool {
+    /// Returns whether the hold and the limits of its group let a job start. A hook needs only a slot.
+    fn has_room(&self, id: usize) -> bool {
         let now = self.now();
+        let group = self.jobs[id].group;
         let is_running =
             |job: &&ModelJob| job.group == group && matches!(job.phase, Phase::Running | Phase::InHook);
         let running = self.jobs.iter().filter(is_running).count();
@@ -238,9 +239,10 @@ impl Run {
         let is_below = |count: usize, most: Option<u32>| {
             group.is_empty() || most.is_none_or(|most| count < most as usize)
         };
-        self.holds.get(group).is_none_or(|until| *until <= now)
-            && is_below(running, self.limits.concurrency_per_group)
-            && is_below(recent, self.limits.rate_per_group.map(|rate| rate.jobs))
+        let may_attempt = self.holds.get(group).is_none_or(|until| *until <= now)
+            && is_below(recent, self.limits.rate_per_group.map(|rate| rate.jobs));
+        is_below(running, self.limits.concurrency_per_group)
+            && (may_attempt || matches!(self.jobs[id].phase, Phase::Failing(_)))
     }
 
     /// Returns whether no earlier job of a FIFO group is unfinished.
@@ -257,19 +259,15 @@ impl Run {
         self.is_hook_declared |= has_hook;
         let worker = claimant(has_hook || self.bug == Some(Bug::EveryoneHasTheHook));
         let claim = self.queue.claim_command(Some(worker), 1_000, LEASE_SECONDS);
-        let Outcome::Received(taken) = self.apply(&claim) else {
-            panic!("nothing was received");
-        };
-
-        // A hook does not count against the rate, so it fits in wherever an attempt would.
-        let mut claimed: Vec<_> = taken
-            .into_iter()
-            .map(|taken| (taken.claim.unwrap().job.unwrap(), taken.handle))
-            .collect();
-        claimed.sort_by_key(|(job, _)| !job.is_failing());
-        for (job, handle) in claimed {
-            self.start(job.spec.id.parse().unwrap(), job.is_failing(), has_hook)?;
-            self.leases.push((job.spec.id.parse().unwrap(), handle));
+        // A claim that finds a hook beside blocked groups returns nothing else.
+        while let Outcome::Received(taken) = self.apply(&claim)
+            && !taken.is_empty()
+        {
+            for taken in taken {
+                let job = taken.claim.unwrap().job.unwrap();
+                self.start(job.spec.id.parse().unwrap(), job.is_failing(), has_hook)?;
+                self.leases.push((job.spec.id.parse().unwrap(), taken.handle));
+            }
         }
 
         let now = self.now();
@@ -283,7 +281,7 @@ impl Run {
                 Phase::Failing(hidden_until) => hidden_until <= now,
                 Phase::Running | Phase::InHook | Phase::Quarantined(_) | Phase::Ended(_) => false,
             };
-            let is_left = is_due && self.is_first(id) && self.has_room(self.jobs[id].group);
+            let is_left = is_due && self.is_first(id) && self.has_room(id);
             require(!is_left, || format!("{id} was left behind: {:?}", self.jobs[id]))?;
         }
         Ok(())
@@ -297,7 +295,7 @@ impl Run {
             Phase::Running | Phase::InHook | Phase::Quarantined(_) | Phase::Ended(_) => false,
         };
         let group = self.jobs[id].group;
-        require(is_due && self.is_first(id) && self.has_room(group), || {
+        require(is_due && self.is_first(id) && self.has_room(id), || {
             format!("{id} was delivered: {:?}", self.jobs[id])
         })?;
 

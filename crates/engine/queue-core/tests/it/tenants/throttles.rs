@@ -99,3 +99,15 @@ fn the_windows_of_groups_are_charged_to_the_account_until_they_are_empty() {
     assert!(memory(&queue) + 100 * 256 < before);
     assert_eq!(queue.node.partition.next_throttle_timer(), None);
 }
+
+#[test]
+fn running_a_job_now_ends_the_hold_of_its_group_alone() {
+    let mut queue = JobQueue::new(false, false);
+    queue.run(job(0, "a", |_| {}), hold(600_000));
+    queue.run(job(1, "b", |_| {}), hold(600_000));
+    queue.submit(job(2, "a", |_| {}));
+    queue.submit(job(3, "b", |_| {}));
+
+    queue.call(0, JobChange::Run).unwrap();
+    assert_eq!(queue.claim_ids(), [0, 2]);
+}

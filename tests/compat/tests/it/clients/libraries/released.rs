@@ -22,9 +22,10 @@ pub(crate) fn unpack() -> Result<Scratch> {
 #[test]
 fn released_python_libraries_pass_their_tests() -> Result<()> {
     let home = unpack()?;
-    // One test expects a warning about an ambiguous schedule, which this server rejects.
+    // Two known differences, which the changelog lists. This server rejects an ambiguous schedule instead of warning. And
+    // the released library leaves out `unique_until="ended"`, which is no longer the default.
     let script = r#"PYTHONPATH="$PWD" "$HOLDFAST_TEST_PYTHON_JOBS" -m pytest -q --tb=short tests/jobs/test_{client,worker}.py \
-        -k "not the_servers_warning_about_a_schedule""#;
+        -k "not the_servers_warning_about_a_schedule and not a_quarantined_job_blocks""#;
     run_script(&home.path().join("clients/python"), script, &[]).map(drop)
 }
 

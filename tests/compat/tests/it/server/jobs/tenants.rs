@@ -255,15 +255,17 @@ fn concurrent_replacements_leave_one_job_with_its_own_id_and_the_last_payload() 
     })?;
     ensure!(holders.iter().all(|id| *id == holders[0]), "{holders:?}");
 
-    let batch = ["b0", "b1", "the-last"].map(|id| change(id.to_owned()));
-    let results = caller.done("POST /jobs/exports", &json!({ "jobs": batch }))?;
-    ensure!(results["results"][2]["status"] == 200, "{results}");
     let holder = holders[0].as_str().context("no id")?;
-    let shown = get(&caller, &format!("/{holder}?payload=true"))?;
-    ensure!(
-        shown["payload"] == "the-last" && shown["metadata"]["request"] == "the-last",
-        "{shown}"
-    );
+    for last in ["the-last", holder] {
+        let batch = ["b0", "b1", last].map(|id| change(id.to_owned()));
+        let results = caller.done("POST /jobs/exports", &json!({ "jobs": batch }))?;
+        ensure!(results["results"][0]["status"] == 200, "{results}");
+        ensure!(results["results"][2]["status"] == 200, "{results}");
+
+        let shown = get(&caller, &format!("/{holder}?payload=true"))?;
+        ensure!(shown["payload"] == last, "{shown}");
+        ensure!(shown["metadata"]["request"] == last, "{shown}");
+    }
 
     caller.done("POST /jobs/exports/run", &json!({ "all": true }))?;
     let input = json!({ "QueueUrl": "exports", "MaxNumberOfMessages": 10, "MessageAttributeNames": ["All"] });
@@ -359,7 +361,7 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
         let caller = developer(&trio.nodes[other])?;
         caller.done(
             "PUT /limits/exports",
-            &json!({ "rate_per_group": { "jobs": 2, "per_seconds": 3_600 } }),
+            &json!({ "rate_per_group": { "jobs": 1, "per_seconds": 3_600 } }),
         )?;
         put(&caller, "held-1", json!({}))?;
         tell(
@@ -368,11 +370,8 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
             "snooze",
             json!({ "seconds": 3_600, "group": true }),
         )?;
-        for id in ["limited-0", "limited-1"] {
-            put(&caller, id, json!({ "group": "acme" }))?;
-            tell(&caller, &claim(&caller)?, "succeed", json!({}))?;
-        }
-        // A hook waits for its group's rate, of which this job leaves one delivery.
+        put(&caller, "limited-1", json!({ "group": "acme" }))?;
+        tell(&caller, &claim(&caller)?, "succeed", json!({}))?;
         put(&caller, "failed", json!({ "group": "globex", "kind": "export" }))?;
         tell(
             &caller,
@@ -412,5 +411,47 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
     for id in ["/held-2", "/limited-2"] {
         ensure!(get(&caller, id)?["wait"]["reason"] == "limit");
     }
+    Ok(())
+}
+
+#[test]
+fn a_waiting_worker_gets_a_hook_although_the_rate_is_used_up() -> Result<()> {
+    let server = Server::dev()?;
+    let caller = developer(&server)?;
+    let rate = json!({ "jobs": 1, "per_seconds": 3_600 });
+    caller.done(
+        "PUT /limits/exports",
+        &json!({ "rate": rate, "rate_per_group": rate }),
+    )?;
+    let export = json!({ "group": "acme", "kind": "export" });
+    put(&caller, "report", export.clone())?;
+    let job = claim(&caller)?;
+
+    let hook = thread::scope(|scope| {
+        let waiting = scope.spawn(|| claim(&caller));
+        wait_until_parked(&[&server], 1)?;
+        tell(
+            &caller,
+            &job,
+            "fail",
+            json!({ "class": "permanent", "code": "broken" }),
+        )?;
+        waiting.join().unwrap()
+    })?;
+    ensure!(hook["on_failure"] == true, "{hook}");
+
+    let repeated = put(&caller, "report", export)?;
+    ensure!(repeated["next_state"] == "quarantined", "{repeated}");
+    Ok(())
+}
+
+#[test]
+fn a_claim_has_the_end_of_a_delay_as_run_at() -> Result<()> {
+    let server = Server::dev()?;
+    let caller = developer(&server)?;
+    put(&caller, "later", json!({ "delay_seconds": 1 }))?;
+
+    let job = claim(&caller)?;
+    ensure!(job["run_at"].as_str() > job["created"].as_str(), "{job}");
     Ok(())
 }
