@@ -177,6 +177,8 @@ pub struct BrokerOptions {
     pub inbox_commands_max: u32,
     /// Maximum number of in-flight messages per queue.
     pub in_flight_max: u32,
+    /// Time for which dropped messages are kept.
+    pub keep_dropped: Duration,
     /// Maximum number of queues and topics.
     pub queues_max: u64,
     /// Maximum number of stored deduplication ids.
@@ -526,6 +528,7 @@ fn broker_options(raw: &RawOptions) -> Result<BrokerOptions, ConfigError> {
     Ok(BrokerOptions {
         inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
         in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
+        keep_dropped: raw.duration(&table::KEEP_DROPPED)?,
         queues_max: raw.number(&table::QUEUES_MAX)?,
         deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
         state_memory_max: state_memory_max.unwrap_or(u64::MAX),

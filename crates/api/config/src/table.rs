@@ -468,6 +468,16 @@ pub(crate) static IN_FLIGHT_MAX: DeclaredOption = DeclaredOption {
     ..DeclaredOption::BLANK
 };
 
+pub(crate) static KEEP_DROPPED: DeclaredOption = DeclaredOption {
+    name: "broker.keep_dropped",
+    kind: Kind::Duration(Duration::ZERO..=Duration::from_hours(366 * 24)),
+    default: Some("7d"),
+    variable: Some("HOLDFAST_KEEP_DROPPED"),
+    doc: "How long operators can return a message that has expired or could not be delivered. `0` keeps none, and deletes \
+          those that are kept; choose it if a retention period is a legal deadline. The leader's value applies.",
+    ..DeclaredOption::BLANK
+};
+
 pub(crate) static QUEUES_MAX: DeclaredOption = DeclaredOption {
     name: "broker.queues_max",
     kind: Kind::Number {
@@ -666,6 +676,7 @@ pub static OPTIONS: &[&DeclaredOption] = &[
     &BACKUP_EXPECT_EVERY,
     &INBOX_COMMANDS_MAX,
     &IN_FLIGHT_MAX,
+    &KEEP_DROPPED,
     &QUEUES_MAX,
     &DEDUPLICATION_IDS_MAX,
     &STATE_MEMORY_MAX,

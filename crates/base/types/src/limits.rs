@@ -65,3 +65,6 @@ pub const SUBSCRIPTIONS_MAX: usize = 1_000;
 pub const TOPIC_TAGS_MAX: usize = 50;
 /// Maximum total size of a topic's attributes, tags and subscriptions.
 pub const TOPIC_TEXT_BYTES_MAX: u64 = 4 << 20;
+
+/// Default time for which dropped messages are kept, in seconds.
+pub const DROPPED_RETENTION_SECONDS: u32 = 7 * 24 * 3_600;

@@ -3,18 +3,30 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::{ParseError, TenantId, limits};
 
 /// A valid SQS queue name: 1 to 80 letters, digits, hyphens or underscores. The name of a FIFO queue ends in `.fifo`.
-#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[serde(into = "String")]
 pub struct QueueName(Box<str>);
 
 impl QueueName {
     /// The suffix that every FIFO queue has and no standard queue may have.
     pub const FIFO_SUFFIX: &'static str = ".fifo";
+    /// The name of an account's queue of dropped messages. It does not parse, so no client can address that queue.
+    pub const DROPPED: &'static str = "holdfast.dropped";
+
+    /// Returns the name [`Self::DROPPED`].
+    pub fn dropped() -> Self {
+        Self(Self::DROPPED.into())
+    }
+
+    /// Returns whether this is the name [`Self::DROPPED`].
+    pub fn is_dropped(&self) -> bool {
+        *self.0 == *Self::DROPPED
+    }
 
     /// Returns the name as text.
     pub fn as_str(&self) -> &str {
@@ -51,6 +63,17 @@ impl TryFrom<String> for QueueName {
 
     fn try_from(text: String) -> Result<Self, ParseError> {
         text.parse()
+    }
+}
+
+impl<'de> Deserialize<'de> for QueueName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // Users write only text formats, and the binary format holds what a server has stored or forwarded.
+        let is_from_server = !deserializer.is_human_readable();
+        match String::deserialize(deserializer)? {
+            text if is_from_server && text == Self::DROPPED => Ok(Self::dropped()),
+            text => text.parse().map_err(de::Error::custom),
+        }
     }
 }
 
@@ -114,6 +137,7 @@ mod tests {
             (".fifo", false, false),
             ("", false, false),
             ("a.b", false, false),
+            (QueueName::DROPPED, false, false),
             ("a/b", false, false),
             ("ä", false, false),
             ("a.fifo.fifo", false, false),

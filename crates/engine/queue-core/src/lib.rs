@@ -113,6 +113,7 @@ pub use rules::archives::pacing::ReplayDemand;
 pub use rules::archives::storage::LargestArchive;
 pub use rules::jobs::account_capacity::{CHILD_BYTES, RoomWaiter};
 pub use rules::jobs::growth::JobGrowth;
+pub use rules::messages::dropping::DroppedAmount;
 pub use rules::messages::lifecycle::STAND_IN_GROUP;
 pub use rules::placement::exported_account::ExportedAccount;
 pub use rules::placement::regroup::{RegroupError, regroup};

@@ -319,6 +319,7 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
         | OperatorChange::PauseQueue { .. }
         | OperatorChange::RecordLoss(_)
         | OperatorChange::ForgetLosses(_)
+        | OperatorChange::KeepDropped { .. }
         | OperatorChange::Note(_) => true,
     }
 }

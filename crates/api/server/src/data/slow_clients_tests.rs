@@ -42,6 +42,7 @@ fn broker() -> (Broker, JoinHandle<()>) {
             ..HeldLimits::NONE
         },
         in_flight_max: types::limits::IN_FLIGHT_MAX,
+        dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
         kick_on_push: true,
         inline: false,
         erase_after: None,

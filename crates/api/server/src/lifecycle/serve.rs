@@ -508,6 +508,7 @@ fn broker_options(
             tenant_bytes_max: options.broker.tenant_bytes_in_flight_max,
         },
         in_flight_max: u64::from(options.broker.in_flight_max),
+        dropped_seconds: u32::try_from(options.broker.keep_dropped.as_secs()).unwrap_or(u32::MAX),
         held: broker::HeldLimits {
             queues_max: options.broker.queues_max,
             ids_max: options.broker.deduplication_ids_max,

@@ -270,6 +270,7 @@ fn start(clock: Arc<ManualClock>) -> Broker {
         budget: Default::default(),
         held: HeldLimits::NONE,
         in_flight_max: types::limits::IN_FLIGHT_MAX,
+        dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
         kick_on_push: true,
         inline: false,
         erase_after: None,

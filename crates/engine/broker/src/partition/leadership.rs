@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use journal::JournalError;
-use queue_core::{Command, LockedQueues, OperatorChange, SealChange, level_max};
+use queue_core::{Command, LockedQueues, OperatorChange, SAFE_DEFAULTS_LEVEL, SealChange, level_max};
 use tracing::info;
 use types::BASELINE;
 
@@ -90,6 +90,12 @@ impl Committer {
         let level = self.level();
         if partition.level() < level {
             missing.push(Command::RaiseLevel { level });
+        }
+        let seconds = self.handle.options.dropped_seconds;
+        if partition.level() >= SAFE_DEFAULTS_LEVEL && partition.dropped_seconds() != seconds {
+            missing.push(Command::Operate(Box::new(OperatorChange::KeepDropped {
+                seconds,
+            })));
         }
 
         // The keyring is normally updated at the end of a turn, so it may lack a key rotation that this turn has

@@ -30,6 +30,8 @@ pub struct BrokerOptions {
     pub budget: BudgetLimits,
     /// Maximum number of in-flight messages in one queue.
     pub in_flight_max: u64,
+    /// Time for which dropped messages are kept, in seconds.
+    pub dropped_seconds: u32,
     /// Limits on the total that all accounts may store.
     pub held: HeldLimits,
     /// Whether each request wakes the commit thread. Otherwise the reactors start a commit when they become idle.

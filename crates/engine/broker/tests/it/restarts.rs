@@ -216,6 +216,7 @@ fn options() -> BrokerOptions {
             ..HeldLimits::NONE
         },
         in_flight_max: types::limits::IN_FLIGHT_MAX,
+        dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
         kick_on_push: true,
         inline: false,
         snapshot_log_bytes: u64::MAX,

@@ -88,6 +88,7 @@ impl Settings {
     ) -> BrokerOptions {
         BrokerOptions {
             in_flight_max: types::limits::IN_FLIGHT_MAX,
+            dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
             limits: Limits::RELAXED,
             inbox: self.inbox,
             budget: self.budget,

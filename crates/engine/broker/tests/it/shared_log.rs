@@ -255,6 +255,7 @@ impl SharedLog {
 
         let options = BrokerOptions {
             in_flight_max: types::limits::IN_FLIGHT_MAX,
+            dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
             limits: Limits::RELAXED,
             inbox: InboxLimits::default(),
             budget: BudgetLimits::default(),

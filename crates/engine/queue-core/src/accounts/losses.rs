@@ -34,6 +34,9 @@ pub struct Losses {
     /// stores the names in a section of their own.
     #[serde(skip)]
     pub(crate) schedule_names: BTreeMap<LossSite, Vec<(Timestamp, Word)>>,
+    /// The number of dropped messages that are kept, by source and cause. Set only in the copy that readers get.
+    #[serde(skip)]
+    pub(crate) kept: BTreeMap<(LossSite, LossCause), u64>,
 }
 
 /// The account, queue and topic in which a loss happened. The names are kept after the queue or topic is deleted.
@@ -72,12 +75,20 @@ struct Tally {
 }
 
 impl Losses {
-    /// Returns the total number of losses with this cause since the record began.
+    /// Returns the total number of losses with this cause since the record began, including dropped messages that were
+    /// kept.
     pub fn total(&self, cause: LossCause) -> u64 {
         self.causes.get(&cause).map_or(0, |tally| tally.total)
     }
 
-    /// Returns the losses of the 24 hours before `now`.
+    /// Returns the source, the cause and the number of the dropped messages that can still be returned.
+    pub fn kept(&self) -> impl Iterator<Item = (&LossSite, LossCause, u64)> {
+        self.kept
+            .iter()
+            .map(|((site, cause), count)| (site, *cause, *count))
+    }
+
+    /// Returns the losses of the 24 hours before `now`, without the dropped messages that were kept.
     pub fn recent(&self, now: Timestamp) -> impl Iterator<Item = RecentLoss<'_>> {
         self.causes.iter().flat_map(move |(cause, tally)| {
             tally.rows.iter().filter_map(move |(site, hours)| {
@@ -103,6 +114,12 @@ impl Losses {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.causes.is_empty()
+    }
+
+    /// Counts a dropped message that is kept.
+    pub(crate) fn add_kept(&mut self, cause: LossCause) {
+        let tally = self.causes.entry(cause).or_default();
+        tally.total = tally.total.saturating_add(1);
     }
 
     pub(crate) fn add(&mut self, cause: LossCause, site: LossSite, count: u64, now: Timestamp) {

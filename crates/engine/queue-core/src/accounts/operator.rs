@@ -146,7 +146,7 @@ pub enum OperatorChange {
     ReportKeyUses(Vec<KeyUse>),
     /// Records that the log has lost entries.
     RecordLoss(LossCause),
-    /// Clears the recent losses of one account, or of all accounts if `None`.
+    /// Clears the recent losses and the dropped messages of one account, or of all accounts if `None`.
     ForgetLosses(Option<TenantId>),
     /// Changes the record of a bulk action.
     Bulk(MessageId, BulkChange),
@@ -186,6 +186,11 @@ pub enum OperatorChange {
         operator: Box<str>,
         /// The session.
         session: SessionId,
+    },
+    /// Sets the time for which dropped messages are kept; 0 keeps none. Requires feature level 27.
+    KeepDropped {
+        /// The time in seconds.
+        seconds: u32,
     },
 }
 
@@ -246,6 +251,8 @@ pub struct Operations {
     pub last_backup: Option<BackupReport>,
     /// The latest bulk actions, the oldest first.
     pub bulks: Arc<Vec<Bulk>>,
+    /// Seconds for which dropped messages are kept, unless the default applies.
+    pub(crate) dropped_seconds: Option<u32>,
     /// Counts of lost messages and jobs. Private, because the broker refreshes its copies of this struct only after an
     /// operator's change, so the counts in a copy would be stale.
     pub(crate) losses: Arc<Losses>,

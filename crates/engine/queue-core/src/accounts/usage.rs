@@ -22,9 +22,9 @@ use crate::{QueueError, Tenants, UNREAD_TAG, legacy};
 pub struct Usage {
     /// Number of queues.
     pub queues: u64,
-    /// Number of messages in all of the account's queues. Archived messages are not counted.
+    /// Number of messages in all of the account's queues. Archived and dropped messages are not counted.
     pub messages: u64,
-    /// Total size of the contents of the messages, including archived ones, in bytes.
+    /// Total size of the contents of the messages, including archived and dropped ones, in bytes.
     pub bytes: u64,
     /// Messages in flight.
     pub in_flight: u64,
@@ -42,6 +42,8 @@ struct Account {
     topics: u64,
     /// Number of messages in the archives of the account's topics.
     archived: u64,
+    /// Number of the account's dropped messages.
+    dropped: u64,
 }
 
 impl Account {
@@ -50,6 +52,8 @@ impl Account {
     fn messages_in(&mut self, queue: &Queue) -> &mut u64 {
         if queue.is_archive() {
             &mut self.archived
+        } else if queue.is_dropped() {
+            &mut self.dropped
         } else {
             &mut self.usage.messages
         }
@@ -67,7 +71,7 @@ pub(crate) struct Accounts {
     ids_over: BTreeSet<(Timestamp, QueueId)>,
     /// Whether ticks remove expired receive attempt ids, which is the case from feature level 11.
     forgets_attempts: bool,
-    /// The queues whose messages may be spare copies: archives, and the queues that have the tag [`UNREAD_TAG`].
+    /// The queues whose messages may be spare copies: archives, dropped messages, and the queues that have the tag [`UNREAD_TAG`].
     unread: BTreeSet<(TenantId, QueueId)>,
     open_jobs: u64,
     live_jobs: u64,
@@ -165,7 +169,7 @@ impl Accounts {
         !self.unread.is_empty()
     }
 
-    /// Returns the archives and the queues with the tag [`UNREAD_TAG`], of one account or of all accounts.
+    /// Returns the queues whose messages may be spare copies, of one account or of all accounts.
     pub(crate) fn unread_queues(&self, tenant: Option<TenantId>) -> impl Iterator<Item = QueueId> {
         let queues = match tenant {
             Some(tenant) => self
@@ -178,6 +182,10 @@ impl Accounts {
 
     pub(crate) fn archived(&self, tenant: TenantId) -> u64 {
         self.by_tenant.get(&tenant).map_or(0, |account| account.archived)
+    }
+
+    pub(crate) fn dropped(&self, tenant: TenantId) -> u64 {
+        self.by_tenant.get(&tenant).map_or(0, |account| account.dropped)
     }
 
     pub(crate) fn topics(&self, tenant: TenantId) -> u64 {
@@ -226,7 +234,7 @@ impl Accounts {
     pub(crate) fn recount_own(&mut self, queue: &mut Queue) {
         let is_unread = queue.tags().any(|(key, _)| key == UNREAD_TAG);
         queue.is_unread = is_unread;
-        if is_unread || queue.is_archive() {
+        if is_unread || queue.is_expendable() {
             self.unread.insert((queue.key().tenant, queue.id()));
         } else {
             self.unread.remove(&(queue.key().tenant, queue.id()));
@@ -485,7 +493,8 @@ impl Accounts {
             }
 
             assert_eq!(queue.is_unread, queue.tags().any(|(key, _)| key == UNREAD_TAG));
-            unread.extend((queue.is_unread || queue.is_archive()).then(|| (queue.key().tenant, queue.id())));
+            unread
+                .extend((queue.is_unread || queue.is_expendable()).then(|| (queue.key().tenant, queue.id())));
 
             let mut held = messages;
             held += Footprint::from_memory(queue.own_bytes());
@@ -495,7 +504,7 @@ impl Accounts {
 
             let (usage, all) = counted.entry(queue.key().tenant).or_default();
             usage.queues += u64::from(!queue.is_internal());
-            usage.messages += if queue.is_archive() {
+            usage.messages += if queue.is_expendable() {
                 0
             } else {
                 queue.counters.total()
@@ -514,7 +523,7 @@ impl Accounts {
         let used = self
             .by_tenant
             .iter()
-            .filter(|(_, account)| account.usage.queues + account.topics > 0);
+            .filter(|(_, account)| account.usage.queues + account.topics + account.held.bytes > 0);
         let used: BTreeMap<_, _> = used
             .map(|(tenant, account)| (*tenant, (account.usage, account.held)))
             .collect();

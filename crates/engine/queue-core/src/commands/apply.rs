@@ -4,7 +4,7 @@
 use super::dispatch;
 use crate::partition::budget::Budget;
 use crate::partition::state::{Context, Partition};
-use crate::{Applied, Command, Outcome, Queue, QueueError, legacy};
+use crate::{Applied, Command, Outcome, QueueError, legacy};
 
 impl Partition {
     /// Applies one committed command, and returns its outcome and effects.
@@ -43,20 +43,20 @@ impl Partition {
     }
 
     /// Runs a command, and then evicts spare copies if the command has taken its account beyond a quota.
-    #[inline(never)] // A partition without unread default queues and archives never calls this.
+    #[inline(never)] // A partition without unread default queues and internal queues never calls this.
     fn dispatch_and_evict(&mut self, context: Context, command: &Command) -> Result<Outcome, QueueError> {
         let Some(tenant) = self.account_of(command) else {
             return dispatch::apply(self, context, command);
         };
 
+        // Of the internal queues, only that of dropped messages takes commands: an operator's move or deletion.
+        let is_disposal = matches!(command, Command::Dispose { .. } | Command::CancelMoveTask { .. });
+        let named = command.named_queue().and_then(|id| self.queue(id));
+        if named.is_some_and(|queue| queue.is_internal() && !(queue.is_dropped() && is_disposal)) {
+            return Err(QueueError::NoSuchQueue);
+        }
+
         if self.has_archives() {
-            if command
-                .named_queue()
-                .and_then(|id| self.queue(id))
-                .is_some_and(Queue::is_internal)
-            {
-                return Err(QueueError::NoSuchQueue);
-            }
             // A replay evicts nothing, or it would overtake itself in an archive that fills the quota. Its copies have
             // their own limit.
             if matches!(command, Command::Topic(change) if change.step.is_replay()) {

@@ -77,6 +77,7 @@ pub(super) fn apply(
         Command::ReplayJobs { queue, plan } => replay_jobs::apply(partition, *queue, plan.as_deref()),
         Command::Schedule { queue, change } => schedule::apply(partition, context, *queue, change),
         Command::ForgetJobs { before } => Ok(job::forget(partition, *before)),
+        Command::TrimDropped { tenant, messages } => Ok(partition.trim_dropped(*tenant, *messages)),
         Command::LimitJobs { queue, limits } => limit_jobs::apply(partition, *queue, *limits),
         Command::Topic(change) => topic::apply(partition, context, change),
         Command::Publish(messages) => publish::apply(partition, context, messages),

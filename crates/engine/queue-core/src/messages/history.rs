@@ -4,6 +4,8 @@
 use cow::CowVec;
 use types::{LeaseToken, MessageId, QueueId, Timestamp, WallTime};
 
+use crate::LossCause;
+
 /// The delay, lease and move fields of one message. A message without this record behaves as if it had
 /// [`History::NONE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +27,9 @@ pub(crate) struct History {
     pub(crate) receives_here: u32,
     /// The id that a move task assigned to the message, which overrides the id in the content.
     pub(crate) message_id: Option<MessageId>,
+    /// The reason that the message is in the queue of dropped messages, or that a publish put it into a dead-letter
+    /// queue. Requires feature level 27.
+    pub(crate) drop_cause: Option<LossCause>,
     /// The time of the message's entry in the timer heap; `NEVER` if there is no entry. Not part of the state: rebuilt
     /// on load.
     pub(crate) timer_at: Timestamp,
@@ -48,6 +53,7 @@ impl History {
         receive_count: 0,
         receives_here: 0,
         message_id: None,
+        drop_cause: None,
         timer_at: Timestamp::NEVER,
     };
 

@@ -48,4 +48,6 @@ causes! {
     Evicted: "evicted", "A copy left a default queue that was never read, while its topic had other subscribers.";
     ScheduleDeleted: "schedule_deleted", "A schedule was deleted with its queue. This cause counts schedules.";
     InboxUnread: "inbox_unread", "A job ended with unread messages in its inbox. This cause counts these messages.";
+    DroppedExpired: "dropped_expired", "Nobody returned a dropped message in the time for which it was kept.";
+    DroppedEvicted: "dropped_evicted", "A dropped message made way for live messages.";
 }

@@ -1,7 +1,7 @@
 //! The commands that a partition accepts. Commands are stored: see [`crate::Entry`] for their encoding.
 
 use job_core::ReplayPlan;
-use types::{BASELINE, QueueId, QueueKey, Timestamp, TopicKey, limits};
+use types::{BASELINE, QueueId, QueueKey, TenantId, Timestamp, TopicKey, limits};
 
 use crate::jobs::schedule::ScheduleChange;
 use crate::queues::task::TaskId;
@@ -246,6 +246,13 @@ pub enum Command {
         /// The leases, with their expected and new lengths.
         change: LeaseChange,
     },
+    /// Removes the oldest dropped messages of an account, because memory or disk space is short.
+    TrimDropped {
+        /// The account.
+        tenant: TenantId,
+        /// Maximum number of messages.
+        messages: u32,
+    },
 }
 
 impl Command {
@@ -255,9 +262,15 @@ impl Command {
         match self {
             // A new leader proposes these commands up to the one that raises the level.
             Self::AddSealKey { .. } | Self::SetLimits { .. } | Self::RaiseLevel { .. } => 0,
-            Self::Operate(change) if matches!(**change, OperatorChange::SignOut { .. }) => {
+            Self::Operate(change)
+                if matches!(
+                    **change,
+                    OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. }
+                ) =>
+            {
                 SAFE_DEFAULTS_LEVEL
             }
+            Self::TrimDropped { .. } => SAFE_DEFAULTS_LEVEL,
             Self::CreateQueue { .. }
             | Self::DeleteQueue { .. }
             | Self::SetQueueAttributes { .. }
@@ -316,6 +329,10 @@ impl Command {
             && let ChosenMessages::Listed(messages) = &disposal.chosen
         {
             return COPY_BYTES * messages.len();
+        }
+
+        if let Self::TrimDropped { messages, .. } = self {
+            return COPY_BYTES * (*messages as usize).min(limits::SUBSCRIPTIONS_MAX);
         }
 
         if let Self::Host(change) = self {
@@ -396,6 +413,7 @@ impl Command {
             | Self::RaiseLevel { .. }
             | Self::Operate(_)
             | Self::ForgetJobs { .. }
+            | Self::TrimDropped { .. }
             | Self::Topic(_)
             | Self::Publish(_)
             | Self::Place(_)
@@ -447,6 +465,7 @@ impl Command {
             | Self::LimitJobs { .. }
             | Self::Dispose { .. }
             | Self::ForgetJobs { .. }
+            | Self::TrimDropped { .. }
             | Self::Place(_)
             | Self::Compare => 0,
         }

@@ -19,6 +19,8 @@ struct Origin {
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     names: BTreeMap<QueueKey, QueueId>,
+    /// The queue of dropped messages of each account that has one. No listing includes these.
+    dropped: BTreeMap<TenantId, QueueId>,
     deleted_names: DeletedNames,
     origins: BTreeMap<QueueId, Origin>,
     /// Pairs of a dead-letter queue and a source queue whose redrive policy points to it.
@@ -40,6 +42,7 @@ impl Catalog {
             .map(|(id, key, messages)| (id, Origin { key, messages }));
         Self {
             names: names.collect(),
+            dropped: dropped(queues),
             deleted_names: DeletedNames::restore(deleted_names),
             origins: origins.collect(),
             redrives: BTreeSet::new(),
@@ -69,7 +72,13 @@ impl Catalog {
 
     #[inline]
     pub(crate) fn id(&self, key: &QueueKey) -> Option<QueueId> {
-        self.names.get(key).copied()
+        let reserved = || self.dropped.get(&key.tenant).filter(|_| key.name.is_dropped());
+        self.names.get(key).or_else(reserved).copied()
+    }
+
+    /// Returns the queue of dropped messages of each account that has one.
+    pub(crate) const fn dropped(&self) -> &BTreeMap<TenantId, QueueId> {
+        &self.dropped
     }
 
     /// Returns the number of queues that have a name.
@@ -78,11 +87,19 @@ impl Catalog {
     }
 
     pub(crate) fn insert(&mut self, key: QueueKey, id: QueueId) {
-        self.names.insert(key, id);
+        if key.name.is_dropped() {
+            self.dropped.insert(key.tenant, id);
+        } else {
+            self.names.insert(key, id);
+        }
     }
 
     pub(crate) fn remove(&mut self, key: &QueueKey) {
-        self.names.remove(key);
+        if key.name.is_dropped() {
+            self.dropped.remove(&key.tenant);
+        } else {
+            self.names.remove(key);
+        }
     }
 
     /// Returns the queues whose keys follow `after`, in the order of their keys.
@@ -191,6 +208,7 @@ impl Catalog {
             assert_eq!(self.id(queue.key()), Some(queue.id()), "name of {}", queue.key());
         }
         assert_eq!(self.names.len(), named(queues).count(), "names");
+        assert_eq!(self.dropped, dropped(queues), "queues of dropped messages");
         let redrives: BTreeSet<_> = queues.values().filter_map(redrive).collect();
         assert_eq!(redrives, self.redrives, "queues that name a dead-letter queue");
     }
@@ -199,6 +217,11 @@ impl Catalog {
 /// Returns the queues that clients can reach by name.
 fn named(queues: &BTreeMap<QueueId, Queue>) -> impl Iterator<Item = &Queue> {
     queues.values().filter(|queue| !queue.is_internal())
+}
+
+fn dropped(queues: &BTreeMap<QueueId, Queue>) -> BTreeMap<TenantId, QueueId> {
+    let dropped = queues.values().filter(|queue| queue.is_dropped());
+    dropped.map(|queue| (queue.key().tenant, queue.id())).collect()
 }
 
 /// Returns the pair (dead-letter queue, source queue) for a queue that has a redrive policy.

@@ -6,6 +6,7 @@ pub(crate) mod catalog;
 pub(crate) mod deduplication;
 pub(crate) mod deleted_names;
 pub(crate) mod disposal;
+mod dropped;
 pub(crate) mod footprint;
 pub(crate) mod limiter;
 pub(crate) mod limits;

@@ -19,7 +19,6 @@ use super::totals::Totals;
 use super::worker_state::WorkerState;
 use crate::base::chunked::{ChunkedDeque, RELOCATED_BYTES_MAX};
 use crate::base::level::ends_after;
-use crate::legacy;
 use crate::messages::adopted_messages::AdoptedMessages;
 use crate::messages::aging::{Age, UnsteadyMessages};
 use crate::messages::enqueue_entry::EnqueueEntry;
@@ -27,6 +26,7 @@ use crate::messages::header::{Delivery, Header, RetentionState};
 use crate::messages::history::History;
 use crate::messages::line::Entry;
 use crate::messages::slab::{LineOwner, Slab};
+use crate::{LossCause, legacy};
 
 /// The prefix of a webhook's queue name. The rest of the name is the subscription's id, which must stay secret.
 pub const WEBHOOK_QUEUE_PREFIX: &str = "sns-hook-";
@@ -67,7 +67,7 @@ pub(crate) struct Settings {
     pub(crate) modified: WallTime,
 }
 
-/// The purpose of a queue. Only an ordinary queue has a registered name, so no client can reach the others.
+/// The purpose of a queue. Clients can reach only ordinary queues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Ordinary,
@@ -75,6 +75,8 @@ pub(crate) enum Role {
     Archive,
     /// The internal queue in which a subscription's live messages wait behind a replay.
     Withheld,
+    /// The internal queue that holds the dropped messages of an account. Operators reach it by its reserved name.
+    Dropped,
 }
 
 /// The fields of a queue that a snapshot stores.
@@ -102,7 +104,7 @@ pub(crate) struct Record {
     pub(crate) held_until: Option<Timestamp>,
     /// The throttles of groups and the declared failure hooks, if any. Stored in a separate snapshot section.
     pub(crate) worker_state: Option<Arc<WorkerState>>,
-    /// The queue's purpose. Derived on load from the archives, which name their queues.
+    /// The queue's purpose. Derived on load from the name, and from the archives, which name their queues.
     pub(crate) role: Role,
 }
 
@@ -168,6 +170,8 @@ pub struct Queue {
     pub(crate) waiting_in_flight: u64,
     /// The available messages whose job has only its failure hook left to run.
     pub(crate) due_hooks: BTreeSet<(Sequence, Slot)>,
+    /// In the queue of dropped messages: the number of messages for each origin and cause.
+    pub(crate) dropped: BTreeMap<(QueueId, LossCause), u64>,
     /// Number of schedules. Their memory, `schedule_bytes`, is included in `own_bytes`.
     pub(crate) schedules: u32,
     pub(crate) schedule_bytes: u64,
@@ -225,6 +229,7 @@ impl Queue {
             scheduled_jobs: 0,
             waiting_in_flight: 0,
             due_hooks: BTreeSet::new(),
+            dropped: BTreeMap::new(),
             schedules: 0,
             schedule_bytes: 0,
             totals: Totals::default(),
@@ -293,6 +298,16 @@ impl Queue {
     #[inline]
     pub(crate) fn is_archive(&self) -> bool {
         self.record.role == Role::Archive
+    }
+
+    /// Returns whether the queue holds the dropped messages of its account.
+    pub fn is_dropped(&self) -> bool {
+        self.record.role == Role::Dropped
+    }
+
+    /// Returns whether the queue's messages always make way for others, and count against no quota of messages.
+    pub(crate) fn is_expendable(&self) -> bool {
+        self.is_archive() || self.is_dropped()
     }
 
     /// Returns whether the queue has the name of a webhook's queue.

@@ -83,6 +83,7 @@ impl Partition {
         }
 
         self.check_origins(&origins);
+        self.check_dropped();
         self.catalog.check_invariants(&self.queues);
         let all = |queue: &Queue| held.get(&queue.id()).copied().unwrap_or_default();
         let queues = self.queues.values().map(|queue| (queue, all(queue)));

@@ -51,6 +51,7 @@ const DELETED_SCHEDULES: u8 = 26;
 const ARCHIVES: u8 = 27;
 const SIGN_OUTS: u8 = 28;
 const WORKER_STATES: u8 = 29;
+const DROPPED_SECONDS: u8 = 30;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
 /// number.
@@ -179,6 +180,9 @@ fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io:
     if !operations.sign_outs.is_empty() {
         write_value(out, SIGN_OUTS, &*operations.sign_outs)?;
     }
+    if let Some(seconds) = &operations.dropped_seconds {
+        write_value(out, DROPPED_SECONDS, seconds)?;
+    }
     Ok(())
 }
 
@@ -224,6 +228,7 @@ pub(crate) fn read(
             ORIGINS => operations.origins = Arc::new(read_value(decoder)?),
             OPERATOR_EXPIRIES => operations.operator_expiries = Arc::new(read_value(decoder)?),
             SIGN_OUTS => operations.sign_outs = Arc::new(read_value(decoder)?),
+            DROPPED_SECONDS => operations.dropped_seconds = Some(read_value(decoder)?),
             RETENTION_PAUSES => operations.retention_pauses = Arc::new(read_value(decoder)?),
             PURGED_QUEUES => jobs.purged = read_value(decoder)?,
             SELECTIONS => selections = read_value(decoder)?,

@@ -301,6 +301,9 @@ impl Partition {
             .expect("a live message has a queue");
         self.accounts
             .add(queue, &header, self.groups.is_named(header.group));
+        if queue.is_dropped() {
+            queue.count_dropped(self.slab.history(slot), 1);
+        }
         self.enter_order(slot, &header);
         if header.delivery != Delivery::Available {
             self.hidden += 1;
@@ -513,6 +516,11 @@ impl From<&Record> for StoredQueue {
 
 impl From<StoredQueue> for Record {
     fn from(stored: StoredQueue) -> Self {
+        let role = if stored.key.name.is_dropped() {
+            Role::Dropped
+        } else {
+            Role::Ordinary
+        };
         Self {
             id: stored.id,
             settings: Arc::new(Settings {
@@ -536,7 +544,7 @@ impl From<StoredQueue> for Record {
             limiter: None,
             held_until: None,
             worker_state: None,
-            role: Role::Ordinary,
+            role,
         }
     }
 }

@@ -3,14 +3,16 @@
 
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Timestamp, WallTime};
 
-use crate::SourceSubscription;
 use crate::base::codec::{DecodeError, Decoder, put_u32, put_u64};
 use crate::messages::header::{Delivery, Header};
 use crate::messages::history::{Histories, History};
+use crate::{LossCause, SourceSubscription};
 
 const FRESH: u8 = 0;
 const HAS_HISTORY: u8 = 1;
 const HAS_MESSAGE_ID: u8 = 2;
+/// Flag in the kind of a history that ends with the cause of a drop.
+const HAS_DROP_CAUSE: u8 = 0x80;
 /// Flag in the delivery state byte of a message that came through a subscription.
 const HAS_VIA: u8 = 0x80;
 
@@ -57,7 +59,8 @@ fn put_history(out: &mut Vec<u8>, history: &History) {
     if *history == History::NONE {
         return out.push(FRESH);
     }
-    out.push(history.message_id.map_or(HAS_HISTORY, |_| HAS_MESSAGE_ID));
+    let kind = history.message_id.map_or(HAS_HISTORY, |_| HAS_MESSAGE_ID);
+    out.push(kind | history.drop_cause.map_or(0, |_| HAS_DROP_CAUSE));
     put_u64(out, history.visible_at.as_millis());
     put_u64(out, history.leased_at.as_millis());
     put_u64(out, history.first_received.as_millis());
@@ -68,6 +71,7 @@ fn put_history(out: &mut Vec<u8>, history: &History) {
     if let Some(message_id) = history.message_id {
         out.extend_from_slice(message_id.as_bytes());
     }
+    out.extend(history.drop_cause.map(|cause| cause as u8));
 }
 
 /// Reads a message that [`put`] wrote, and adds its history to `histories`.
@@ -105,10 +109,16 @@ fn history(decoder: &mut Decoder<'_>) -> Result<History, DecodeError> {
         origin: QueueId(decoder.u64()?),
         receive_count: decoder.u32()?,
         receives_here: decoder.u32()?,
-        message_id: match kind {
+        message_id: match kind & !HAS_DROP_CAUSE {
             HAS_HISTORY => None,
             HAS_MESSAGE_ID => Some(MessageId::from_bytes(decoder.array()?)),
             _ => return Err(DecodeError::Invalid("kind of history")),
+        },
+        drop_cause: if kind & HAS_DROP_CAUSE == 0 {
+            None
+        } else {
+            let cause = LossCause::ALL.get(usize::from(decoder.u8()?));
+            Some(*cause.ok_or(DecodeError::Invalid("cause of a drop"))?)
         },
         timer_at: Timestamp::NEVER,
     })

@@ -7,7 +7,7 @@ use types::{MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp};
 use crate::base::level::ends_after;
 use crate::messages::header::{Delivery, Header};
 use crate::messages::history;
-use crate::queues::queue::Record;
+use crate::queues::queue::{Record, Role};
 use crate::{PartitionSnapshot, PayloadId, WEBHOOK_QUEUE_PREFIX};
 
 /// Duration of a message's lease for one webhook request, in seconds. The lease outlasts any request.
@@ -86,7 +86,9 @@ impl PartitionSnapshot {
         is_wanted: &(dyn Fn(&QueueKey) -> bool + Sync),
     ) -> impl Iterator<Item = (Slot, &Record, &Header)> + use<'_> {
         let records = self.queues.iter().map(|(record, ..)| record);
-        let wanted = records.filter(|record| !record.is_internal() && is_wanted(&record.settings.key));
+        let wanted = records.filter(|record| {
+            (!record.is_internal() || record.role == Role::Dropped) && is_wanted(&record.settings.key)
+        });
         let records: BTreeMap<_, _> = wanted.map(|record| (record.id, record)).collect();
         let headers = (0..).map(Slot).zip(self.headers.iter());
         headers.skip(first.0 as usize).filter_map(move |(slot, header)| {

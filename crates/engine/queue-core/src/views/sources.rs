@@ -8,7 +8,7 @@ use types::{QueueId, QueueKey, Sequence, Slot, WallTime};
 use crate::messages::header::Header;
 use crate::messages::history;
 use crate::queues::queue::Record;
-use crate::{MoveTask, PartitionSnapshot, SourceSubscription, TaskStatus};
+use crate::{LossCause, MoveTask, PartitionSnapshot, SourceSubscription, TaskStatus};
 
 /// The messages of a queue, grouped by the queue that they were dead-lettered from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Sources {
     /// The messages without a source queue that belong to a subscription, by the subscription's queue. These messages
     /// are also in `counts`.
     pub subscribers: BTreeMap<QueueKey, SubscriberCount>,
+    /// The number of messages that have a [cause](crate::MessageView::drop_cause), by source and cause.
+    pub causes: BTreeMap<(Option<QueueKey>, LossCause), u64>,
     /// The task that is running on the queue.
     pub task: Option<MoveTask>,
 }
@@ -75,6 +77,7 @@ impl PartitionSnapshot {
 
         let mut by_id: BTreeMap<QueueId, SourceCount> = BTreeMap::new();
         let mut by_subscription: BTreeMap<u32, u64> = BTreeMap::new();
+        let mut by_cause: BTreeMap<(QueueId, LossCause), u64> = BTreeMap::new();
         for (_, header) in self
             .headers_of(record)
             .filter(|(_, header)| header.sequence <= until)
@@ -90,6 +93,9 @@ impl PartitionSnapshot {
             let count = by_id.entry(history.origin);
             count.and_modify(|count| count.add(one)).or_insert(one);
 
+            if let Some(cause) = history.drop_cause {
+                *by_cause.entry((history.origin, cause)).or_default() += 1;
+            }
             if history.origin == QueueId(0) && header.via != SourceSubscription::DIRECT {
                 *by_subscription.entry(header.via.number()).or_default() += 1;
             }
@@ -108,11 +114,17 @@ impl PartitionSnapshot {
             count.and_modify(|count| count.add(more)).or_insert(more);
         }
 
+        let mut causes = BTreeMap::new();
+        for ((id, cause), count) in by_cause {
+            *causes.entry((self.origin(id).cloned(), cause)).or_default() += count;
+        }
+
         let mut tasks = self.root.tasks.iter().map(|(_, task)| task);
         let task = tasks.find(|task| task.source == queue && task.status == TaskStatus::Running);
         Sources {
             until: until.min(Sequence(record.next_sequence.0.saturating_sub(1))),
             counts,
+            causes,
             subscribers: self.count_by_subscriber(&record.settings.key, &by_subscription, &existing),
             task: task.cloned(),
         }

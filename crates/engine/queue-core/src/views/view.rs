@@ -19,7 +19,9 @@ use crate::queues::attributes::QueueAttributes;
 use crate::queues::page::Page;
 use crate::queues::queue::{Counters, Record, Settings};
 use crate::queues::totals::Totals;
-use crate::{JobLimits, MoveTask, Origins, Partition, PartitionSnapshot, PayloadId, SourceSubscription};
+use crate::{
+    JobLimits, LossCause, MoveTask, Origins, Partition, PartitionSnapshot, PayloadId, SourceSubscription,
+};
 
 /// A queue at one instant.
 #[derive(Debug, Clone)]
@@ -185,8 +187,10 @@ pub struct MessageView {
     pub first_received: Option<WallTime>,
     /// The message group.
     pub group: Option<Arc<str>>,
-    /// The queue that the message was dead-lettered from.
+    /// The queue that the message was dead-lettered or dropped from.
     pub dead_letter_source: Option<QueueKey>,
+    /// The reason that the message was dropped, or that a publish made it a dead letter.
+    pub drop_cause: Option<LossCause>,
     /// The id of the message's content.
     pub payload: PayloadId,
     /// The length of the content in bytes.
@@ -346,7 +350,7 @@ impl PartitionSnapshot {
     pub fn queue_id(&self, key: &QueueKey) -> Option<QueueId> {
         let mut records = self.queues.iter().map(|(record, ..)| record);
         records
-            .find(|record| record.settings.key == *key && !record.is_internal())
+            .find(|record| record.settings.key == *key && (!record.is_internal() || key.name.is_dropped()))
             .map(|record| record.id)
     }
 
@@ -438,6 +442,7 @@ impl Tables<'_> {
                 first_received: (history.receive_count > 0).then_some(history.first_received),
                 group: group.flatten().map(|group| Arc::clone(&group.name)),
                 dead_letter_source: origin(history.origin),
+                drop_cause: history.drop_cause,
                 payload: header.payload(),
                 content_bytes: header.content_bytes,
                 message_id: history.message_id,

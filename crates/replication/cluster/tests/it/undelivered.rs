@@ -47,6 +47,7 @@ impl Member {
             inbox: InboxLimits::default(),
             budget: BudgetLimits::default(),
             in_flight_max: 1_000,
+            dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
             held: HeldLimits {
                 ids_max: 1_000,
                 memory_max: u64::MAX,

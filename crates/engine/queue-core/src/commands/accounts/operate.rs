@@ -30,7 +30,7 @@ pub(in crate::commands) fn apply(
 /// Returns the feature level below which `change` is rejected.
 const fn lowest_level(change: &OperatorChange) -> u32 {
     match change {
-        OperatorChange::SignOut { .. } => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. } => SAFE_DEFAULTS_LEVEL,
         OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
         | OperatorChange::Grant(_) => legacy::LEVEL_23,
         OperatorChange::Seal(_)
@@ -69,8 +69,10 @@ fn carry_out(partition: &mut Partition, context: Context, change: &OperatorChang
         OperatorChange::ReportBackup { id } => report_backup(partition, context, id),
         OperatorChange::RecordLoss(cause) => partition.record_loss(*cause, LossSite::default(), 1),
         OperatorChange::ForgetLosses(account) => {
-            Arc::make_mut(&mut partition.operations.losses).forget(*account)
+            Arc::make_mut(&mut partition.operations.losses).forget(*account);
+            partition.delete_dropped(*account);
         }
+        OperatorChange::KeepDropped { seconds } => partition.keep_dropped_for(*seconds),
         OperatorChange::Bulk(id, change) => {
             change.apply(*id, &mut partition.operations.bulks, context.wall)?
         }
@@ -159,6 +161,10 @@ fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(
     partition.unmark_restore_pause(id, &RestorePause::Webhook);
 
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    // The messages that were in a paused queue are kept when they expire.
+    if queue.is_paused && partition.level >= SAFE_DEFAULTS_LEVEL {
+        queue.record.held_until = queue.record.held_until.max(Some(partition.clock));
+    }
     queue.is_paused = is_paused;
     if queue.has_available() {
         partition.effects.push(Effect::Available(id));
@@ -227,6 +233,7 @@ fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
         return Err(QueueError::TenantHasQueues);
     }
 
+    partition.delete_dropped(Some(id));
     partition.accounts.set_quotas(id, Quotas::default());
     let removed = Arc::make_mut(&mut partition.operations.tenants).remove(&id);
     for key in removed.iter().flat_map(|tenant| tenant.keys.keys()) {

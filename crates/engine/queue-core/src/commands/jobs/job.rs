@@ -419,7 +419,7 @@ fn work_on_message(
         } => match (failure.class, partition.quarantine_of(queue)) {
             (FailureClass::Permanent, Some(target)) => partition.dead_letter(slot, target),
             (FailureClass::Permanent, None) if is_last_webhook_failure(partition, queue, &failure.code) => {
-                partition.lose(slot, LossCause::WebhookFailed);
+                partition.drop_message(slot, LossCause::WebhookFailed);
                 count_deleted(partition, queue);
             }
             (FailureClass::Permanent, None) => hide(partition, HELD_SECONDS),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{QueueId, QueueKey};
 
-use crate::{Effect, LossCause, LossSite, Outcome, Partition, QueueError, legacy};
+use crate::{LossCause, LossSite, Outcome, Partition, QueueError, legacy};
 
 pub(in crate::commands) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     let messages = partition.queue(id).map_or(0, |queue| queue.counters.total());
@@ -39,26 +39,4 @@ fn record_deleted_schedules(partition: &mut Partition, id: QueueId, key: &QueueK
         topic: None,
     };
     Arc::make_mut(&mut partition.operations.losses).add_deleted_schedules(site, names, partition.clock);
-}
-
-impl Partition {
-    /// Removes a queue that exists, with its jobs, schedules and tasks.
-    pub(in crate::commands) fn remove_queue(&mut self, id: QueueId) {
-        self.unlist_source(id);
-        self.forget_jobs_of(id);
-        self.recount_jobs(id);
-        self.schedules.remove_queue(id);
-        self.forget_pauses(id);
-
-        let mut queue = self.queues.remove(&id).expect("the caller found the queue");
-        let counters = self.accounts.clear(&mut queue);
-        self.accounts.remove_queue(&queue);
-        self.garbage.add(counters.total());
-        self.hidden -= usize::try_from(counters.delayed + counters.in_flight).unwrap_or(usize::MAX);
-        self.tasks.remove_source(id);
-        if !queue.is_internal() {
-            self.catalog.remove(queue.key());
-        }
-        self.effects.push(Effect::QueueDeleted(id));
-    }
 }

@@ -31,7 +31,8 @@ pub(in crate::commands) fn apply(
         if !is_other || partition.queue_id(destination).is_none() {
             return Err(QueueError::NoSuchDestination);
         }
-        if destination.name.is_fifo() != queue.is_fifo() {
+        // Dropped messages come from queues of both types.
+        if destination.name.is_fifo() != queue.is_fifo() && !queue.is_dropped() {
             return Err(QueueError::WrongDestinationType);
         }
     }

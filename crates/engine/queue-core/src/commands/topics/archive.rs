@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use types::{QueueId, QueueName, TopicKey, WallTime, limits};
 
-use crate::queues::queue::{Queue, Record, Role, Settings};
+use crate::queues::queue::Role;
 use crate::topics::archive::Archive;
 use crate::{
-    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, AttributeChange, Partition, Topic, TopicError,
-    TopicReplay,
+    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, Partition, Topic, TopicError, TopicReplay,
 };
 
 /// Maximum number of messages that one [`ArchiveStep::Trim`](crate::ArchiveStep::Trim) removes.
@@ -72,10 +71,7 @@ fn create(partition: &mut Partition, key: &TopicKey, retention_seconds: u32) -> 
 }
 
 fn set_retention(partition: &mut Partition, id: QueueId, retention_seconds: u32) -> ArchiveSettings {
-    let queue = partition.queues.get_mut(&id).expect("an archive has a queue");
-    let attributes = &mut Arc::make_mut(&mut queue.record.settings).attributes;
-    attributes.message_retention_seconds = retention_seconds.saturating_add(ARCHIVE_GRACE_SECONDS);
-    partition.schedule_expiry(id);
+    partition.set_retention(id, retention_seconds.saturating_add(ARCHIVE_GRACE_SECONDS));
 
     let settings = &mut partition.archive_mut(id).settings;
     settings.retention_seconds = retention_seconds;
@@ -124,16 +120,5 @@ pub(super) fn create_internal_queue(
         .parse()
         .expect("a topic name has the characters of a queue name");
 
-    let retention = AttributeChange::MessageRetentionPeriod(retention_seconds);
-    let settings = Settings::new(&topic.queue(&name), &[retention], &[], partition.wall);
-    let id = partition.catalog.take_id();
-
-    let mut queue = Queue::new(Record {
-        role,
-        ..Record::new(id, settings)
-    });
-    queue.in_flight_max = partition.in_flight_max();
-    partition.accounts.add_queue(&mut queue);
-    partition.queues.insert(id, queue);
-    id
+    partition.create_internal_queue(&topic.queue(&name), role, retention_seconds)
 }

@@ -176,15 +176,22 @@ fn fan_out(
 
         let Some(Ok(added)) = id.map(|id| enqueue::add(partition, context, id, &entry, None, via)) else {
             published.dropped += 1;
-            partition.lose_delivery(topic, denied, *number);
+            let like = Header {
+                via,
+                ..content_header(context, content)
+            };
+            if let Some(slot) = partition.drop_delivery((topic, denied), like, message.group.as_deref()) {
+                keep(partition, slot);
+            }
             continue;
         };
 
         if is_unread_queue_of_other_topic && let Some(id) = id {
             partition.mark_as_used(id);
         }
-        if is_dead_letter && let Some(queue) = id.and_then(|id| partition.queues.get_mut(&id)) {
-            queue.totals.count_dead_letter(partition.clock);
+        if is_dead_letter && let Some(id) = id {
+            let cause = partition.cause_of_failed_delivery(topic, denied, *number);
+            partition.note_dead_letter(id, added.slot, cause);
         }
         published.dead_lettered += u32::from(is_dead_letter);
         published.delivered += u32::from(!is_dead_letter);
@@ -192,6 +199,17 @@ fn fan_out(
         if let Some(slot) = added.slot {
             keep(partition, slot);
         }
+    }
+}
+
+/// Returns a header with only the fields of a content and the send time.
+fn content_header(context: Context, content: &SharedContent) -> Header {
+    Header {
+        index: context.index,
+        ordinal: context.ordinal,
+        content_bytes: u32::try_from(content.bytes.len()).unwrap_or(u32::MAX),
+        sent: context.wall,
+        ..Header::FREE
     }
 }
 
@@ -206,13 +224,7 @@ fn add_internal_copy(
 ) -> Option<Slot> {
     let archive = topic.archive?.queue;
     let group = message.group.as_deref();
-    let header = Header {
-        index: context.index,
-        ordinal: context.ordinal,
-        content_bytes: u32::try_from(content.bytes.len()).unwrap_or(u32::MAX),
-        sent: context.wall,
-        ..Header::FREE
-    };
+    let header = content_header(context, content);
 
     if let Some(audience) = Audience::from_number(number) {
         let audience = audience.with_envelope(message.needs_envelope);

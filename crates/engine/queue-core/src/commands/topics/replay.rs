@@ -251,15 +251,21 @@ fn dead_letter(partition: &mut Partition, topic: &Topic, batch: &ReplayBatch, sl
     let usable =
         |queue: &&Queue| !batch.is_dead_letter_denied && (topic.key.name.is_fifo() || !queue.is_fifo());
 
-    let Some(id) = queue.filter(usable).map(Queue::id) else {
-        return partition.lose_delivery(topic, &DeniedQueues::default(), batch.number);
-    };
-
     let via = SourceSubscription::new(batch.number, false).replayed();
-    copy(partition, &topic.key, slot, id, via);
+    if let Some(id) = queue.filter(usable).map(Queue::id) {
+        let copy = copy(partition, &topic.key, slot, id, via);
+        return partition.note_dead_letter(id, Some(copy), LossCause::DeliveryInvalid);
+    }
 
-    let queue = partition.queues.get_mut(&id).expect("the queue was found above");
-    queue.totals.count_dead_letter(partition.clock);
+    let original = *partition.slab.header(slot);
+    let group = partition.groups.name(original.group);
+    let like = Header { via, ..original };
+    if let Some(kept) = partition.drop_delivery((topic, &DeniedQueues::default()), like, Some(&group)) {
+        partition.effects.push(Effect::Shared {
+            slot: kept,
+            from: slot,
+        });
+    }
 }
 
 /// Moves a batch of withheld live messages to the replay's target, and deletes their internal queue once it is empty.
@@ -292,7 +298,13 @@ pub(super) fn release_withheld(partition: &mut Partition, key: &TopicKey, replay
 }
 
 /// Adds a copy of the message in slot `from` to the queue `id`. The copy keeps the send time, but its age starts now.
-fn copy(partition: &mut Partition, topic: &TopicKey, from: Slot, id: QueueId, via: SourceSubscription) {
+fn copy(
+    partition: &mut Partition,
+    topic: &TopicKey,
+    from: Slot,
+    id: QueueId,
+    via: SourceSubscription,
+) -> Slot {
     let original = *partition.slab.header(from);
     let queue = partition.queues.get_mut(&id).expect("the caller found the queue");
     queue.totals.sent += 1;
@@ -318,4 +330,5 @@ fn copy(partition: &mut Partition, topic: &TopicKey, from: Slot, id: QueueId, vi
     };
     let slot = partition.insert(header, partition.ends_after(delay_seconds));
     partition.effects.push(Effect::Shared { slot, from });
+    slot
 }

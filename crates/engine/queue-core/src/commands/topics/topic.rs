@@ -358,7 +358,11 @@ fn delete_own_queue(
     ) {
         Some(queue) => {
             let id = queue.id();
-            let messages = queue.counters.total();
+            if partition.keeps_dropped() && !partition.close_webhook_queue(id) {
+                return Ok(());
+            }
+
+            let messages = partition.queues[&id].counters.total();
             partition.record_loss(LossCause::Unsubscribed, LossSite::of_topic(key), messages);
             delete_queue::delete(partition, id).map(drop)
         }

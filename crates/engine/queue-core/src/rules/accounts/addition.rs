@@ -81,6 +81,7 @@ impl Partition {
             | Command::Job { .. }
             | Command::ReplayJobs { .. }
             | Command::ForgetJobs { .. }
+            | Command::TrimDropped { .. }
             | Command::Place(_)
             | Command::Compare => None,
         }

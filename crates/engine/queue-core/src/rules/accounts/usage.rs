@@ -13,9 +13,10 @@ impl Partition {
         self.accounts.usage(tenant)
     }
 
-    /// Returns whether an account has a queue or a topic in this partition, even if the account is not served here.
+    /// Returns whether an account has a queue, a topic or dropped messages in this partition, even if the account is not
+    /// served here.
     pub fn has_account(&self, tenant: TenantId) -> bool {
-        self.usage(tenant).queues + self.accounts.topics(tenant) > 0
+        self.usage(tenant).queues + self.accounts.topics(tenant) + self.accounts.dropped(tenant) > 0
     }
 
     /// Returns the number of queues and topics, as `(all accounts, this account)`.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use types::{QueueId, Slot, TenantId, TopicKey, WallTime};
 
-use crate::messages::header::{Header, NO_GROUP};
+use crate::messages::header::Header;
 use crate::topics::archive::Archive;
 use crate::{Audience, Partition, Queue, SourceSubscription};
 
@@ -77,11 +77,8 @@ impl Partition {
     pub(crate) fn add_internally(&mut self, id: QueueId, like: Header, group: Option<&str>) -> Slot {
         let queue = self.queues.get_mut(&id).expect("the caller found the queue");
         let sequence = queue.take_sequence();
-        let generation = queue.record.generation;
 
-        let group = group
-            .filter(|name| !name.is_empty())
-            .map_or(NO_GROUP, |name| self.groups.find_or_insert(id, generation, name));
+        let group = self.internal_group(id, group);
         let header = Header {
             queue: id,
             sequence,
@@ -132,7 +129,10 @@ impl Partition {
             .flat_map(|one| one.queues())
             .collect();
         named.sort_unstable();
-        let internal = self.queues.values().filter(|queue| queue.is_internal());
+        let internal = self
+            .queues
+            .values()
+            .filter(|queue| queue.is_internal() && !queue.is_dropped());
         assert_eq!(
             named,
             internal.map(Queue::id).collect::<Vec<_>>(),

@@ -317,8 +317,15 @@ impl Partition {
     ///
     /// A job is quarantined instead of removed. Below feature level 21, that requires a dead-letter queue.
     pub(crate) fn expire(&mut self, slot: Slot) -> bool {
-        if self.queues[&self.slab.header(slot).queue].is_archive() {
+        let own = &self.queues[&self.slab.header(slot).queue];
+        if own.is_archive() {
             self.remove_archived(slot);
+            return false;
+        } else if own.is_dropped() {
+            self.lose_dropped(slot, LossCause::DroppedExpired);
+            return false;
+        } else if own.is_closing() {
+            self.drop_unsubscribed(slot);
             return false;
         }
 
@@ -360,7 +367,7 @@ impl Partition {
             return false;
         }
 
-        self.lose(slot, LossCause::Expired);
+        self.drop_expired(slot);
         true
     }
 

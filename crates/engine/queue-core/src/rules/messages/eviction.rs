@@ -3,7 +3,8 @@
 //! A topic that is created over plain HTTP gets a default queue, which many users never read. While the topic has other
 //! subscribers, the copies in a default queue that was never read are *spare*: they do not count against quotas, and are
 //! evicted when their account needs the space. The messages of an archive are spare copies too. They make way after the
-//! others, and only for bytes, because the message quota does not count them.
+//! others, and only for bytes, because the message quota does not count them. The same holds for dropped messages, which
+//! go first.
 
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ impl Partition {
     /// Returns whether the messages of a queue are spare copies.
     #[inline]
     pub(crate) fn is_spare(&self, queue: &Queue) -> bool {
-        queue.is_archive() || (queue.is_unread && self.topic_with_spare_queue(queue).is_some())
+        queue.is_expendable() || (queue.is_unread && self.topic_with_spare_queue(queue).is_some())
     }
 
     /// Returns the topic of which `queue` is the unread default queue, if the topic has another subscriber.
@@ -74,7 +75,7 @@ impl Partition {
 
     /// Returns the default queue with the most spare copies.
     fn fullest_spare_queue(&self, account: Option<TenantId>) -> Option<&Queue> {
-        let queues = self.spare_queues(account).filter(|queue| !queue.is_archive());
+        let queues = self.spare_queues(account).filter(|queue| !queue.is_expendable());
         queues.max_by_key(|queue| queue.counters.total())
     }
 
@@ -83,6 +84,9 @@ impl Partition {
     fn next_to_evict_from(&self, tenant: TenantId) -> Option<QueueId> {
         if !self.accounts.is_over_quota(tenant) {
             return None;
+        }
+        if self.accounts.dropped(tenant) > 0 && self.accounts.is_over_byte_quota(tenant) {
+            return self.catalog.dropped().get(&tenant).copied();
         }
         if let Some(queue) = self.fullest_spare_queue(Some(tenant)) {
             return Some(queue.id());
@@ -118,7 +122,7 @@ impl Partition {
     /// Returns the part of an account's usage of a quota that consists of spare copies.
     pub(crate) fn spare_amount(&self, tenant: TenantId, quota: Quota) -> u64 {
         let amounts = self.spare_queues(Some(tenant)).map(|queue| match quota {
-            Quota::Messages if !queue.is_archive() => queue.counters.total(),
+            Quota::Messages if !queue.is_expendable() => queue.counters.total(),
             Quota::Bytes => queue.bytes,
             Quota::Messages | Quota::Queues | Quota::InFlight => 0,
         });
@@ -128,7 +132,7 @@ impl Partition {
     /// Returns the bytes of an account's footprint that evicting its spare copies would free.
     pub(crate) fn spare_bytes(&self, tenant: TenantId) -> u64 {
         let bytes = self.spare_queues(Some(tenant)).map(|queue| {
-            if queue.is_archive() {
+            if queue.is_expendable() {
                 queue.held.bytes - queue.own_bytes
             } else {
                 queue.bytes + MESSAGE_BYTES * queue.counters.total()
@@ -144,6 +148,9 @@ impl Partition {
         let mut budget = 2 * added_bytes.div_ceil(MESSAGE_BYTES);
         let bytes_before = self.held(tenant).bytes - added_bytes;
         let must_evict = |partition: &Self, id: QueueId| {
+            if partition.queues[&id].is_dropped() {
+                return partition.accounts.is_over_byte_quota(tenant);
+            }
             let Some(archive) = partition.topics.archives.get(&id) else {
                 return partition.accounts.is_over_quota(tenant);
             };
@@ -187,6 +194,10 @@ impl Partition {
         match oldest {
             Some((_, slot)) if self.queues[&id].is_archive() => {
                 self.evict_archived(slot);
+                true
+            }
+            Some((_, slot)) if self.queues[&id].is_dropped() => {
+                self.lose_dropped(slot, LossCause::DroppedEvicted);
                 true
             }
             Some((_, slot)) if !self.slab.header(slot).is_job => {

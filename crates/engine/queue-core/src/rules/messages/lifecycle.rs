@@ -52,6 +52,9 @@ impl Partition {
         self.accounts
             .add(queue, &header, self.groups.is_named(header.group));
         queue.push_age(&self.slab, header.age_from, header.sequence, slot);
+        if queue.is_dropped() {
+            queue.count_dropped(self.slab.history(slot), 1);
+        }
         if header.group != NO_GROUP {
             self.groups.get_mut(header.group).messages += 1;
         }
@@ -178,6 +181,9 @@ impl Partition {
             self.effects.push(Effect::Available(header.queue));
         }
 
+        if queue.is_dropped() {
+            queue.count_dropped(self.slab.history(slot), -1);
+        }
         queue.due_hooks.remove(&(header.sequence, slot));
         if let Some(moving) = &mut queue.record.moving {
             moving.left(header.sequence);
@@ -261,7 +267,17 @@ impl Partition {
             (Some(STAND_IN_GROUP), false) => None,
             (name, _) => name,
         };
+        if self.queues[&target].is_internal() {
+            return self.internal_group(target, name);
+        }
         self.group_for(target, name)
+    }
+
+    /// Returns the group of a message in an internal queue, where a group is only a name.
+    pub(crate) fn internal_group(&mut self, id: QueueId, name: Option<&str>) -> u32 {
+        let generation = self.queues[&id].record.generation;
+        let named = name.filter(|name| !name.is_empty());
+        named.map_or(NO_GROUP, |name| self.groups.find_or_insert(id, generation, name))
     }
 
     /// Moves a message to the end of another queue, where it is available immediately. `change` makes any further
@@ -289,6 +305,7 @@ impl Partition {
         let mut history = *self.slab.history(slot);
         history.receives_here = 0;
         history.token = LeaseToken(0);
+        history.drop_cause.take_if(|_| target != old.queue);
         let header = self.slab.header_mut(slot);
         header.queue = target;
         header.sequence = sequence;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use job_core::Advance;
 use types::{QueueId, Slot, TenantId, TopicKey};
 
+use crate::messages::header::Header;
 use crate::{DeniedQueues, Effect, LossCause, LossSite, Losses, Partition, Topic, legacy};
 
 impl Partition {
@@ -15,6 +16,9 @@ impl Partition {
         // Include the losses recorded below feature level 21, so that they stay listed after the level rises.
         if !self.unstored_losses.is_empty() {
             Arc::make_mut(&mut all).absorb(&self.unstored_losses);
+        }
+        if self.has_dropped_queues() {
+            Arc::make_mut(&mut all).kept = self.kept_by_source();
         }
         all
     }
@@ -45,16 +49,41 @@ impl Partition {
         self.discard_job(slot, reason);
     }
 
-    /// Records that neither a subscription's queue nor its dead-letter queue accepted a copy of a message.
-    #[cold]
-    pub(crate) fn lose_delivery(&mut self, topic: &Topic, denied: &DeniedQueues, number: u32) {
-        let subscription = &topic.subscriptions[&number];
-        let name = subscription.queue.as_ref();
-        let cause = match name.and_then(|name| self.queue_id(&topic.key.queue(name))) {
+    /// Returns the reason that a subscription's queue does not accept a copy of a message.
+    pub(crate) fn cause_of_failed_delivery(
+        &self,
+        topic: &Topic,
+        denied: &DeniedQueues,
+        number: u32,
+    ) -> LossCause {
+        let name = topic.subscriptions[&number].queue.as_ref();
+        match name.and_then(|name| self.queue_id(&topic.key.queue(name))) {
             None => LossCause::DeliveryNoQueue,
             Some(_) if denied.queues.contains(&number) => LossCause::DeliveryDenied,
             Some(_) => LossCause::DeliveryInvalid,
-        };
+        }
+    }
+
+    /// Drops a copy that neither a subscription's queue nor its dead-letter queue has accepted. `like` is a header with
+    /// the content, the send time and the subscription. Returns the slot of the copy if it is kept.
+    #[cold]
+    pub(crate) fn drop_delivery(
+        &mut self,
+        (topic, denied): (&Topic, &DeniedQueues),
+        like: Header,
+        group: Option<&str>,
+    ) -> Option<Slot> {
+        let number = like.via.number();
+        let cause = self.cause_of_failed_delivery(topic, denied, number);
+        let subscription = &topic.subscriptions[&number];
+        let name = subscription.queue.as_ref();
+
+        if self.keeps_dropped() {
+            // As in a publish, a standard queue does not get the groups of a FIFO topic.
+            let has_group = name.is_some_and(|name| name.is_fifo() || !topic.key.name.is_fifo());
+            let group = if has_group { group } else { None };
+            return Some(self.add_dropped((topic.key.tenant, name), like, group, cause));
+        }
 
         let site = LossSite {
             // Omit the name of a webhook's queue, because that name is a secret.
@@ -62,6 +91,7 @@ impl Partition {
             ..LossSite::of_topic(&topic.key)
         };
         self.record_loss(cause, site, 1);
+        None
     }
 
     /// Records as losses the scheduled runs that a schedule missed, or skipped because its previous job had not ended.
@@ -79,16 +109,19 @@ impl Partition {
                 queue: Some(queue.key().name.clone()),
                 topic: None,
             };
-
-            // The counts of `holdfast sub stats` include the losses in a webhook's queue, and evictions.
-            if cause == LossCause::Evicted || queue.is_webhook() {
-                self.effects.push(Effect::Lost {
-                    queue: id,
-                    cause,
-                    messages: u32::try_from(count).unwrap_or(u32::MAX),
-                });
-            }
+            self.report_loss(id, cause, count);
             self.record_loss(cause, site, count);
+        }
+    }
+
+    /// Reports evictions, and the losses in a webhook's queue, for the counts of `holdfast sub stats`.
+    pub(super) fn report_loss(&mut self, id: QueueId, cause: LossCause, count: u64) {
+        if cause == LossCause::Evicted || self.queues[&id].is_webhook() {
+            self.effects.push(Effect::Lost {
+                queue: id,
+                cause,
+                messages: u32::try_from(count).unwrap_or(u32::MAX),
+            });
         }
     }
 

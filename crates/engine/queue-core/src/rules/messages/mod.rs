@@ -1,5 +1,6 @@
 //! Rules for messages, from insertion through delays and leases to removal.
 
+pub(crate) mod dropping;
 mod eviction;
 mod leases;
 pub(crate) mod lifecycle;

@@ -243,8 +243,14 @@ impl Partition {
         queue.record.held_until = queue.record.held_until.map(|at| shift.apply(at));
         queue.deduplication = shift.ids(&queue.deduplication);
 
+        if queue.is_dropped() {
+            // An account that arrives has no data here, but may have left this queue behind empty.
+            self.delete_dropped(Some(queue.key().tenant));
+            queue.set_retention(self.dropped_seconds());
+        }
+
         self.accounts.add_queue(&mut queue);
-        if !queue.is_internal() {
+        if !queue.is_internal() || queue.is_dropped() {
             self.catalog.insert(queue.key().clone(), id);
         }
         self.queues.entry(id).or_insert(queue)

@@ -83,6 +83,7 @@ impl Partition {
             Command::Topic(change) if matches!(change.step, TopicStep::AddSigningKey { .. }) => None,
             Command::Topic(change) => Some(change.key.tenant),
             Command::Publish(publish) => Some(publish.key.tenant),
+            Command::TrimDropped { tenant, .. } => Some(*tenant),
             Command::Operate(change) => {
                 let OperatorChange::PauseQueue { key, .. } = &**change else {
                     return None;

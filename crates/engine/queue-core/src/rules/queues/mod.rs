@@ -2,6 +2,7 @@
 
 mod fair;
 mod fifo;
+mod lifecycle;
 mod memory;
 mod order;
 pub(crate) mod relocate;

@@ -87,6 +87,8 @@ pub mod kind {
     pub const WORKFLOW: u8 = 37;
     /// A change of leases that are still unchanged.
     pub const CHANGE_LEASES: u8 = 38;
+    /// A removal of dropped messages.
+    pub const TRIM_DROPPED: u8 = 39;
 }
 
 /// A decoded journal entry: one batch of commands.
@@ -309,6 +311,7 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Schedule { queue, change } => put_queue_with(out, *queue, key, change),
         Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
         Command::LimitJobs { queue, limits } => put_queue_with(out, *queue, key, limits),
+        Command::TrimDropped { tenant, messages } => put_postcard(out, &(tenant, messages)),
         Command::ForgetJobs { before } => put_u64(out, before.as_millis()),
         Command::AddSealKey { key } => out.extend_from_slice(key),
         Command::SetLimits { in_flight_max } => put_u64(out, *in_flight_max),
@@ -429,6 +432,7 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Job { .. } => kind::JOB,
         Command::Succeed { .. } => kind::SUCCEED,
         Command::Workflow { .. } => kind::WORKFLOW,
+        Command::TrimDropped { .. } => kind::TRIM_DROPPED,
         Command::ForgetJobs { .. } => kind::FORGET_JOBS,
         Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
         Command::Schedule { .. } => kind::SCHEDULE,
@@ -513,6 +517,9 @@ fn fields(
         kind::FORGET_JOBS => Command::ForgetJobs {
             before: Timestamp::from_millis(decoder.u64()?),
         },
+        kind::TRIM_DROPPED => {
+            postcard(decoder).map(|(tenant, messages)| Command::TrimDropped { tenant, messages })?
+        }
         kind::RAISE_LEVEL => check_level(decoder.u32()?).map(|level| Command::RaiseLevel { level })?,
         kind::SET_LIMITS => Command::SetLimits {
             in_flight_max: decoder.u64()?,
