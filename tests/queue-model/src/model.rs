@@ -26,7 +26,8 @@ use std::mem::discriminant;
 
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{
-    Applied, AttributeChange, Command, Context, Counters, Handle, LossCause, PayloadId, RedrivePolicy, legacy,
+    Applied, AttributeChange, Command, Context, Counters, Handle, LossCause, PayloadId, RedrivePolicy,
+    SAFE_DEFAULTS_LEVEL, legacy,
 };
 use types::{MessageId, QueueId, QueueKey};
 
@@ -35,6 +36,11 @@ use check::NewMessage;
 use disposals::DisposalCoverage;
 use fair::Share;
 use tasks::Task;
+
+/// Retention from which a queue's expired messages are kept.
+const KEPT_FROM_MILLIS: u64 = 4 * 86_400_000;
+/// Time for which a dropped message is kept.
+const KEPT_MILLIS: u64 = 7 * 86_400_000;
 
 /// What a step that was not allowed is told by.
 pub type Verdict = Result<(), String>;
@@ -49,6 +55,8 @@ pub struct Model {
     /// The cause of each loss, and the feature level at its time.
     pub losses: Vec<(LossCause, u32)>,
     pub queues: Vec<Queue>,
+    /// The expired messages that are kept. The age of each began when it was dropped.
+    dropped: Vec<Message>,
     /// Names of deleted queues, and when each was deleted.
     deleted: Vec<(QueueKey, u64)>,
     /// Slots that the owner keeps content for.
@@ -217,6 +225,11 @@ impl Model {
     /// of sequence.
     fn timers(&mut self) {
         let now = self.now;
+        let kept = self.dropped.len();
+        self.dropped
+            .retain(|message| now < message.age_from + KEPT_MILLIS);
+        self.lose(LossCause::DroppedExpired, kept - self.dropped.len());
+
         for queue in &mut self.queues {
             let due = |message: &Message| message.hidden && message.visible_at <= now;
             while let Some(message) = queue
@@ -244,7 +257,14 @@ impl Model {
                 ages.min_by_key(|(_, message)| message.age_from).map(|(at, _)| at)
             };
             while let Some(at) = oldest(queue) {
-                queue.messages.remove(at);
+                let message = queue.messages.remove(at);
+                let is_kept = retention >= KEPT_FROM_MILLIS || message.source.is_some();
+                if is_kept && self.level >= SAFE_DEFAULTS_LEVEL {
+                    self.dropped.push(Message {
+                        age_from: now,
+                        ..message
+                    });
+                }
                 queue.order_groups();
                 self.seen.expiries += 1;
                 self.losses.push((LossCause::Expired, self.level));
@@ -327,15 +347,19 @@ impl Model {
     /// Returns slot and id of every message, as its content has it.
     pub fn message_ids(&self) -> impl Iterator<Item = (u32, MessageId)> {
         let messages = self.queues.iter().flat_map(|queue| &queue.messages);
-        messages.map(|message| (message.slot, message.message_id))
+        messages
+            .chain(&self.dropped)
+            .map(|message| (message.slot, message.message_id))
     }
 
     /// Returns slot and queue of every message, its sequence if that is known, its content and the length of that.
+    /// A dropped message has the queue 0.
     pub fn payloads(&self) -> impl Iterator<Item = (u32, QueueId, Option<u64>, (PayloadId, u32))> {
-        self.queues.iter().flat_map(|queue| {
+        let live = self.queues.iter().flat_map(|queue| {
             let of_message = |m: &Message| (m.slot, queue.id, m.sequence, m.payload);
             queue.messages.iter().map(of_message)
-        })
+        });
+        live.chain(self.dropped.iter().map(|m| (m.slot, QueueId(0), None, m.payload)))
     }
 
     /// Returns the message of a handle and whether the handle is of its newest receive.

@@ -179,6 +179,7 @@ impl Model {
             | Command::Publish(_)
             | Command::Place(_)
             | Command::Host(_)
+            | Command::TrimDropped { .. }
             | Command::ForgetJobs { .. } => {
                 return Err("operators, workers and topics take no part".to_owned());
             }

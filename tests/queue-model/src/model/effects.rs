@@ -74,7 +74,9 @@ impl Model {
                 };
                 let NewMessage { uid, payload, .. } = self.slots.swap_remove(at);
                 must_be("bytes of a content that was freed", content_bytes, &payload.1)?;
-                if !self.expired_at_once(uid) && self.queues.iter().any(|queue| queue.holds(uid)) {
+                let is_kept = self.dropped.iter().any(|message| message.uid == uid);
+                if is_kept || (!self.expired_at_once(uid) && self.queues.iter().any(|queue| queue.holds(uid)))
+                {
                     return Err(format!("slot {slot} was freed, but its message is still there"));
                 }
             }
@@ -111,6 +113,7 @@ impl Model {
     /// Returns how many slots hold the content of a message that is gone.
     pub fn unreclaimed(&self) -> usize {
         self.slots.len()
+            - self.dropped.len()
             - self
                 .queues
                 .iter()

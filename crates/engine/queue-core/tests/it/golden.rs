@@ -112,6 +112,7 @@ fn a_snapshot_keeps_its_bytes() {
         ("snapshot-5-job-extras.hex", crate::job_extras::partition()),
         ("snapshot-5-workers.hex", crate::job_workers::partition()),
         ("snapshot-5-tenants.hex", crate::tenants::stored::partition()),
+        ("snapshot-5-dropped.hex", crate::dropped::partition()),
         (
             "snapshot-5-wait-reasons.hex",
             crate::job_workers::partition_with_wait_reasons(),

@@ -26,5 +26,6 @@ pub(crate) fn all() -> Vec<(&'static str, Command)> {
     all.extend(crate::sign_outs::examples());
     all.extend(crate::lease_changes::examples());
     all.extend(crate::archives::stored::examples());
+    all.extend(crate::dropped::examples());
     all
 }

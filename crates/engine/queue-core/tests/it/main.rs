@@ -13,6 +13,7 @@ mod changed_rules;
 mod client;
 mod dead_letter_returns;
 mod disposals;
+mod dropped;
 mod fair;
 mod fixture;
 mod golden;

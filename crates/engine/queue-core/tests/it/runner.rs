@@ -251,7 +251,9 @@ impl<S: Subject> Run<S> {
         let partition = self.subject.partition();
         let shown = self.contents.keys().filter_map(|slot| {
             let payload = partition.payload(Slot(*slot))?;
-            Some((*slot, payload.queue, (payload.id, payload.content_bytes)))
+            let is_dropped = partition.queue(payload.queue)?.is_dropped();
+            let queue = if is_dropped { QueueId(0) } else { payload.queue };
+            Some((*slot, queue, (payload.id, payload.content_bytes)))
         });
 
         let mut known: Vec<_> = self.model.payloads().collect();
