@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::proxy::{self, ForwardTarget, Proxy};
+use crate::response::lenient_http1;
 use crate::stream::Stream;
 use crate::tls::LazyTls;
 
@@ -59,7 +60,8 @@ impl Connection {
     }
 
     async fn over(stream: Stream) -> io::Result<Self> {
-        let (sender, driver) = http1::handshake(TokioIo::new(stream))
+        let (sender, driver) = lenient_http1()
+            .handshake(TokioIo::new(stream))
             .await
             .map_err(io::Error::other)?;
         Ok(Self {
@@ -302,6 +304,16 @@ mod tests {
             let error = body.collect().await.unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Other, "{text}");
         }
+    }
+
+    #[tokio::test]
+    async fn malformed_headers_do_not_fail_a_response() {
+        let headers = "x-folded: one\r\n  two\r\nx-spaced : value\r\n".repeat(100);
+        let text = format!("HTTP/1.1 200 OK\r\n{headers}content-length: 2\r\n\r\nok");
+
+        let (body, _server) = answered(&text).await;
+
+        assert_eq!(body.collect().await.unwrap(), "ok");
     }
 
     #[tokio::test]

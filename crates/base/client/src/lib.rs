@@ -6,7 +6,7 @@
 //! [`ask`] makes a single blocking call.
 //!
 //! [`Connection`] is also used for requests to other servers, such as token issuers and S3, which may be behind a
-//! [`Proxy`].
+//! [`Proxy`]. Webhooks have connections of their own, but share [`connect_to_any`] and [`lenient_http1`].
 
 #![forbid(unsafe_code)]
 
@@ -22,11 +22,13 @@ pub mod jobs;
 mod percent;
 mod proxy;
 mod refusal;
+mod response;
 mod role;
 mod sentence;
 mod signer;
 mod stream;
 mod sts;
+mod tcp;
 mod tls;
 mod web_identity;
 mod xml;
@@ -39,10 +41,13 @@ pub use credentials::{Credentials, SessionToken};
 pub use endpoint::Endpoint;
 pub use error::{CallError, full_text};
 pub use finite_value::FiniteValue;
+pub use percent::request_target;
 pub use proxy::Proxy;
+pub use response::{describe_status, lenient_http1, retry_after};
 pub use role::{Role, TokenSource};
 pub use sentence::{bare_code, parameter_of, reason_of};
 pub use sts::{RoleSession, UNUSABLE_TOKEN_FILE, role_code, role_hint};
+pub use tcp::connect_to_any;
 pub use tls::{ClientTls, LazyTls, named_authorities, system_authorities};
 pub use web_identity::{WebIdentity, read_token_file};
 pub use xml::Element;

@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 
 use certificates::Settings;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::client::TlsStream;
 
 use crate::endpoint::Endpoint;
+use crate::tcp::connect_to_any;
 use crate::tls::{self, LazyTls};
 
 /// A stream to a server.
@@ -25,7 +26,8 @@ impl Stream {
     /// Connects to the endpoint. If `own` is `None`, uses the TLS settings of the environment.
     pub(crate) async fn open(endpoint: &Endpoint, own: Option<&LazyTls>) -> io::Result<Self> {
         let (host, port) = &endpoint.address;
-        let tcp = TcpStream::connect((host.as_str(), *port)).await?;
+        let addresses = lookup_host((host.as_str(), *port)).await?.collect();
+        let tcp = connect_to_any(addresses).await?;
         Self::over(tcp, endpoint, own).await
     }
 

@@ -8,10 +8,8 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use client::{Connection, Endpoint, full_text};
-use http::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST, RETRY_AFTER, TRANSFER_ENCODING, USER_AGENT,
-};
+use client::{Connection, Endpoint, describe_status, full_text, request_target, retry_after};
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST, TRANSFER_ENCODING, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::Full;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -159,15 +157,16 @@ impl Function {
         } else if status.is_success() {
             Invocation::Answered(answer.into_body())
         } else if is_unavailable(status) {
+            let retry_after = retry_after(answer.headers(), SystemTime::now(), RETRY_AFTER_MAX);
             // The body is omitted because it may contain a request id, which would make every retry log a new line.
             Invocation::Unavailable(Outage {
                 reason: format!("{self} is unavailable: {status}"),
-                retry_after: retry_after(answer.headers(), SystemTime::now()).unwrap_or_default(),
+                retry_after: retry_after.unwrap_or_default(),
             })
         } else if is_about_the_batch(status) {
             Invocation::Failed(Fault::Function(with_body(&status)))
         } else {
-            Invocation::Failed(Fault::Endpoint(with_body(&status)))
+            Invocation::Failed(Fault::Endpoint(with_body(&describe_status(status))))
         }
     }
 
@@ -204,16 +203,6 @@ fn is_unavailable(status: StatusCode) -> bool {
     matches!(status.as_u16(), 429 | 502 | 503)
 }
 
-/// Parses `Retry-After`, which is a number of seconds or a date.
-fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
-    let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
-    let delay = match text.parse::<u64>() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(now).ok()?,
-    };
-    Some(delay.min(RETRY_AFTER_MAX))
-}
-
 fn split(url: &str) -> Result<(Endpoint, Uri), String> {
     let uri = url.parse::<Uri>().map_err(|error| error.to_string())?;
     let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
@@ -223,8 +212,7 @@ fn split(url: &str) -> Result<(Endpoint, Uri), String> {
         return Err("it has a user name".to_owned());
     }
 
-    let query = uri.query().map_or_else(String::new, |query| format!("?{query}"));
-    let target = format!("{}{query}", uri.path()).parse::<Uri>();
+    let target = request_target(&uri).parse::<Uri>();
     let target = target.map_err(|error| error.to_string())?;
     Ok((format!("{scheme}://{authority}").parse()?, target))
 }
@@ -264,20 +252,20 @@ mod tests {
     }
 
     #[test]
-    fn retry_after_is_seconds_or_a_date_and_has_a_limit() {
-        let now = httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT").unwrap();
+    fn a_url_is_percent_encoded() {
+        let (_, target) = split("http://127.0.0.1:9000/zamówienia?team=Z%C3%BCrich").unwrap();
 
-        for (text, seconds) in [
-            ("7", Some(7)),
-            ("Sun, 06 Nov 1994 08:50:37 GMT", Some(60)),
-            ("Sun, 06 Nov 1994 08:00:00 GMT", None),
-            ("18446744073709551615", Some(900)),
-            ("soon", None),
-        ] {
-            let headers = HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from_static(text))]);
-            let expected = seconds.map(Duration::from_secs);
-            assert_eq!(retry_after(&headers, now), expected, "{text}");
-        }
+        assert_eq!(target.to_string(), "/zam%C3%B3wienia?team=Z%C3%BCrich");
+    }
+
+    #[test]
+    fn the_error_for_a_redirect_explains_that_it_is_not_followed() {
+        let function = Function::new("http://127.0.0.1:9000/", &[], CONNECT_LIMIT).unwrap();
+        let response = Response::builder().status(StatusCode::TEMPORARY_REDIRECT);
+
+        let invocation = function.classify(response.body(Bytes::new()).unwrap());
+
+        assert!(format!("{invocation:?}").contains("redirects are not followed"));
     }
 
     #[tokio::test]
