@@ -145,7 +145,7 @@ impl Deliverer {
             _ if settings.waits_for_receiver() => {
                 MessageFate::Retry(self.back_off(delivery, failure, latency), AttemptCount::Counted)
             }
-            Failure::Rejected(_) | Failure::Timeout | Failure::Io(_) => {
+            Failure::Rejected(_) | Failure::ConnectTimeout | Failure::Timeout | Failure::Io(_) => {
                 // A webhook with a retry policy follows only that policy, even if it was paced before.
                 *self.backoff.lock() = Backoff::default();
                 self.follow_policy(&settings, delivery.attempts, failure)
@@ -249,7 +249,7 @@ const fn is_retry(delivery: &Delivery) -> bool {
 fn response(result: &Result<(), Failure>, latency: Duration) -> Response {
     match result {
         Ok(()) => Response::Accepted(latency),
-        Err(Failure::Timeout) => Response::Timeout,
+        Err(Failure::ConnectTimeout | Failure::Timeout) => Response::Timeout,
         Err(failure) if failure.is_unavailable() => Response::Unavailable,
         Err(_) => Response::Rejected,
     }

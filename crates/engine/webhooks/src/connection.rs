@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::Request;
 use http::response::Parts;
 use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{self, SendRequest};
+use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use linger::LingeringStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -157,7 +157,8 @@ impl Connection {
 async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
 ) -> io::Result<(SendRequest<Full<Bytes>>, Driver)> {
-    let (sender, connection) = http1::handshake(TokioIo::new(stream))
+    let (sender, connection) = client::lenient_http1()
+        .handshake(TokioIo::new(stream))
         .await
         .map_err(io::Error::other)?;
 

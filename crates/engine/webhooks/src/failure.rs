@@ -4,8 +4,8 @@ use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
+use http::StatusCode;
 use http::response::Parts;
-use http::{StatusCode, header};
 
 /// Timeout for a whole request, including the name lookup.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -20,11 +20,14 @@ pub enum Failure {
     #[error("{0} is not a public address; to allow it, add its network to topics.webhook_allow")]
     Blocked(IpAddr),
     /// The status was not 2xx.
-    #[error("the endpoint answered {0}")]
+    #[error("the endpoint answered {status}", status = client::describe_status(*.0))]
     Rejected(StatusCode),
     /// The status was 429 or 503, and `Retry-After` requested this pause.
     #[error("the endpoint answered {0}, and asked for a pause of {1:?}")]
     Deferred(StatusCode, Duration),
+    /// The name lookup, the TCP connection or the TLS handshake took too long.
+    #[error("the connection to the endpoint timed out after {REQUEST_TIMEOUT:?}")]
+    ConnectTimeout,
     /// The request took too long.
     #[error("the endpoint did not read the request and answer within {REQUEST_TIMEOUT:?}")]
     Timeout,
@@ -41,10 +44,8 @@ impl Failure {
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
         );
 
-        match retry_after(response) {
-            Some(pause) if may_defer => {
-                Self::Deferred(response.status, pause.clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX))
-            }
+        match client::retry_after(&response.headers, SystemTime::now(), RETRY_AFTER_MAX) {
+            Some(pause) if may_defer => Self::Deferred(response.status, pause.max(RETRY_AFTER_MIN)),
             Some(_) | None => Self::Rejected(response.status),
         }
     }
@@ -53,7 +54,9 @@ impl Failure {
     pub(crate) fn is_unavailable(&self) -> bool {
         match self {
             Self::Rejected(status) => matches!(status.as_u16(), 429 | 502..=504),
-            Self::Blocked(_) | Self::Deferred(..) | Self::Timeout | Self::Io(_) => true,
+            Self::Blocked(_) | Self::Deferred(..) | Self::ConnectTimeout | Self::Timeout | Self::Io(_) => {
+                true
+            }
         }
     }
 
@@ -61,28 +64,9 @@ impl Failure {
     pub(crate) const fn label(&self) -> &'static str {
         match self {
             Self::Rejected(_) | Self::Deferred(..) => "rejected",
-            Self::Timeout => "timeout",
+            Self::ConnectTimeout | Self::Timeout => "timeout",
             Self::Io(_) => "failed",
             Self::Blocked(_) => "blocked",
         }
     }
-}
-
-/// Parses `Retry-After`, which holds a number of seconds or a date.
-fn retry_after(response: &Parts) -> Option<Duration> {
-    let text = |name| Some(response.headers.get(name)?.to_str().ok()?.trim());
-    let date = |name| httpdate::parse_http_date(text(name)?).ok();
-
-    // The standard allows only whole seconds, but some servers send fractions.
-    if let Ok(seconds) = text(header::RETRY_AFTER)?.parse::<f64>() {
-        let seconds = seconds.ceil().clamp(0.0, RETRY_AFTER_MAX.as_secs_f64());
-        return Duration::try_from_secs_f64(seconds).ok();
-    }
-
-    // Compare with the endpoint's own date if it sent one, because its clock may differ from ours.
-    let now = date(header::DATE).unwrap_or_else(SystemTime::now);
-    let pause = date(header::RETRY_AFTER)?.duration_since(now).unwrap_or_default();
-    Some(Duration::from_secs(
-        pause.as_secs() + u64::from(pause.subsec_nanos() > 0),
-    ))
 }

@@ -7,10 +7,8 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{Broker, BrokerError, ReceivedMessage};
 use bytes::Bytes;
-use hmac::{Hmac, KeyInit, Mac};
 use queue_core::content::AttributeValue;
 use queue_core::{Content, Publication, SourceSubscription, Subscription, Topic};
-use sha2::Sha256;
 use tokio::time::Instant;
 use topics::{Recipient, SigningKey};
 use types::{MessageId, QueueKey, Timestamp, TopicKey};
@@ -19,6 +17,7 @@ use crate::account::{Account, Slot};
 use crate::context::{Context, SenderOptions};
 use crate::delivery_policy::DeliveryPolicy;
 use crate::failure::Failure;
+use crate::signature;
 use crate::transport::Post;
 
 /// Protocol name of a webhook that was created through the plain HTTP API. Also the name under which the webhook's
@@ -222,20 +221,19 @@ impl Hook {
             .flatten();
         let body = Bytes::from(decoded.unwrap_or_else(|| content.body.into()));
 
+        let id = content.message_id.to_string();
         let mut headers = vec![
             ("content-type", "application/json".to_owned()),
             ("user-agent", "Holdfast".to_owned()),
-            ("x-holdfast-message-id", content.message_id.to_string()),
+            ("x-holdfast-message-id", id.clone()),
         ];
 
         if !subscription.secret.is_empty() {
             let secret = self.options().vault.open(PLAIN, &subscription.secret);
             let secret =
                 secret.ok_or_else(|| io::Error::other("its secret was sealed with another auth.seal_key"))?;
-            let mac =
-                Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
-            let tag = mac.chain_update(&body).finalize().into_bytes();
-            headers.push(("x-tinymq-signature", format!("sha256={}", hex::encode(tag))));
+            let now = self.options().broker.wall_now();
+            headers.extend(signature::headers(&secret, &id, now, &body));
         }
 
         Ok(Post { headers, body })
@@ -304,6 +302,7 @@ pub(crate) fn sns_headers(
         ),
         // The response body is discarded, so any encoding is acceptable.
         ("accept-encoding", "gzip,deflate"),
+        ("connection", "Keep-Alive"),
         ("user-agent", "Amazon Simple Notification Service Agent"),
         ("x-amz-sns-message-type", kind),
         ("x-amz-sns-message-id", &id.to_string()),

@@ -24,6 +24,7 @@ mod guard;
 mod hook;
 mod pool;
 mod sender;
+mod signature;
 mod transport;
 mod unsubscribe_notice;
 

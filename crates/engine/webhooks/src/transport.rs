@@ -1,6 +1,6 @@
 //! The HTTP client that sends a POST to an untrusted endpoint. Redirects and proxies are never used.
 
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,10 +25,10 @@ use crate::failure::{Failure, REQUEST_TIMEOUT};
 use crate::guard::Guard;
 use crate::pool::{Checkout, Origin, Pool};
 
-/// Connection timeout for an address, if there is another address to try.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of addresses that are tried for one host name.
 const ADDRESSES_MAX: usize = 8;
+/// Number of addresses that a connection may try without [`Transport::spare_sockets`]: one of each family.
+const ADDRESSES_MIN: usize = 2;
 /// Timeout for the name lookup of an [`AddressCheck`], for which a client waits.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent name lookups for [`AddressCheck`]s.
@@ -56,6 +56,8 @@ pub struct Transport {
     addresses: Addresses,
     authorities: Authorities,
     pool: Pool,
+    /// The file descriptors for further addresses. Attempts overlap, so each address that drops packets holds one.
+    spare_sockets: Semaphore,
 }
 
 /// The source of the addresses that may be reached.
@@ -88,6 +90,7 @@ impl Transport {
             addresses,
             authorities: Authorities::default(),
             pool: Pool::new(connections_max.into()),
+            spare_sockets: Semaphore::new(connections_max.into()),
         }
     }
 
@@ -98,11 +101,25 @@ impl Transport {
 
     /// Sends a request, and succeeds if the endpoint responds with a 2xx status.
     pub async fn post(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<(), Failure> {
-        let result = timeout(REQUEST_TIMEOUT, Box::pin(self.send(url, post, slot))).await;
-        result.map_err(|_| Failure::Timeout)?
+        let mut is_connecting = false;
+        let sending = Box::pin(self.send(url, post, slot, &mut is_connecting));
+        let result = timeout(REQUEST_TIMEOUT, sending).await;
+
+        match result {
+            Ok(result) => result,
+            Err(_) if is_connecting => Err(Failure::ConnectTimeout),
+            Err(_) => Err(Failure::Timeout),
+        }
     }
 
-    async fn send(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<(), Failure> {
+    /// Sends a request, and sets `is_connecting` for as long as the request waits for a new connection.
+    async fn send(
+        &self,
+        url: &str,
+        post: Post,
+        slot: &Arc<Slot>,
+        is_connecting: &mut bool,
+    ) -> Result<(), Failure> {
         let url: Uri = url.parse().map_err(io::Error::other)?;
         let (host, port, request) =
             prepare(&url, post).ok_or_else(|| io::Error::other("the URL or a header is not valid"))?;
@@ -132,7 +149,10 @@ impl Transport {
         }
 
         checkout.record_connecting();
+        *is_connecting = true;
         let mut connection = self.open(&origin, slot).await?;
+        *is_connecting = false;
+
         let response = connection.exchange(request).await?;
         if was_misread && !may_be_misread(&response) {
             checkout.distrust();
@@ -143,7 +163,7 @@ impl Transport {
     /// Opens a connection to an allowed address of the origin's host.
     async fn open(&self, origin: &Origin, slot: &Arc<Slot>) -> Result<Connection, Failure> {
         let addresses = self.addresses.resolve(&origin.host, slot.clone()).await?;
-        let tcp = connect(&addresses, origin.port).await?;
+        let tcp = self.connect(&addresses, origin.port).await?;
 
         let tls = if origin.is_tls {
             let name = certificates::name_of(&origin.host).map_err(io::Error::other)?;
@@ -153,6 +173,20 @@ impl Transport {
         };
         let explained = |error| certificates::explain(&error, &TLS_SETTINGS).map_or(error, io::Error::other);
         Ok(Connection::open(tcp, tls).await.map_err(explained)?)
+    }
+
+    /// Connects to one of the addresses. While spare sockets are short, only the first addresses are tried.
+    async fn connect(&self, addresses: &[IpAddr], port: u16) -> io::Result<TcpStream> {
+        let permits: Vec<_> = (ADDRESSES_MIN..addresses.len())
+            .map_while(|_| self.spare_sockets.try_acquire().ok())
+            .collect();
+
+        let tried = addresses
+            .iter()
+            .take(ADDRESSES_MIN + permits.len())
+            .map(|address| SocketAddr::new(*address, port))
+            .collect();
+        client::connect_to_any(tried).await
     }
 }
 
@@ -210,14 +244,14 @@ impl Addresses {
             Err(_) => spawn_blocking(look_up).await.map_err(io::Error::other)??,
         };
 
-        let allowed = found
+        let allowed: Vec<_> = found
             .iter()
-            .copied()
-            .filter(|address| self.guard.allows(*address));
-        let allowed: Vec<_> = allowed.take(ADDRESSES_MAX).collect();
+            .filter(|address| self.guard.allows(**address))
+            .map(IpAddr::to_canonical)
+            .collect();
         match found.first() {
             Some(first) if allowed.is_empty() => Err(Failure::Blocked(*first)),
-            _ => Ok(allowed),
+            _ => Ok(alternate_families(&allowed)),
         }
     }
 }
@@ -235,6 +269,23 @@ impl AddressCheck for Addresses {
     }
 }
 
+/// Returns up to [`ADDRESSES_MAX`] addresses, from IPv6 and IPv4 in turn, so that the limit keeps both families. The
+/// resolver's first address stays first.
+fn alternate_families(addresses: &[IpAddr]) -> Vec<IpAddr> {
+    let prefers_ipv6 = addresses.first().is_some_and(IpAddr::is_ipv6);
+    let (preferred, others): (Vec<IpAddr>, Vec<IpAddr>) = addresses
+        .iter()
+        .copied()
+        .partition(|address| address.is_ipv6() == prefers_ipv6);
+
+    (0..ADDRESSES_MAX)
+        .flat_map(|index| [preferred.get(index), others.get(index)])
+        .flatten()
+        .copied()
+        .take(ADDRESSES_MAX)
+        .collect()
+}
+
 /// Returns the host, the port and the request for a URL.
 fn prepare(url: &Uri, post: Post) -> Option<(&str, u16, Request<Full<Bytes>>)> {
     let default_port = match url.scheme_str()? {
@@ -246,14 +297,14 @@ fn prepare(url: &Uri, post: Post) -> Option<(&str, u16, Request<Full<Bytes>>)> {
     let host = url.host()?;
     let authority = url.authority()?.as_str();
     let (credentials, address) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let address = address.strip_suffix(':').unwrap_or(address);
     let port = if address == host {
         default_port
     } else {
         url.port_u16()?
     };
 
-    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-    let mut request = Request::post(format!("{}{query}", url.path()))
+    let mut request = Request::post(client::request_target(url))
         .header("host", address)
         .header("content-length", post.body.len());
     if !credentials.is_empty() {
@@ -272,19 +323,20 @@ fn prepare(url: &Uri, post: Post) -> Option<(&str, u16, Request<Full<Bytes>>)> {
     ))
 }
 
-async fn connect(addresses: &[IpAddr], port: u16) -> io::Result<TcpStream> {
-    let open = |address: IpAddr| async move {
-        let stream = TcpStream::connect((address.to_canonical(), port)).await?;
-        stream.set_nodelay(true).map(|()| stream)
-    };
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    let (last, others) = addresses
-        .split_last()
-        .ok_or_else(|| io::Error::other("the host has no address"))?;
-    for address in others {
-        if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, open(*address)).await {
-            return Ok(stream);
-        }
+    #[test]
+    fn the_limit_on_addresses_keeps_both_families() {
+        let ipv6 = |last: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, last]);
+        let ipv4 = IpAddr::from([192, 0, 2, 1]);
+        let mut found: Vec<_> = (1..=8).map(ipv6).collect();
+        found.push(ipv4);
+
+        let tried = alternate_families(&found);
+
+        assert_eq!(tried.len(), ADDRESSES_MAX);
+        assert_eq!(tried[..3], [ipv6(1), ipv4, ipv6(2)]);
     }
-    open(*last).await
 }

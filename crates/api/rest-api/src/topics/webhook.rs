@@ -43,7 +43,8 @@ impl Call for AddWebhook {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/webhook/{topic}";
     const SUMMARY: &'static str = "Adds a webhook that receives each message as a POST, and creates the topic if it is missing: 201. With a secret, requests carry \
-        `X-TinyMQ-Signature: sha256=...`. A second call changes the secret only if it has one, and `\"\"` turns signing off. The response has a `warning` if the address is blocked.";
+        `X-TinyMQ-Signature: sha256=...`, and with a secret `whsec_BASE64` also the headers of Standard Webhooks. \
+        A second call changes the secret only if it has one, and `\"\"` turns signing off. The response has a `warning` if the address is blocked.";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<Webhook, Registered>(&[201]);
     type Body<'a> = Webhook;

@@ -146,6 +146,7 @@ async fn a_server_that_serves_one_connection_at_a_time_gets_to_the_second() {
 #[tokio::test]
 async fn retry_after_is_a_number_or_a_date_and_counts_only_with_429_and_503() {
     let date = "date: Mon, 04 Jan 2027 10:00:00 GMT\r\nretry-after: Mon, 04 Jan 2027 10:02:00 GMT";
+    let date_in_utc = date.replace("GMT", "UTC");
 
     for (status, header, expected) in [
         (429, "retry-after: 7", Some(7)),
@@ -153,6 +154,7 @@ async fn retry_after_is_a_number_or_a_date_and_counts_only_with_429_and_503() {
         (429, "retry-after: 1.5", Some(2)),
         (429, "retry-after: 99999999999999999999999", Some(3_600)),
         (503, date, Some(120)),
+        (429, date_in_utc.as_str(), Some(120)),
         (503, "retry-after: Thu, 01 Jan 1970 00:00:00 GMT", Some(1)),
         (503, "retry-after: soon", None),
         (429, "retry-after: NaN", None),

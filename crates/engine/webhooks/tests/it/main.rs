@@ -7,4 +7,5 @@ mod concurrency;
 mod connections;
 mod delivery_policy;
 mod guard;
+mod receivers;
 mod transport;

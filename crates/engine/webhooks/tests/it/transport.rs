@@ -10,14 +10,14 @@ use tokio::sync::Notify;
 use types::TenantId;
 use webhooks::{Account, Addresses, Failure, Guard, Post, Priority, Transport, slots, system_resolver};
 
-const OK: &str = "HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
+pub(crate) const OK: &str = "HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
 
 fn lone_account() -> Account {
     Account::new(TenantId::DEV, slots(1, &Meters::default()), 1)
 }
 
 /// Answers one request with `start`, and then with `endless` again and again. Returns its port, and later the head of the request.
-fn endpoint(start: &'static str, endless: &'static str) -> (u16, JoinHandle<Vec<String>>) {
+pub(crate) fn endpoint(start: &'static str, endless: &'static str) -> (u16, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let serve = move || {

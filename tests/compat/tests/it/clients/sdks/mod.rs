@@ -11,5 +11,6 @@ pub(crate) mod sandboxes;
 pub(crate) mod signatures;
 pub(crate) mod sns;
 mod sns_replay;
+mod standard_webhooks;
 pub(crate) mod task_queues;
 mod tmq;

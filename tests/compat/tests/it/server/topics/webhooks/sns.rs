@@ -176,6 +176,7 @@ fn an_endpoint_confirms_and_gets_signed_and_raw_messages() -> Result<()> {
         ("content-type", "text/plain; charset=UTF-8"),
         ("user-agent", "Amazon Simple Notification Service Agent"),
         ("accept-encoding", "gzip,deflate"),
+        ("connection", "Keep-Alive"),
         ("x-amz-sns-message-type", "Notification"),
         ("x-amz-sns-message-id", text(&published["MessageId"])?),
         ("x-amz-sns-topic-arn", TOPIC),
