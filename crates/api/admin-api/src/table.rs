@@ -116,6 +116,7 @@ endpoints! {
     sessions::list_sign_in_issuers::ListSignInIssuers,
     sessions::open_session::OpenSession,
     sessions::show_session::ShowSession,
+    topics::create_webhook::CreateWebhook,
     topics::list_publishes::ListPublishes,
     topics::list_subscriptions::ListSubscriptions,
     topics::list_topics::ListTopics,

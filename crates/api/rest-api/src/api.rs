@@ -71,11 +71,18 @@ impl RestApi {
         }
     }
 
-    /// Returns the subscription that registering an unsigned webhook would store, for a client that has used `host`.
-    pub fn read_webhook(&self, key: &TopicKey, host: &str, url: &str) -> Result<Subscription, ApiError> {
-        webhook::check(key, url, "")?;
+    /// Returns the subscription that registering a webhook would store, for a client that has used `host`. With an empty
+    /// `secret`, the webhook is not signed.
+    pub fn read_webhook(
+        &self,
+        key: &TopicKey,
+        host: &str,
+        url: &str,
+        secret: &str,
+    ) -> Result<Subscription, ApiError> {
+        webhook::check(key, url, secret)?;
         let context = Context::for_operator(&self.core, key.tenant, host, Protocol::Rest, "AddWebhook");
-        Ok(webhook::subscription(&context, url.to_owned(), ""))
+        Ok(webhook::subscription(&context, url.to_owned(), secret))
     }
 
     /// Returns whether a route matches the method and the path.

@@ -26,7 +26,7 @@ impl DefinedWebhook<'_> {
         context: &RequestContext,
         key: &TopicKey,
     ) -> Result<Subscription, AdminAnswer> {
-        let read = rest.read_webhook(key, &context.host, &self.definition.endpoint);
+        let read = rest.read_webhook(key, &context.host, &self.definition.endpoint, "");
         read.map_err(|error| invalid_webhook(error.to_string()))
     }
 

@@ -5,6 +5,7 @@ mod deliveries;
 mod matches;
 mod subscription;
 mod topic;
+mod webhook;
 
 pub use archive::{SubscriptionReplay, TopicArchive};
 pub use deliveries::{
@@ -17,5 +18,6 @@ pub use subscription::{
     SubscriberType, SubscriptionList, SubscriptionRow, SubscriptionState, SubscriptionsQuery, SuggestQueues,
 };
 pub use topic::{ListTopics, Topic, TopicList, TopicsQuery};
+pub use webhook::{CreateWebhook, CreatedWebhook, NewWebhook};
 
 pub use crate::paths::TopicPath;

@@ -1,7 +1,7 @@
 // The dialogs that create, edit and remove a subscription.
 import { html } from "../lit/lit-html.js";
 import { call, path, post, withQuery } from "../page.js";
-import { area, ask, check, edited, select } from "./dialog.js";
+import { area, ask, check, edited, field, select } from "./dialog.js";
 import { say, w } from "./words.js";
 
 /** A new dead-letter queue gets the longest retention that SQS allows. */
@@ -54,11 +54,11 @@ function queueField(topic, label, name, { value = "", required }) {
     spellcheck="false" autocapitalize="off" @focus=${update} @input=${update}></label><datalist id="queues-${name}"></datalist>`;
 }
 
-/** @type {(topic: Api.Topic, before: Values) => View} */
-function settingFields(topic, before) {
+/** @type {(topic: Api.Topic, before: Values, isAlwaysRaw?: boolean) => View} */
+function settingFields(topic, before, isAlwaysRaw) {
   return html`${area(w.filterPolicy, "filter", before.filter)}
     ${select(w.filterScope, "scope", Object.entries(w.scopeChoices), before.scope)}
-    ${check(w.rawDelivery, "raw", !!before.raw)}
+    ${isAlwaysRaw ? "" : check(w.rawDelivery, "raw", !!before.raw)}
     ${queueField(topic, w.deadLetterQueue, "dlq", { value: before.dlq })}
     ${check(w.createMissing, "create")}`;
 }
@@ -91,14 +91,13 @@ function changedAttributes(topic, typed, before) {
 }
 
 /**
- * Makes a call that names queues. SNS accepts any name, so a missing queue is rejected here, or created if the user chose that.
+ * Prepares a call that names queues. SNS accepts any name, so a missing queue is rejected here, or created if the user chose that.
  * @param {Api.Topic} topic
  * @param {string} action
  * @param {Values} input
  * @param {{ queue?: string, dlq: string, create: string }} named
  */
-async function callWithQueues(topic, action, input, { queue, dlq, create }) {
-
+async function requireQueues(topic, action, input, { queue, dlq, create }) {
   const missing = [];
   for (const name of new Set([queue, dlq])) {
     if (!name) continue;
@@ -114,8 +113,27 @@ async function callWithQueues(topic, action, input, { queue, dlq, create }) {
     const Attributes = { ...(name == dlq && DEAD_LETTER_ATTRIBUTES), ...(name.endsWith(".fifo") && { FifoQueue: "true" }) };
     await post(path`/tenants/${topic.account}/sqs/CreateQueue`, { QueueName: name, Attributes });
   }
+}
 
-  return sns(topic.account, action, input);
+/**
+ * Returns the scheme of the typed subscriber, unless it is a queue.
+ * @type {(typed: Values) => string | undefined}
+ */
+function schemeOf(typed) {
+  return /^\s*(https?):/.exec(typed.to ?? "")?.[1];
+}
+
+/** @type {(typed: Values) => boolean} */
+function isPlainWebhook(typed) {
+  return !!schemeOf(typed) && typed.kind != "sns";
+}
+
+/** @type {(typed: Values) => View} */
+function webhookFields(typed) {
+  const isPlain = isPlainWebhook(typed);
+  return html`${select(w.webhookKind, "kind", Object.entries(w.webhookKinds))}
+    <p class="faint">${isPlain ? w.webhookKindHints.plain : w.webhookKindHints.sns}</p>
+    ${isPlain ? field(w.webhookSecret, "secret") : ""}`;
 }
 
 /** @type {(topic: Api.Topic) => void} */
@@ -123,18 +141,24 @@ export function subscribe(topic) {
   const before = settingsOf();
   ask({
     title: say(w.subscribeTo, topic),
-    body: () => html`${queueField(topic, w.queueOrUrl, "to", { required: true })}${settingFields(topic, before)}`,
+    body: (typed) => html`${queueField(topic, w.queueOrUrl, "to", { required: true })}
+      ${schemeOf(typed) ? webhookFields(typed) : ""}${settingFields(topic, before, isPlainWebhook(typed))}`,
     submit: w.subscribe,
-    run(typed) {
+    async run(typed) {
       const to = typed.to.trim();
-      const scheme = /^(https?):/.exec(to)?.[1];
+      const scheme = schemeOf(typed);
+      const attributes = changedAttributes(topic, { ...before, ...typed }, before);
       const input = {
         TopicArn: topic.arn,
         Protocol: scheme ?? "sqs",
         Endpoint: scheme ? to : queueArn(topic, to),
-        ...attributeEntries(changedAttributes(topic, typed, before)),
+        ...attributeEntries(attributes),
       };
-      return callWithQueues(topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
+      await requireQueues(topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
+
+      if (!isPlainWebhook(typed)) return sns(topic.account, "Subscribe", input);
+      const webhook = { url: to, secret: typed.secret, attributes: Object.fromEntries(attributes) };
+      return post(path`/topics/${topic.account}/${topic.name}/webhooks`, webhook);
     },
   });
 }
@@ -146,13 +170,14 @@ export function editSubscription(topic, subscription) {
     title: say(w.editSubscription, subscription),
     body: () => settingFields(topic, before),
     submit: w.save,
-    run(typed) {
+    async run(typed) {
       const changed = changedAttributes(topic, typed, before);
       // Saving without a change may still be meant to create the queues.
       const attributes = changed.length ? changed : [["RawMessageDelivery", `${subscription.raw}`]];
       const input = { SubscriptionArn: `${subscription.arn}`, ...attributeEntries(attributes) };
       const queue = typed.create && subscription.protocol == "sqs" ? `${subscription.queue}` : "";
-      return callWithQueues(topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
+      await requireQueues(topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
+      return sns(topic.account, "SetSubscriptionAttributes", input);
     },
   });
 }

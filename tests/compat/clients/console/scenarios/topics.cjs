@@ -1,5 +1,6 @@
 // Topics: from an empty server to the demo scene.
 const assert = require("node:assert/strict");
+const { createServer } = require("node:http");
 const { test } = require("node:test");
 const { api, eventually, visit } = require("../harness.cjs");
 const { NARROW, assertAccessible, assertFits, assertGoodDialog } = require("../looks.cjs");
@@ -7,6 +8,7 @@ const { fill } = require("../scene.cjs");
 const { shell } = require("../shell.cjs");
 
 const DENY_ALL = '{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:SendMessage"}}';
+const receiver = createServer((_, response) => response.writeHead(200, { connection: "close" }).end()).listen(0, "127.0.0.1").unref();
 const rowOf = (page, name) => page.rows("sales").filter({ hasText: name });
 
 async function settingsOf(name) {
@@ -110,6 +112,28 @@ visit("a subscription is edited whole or not at all", async (page) => {
   await page.submit("Save");
   assert.deepEqual(await settingsOf("billing"), [null, null, true, null]);
 }, { failing: /400/ });
+
+visit("a URL becomes a plain webhook unless an SNS subscription is chosen", async (page) => {
+  const hook = `http://127.0.0.1:${receiver.address().port}`;
+  shell("holdfast topic create signups");
+  await page.open("/topics/000000000000/signups");
+  await page.push("Subscribe…");
+  await page.field("Queue name or webhook URL").fill(`${hook}/plain`);
+  await page.field("Filter policy").fill('{"kind":["trial"]}');
+  await assertGoodDialog(page);
+  await page.submit("Subscribe");
+
+  await page.push("Subscribe…");
+  await page.field("Queue name or webhook URL").fill(`${hook}/sns`);
+  await page.field("Webhook type").selectOption("SNS subscription");
+  await page.submit("Subscribe");
+
+  const { subscriptions } = await api.call("GET", "/topics/000000000000/signups/subscriptions");
+  const filters = Object.fromEntries(subscriptions.map(({ protocol, filter }) => [protocol, filter]));
+  assert.deepEqual(filters, { webhook: '{"kind":["trial"]}', http: null });
+  await page.open("/topics");
+  shell("holdfast topic delete signups --yes");
+});
 
 test("the demo scene fills the server", () => fill(api, { minutes: 1, share: 0.02 }));
 

@@ -1,5 +1,6 @@
 //! The endpoints about topics, one file each.
 
+pub(crate) mod create_webhook;
 pub(crate) mod list_publishes;
 pub(crate) mod list_subscriptions;
 pub(crate) mod list_topics;

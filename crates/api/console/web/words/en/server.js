@@ -74,6 +74,7 @@ export default {
     "jobs.reveal": "viewed job inputs",
     "job.signal": "sent a signal",
     "job.send": "sent a message to a job",
+    "webhook.create": "added a webhook",
     "archive.set": "set the archive",
     "archive.delete": "deleted the archive",
     "replay.start": "started a replay",

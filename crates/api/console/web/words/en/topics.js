@@ -26,6 +26,16 @@ export default {
   unsubscribeQueue: "Messages already delivered are kept.",
   unsubscribeWebhook: "Messages not yet sent are deleted.",
   queueOrUrl: "Queue name or webhook URL",
+  webhookKind: "Webhook type",
+  webhookKinds: {
+    plain: "Plain webhook",
+    sns: "SNS subscription",
+  },
+  webhookKindHints: {
+    plain: "Gets each body as it was published. Failed messages wait until the endpoint works again, or move to the dead-letter queue if you set one.",
+    sns: "Must confirm the subscription, and gets SNS envelopes. Retries end after about a minute.",
+  },
+  webhookSecret: "Signing secret (optional)",
   createMissing: "Create missing queues",
   noQueueNamed: "Queue {name} does not exist.[ Did you mean {near}?] To create it, select “Create missing queues”.",
   subscriptionStates: {

@@ -75,6 +75,7 @@ export default {
     "jobs.reveal": "vio las entradas de tareas",
     "job.signal": "envió una señal",
     "job.send": "envió un mensaje a una tarea",
+    "webhook.create": "añadió un webhook",
     "archive.set": "configuró el archivo",
     "archive.delete": "eliminó el archivo",
     "replay.start": "inició una repetición",

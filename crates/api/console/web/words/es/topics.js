@@ -27,6 +27,16 @@ export default {
   unsubscribeQueue: "Los mensajes ya entregados se conservan.",
   unsubscribeWebhook: "Los mensajes aún no enviados se eliminan.",
   queueOrUrl: "Nombre de cola o URL de webhook",
+  webhookKind: "Tipo de webhook",
+  webhookKinds: {
+    plain: "Webhook simple",
+    sns: "Suscripción de SNS",
+  },
+  webhookKindHints: {
+    plain: "Recibe cada cuerpo tal como se publicó. Los mensajes fallidos esperan a que el destino vuelva a funcionar, o pasan a la cola de fallidos si indica una.",
+    sns: "Debe confirmar la suscripción y recibe sobres de SNS. Los reintentos terminan tras un minuto, aproximadamente.",
+  },
+  webhookSecret: "Secreto de firma (opcional)",
   createMissing: "Crear las colas que falten",
   noQueueNamed: "La cola {name} no existe.[ ¿Quiso decir {near}?] Para crearla, marque «Crear las colas que falten».",
   subscriptionStates: {

@@ -75,6 +75,7 @@ export default {
     "jobs.reveal": "просмотр данных задач",
     "job.signal": "отправка сигнала",
     "job.send": "отправка сообщения задаче",
+    "webhook.create": "добавление вебхука",
     "archive.set": "настройка архива",
     "archive.delete": "удаление архива",
     "replay.start": "запуск повтора",

@@ -213,12 +213,14 @@ fn actions_that_lead_to_bodies_or_other_accounts_are_refused() -> Result<()> {
     let policy = json!({ "QueueUrl": "orders", "Attributes": { "Policy": "" } });
     let rehearsed = json!({ "Call": "SetQueueAttributes", "Input": policy.to_string() });
     let hook = json!({ "TopicArn": topic, "Protocol": "http", "Endpoint": server.control_url() });
+    let plain = json!({ "url": server.control_url() });
     for (token, method, path, body) in [
         (&blind, "POST", "/tenants/shop/sqs/ReceiveMessage", &queue),
         (&blind, "POST", "/tenants/shop/sqs/AddPermission", &open),
         (&blind, "POST", "/tenants/shop/sqs/SetQueueAttributes", &policy),
         (&blind, "POST", "/tenants/shop/sqs/DryRun", &rehearsed),
         (&blind, "POST", "/tenants/shop/sns/Subscribe", &hook),
+        (&blind, "POST", "/topics/shop/news/webhooks", &plain),
         (
             &blind,
             "POST",

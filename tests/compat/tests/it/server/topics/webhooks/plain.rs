@@ -111,6 +111,31 @@ fn a_webhook_keeps_its_secret_until_it_is_set_to_empty() -> Result<()> {
 }
 
 #[test]
+fn an_operator_adds_a_webhook_with_all_its_attributes_or_not_at_all() -> Result<()> {
+    let server = open_server()?;
+    let endpoint = Endpoint::new()?;
+    let account = Account::new(&server, "shop", "200000000001")?;
+    let admin = server.admin();
+    let create = |scope: &str| {
+        let attributes = json!({ "FilterPolicy": r#"{"order":{"total":[12]}}"#, "FilterPolicyScope": scope });
+        let webhook = json!({ "url": endpoint.url, "secret": "Jefe", "attributes": attributes });
+        admin.try_call("POST /topics/shop/events/webhooks", &webhook)
+    };
+
+    // A nested filter is valid only for the body.
+    assert_eq!(create("MessageAttributes")?.0, 400);
+    assert_eq!(create("MessageBody")?.0, 201);
+    assert_eq!(create("MessageBody")?.0, 409);
+
+    account.publish(br#"{"order":{"total":11}}"#)?;
+    account.publish(br#"{"order":{"total":12}}"#)?;
+    let request = endpoint.next()?.answer(OK)?;
+    assert_eq!(request.body, br#"{"order":{"total":12}}"#);
+    ensure!(request.headers.contains_key("x-tinymq-signature"));
+    Ok(())
+}
+
+#[test]
 fn stalled_endpoints_hold_up_no_other_account_and_a_suspended_account_sends_nothing() -> Result<()> {
     let server = open_server()?;
     let stalled = Endpoint::new()?;
