@@ -25,7 +25,7 @@ def wait_for_replay(subscription):
         attributes = sns.get_subscription_attributes(SubscriptionArn=subscription)["Attributes"]
         if attributes["ReplayStatus"] == "Completed":
             return attributes
-        assert attributes["ReplayStatus"] in ("Pending", "In progress"), attributes
+        assert attributes["ReplayStatus"] in ("Pending", "In Progress"), attributes
         assert time.monotonic() < deadline, attributes
         time.sleep(0.01)
 

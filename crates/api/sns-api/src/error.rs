@@ -157,8 +157,8 @@ impl From<TopicError> for SnsError {
                 Code::TagLimitExceeded.with("Could not complete request: tag quota of per resource exceeded")
             }
             TopicError::TooLarge => invalid(error),
-            TopicError::NoArchive
-            | TopicError::BeforeArchive(_)
+            TopicError::NoArchive => invalid("ReplayPolicy: Topic ArchivePolicy attribute is missing"),
+            TopicError::BeforeArchive(_)
             | TopicError::StartsInFuture
             | TopicError::EndsBeforeStart
             | TopicError::NotReceiving

@@ -125,6 +125,7 @@ const TAIL: &str = "
 - Every subscription of a topic may have a filter policy; AWS allows 200.
 - Standard topics can have [an archive and replays](../guides/replay.md) too, but not through `ArchivePolicy` and `ReplayPolicy`.
   An archive loses its oldest messages early if capacity is short.
+- A repeated CreateTopic with an `ArchivePolicy` succeeds; AWS rejects it. Replayed messages skip the deduplication of a FIFO queue; at AWS they pass through it.
 - A replayed message has `Replayed` in its envelope. With raw delivery, it has the `String` attribute `Replayed` with the value `true`.
 - There is no data protection, so a new policy is [rejected](#putdataprotectionpolicy).
 - There is no encryption by KMS, and no delivery status log. Their settings are stored and have no effect.

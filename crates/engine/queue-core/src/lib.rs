@@ -120,7 +120,9 @@ pub use rules::queues::relocate::RelocatedQueue;
 pub use stored::entry::{DecodeError, Entry, EntryEncoder};
 pub use stored::snapshot::PartitionSnapshot;
 pub use topics::archive::{ARCHIVE_GRACE_SECONDS, Audience};
-pub use topics::archive_step::{ARCHIVE_POLICY, ArchiveSettings, ArchiveStep, ReplayBatch, ReplayRequest};
+pub use topics::archive_step::{
+    ARCHIVE_POLICY, ArchiveSettings, ArchiveStep, ReplayBatch, ReplayMode, ReplayRequest,
+};
 pub use topics::delivery_result::{DeliveryResult, Obstacle, TopicTotals};
 pub use topics::publish::{DeniedQueues, Publish, PublishEntry, PublishOutcome, SharedContent};
 pub use topics::replay::{REPLAY_BATCH, ReplayFailure, TopicReplay, TopicReplayStatus};
@@ -128,7 +130,7 @@ pub use topics::topic::{
     Backfill, FILTER_POLICY, FILTERED_GROUP_TAG, SUBSCRIPTIONS_DELETED, Subscription, Texts, Topic,
     TopicChange, TopicError, TopicStep, UNREAD_TAG,
 };
-pub use views::archives::{ArchiveView, ReplayView};
+pub use views::archives::{ArchiveView, ReplayView, TargetBacklog};
 pub use views::blocked_group::{BlockedGroup, HeadState};
 pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;

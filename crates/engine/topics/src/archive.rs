@@ -4,10 +4,11 @@ use std::ops::{Range, RangeInclusive};
 
 use broker::{ArchivedMessage, BrokerError};
 use queue_core::{
-    ARCHIVE_POLICY, ArchiveStep, Content, REPLAY_BATCH, Subscription, Topic, TopicError, TopicStep,
+    ARCHIVE_POLICY, ArchiveStep, Content, REPLAY_BATCH, ReplayRequest, Subscription, Topic, TopicError,
+    TopicStep,
 };
 use serde_json::{Value, json};
-use types::{Sequence, TopicKey, WallTime};
+use types::{Sequence, TopicKey};
 
 use crate::filter::{Candidate, FILTER_POLICY, Filter};
 use crate::publisher::Publisher;
@@ -105,22 +106,24 @@ impl Publisher {
         &self,
         key: &TopicKey,
         subscription: &Subscription,
-        from: Option<WallTime>,
-        to: Option<WallTime>,
+        request: &ReplayRequest,
     ) -> Result<ReplayCount, BrokerError> {
-        let range = self.broker.archived_range(key, from, to).await?;
+        let range = self.broker.archived_range(key, request.from, request.to).await?;
         let archive = self.broker.archive(key).await?.ok_or(TopicError::NoArchive)?;
         let mut messages = range.end.0 - range.start.0;
 
         let mut next = range.start;
-        if !archive.has_variants && !subscription.attributes.contains_key(FILTER_POLICY) {
+        if !archive.has_variants
+            && !archive.has_clock_steps
+            && !subscription.attributes.contains_key(FILTER_POLICY)
+        {
             next = range.end;
         }
 
         let mut bytes = 0;
         while next < range.end && next.0 - range.start.0 < COUNTED_MAX && bytes < COUNTED_BYTES_MAX {
             let until = range.end.min(Sequence(next.0 + REPLAY_BATCH));
-            let page = self.filter_page(key, subscription, next..until).await?;
+            let page = self.filter_page(key, subscription, request, next..until).await?;
 
             messages -= page.filtered.len() as u64;
             bytes += page.bytes;
@@ -131,13 +134,16 @@ impl Publisher {
         Ok(ReplayCount { messages, is_exact })
     }
 
-    /// Reads the first messages of a short range, and evaluates the subscription's filter on them.
+    /// Reads the first messages of a short range, and evaluates the subscription's filter on them. Only a few pages are in
+    /// memory at once, and accounts wait for them in turn.
     pub(crate) async fn filter_page(
         &self,
         key: &TopicKey,
         subscription: &Subscription,
+        request: &ReplayRequest,
         range: Range<Sequence>,
     ) -> Result<FilteredPage, BrokerError> {
+        let _turn = self.archive_pages.next(key.tenant.as_u64()).await;
         let messages = self.broker.archived_messages(key, range.clone()).await?;
         let until = messages.last().map_or(range.end, |last| last.sequence.next());
         let contents = messages.iter().filter_map(|message| message.content.as_ref());
@@ -148,6 +154,7 @@ impl Publisher {
             let filter = Filter::from_attributes(&subscription.attributes).ok().flatten();
             let is_wanted = |message: &ArchivedMessage| {
                 message.audience.includes(&subscription.protocol)
+                    && request.covers(message.sent)
                     && filter.as_ref().is_none_or(|filter| matches(filter, message))
             };
 

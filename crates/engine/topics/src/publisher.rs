@@ -21,7 +21,7 @@ use queue_core::{
     Publish, PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent, Subscription, Texts,
     Topic, TopicError, TopicStep,
 };
-use turns::LongWork;
+use turns::{LongWork, Turns};
 use types::{QueueName, Region, TopicKey, limits};
 
 use crate::filter::{Candidate, FILTER_POLICY, Filter, TooExpensive};
@@ -44,6 +44,8 @@ const ENTRY_EXTRA_BYTES: usize = 2 << 10;
 const COMMAND_EXTRA_BYTES: usize = 16 << 10;
 /// Number of attempts after which a publish to a topic with an archive skips the revision check.
 const CHECKED_ATTEMPTS: u32 = 32;
+/// Maximum number of pages of archives that are in memory at once, each with about 1 MiB.
+const ARCHIVE_PAGES_MAX: usize = 4;
 /// Minimum interval between two warnings about queue policies that deny deliveries.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -73,6 +75,8 @@ pub enum PublishError {
 pub struct Publisher {
     pub(crate) broker: Broker,
     pub(crate) long_work: Arc<LongWork>,
+    /// The turns for holding a page of an archive in memory.
+    pub(crate) archive_pages: Arc<Turns>,
     region: Region,
     options: TopicOptions,
     signer: Arc<Signer>,
@@ -91,6 +95,7 @@ impl Publisher {
             recent: options.is_dev.then(Arc::default),
             broker,
             long_work,
+            archive_pages: Arc::new(Turns::new(ARCHIVE_PAGES_MAX)),
             region,
             options,
             warnings: Arc::new(RateLimit::per(WARN_INTERVAL)),

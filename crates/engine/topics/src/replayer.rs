@@ -1,7 +1,9 @@
 //! Drives the replays of the partitions that this node leads.
 //!
-//! A replay's position is part of the state, and a batch is ignored unless it starts at that position. So this task
-//! remembers nothing, and any new leader continues where the last one stopped.
+//! A replay's position is part of the state, and a batch is ignored unless it starts at that position. So any new
+//! leader continues where the last one stopped. Only the [`Pace`] of a replay starts afresh.
+
+mod pace;
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,16 +13,20 @@ use queue_core::{ArchiveStep, ReplayBatch, ReplayView, TopicError, TopicReplaySt
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
-use types::{PartitionId, TopicKey};
+use types::{MessageId, PartitionId, TopicKey};
 
+use self::pace::{Pace, shorten};
 use crate::archive::missing_archive;
 use crate::filter::FILTER_POLICY;
 use crate::led_partitions::LedPartitions;
 use crate::publisher::Publisher;
 
-/// First and longest delay of a replay that cannot continue. The delay doubles with each attempt.
-const DELAY_MIN: Duration = Duration::from_millis(10);
+/// Shortest and longest delay of a replay that cannot continue.
+const DELAY_MIN: Duration = Duration::from_millis(5);
 const DELAY_MAX: Duration = Duration::from_millis(500);
+/// Divisor of the time since a replay's last progress that gives its next delay. The replay thus continues well before
+/// its consumer has emptied the target.
+const DELAY_DIVISOR: u32 = 4;
 /// Minimum interval between two searches for new replays, so that many topic changes cost little.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(5);
 /// Interval at which the search is repeated while a partition is unavailable, or while a topic waits for its archive.
@@ -107,16 +113,17 @@ async fn start_replays(
 
 /// Advances the replay of one subscription until it ends, or until another node is responsible for it.
 async fn drive(publisher: Publisher, home: Broker, key: TopicKey, number: u32) {
-    let mut delay = DELAY_MIN;
+    let mut advanced = Instant::now();
+    let mut pace = Pace::new(MessageId::default(), advanced);
 
     while home.leads() && home.placement().home(key.tenant) == home.partition_id() {
-        match advance(&publisher, &key, number).await {
-            Ok(Progress::Advanced) => delay = DELAY_MIN,
+        match advance(&publisher, &key, number, &mut pace).await {
+            Ok(Progress::Advanced) => advanced = Instant::now(),
             Ok(Progress::Ended) => return,
             // Every error is temporary: capacity is short, a key is missing, or the account is moving.
             Ok(Progress::Waiting) | Err(_) => {
-                pause(delay).await;
-                delay = DELAY_MAX.min(2 * delay);
+                let delay = advanced.elapsed() / DELAY_DIVISOR;
+                pause(delay.clamp(DELAY_MIN, DELAY_MAX)).await;
             }
         }
     }
@@ -125,10 +132,13 @@ async fn drive(publisher: Publisher, home: Broker, key: TopicKey, number: u32) {
     pause(DELAY_MAX).await;
 }
 
-async fn advance(publisher: &Publisher, key: &TopicKey, number: u32) -> Result<Progress, BrokerError> {
-    let archive = publisher.broker.archive(key).await?;
-    let view = archive.and_then(|mut archive| archive.replays.remove(&number));
-    let Some(view) = view else {
+async fn advance(
+    publisher: &Publisher,
+    key: &TopicKey,
+    number: u32,
+    pace: &mut Pace,
+) -> Result<Progress, BrokerError> {
+    let Some(view) = publisher.broker.topic_replay(key, number).await? else {
         return Ok(Progress::Ended);
     };
 
@@ -138,11 +148,15 @@ async fn advance(publisher: &Publisher, key: &TopicKey, number: u32) -> Result<P
         }
         return Ok(Progress::Ended);
     }
-    if view.is_target_full {
+
+    let allowance = pace.allowance(&view, Instant::now());
+    if view.is_target_full || allowance == 0 {
         return Ok(Progress::Waiting);
     }
 
-    let batch = next_batch(publisher, key, &view).await?;
+    let mut batch = next_batch(publisher, key, &view).await?;
+    shorten(&mut batch, allowance);
+
     let step = TopicStep::Archive(ArchiveStep::Advance(batch));
     publisher.broker.change_topic(key, step).await?;
 
@@ -173,7 +187,7 @@ async fn next_batch(
 
     if subscription.attributes.contains_key(FILTER_POLICY) {
         let page = publisher
-            .filter_page(key, &subscription, batch.from..batch.until)
+            .filter_page(key, &subscription, &view.replay.request, batch.from..batch.until)
             .await?;
         batch.until = page.until;
         batch.filtered = page.filtered;

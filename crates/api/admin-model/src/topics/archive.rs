@@ -37,7 +37,7 @@ pub struct SubscriptionReplay {
     pub done: u64,
     /// Archived messages that the replay covers
     pub total: u64,
-    /// Whether the replay waits for capacity
+    /// Whether the replay waits for its consumer, or for capacity
     pub waiting: bool,
     /// The time since which the subscription receives no new messages, because an `EndingPoint` has paused it
     pub paused_since: Option<String>,

@@ -2,7 +2,7 @@
 import { html } from "../lit/lit-html.js";
 import { call, path, post } from "../page.js";
 import { action, facts, flagged, section } from "./controls.js";
-import { ask, field } from "./dialog.js";
+import { ask, check, field } from "./dialog.js";
 import { say, time, w } from "./words.js";
 
 /** The units in which a retention is typed, largest first. @type {[string, number][]} */
@@ -59,14 +59,6 @@ export function archiveSection(topic, archive) {
 }
 
 /**
- * Replaces a duration such as `2h` with the time that the count used, so that the replay covers the counted messages.
- * @type {(typed: string | undefined, counted: string | null) => string | undefined}
- */
-function pinned(typed, counted) {
-  return typed && counted && /^\d[\w ]*$/.test(typed) ? counted : typed;
-}
-
-/**
  * Asks for the times of a replay, shows the number of messages, and starts the replay once that is confirmed.
  * @type {(topic: Api.Topic, subscription: Api.Subscription, archive: Api.TopicArchive) => void}
  */
@@ -88,9 +80,11 @@ export function startReplay(topic, { arn, number, target }, archive) {
       ask({
         title,
         body: () => html`<p><b>${say(counted.exact ? w.topicReplay.exactly : w.topicReplay.atMost, counted)}</b></p>
-          <p>${w.topicReplay.duplicates}</p>${isRunning ? html`<p class="warning">${w.topicReplay.replaces}</p>` : ""}`,
+          <p>${w.topicReplay.duplicates}</p>${isRunning ? html`<p class="warning">${w.topicReplay.replaces}</p>` : ""}
+          ${check(w.topicReplay.all, "all", false)}`,
         submit: w.replay,
-        run: () => post(replays, { subscription: arn, from: pinned(times.from, counted.from), to: pinned(times.to, counted.to) }),
+        // The count's own times select the counted messages, however much later the replay is confirmed.
+        run: ({ all }) => post(replays, { subscription: arn, from: counted.from ?? "earliest", to: counted.to ?? undefined, all: all ? true : undefined }),
       });
     },
   });

@@ -43,7 +43,7 @@ pub(super) struct ReplayJson {
     status: &'static str,
     /// The subscribed queue; null for a webhook, and for a key with scopes
     queue: Option<String>,
-    /// Whether the replay is waiting for capacity
+    /// Whether the replay is waiting for its consumer, or for capacity
     waiting: bool,
     /// Whether the subscription gets no new messages, because a `ReplayPolicy` had an end
     paused: bool,
@@ -220,7 +220,7 @@ impl Call for RemoveArchive {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/api/topics/{topic}/archive";
     const SUMMARY: &'static str =
-        "Deletes a topic's archive with its messages, if there is one. 409 while a replay is running.";
+        "Deletes a topic's archive with its messages, if there is one, and ends its replays.";
     const ACCESS: Access = Access::Owner;
     const SHAPE: Option<Shape> = Shape::new::<EmptyBody, StatusAnswer>(&[200]);
     type Body<'a> = EmptyBody;
@@ -232,16 +232,6 @@ impl Call for RemoveArchive {
     ) -> Result<Reply, ApiError> {
         let topic = TopicInPath::new(context, params)?.find(context).await?;
         check_policy(context, &topic, SET_ATTRIBUTES, None)?;
-
-        // Repeat the state machine's check here, because a dry run stops before the write.
-        if let Some(archive) = context.broker.archive(&topic.key).await?
-            && let Some(view) = archive.replays.values().find(|view| view.replay.is_active())
-        {
-            return Err(ApiError::Conflict(format!(
-                "The archive cannot be deleted while the replay {} is running. Cancel the replay, or wait for its end.",
-                view.replay.request.id
-            )));
-        }
 
         let step = configure_archive(&topic.key, None);
         context.broker.change_topic(&topic.key, step).await?;

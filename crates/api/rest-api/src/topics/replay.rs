@@ -5,12 +5,15 @@ use std::sync::Arc;
 use api_core::topic_policy::SUBSCRIBE;
 use api_core::{Access, ApiError, Context, Reply, queue_url};
 use broker::{BrokerError, KnownTopic};
-use queue_core::{ArchiveStep, ReplayRequest, ReplayView, Subscription, TopicError, TopicStep};
+use queue_core::{
+    ArchiveStep, ArchiveView, ReplayMode, ReplayRequest, ReplayView, SAFE_DEFAULTS_LEVEL, Subscription,
+    TopicError, TopicStep,
+};
 use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{parse_replay_end, parse_replay_start};
-use types::{MessageId, TopicKey};
+use types::{MessageId, TopicKey, WallTime};
 
 use super::archive::{ReplayJson, find_archive};
 use super::name::TopicInPath;
@@ -32,6 +35,8 @@ pub(crate) struct Body {
     to: Option<String>,
     /// A random UUID. A request with the id of the subscription's latest replay starts nothing
     id: Option<String>,
+    /// Whether to copy the whole range at once, instead of advancing as the subscriber consumes
+    all: Option<bool>,
     dry_run: Option<bool>,
 }
 
@@ -48,13 +53,20 @@ impl Body {
             None => context.broker.new_message_id(),
         };
 
+        let mode = if self.all == Some(true) {
+            context.broker.require_level(SAFE_DEFAULTS_LEVEL)?;
+            ReplayMode::CopyAll
+        } else {
+            ReplayMode::Continue
+        };
+
         Ok(ReplayRequest {
             id,
             from: from.map_err(|reason| invalid(&format!("from is not valid: {reason}.")))?,
             to: to
                 .transpose()
                 .map_err(|reason| invalid(&format!("to is not valid: {reason}.")))?,
-            pauses: false,
+            mode,
             policy: None,
         })
     }
@@ -70,6 +82,7 @@ enum Outcome<'a> {
         /// False if `messages` is an upper bound, because the range is too long to filter
         exact: bool,
         from: Option<Time>,
+        /// The end with which a replay has only the counted messages; null if the replay resumes a paused subscription
         to: Option<Time>,
     },
 }
@@ -78,7 +91,7 @@ impl Call for ReplayTopic {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/topics/{topic}/replays";
     const SUMMARY: &'static str = "Starts to replay archived messages to a subscription, in place of its earlier replay. New messages \
-        continue to arrive. With `dry_run`, only counts the `messages`.";
+        continue to arrive, and the replay advances as the subscriber consumes. With `dry_run`, only counts the `messages`.";
     const ACCESS: Access = Access::Policy(SUBSCRIBE);
     const SHAPE: Option<Shape> = Shape::new::<Body, Outcome<'_>>(&[200]);
     type Body<'a> = Body;
@@ -99,7 +112,7 @@ impl Call for ReplayTopic {
         }
 
         if body.dry_run == Some(true) {
-            return Box::pin(count(context, &topic.key, subscription, &request)).await;
+            return Box::pin(count(context, &topic, number, request)).await;
         }
 
         // A replay is found by its id, so two subscriptions must not share an id.
@@ -120,17 +133,24 @@ impl Call for ReplayTopic {
 
 async fn count(
     context: &Context<'_>,
-    key: &TopicKey,
-    subscription: &Subscription,
-    request: &ReplayRequest,
+    topic: &KnownTopic,
+    number: u32,
+    mut request: ReplayRequest,
 ) -> Result<Reply, ApiError> {
+    let subscription = &topic.subscriptions[&number];
     if !subscription.receives() {
         return Err(BrokerError::from(TopicError::NotReceiving).into());
     }
 
+    // A paused subscription gets no message twice, and only a replay without an end resumes it.
+    let archive = find_archive(context, &topic.key).await?;
+    if !archive.replays.get(&number).is_some_and(|view| view.is_paused) {
+        request.to = Some(counted_end(&archive, &request, context.broker.wall_now()));
+    }
+
     let count = context
         .publisher
-        .count_replay(key, subscription, request.from, request.to)
+        .count_replay(&topic.key, subscription, &request)
         .await?;
 
     Ok(context.reply(&Outcome::Count {
@@ -139,6 +159,14 @@ async fn count(
         from: request.from.map(Time),
         to: request.to.map(Time),
     }))
+}
+
+/// Returns an end for a replay that leaves out the messages which are published after `now`.
+fn counted_end(archive: &ArchiveView, request: &ReplayRequest, now: WallTime) -> WallTime {
+    let latest_included = archive.newest.max(request.from).unwrap_or_default();
+    let end = now.max(WallTime::from_millis(latest_included.as_millis() + 1));
+
+    request.to.map_or(end, |to| to.min(end))
 }
 
 pub(crate) struct ShowTopicReplay;

@@ -27,7 +27,7 @@ impl Action for GetSubscriptionAttributes {
              `FilterPolicyScope` only with a policy.",
             "`DeliveryPolicy` has `null` for the members that are not set, and `false` for `guaranteed`.",
             "`EffectiveDeliveryPolicy` is shown for an HTTP endpoint, and for any subscription with a `DeliveryPolicy`.",
-            "On a FIFO topic, `ReplayStatus` is `Pending`, `In progress`, `Completed` or `Failed`. It is shown with a \
+            "On a FIFO topic, `ReplayStatus` is `Pending`, `In Progress`, `Completed` or `Failed`. It is shown with a \
              `ReplayPolicy`, and while any other replay is running.",
             "Not at AWS: `ReturnDeliveryDenied=true` adds `DeliveryDenied`, which says whether the queue's policy refuses the topic.",
             "The password of a URL is shown as `****`.",

@@ -48,9 +48,9 @@ impl Action for SetSubscriptionAttributes {
              at most 1,024 bytes: `PointType` (`Timestamp`), `StartingPoint` and optionally `EndingPoint`. Both points are \
              RFC 3339 times with a zone. The start is included, and the end is not. The queue must exist, and the topic's \
              policy must not deny it `sns:Subscribe`.",
-            "**An `EndingPoint` pauses the subscription**: it gets no message that is published from then on. To resume \
-             without a gap, set a policy that starts at that time and has no end. `{}` or an empty value cancels the replay \
-             and resumes with new messages only.",
+            "An `EndingPoint` must not be more than a second in the future. **It pauses the subscription if the archive has \
+             a message at or after that time** when the policy is set. To resume without a gap, set a policy that starts at \
+             that time and has no end. `{}` or an empty value cancels the replay and resumes with new messages only.",
             "Not at AWS: `Attributes`, as in Subscribe, can be given instead of `AttributeName`. Then all of them change or none \
              does, and an empty value also removes `RedrivePolicy`. A replay must be started in a request of its own.",
         ],

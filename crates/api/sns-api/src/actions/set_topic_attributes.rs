@@ -30,8 +30,8 @@ impl Action for SetTopicAttributes {
              the topic must have at most 100 subscriptions, all of `sqs`, `lambda` or `firehose`.",
             "`FifoThroughputScope` cannot go back from `MessageGroup`.",
             "`ArchivePolicy` keeps the topic's messages for a [replay](../guides/replay.md). Its `MessageRetentionPeriod` is \
-             from 1 to 365 days. **`{}` deletes the archived messages**, and is rejected while a replay \
-             is running.",
+             from 1 to 365 days. **`{}` deletes the archived messages** and ends their replays. It is rejected only \
+             while more than 65,536 live messages wait behind those replays.",
             "`KmsMasterKeyId` selects no key: the server [encrypts](../operations/encryption.md) all topics or none. A server that \
              does not encrypt rejects a new value.",
             "Stored and shown without any effect: `DisplayName` (up to 100 characters), `TracingConfig` \

@@ -4,8 +4,8 @@
 
 use broker::{BrokerError, KnownTopic};
 use queue_core::{
-    ArchiveStep, QueueError, ReplayRequest, Texts, Topic, TopicError, TopicReplay, TopicReplayStatus,
-    TopicStep,
+    ArchiveStep, QueueError, ReplayMode, ReplayRequest, Texts, Topic, TopicError, TopicReplay,
+    TopicReplayStatus, TopicStep,
 };
 use serde_json::{Map, Value};
 use types::{TopicKey, WallTime};
@@ -24,6 +24,8 @@ const ENDING_POINT: &str = "EndingPoint";
 
 /// Maximum size of a policy. The text is stored outside the topic, so the topic's size limit does not cover it.
 const POLICY_BYTES_MAX: usize = 1_024;
+/// Seconds by which an `EndingPoint` may lie in the future, so that a client whose clock is ahead can pass its own "now".
+const CLOCK_SKEW_SECONDS: u32 = 1;
 
 /// Parses a policy into a request that has no id yet. Returns `None` for an empty policy.
 pub(crate) fn parse(topic: &TopicKey, policy: &str) -> Result<Option<ReplayRequest>, SnsError> {
@@ -62,7 +64,11 @@ pub(crate) fn parse(topic: &TopicKey, policy: &str) -> Result<Option<ReplayReque
     Ok(Some(ReplayRequest {
         from: Some(from),
         to,
-        pauses: to.is_some(),
+        mode: if to.is_some() {
+            ReplayMode::Pause
+        } else {
+            ReplayMode::Continue
+        },
         policy: Some(policy.into()),
         ..ReplayRequest::default()
     }))
@@ -93,6 +99,11 @@ pub(crate) async fn prepare(
     // The state machine checks the times too, but a dry run stops before that check.
     let broker = context.broker();
     broker.archived_range(key, request.from, request.to).await?;
+
+    let latest_end = broker.wall_now().plus_seconds(CLOCK_SKEW_SECONDS);
+    if request.to.is_some_and(|to| to > latest_end) {
+        return Err(rejected("Invalid EndingPoint value"));
+    }
 
     Ok(ReplayRequest {
         id: broker.new_message_id(),
@@ -168,7 +179,7 @@ pub(crate) async fn shown(context: &Context<'_>, topic: &Topic, number: u32) -> 
     let has_policy = replay.request.policy.is_some();
     let status = match replay.status {
         TopicReplayStatus::Running if replay.done() == 0 => Some("Pending"),
-        TopicReplayStatus::Running => Some("In progress"),
+        TopicReplayStatus::Running => Some("In Progress"),
         TopicReplayStatus::Completed => has_policy.then_some("Completed"),
         TopicReplayStatus::Failed(_) => has_policy.then_some("Failed"),
         TopicReplayStatus::Cancelled => None,
@@ -185,7 +196,6 @@ async fn latest(context: &Context<'_>, topic: &Topic, number: u32) -> Result<Opt
         return Ok(None);
     }
 
-    let archive = context.broker().archive(&topic.key).await?;
-    let view = archive.and_then(|mut archive| archive.replays.remove(&number));
+    let view = context.broker().topic_replay(&topic.key, number).await?;
     Ok(view.map(|view| view.replay))
 }

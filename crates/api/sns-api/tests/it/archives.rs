@@ -200,6 +200,20 @@ async fn an_empty_policy_resumes_a_paused_subscription_with_new_messages() {
 }
 
 #[tokio::test]
+async fn a_policy_completes_although_nobody_reads_its_standard_queue() {
+    let world = archiving_world().await;
+    for number in 0..300 {
+        publish(&world, &number.to_string()).await;
+    }
+
+    let mut input = subscription(json!({"ReplayPolicy": replay_policy(START, "")}));
+    input["Endpoint"] = format!("{QUEUES}q").into();
+    let arn = world.ok("Subscribe", input).await["SubscriptionArn"].clone();
+
+    replay_until(&world, &arn, "Completed").await;
+}
+
+#[tokio::test]
 async fn a_replay_fails_if_its_queue_is_deleted() {
     let world = archiving_world().await;
     publish(&world, "a").await;

@@ -304,6 +304,9 @@ impl<R> Owner<R> {
             ArchiveRead::View(now) => Ok(Reply::Archives(
                 partition.archive_view(key, now).into_iter().collect(),
             )),
+            ArchiveRead::Replay(number, now) => Ok(Reply::Archives(
+                partition.archive_view_for(key, number, now).into_iter().collect(),
+            )),
             ArchiveRead::Range(times, now) => partition.archived_range(key, times, now).map(Reply::Range),
             ArchiveRead::Contents(range, bytes_max) => partition
                 .archived_slots(key, range, bytes_max)

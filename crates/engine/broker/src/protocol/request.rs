@@ -457,6 +457,8 @@ pub enum LocalRead {
 pub enum ArchiveRead {
     /// The archive with its replays, as a list that is empty if the topic has no archive.
     View(WallTime),
+    /// Like `View`, but only with the replay of the subscription that has this number.
+    Replay(u32, WallTime),
     /// The sequence numbers of the messages between two times.
     Range((Option<WallTime>, Option<WallTime>), WallTime),
     /// The contents of the first messages in a range, up to about this many bytes, in the same form as

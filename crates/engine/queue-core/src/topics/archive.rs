@@ -74,7 +74,7 @@ impl Audience {
 
     /// Returns the audience of an archived message.
     pub const fn from_archived(via: crate::SourceSubscription) -> Self {
-        Self(via.0)
+        Self(via.0 & (Self::EXCLUDED | Self::NEEDS_ENVELOPE))
     }
 
     /// Returns whether a subscription with this protocol gets the content.
@@ -100,6 +100,33 @@ impl Audience {
     }
 }
 
+/// The number of a stretch of archived messages whose publish times never decrease. A new period begins when the wall
+/// clock is set back. The number wraps around, and is kept in the same header field as the [`Audience`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ClockPeriod(u16);
+
+impl ClockPeriod {
+    const SHIFT: u32 = 8;
+
+    pub(crate) const fn from_archived(via: crate::SourceSubscription) -> Self {
+        Self((via.0 >> Self::SHIFT) as u16)
+    }
+
+    /// Returns the header field of a message that is archived in this period.
+    pub(crate) fn with_audience(self, audience: Audience) -> crate::SourceSubscription {
+        crate::SourceSubscription((u32::from(self.0) << Self::SHIFT) | audience.0)
+    }
+
+    pub(crate) const fn next(self) -> Self {
+        Self(self.0.wrapping_add(1))
+    }
+
+    /// Returns the number of periods that have begun after `earlier`.
+    pub(crate) const fn since(self, earlier: Self) -> u16 {
+        self.0.wrapping_sub(earlier.0)
+    }
+}
+
 impl Archive {
     /// Returns the internal queues: the archive's own, and those that hold the live messages of replays.
     pub(crate) fn queues(&self) -> impl Iterator<Item = QueueId> {
@@ -122,12 +149,10 @@ impl Archive {
         }
     }
 
-    /// Returns the earliest time from which a replay is complete, if messages are kept `extra_seconds` longer than
+    /// Returns the publish time of a message that expires at `now`, if messages are kept `extra_seconds` longer than
     /// their retention.
-    pub(crate) fn begins(&self, now: WallTime, extra_seconds: u32) -> WallTime {
+    pub(crate) fn cutoff(&self, now: WallTime, extra_seconds: u32) -> WallTime {
         let kept_seconds = u64::from(self.settings.retention_seconds) + u64::from(extra_seconds);
-        let cutoff = WallTime::from_millis(now.as_millis().saturating_sub(kept_seconds * 1_000));
-
-        self.complete_from.max(cutoff)
+        WallTime::from_millis(now.as_millis().saturating_sub(kept_seconds * 1_000))
     }
 }

@@ -48,11 +48,35 @@ pub struct ReplayRequest {
     pub from: Option<WallTime>,
     /// Exclusive upper bound on the publish times; `None` to replay up to the live messages.
     pub to: Option<WallTime>,
-    /// Whether the subscription receives no message that is published at or after `to`, as at AWS. Otherwise live
-    /// messages continue.
-    pub pauses: bool,
+    /// The effect on the subscription's live messages.
+    pub mode: ReplayMode,
     /// The `ReplayPolicy` as an SNS client has passed it. The state machine does not interpret the text.
     pub policy: Option<Box<str>>,
+}
+
+/// The effect of a replay on the live messages of its subscription.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReplayMode {
+    /// Live messages continue.
+    #[default]
+    Continue,
+    /// The subscription receives no message that is published at or after the replay's end, as at AWS.
+    Pause,
+    /// Live messages continue, but the whole range is copied in front of them without waiting for a consumer. Needs
+    /// [`SAFE_DEFAULTS_LEVEL`](crate::SAFE_DEFAULTS_LEVEL).
+    CopyAll,
+}
+
+impl ReplayRequest {
+    /// Returns whether a publish time lies between the replay's start and end.
+    pub fn covers(&self, sent: WallTime) -> bool {
+        self.from.is_none_or(|from| sent >= from) && self.to.is_none_or(|to| sent < to)
+    }
+
+    /// Returns whether the replay's end pauses the subscription.
+    pub fn pauses(&self) -> bool {
+        self.mode == ReplayMode::Pause
+    }
 }
 
 /// The next part of a replay. The proposer evaluates the subscription's filter and the queue policies.

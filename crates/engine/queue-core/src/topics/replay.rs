@@ -6,7 +6,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use types::{QueueId, QueueName, Sequence, WallTime};
 
-use super::archive_step::ReplayRequest;
+use super::archive_step::{ReplayMode, ReplayRequest};
 use super::delivery_result::Obstacle;
 
 /// Maximum number of messages that one step of a replay handles. A larger step delays the commits of other accounts.
@@ -70,7 +70,13 @@ impl TopicReplay {
 
     /// Returns whether the subscription is paused at the time `now`, because the replay's end has passed.
     pub fn pauses_at(&self, now: WallTime) -> bool {
-        self.request.pauses && self.request.to.is_some_and(|to| now >= to)
+        self.request.pauses() && self.request.to.is_some_and(|to| now >= to)
+    }
+
+    /// Returns whether the replay advances only as its target is consumed. A `ReplayPolicy` does not, because AWS's
+    /// clients wait for its completion before they receive. In a FIFO queue, live messages follow the whole range anyway.
+    pub(crate) fn follows_consumer(&self) -> bool {
+        self.request.mode == ReplayMode::Continue && self.request.policy.is_none() && !self.target.is_fifo()
     }
 
     /// Returns the sequence numbers of the archived messages for the next step. The range is empty if only live

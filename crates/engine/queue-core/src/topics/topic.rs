@@ -187,7 +187,7 @@ pub enum TopicError {
     BeforeArchive(WallTime),
     #[error("a replay cannot begin in the future")]
     StartsInFuture,
-    #[error("the end of a replay must be later than its start")]
+    #[error("the end of a replay must not be earlier than its start")]
     EndsBeforeStart,
     #[error("the subscription receives no messages: it is not confirmed, or its protocol is not delivered")]
     NotReceiving,

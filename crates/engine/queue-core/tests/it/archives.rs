@@ -1,6 +1,8 @@
 //! The archives of topics, and their replays.
 
 pub(crate) mod any_command;
+mod clocks;
+mod endings;
 mod examples;
 mod live_messages;
 mod model;
@@ -8,8 +10,8 @@ pub(crate) mod stored;
 
 use queue_core::{
     ArchiveStep, ArchiveView, Audience, Command, Delivery, DeniedQueues, HostChange, Outcome, Publish,
-    PublishEntry, QueueError, Quotas, ReplayRequest, ReplayView, SharedContent, Subscription, Texts,
-    TopicChange, TopicStep, legacy,
+    PublishEntry, QueueError, Quotas, ReplayRequest, ReplayView, SAFE_DEFAULTS_LEVEL, SharedContent,
+    Subscription, Texts, TopicChange, TopicStep, legacy,
 };
 use types::{MessageId, QueueId, TopicKey, WallTime};
 
@@ -128,6 +130,12 @@ impl ArchivedTopic {
         topic.change(creation()).unwrap();
         topic.change(configure(Some(RETENTION_SECONDS))).unwrap();
         topic
+    }
+
+    fn with_safe_defaults(mut self) -> Self {
+        let level = SAFE_DEFAULTS_LEVEL;
+        self.host.ask(&Command::RaiseLevel { level }).unwrap();
+        self
     }
 
     fn wall(&self) -> WallTime {

@@ -21,6 +21,8 @@ pub(crate) struct Host {
     pub(crate) contents: BTreeMap<Slot, Arc<[u8]>>,
     /// Milliseconds since the test began.
     pub(crate) now: u64,
+    /// Milliseconds by which the wall clock is ahead, or behind if negative.
+    pub(crate) wall_error_millis: i64,
     /// Value of the state clock when the test began.
     origin: u64,
     pub(crate) index: u64,
@@ -52,6 +54,7 @@ impl Host {
             partition,
             contents: BTreeMap::new(),
             now: 0,
+            wall_error_millis: 0,
             origin,
             index,
         }
@@ -62,7 +65,9 @@ impl Host {
         self.index += 1;
         let context = Context {
             at: Timestamp::from_millis(self.origin + self.now),
-            wall: WallTime::from_millis(WALL_MILLIS + self.now),
+            wall: WallTime::from_millis(
+                (WALL_MILLIS + self.now).saturating_add_signed(self.wall_error_millis),
+            ),
             index: LogIndex(self.index),
             ordinal: 0,
         };

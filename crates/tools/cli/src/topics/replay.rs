@@ -37,7 +37,10 @@ pub(super) struct ReplayOptions {
     /// End of the replay, which is excluded [default: now]. New messages arrive in any case.
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
-    /// Counts the messages, and replays nothing.
+    /// Copies the whole range at once, instead of advancing as the subscriber consumes. New messages wait behind all of it.
+    #[arg(long)]
+    all: bool,
+    /// Counts the messages, prints the times that select exactly those, and replays nothing.
     #[arg(long)]
     dry_run: bool,
     /// Prints the ID of the replay instead of waiting for it.
@@ -50,6 +53,8 @@ pub(super) struct ReplayOptions {
 struct Count {
     messages: u64,
     exact: bool,
+    from: Option<String>,
+    to: Option<String>,
 }
 
 /// The calls about one replay.
@@ -73,6 +78,9 @@ pub(super) fn run(
 
     let mut input = json!({ "subscription": listed.subscription_arn, "from": options.from });
     add_optional(&mut input, "to", options.to);
+    if options.all {
+        input["all"] = true.into();
+    }
     if options.dry_run {
         return count(session, topic, input, &route);
     }
@@ -131,10 +139,14 @@ fn count(
     let count = Answer::<Count>::read(document.map_err(|failure| explain(session, topic, failure))?)?;
 
     let bound = if count.exact { "" } else { "at most " };
-    let text = format!(
+    let mut text = format!(
         "would replay {bound}{} {route}\n",
         counted(count.messages, "message")
     );
+    if let Some(to) = &count.to {
+        let from = count.from.as_deref().unwrap_or("earliest");
+        text += &format!("to replay only these, pass --from {from} --to {to}\n");
+    }
     Ok((count.document, text))
 }
 
@@ -169,7 +181,8 @@ impl Replayer<'_> {
             bar.set_done(replay.done);
             if replay.waiting && !has_reported_wait {
                 self.note(
-                    "the replay is waiting for capacity: consume messages, or raise the account's quota",
+                    "the replay is waiting until the subscriber consumes messages, or until the account has capacity; \
+                     a replay with --all does not wait for a consumer",
                 );
                 has_reported_wait = true;
             }

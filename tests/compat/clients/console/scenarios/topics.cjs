@@ -150,6 +150,10 @@ visit("a replay shows its count before it starts", async (page) => {
   const { archive } = await api.call("GET", "/topics/000000000000/ledger/subscriptions");
   assert.deepEqual(archive.replays, []);
 
+  // A message that is published after the count is not replayed.
+  shell("holdfast topic publish ledger second");
   await page.submit("Replay");
   await page.sees("replay done");
+  const after = await api.call("GET", "/topics/000000000000/ledger/subscriptions");
+  assert.equal(after.archive.replays[0].total, 1);
 });

@@ -104,7 +104,8 @@ export default {
     replaces: "This replaces the running replay.",
     stopHint: "Messages already replayed stay in the queue.",
     resumeHint: "The subscription gets new messages again, but not those that it has missed. To deliver them too, replay from the time of the pause.",
-    waiting: "replay waits for capacity: {done} of {total}",
+    all: "Copy all at once, without waiting for the consumer",
+    waiting: "replay waits for its consumer or for capacity: {done} of {total}",
     paused: "paused by an EndingPoint: no new messages since {since}",
     states: {
       running: "replaying: {done} of {total}",

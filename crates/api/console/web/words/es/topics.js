@@ -105,7 +105,8 @@ export default {
     replaces: "Esto sustituye la repetición en curso.",
     stopHint: "Los mensajes ya repetidos permanecen en la cola.",
     resumeHint: "La suscripción vuelve a recibir mensajes nuevos, pero no los que se perdió. Para entregarlos también, repita desde el momento de la pausa.",
-    waiting: "la repetición espera capacidad: {done} de {total}",
+    all: "Copiar todo de una vez, sin esperar al consumidor",
+    waiting: "la repetición espera al consumidor o capacidad: {done} de {total}",
     paused: "en pausa por un EndingPoint: sin mensajes nuevos desde {since}",
     states: {
       running: "repitiendo: {done} de {total}",

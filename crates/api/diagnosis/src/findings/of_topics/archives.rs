@@ -140,6 +140,7 @@ mod tests {
             messages: 0,
             bytes: 0,
             has_variants: false,
+            has_clock_steps: false,
             evicted: 0,
             last_evicted,
             replays: BTreeMap::new(),
@@ -169,6 +170,7 @@ mod tests {
             replay,
             withheld: 0,
             is_target_full: false,
+            backlog: None,
             is_waiting: false,
             is_paused,
         };

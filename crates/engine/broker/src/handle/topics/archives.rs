@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use queue_core::{ArchiveView, Audience};
+use queue_core::{ArchiveView, Audience, ReplayView};
 use types::{Sequence, TopicKey, WallTime};
 
 use crate::handle::broker::Broker;
@@ -19,6 +19,8 @@ const PAGE_BYTES: u64 = 1 << 20;
 pub struct ArchivedMessage {
     /// The message's sequence number in the archive.
     pub sequence: Sequence,
+    /// The publish time.
+    pub sent: WallTime,
     /// The subscribers for which the content is meant.
     pub audience: Audience,
     /// The decrypted content; `None` if it is damaged.
@@ -40,6 +42,17 @@ impl Broker {
         let (mut views, _): (Vec<ArchiveView>, _) = self.send_routed(Request::LocalRead(read)).await?;
 
         Ok(views.pop())
+    }
+
+    /// Returns the latest replay of one subscription, like [`Broker::archive`] but at a cost that does not grow with the
+    /// number of replays.
+    pub async fn topic_replay(&self, key: &TopicKey, number: u32) -> Result<Option<ReplayView>, BrokerError> {
+        let read = LocalRead::Archive(key.clone(), ArchiveRead::Replay(number, self.wall_now()));
+        let (mut views, _): (Vec<ArchiveView>, _) = self.send_routed(Request::LocalRead(read)).await?;
+
+        Ok(views
+            .pop()
+            .and_then(|mut archive| archive.replays.remove(&number)))
     }
 
     /// Returns the sequence numbers of the archived messages that a replay between two times would cover. Fails as the
@@ -67,7 +80,8 @@ impl Broker {
 
         let listed: Vec<_> = taken
             .iter()
-            .map(|message| (message.delivery.handle.sequence, message.delivery.via))
+            .map(|message| &message.delivery)
+            .map(|delivery| (delivery.handle.sequence, delivery.sent, delivery.via))
             .collect();
         let found = fetch(home.resources(), taken, Form::Plain, Some(&mut permit)).await?;
         let mut contents: HashMap<_, _> = found
@@ -76,8 +90,9 @@ impl Broker {
             .map(|message| (message.delivery.handle.sequence, message.content))
             .collect();
 
-        let messages = listed.into_iter().map(|(sequence, via)| ArchivedMessage {
+        let messages = listed.into_iter().map(|(sequence, sent, via)| ArchivedMessage {
             sequence,
+            sent,
             audience: Audience::from_archived(via),
             content: contents.remove(&sequence),
         });

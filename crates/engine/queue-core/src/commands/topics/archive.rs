@@ -8,36 +8,39 @@ use types::{QueueId, QueueName, TopicKey, WallTime, limits};
 use crate::queues::queue::{Queue, Record, Role, Settings};
 use crate::topics::archive::Archive;
 use crate::{
-    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, AttributeChange, Partition, Topic, TopicError,
-    TopicReplay,
+    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, AttributeChange, Partition, SAFE_DEFAULTS_LEVEL,
+    Topic, TopicError, TopicReplay,
 };
 
 /// Maximum number of messages that one [`ArchiveStep::Trim`](crate::ArchiveStep::Trim) removes.
 const TRIM_MAX: u32 = 10_000;
+
+/// Replaces the `ArchivePolicy` of a topic. Call this first, so that a rejected change leaves the archive as it is.
+pub(super) fn set_policy(topic: &mut Topic, policy: Option<&str>) -> Result<(), TopicError> {
+    topic.attributes.remove(ARCHIVE_POLICY);
+    topic
+        .attributes
+        .extend(policy.map(|text| (ARCHIVE_POLICY.into(), text.into())));
+
+    if topic.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+        return Err(TopicError::TooLarge);
+    }
+    Ok(())
+}
 
 /// Creates the archive of a topic, changes its retention, or deletes it. The caller stores `topic` afterwards.
 pub(super) fn configure(
     partition: &mut Partition,
     topic: &mut Topic,
     retention_seconds: Option<u32>,
-    policy: Option<&str>,
 ) -> Result<(), TopicError> {
-    topic.attributes.remove(ARCHIVE_POLICY);
-    topic
-        .attributes
-        .extend(policy.map(|text| (ARCHIVE_POLICY.into(), text.into())));
-    // Check the size now, so that a rejected change leaves the archive as it is.
-    if topic.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
-        return Err(TopicError::TooLarge);
-    }
-
     match (topic.archive, retention_seconds) {
         (None, None) => {}
         (None, Some(seconds)) => topic.archive = Some(create(partition, &topic.key, seconds)),
         (Some(known), Some(seconds)) => topic.archive = Some(set_retention(partition, known.queue, seconds)),
         (Some(known), None) => {
             let replays = &partition.topics.archives[&known.queue].replays;
-            if replays.values().any(TopicReplay::is_active) {
+            if partition.level < SAFE_DEFAULTS_LEVEL && replays.values().any(TopicReplay::is_active) {
                 return Err(TopicError::ReplayRunning);
             }
             delete(partition, known.queue)?;

@@ -14,8 +14,8 @@ use crate::messages::header::{Delivery, Header, NO_GROUP};
 use crate::queues::queue::Role;
 use crate::{
     Audience, DeniedQueues, Effect, LossCause, LossSite, Obstacle, Partition, Queue, QueueError,
-    REPLAY_BATCH, ReplayBatch, ReplayFailure, ReplayRequest, SourceSubscription, Subscription, Topic,
-    TopicError, TopicReplay, TopicReplayStatus,
+    REPLAY_BATCH, ReplayBatch, ReplayFailure, ReplayMode, ReplayRequest, SAFE_DEFAULTS_LEVEL,
+    SourceSubscription, Subscription, Topic, TopicError, TopicReplay, TopicReplayStatus,
 };
 
 /// Checks that a replay to `subscription` can start, and returns the range of its messages.
@@ -63,7 +63,8 @@ pub(super) fn start(
     // The messages of a pause are newer than the withheld ones, so they can be replayed only after those.
     let may_have_paused = earlier.is_some_and(|earlier| {
         let is_cancelled = earlier.status == TopicReplayStatus::Cancelled;
-        (earlier.request.pauses || is_cancelled) && earlier.request.to.is_some_and(|to| to <= partition.wall)
+        (earlier.request.pauses() || is_cancelled)
+            && earlier.request.to.is_some_and(|to| to <= partition.wall)
     });
     let first_withheld = withheld.and_then(|queue| first_of(partition, queue));
     if may_have_paused && first_withheld.is_some() {
@@ -74,7 +75,7 @@ pub(super) fn start(
     if let Some(earlier) = earlier.filter(|earlier| earlier.pauses_at(partition.wall))
         && let Some(paused_from) = earlier.request.to
         && request.to.is_some()
-        && !request.pauses
+        && !request.pauses()
     {
         return Err(TopicError::Paused(paused_from).into());
     }
@@ -100,7 +101,7 @@ pub(super) fn start(
     }
 
     let replay = TopicReplay {
-        request: request.clone(),
+        request: effective_request(partition, id, request),
         target,
         status: TopicReplayStatus::Running,
         next: range.start,
@@ -117,6 +118,21 @@ pub(super) fn start(
     Ok(())
 }
 
+/// Returns a request as its replay stores it. As at AWS, an end pauses the subscription only if the archive `id` has a
+/// message at or after that end.
+fn effective_request(partition: &Partition, id: QueueId, request: &ReplayRequest) -> ReplayRequest {
+    let newest = partition.queues[&id].newest(&partition.slab);
+    let meets_end = newest
+        .zip(request.to)
+        .is_some_and(|(newest, to)| newest.sent >= to);
+
+    let mut request = request.clone();
+    if request.pauses() && !meets_end && partition.level >= SAFE_DEFAULTS_LEVEL {
+        request.mode = ReplayMode::Continue;
+    }
+    request
+}
+
 /// Cancels a subscription's replay, and resumes the subscription if the replay has paused it. With `only`, a replay
 /// that has another id is left alone.
 pub(super) fn cancel(partition: &mut Partition, topic: &Topic, number: u32, only: Option<MessageId>) {
@@ -131,7 +147,7 @@ pub(super) fn cancel(partition: &mut Partition, topic: &Topic, number: u32, only
         replay.status = TopicReplayStatus::Cancelled;
         replay.updated = partition.wall;
     }
-    replay.request.pauses = false;
+    replay.request.mode = ReplayMode::Continue;
     replay.request.policy = None;
     store(partition, (topic, id), number, replay);
 }
@@ -207,8 +223,8 @@ fn copy_archived(
     let until = batch.until.min(replay.next_batch().end);
     let messages = partition.queues[&id].in_order(&partition.slab, replay.next);
     let messages: Vec<_> = messages
-        .map(|(slot, header)| (slot, header.sequence, Audience::from_archived(header.via)))
-        .take_while(|(_, sequence, _)| *sequence < until)
+        .map(|(slot, header)| (slot, *header))
+        .take_while(|(_, header)| header.sequence < until)
         .collect();
     let mut messages = messages.into_iter().peekable();
 
@@ -217,16 +233,17 @@ fn copy_archived(
     }
 
     while replay.next < until {
-        let Some((slot, sequence, audience)) = messages.next_if(|(_, sequence, _)| *sequence == replay.next)
-        else {
+        let Some((slot, header)) = messages.next_if(|(_, header)| header.sequence == replay.next) else {
             // A repair has removed the message, and recorded its loss.
             replay.undeliverable += 1;
             replay.next = replay.next.next();
             continue;
         };
 
-        if !audience.includes(&subscription.protocol) {
-            // The subscription gets another body of this message, which has its own entry.
+        let sequence = header.sequence;
+        let audience = Audience::from_archived(header.via);
+        if !audience.includes(&subscription.protocol) || !replay.request.covers(header.sent) {
+            // The subscription gets another body of this message, or a wrong clock has put the message into the range.
         } else if batch.filtered.binary_search(&sequence).is_ok() {
             replay.filtered += 1;
         } else if !budget.take(partition.replayed_footprint(&partition.queues[&target], slot)) {

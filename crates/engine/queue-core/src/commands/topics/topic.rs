@@ -139,7 +139,11 @@ fn change_archive(
             ..
         } => {
             let mut topic = revised(partition, known);
-            archive::configure(partition, &mut topic, *retention_seconds, policy.as_deref())?;
+            archive::set_policy(&mut topic, policy.as_deref())?;
+            if retention_seconds.is_none() {
+                partition.release_replays_of(known);
+            }
+            archive::configure(partition, &mut topic, *retention_seconds)?;
             return store(partition, topic);
         }
         ArchiveStep::Replay { number, request } => {

@@ -5,7 +5,10 @@ use types::{QueueId, TopicKey};
 use super::archive::create_internal_queue;
 use super::replay::release_withheld;
 use crate::queues::queue::Role;
-use crate::{Partition, SAFE_DEFAULTS_LEVEL};
+use crate::{Partition, SAFE_DEFAULTS_LEVEL, Topic};
+
+/// Maximum number of withheld messages that one command releases, so that the command delays other accounts only briefly.
+const RELEASED_MAX: u64 = 65_536;
 
 /// A replay that has withheld messages.
 struct WithholdingReplay {
@@ -21,15 +24,36 @@ impl Partition {
     /// do not continue.
     pub fn release_all_withheld(&mut self, target: QueueId) {
         for found in self.withholding_replays(target) {
-            let mut replay = self.topics.archives[&found.archive].replays[&found.number].clone();
-            while replay.withheld.is_some() {
-                release_withheld(self, &found.topic, &mut replay);
-            }
-            self.archive_mut(found.archive)
-                .replays
-                .insert(found.number, replay);
+            self.release_replay(&found.topic, found.archive, found.number);
         }
         self.end_change();
+    }
+
+    /// Releases the messages that the replays of a topic withhold, because the topic's archive is being deleted. Releases
+    /// nothing if there are more than [`RELEASED_MAX`], and the archive then cannot be deleted.
+    pub(super) fn release_replays_of(&mut self, topic: &Topic) {
+        let Some(settings) = topic.archive else { return };
+        let replays = &self.topics.archives[&settings.queue].replays;
+        let numbers: Vec<u32> = replays.keys().copied().collect();
+
+        let queues = replays.values().filter_map(|replay| replay.withheld);
+        let withheld: u64 = queues.map(|id| self.queues[&id].counters.total()).sum();
+        if self.level < SAFE_DEFAULTS_LEVEL || withheld > RELEASED_MAX {
+            return;
+        }
+
+        for number in numbers {
+            self.release_replay(&topic.key, settings.queue, number);
+        }
+    }
+
+    /// Moves all messages that one replay withholds to the replay's target.
+    fn release_replay(&mut self, topic: &TopicKey, archive: QueueId, number: u32) {
+        let mut replay = self.topics.archives[&archive].replays[&number].clone();
+        while replay.withheld.is_some() {
+            release_withheld(self, topic, &mut replay);
+        }
+        self.archive_mut(archive).replays.insert(number, replay);
     }
 
     /// Deletes the withheld messages of a queue that is being purged or deleted, and returns their number. Below

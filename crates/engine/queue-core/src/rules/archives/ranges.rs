@@ -1,15 +1,40 @@
-//! Finds the messages of an archive by their times, with a binary search.
+//! Finds the messages of an archive by their times, with a binary search in each [`ClockPeriod`].
 
 use std::ops::Range;
 
 use types::{QueueId, Sequence, Slot, TopicKey, WallTime};
 
 use crate::messages::header::Header;
-use crate::topics::archive::Archive;
-use crate::{ARCHIVE_GRACE_SECONDS, Partition, TopicError};
+use crate::topics::archive::{Archive, ClockPeriod};
+use crate::{ARCHIVE_GRACE_SECONDS, Partition, SAFE_DEFAULTS_LEVEL, TopicError};
 
-/// Seconds by which the start of a replay may lie in the future, because the client's clock may be ahead.
+/// Seconds by which a time may lie in the future, because the clock of a client or of another node may be ahead.
 const CLOCK_SKEW_SECONDS: u32 = 300;
+/// Seconds by which the wall clock may go back within one period, as it does when the leader changes.
+const CLOCK_STEP_SECONDS: u32 = 1;
+/// Maximum number of times that a new period begins within an archive, because each period needs its own search.
+const CLOCK_STEPS_MAX: u16 = 64;
+
+/// The beginning of an archive.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Beginning {
+    /// The time that clients see.
+    pub(crate) shown: WallTime,
+    /// The earliest time that a replay may have, which includes the grace period.
+    accepted: WallTime,
+}
+
+/// The archived messages of one [`ClockPeriod`].
+#[derive(Debug)]
+pub(crate) struct Period {
+    messages: Range<Sequence>,
+    oldest: WallTime,
+}
+
+/// Returns whether a stored time can only have come from a clock that was wrong.
+pub(super) fn is_in_future(time: WallTime, now: WallTime) -> bool {
+    time > now.plus_seconds(CLOCK_SKEW_SECONDS)
+}
 
 impl Partition {
     pub(crate) fn archive_of(&self, key: &TopicKey) -> Result<&Archive, TopicError> {
@@ -21,6 +46,8 @@ impl Partition {
 
     /// Returns the sequence numbers of the messages that were published at or after `from`, and before `to`. Without
     /// `from`, the range starts with the oldest message. Fails if the archive may lack any of these messages.
+    ///
+    /// If the wall clock was set back, messages with other times can lie within the range.
     pub fn archived_range(
         &self,
         key: &TopicKey,
@@ -29,21 +56,109 @@ impl Partition {
     ) -> Result<Range<Sequence>, TopicError> {
         let archive = self.archive_of(key)?;
         let id = archive.settings.queue;
+        let periods = self.clock_periods(id);
 
-        let earliest = archive.begins(now, ARCHIVE_GRACE_SECONDS);
-        if from.or(to).is_some_and(|time| time < earliest) {
-            return Err(TopicError::BeforeArchive(archive.begins(now, 0)));
+        let beginning = self.beginning(archive, &periods, now);
+        if from.or(to).is_some_and(|time| time < beginning.accepted) {
+            return Err(TopicError::BeforeArchive(beginning.shown));
         }
-        if from.is_some_and(|from| from > now.plus_seconds(CLOCK_SKEW_SECONDS)) {
+        if from.is_some_and(|from| is_in_future(from, now)) {
             return Err(TopicError::StartsInFuture);
         }
-        if from.zip(to).is_some_and(|(from, to)| to <= from) {
+        if let Some((from, to)) = from.zip(to)
+            && (to < from || (to == from && self.level < SAFE_DEFAULTS_LEVEL))
+        {
             return Err(TopicError::EndsBeforeStart);
         }
 
-        let start = self.first_archived(id, |header| from.is_none_or(|from| header.sent >= from));
-        let end = self.first_archived(id, |header| to.is_some_and(|to| header.sent >= to));
-        Ok(start..end)
+        let next = self.queues[&id].record.next_sequence;
+        let mut range = next..next;
+        for Period { messages, .. } in &periods {
+            let first_at = |time: WallTime| {
+                self.first_archived(id, |header| {
+                    header.sequence >= messages.end
+                        || (header.sequence >= messages.start && header.sent >= time)
+                })
+            };
+            let found = from.map_or(messages.start, first_at)..to.map_or(messages.end, first_at);
+
+            if range.is_empty() {
+                range = found;
+            } else if !found.is_empty() {
+                range.end = found.end;
+            }
+        }
+        Ok(range)
+    }
+
+    /// Returns the beginning of an archive that has these periods.
+    pub(crate) fn beginning(&self, archive: &Archive, periods: &[Period], now: WallTime) -> Beginning {
+        let within_retention = |complete_from: WallTime| Beginning {
+            shown: complete_from.max(archive.cutoff(now, 0)),
+            accepted: complete_from.max(archive.cutoff(now, ARCHIVE_GRACE_SECONDS)),
+        };
+        if self.level < SAFE_DEFAULTS_LEVEL {
+            return within_retention(archive.complete_from);
+        }
+
+        let beginning = if is_in_future(archive.complete_from, now) {
+            within_retention(WallTime::default())
+        } else {
+            within_retention(archive.complete_from.min(now))
+        };
+
+        // Retention follows the state clock, so after a restore or an outage, messages can be older than the cutoff.
+        match periods.iter().map(|period| period.oldest).min() {
+            Some(oldest) if oldest < beginning.accepted => Beginning {
+                shown: oldest,
+                accepted: oldest,
+            },
+            Some(_) | None => beginning,
+        }
+    }
+
+    /// Returns the periods of the archive `id`, in order. An empty archive has none.
+    pub(crate) fn clock_periods(&self, id: QueueId) -> Vec<Period> {
+        let queue = &self.queues[&id];
+        let period_of = |header: &Header| ClockPeriod::from_archived(header.via);
+        let latest = queue.newest(&self.slab).map(period_of);
+
+        let mut periods = Vec::new();
+        let mut next = Sequence(0);
+        while let Some((_, first)) = queue.in_order(&self.slab, next).next() {
+            let period = period_of(first);
+            next = if latest == Some(period) {
+                queue.record.next_sequence
+            } else {
+                self.first_archived(id, |header| {
+                    header.sequence > first.sequence && period_of(header) != period
+                })
+            };
+
+            periods.push(Period {
+                messages: first.sequence..next,
+                oldest: first.sent,
+            });
+        }
+        periods
+    }
+
+    /// Returns the period and the publish time under which the archive `id` keeps a message that is sent at `sent`.
+    pub(super) fn archived_time(&self, id: QueueId, sent: WallTime) -> (ClockPeriod, WallTime) {
+        let queue = &self.queues[&id];
+        let Some(newest) = queue.newest(&self.slab) else {
+            return (ClockPeriod::default(), sent);
+        };
+        let period = ClockPeriod::from_archived(newest.via);
+
+        if self.level >= SAFE_DEFAULTS_LEVEL
+            && sent.plus_seconds(CLOCK_STEP_SECONDS) < newest.sent
+            && let Some((_, oldest)) = queue.in_order(&self.slab, Sequence(0)).next()
+            && period.since(ClockPeriod::from_archived(oldest.via)) < CLOCK_STEPS_MAX
+        {
+            return (period.next(), sent);
+        }
+        (period, sent.max(newest.sent))
     }
 
     /// Returns the slots of a topic's archived messages in a range, in order. The list ends with the message at which

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use types::{QueueId, Slot, TenantId, TopicKey, WallTime};
 
+use super::ranges::is_in_future;
 use crate::messages::header::{Header, NO_GROUP};
-use crate::topics::archive::Archive;
-use crate::{Audience, Partition, Queue, SourceSubscription};
+use crate::topics::archive::{Archive, ClockPeriod};
+use crate::{Audience, Partition, Queue, SAFE_DEFAULTS_LEVEL};
 
 /// The largest archive of an account or a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,10 +66,8 @@ impl Partition {
             self.archive_mut(id).has_variants = true;
         }
 
-        // A search by time needs times that never decrease, even if the wall clock is set back.
-        let newest = self.queues[&id].newest(&self.slab);
-        let sent = newest.map_or(content.sent, |newest| newest.sent.max(content.sent));
-        let via = SourceSubscription(audience.0);
+        let (period, sent) = self.archived_time(id, content.sent);
+        let via = period.with_audience(audience);
 
         self.add_internally(id, Header { sent, via, ..content }, group)
     }
@@ -97,10 +96,13 @@ impl Partition {
         let Header { queue, sent, .. } = *self.slab.header(slot);
         self.remove(slot);
 
-        let archive = self.archive_mut(queue);
-        archive.complete_from = archive
-            .complete_from
-            .max(WallTime::from_millis(sent.as_millis() + 1));
+        // A time from a wrong clock must not move the beginning of the archive into the future.
+        let is_usable = |time: &WallTime| self.level < SAFE_DEFAULTS_LEVEL || !is_in_future(*time, self.wall);
+        let after_removed = WallTime::from_millis(sent.as_millis() + 1);
+        let times = [self.topics.archives[&queue].complete_from, after_removed];
+        let complete_from = times.into_iter().filter(is_usable).max();
+
+        self.archive_mut(queue).complete_from = complete_from.unwrap_or_default();
     }
 
     /// Removes the oldest message of an archive before the end of its retention.
@@ -142,10 +144,15 @@ impl Partition {
         for (id, archive) in &self.topics.archives {
             assert_eq!(*id, archive.settings.queue, "key of an archive");
             let queue = &self.queues[id];
-            let times = queue.in_order(&self.slab, queue.record.floor);
-            let times: Vec<_> = times.map(|(_, header)| header.sent).collect();
+            let times: Vec<_> = queue
+                .in_order(&self.slab, queue.record.floor)
+                .map(|(_, header)| (ClockPeriod::from_archived(header.via), header.sent))
+                .collect();
             assert_eq!(times.len() as u64, queue.counters.total(), "list of an archive");
-            assert!(times.is_sorted(), "times of an archive");
+            assert!(
+                times.is_sorted_by(|earlier, later| earlier.0 != later.0 || earlier.1 <= later.1),
+                "times of an archive"
+            );
         }
     }
 }

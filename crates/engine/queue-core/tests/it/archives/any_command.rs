@@ -1,8 +1,8 @@
 //! Arbitrary commands about archives, for the test of totality.
 
 use queue_core::{
-    ArchiveStep, Audience, Command, Partition, PublishEntry, ReplayBatch, ReplayRequest, Subscription,
-    TopicStep,
+    ArchiveStep, Audience, Command, Partition, PublishEntry, ReplayBatch, ReplayMode, ReplayRequest,
+    Subscription, TopicStep,
 };
 use queue_model::rng::Rng;
 use types::{Sequence, TopicKey, WallTime};
@@ -94,7 +94,11 @@ fn any_request(rng: &mut Rng) -> ReplayRequest {
     ReplayRequest {
         from: rng.pick(&times).map(WallTime::from_millis),
         to: rng.pick(&times).map(WallTime::from_millis),
-        pauses: rng.percent(50),
+        mode: if rng.percent(50) {
+            ReplayMode::Pause
+        } else {
+            ReplayMode::Continue
+        },
         ..request(rng.pick(&[0, 1, 2]))
     }
 }

@@ -1,7 +1,7 @@
 //! A replay never strands or loses a live message, and only archive commands change an archive.
 
 use queue_core::{
-    Command, Handle, LossCause, QueueError, Quotas, ReplayRequest, SAFE_DEFAULTS_LEVEL, TopicStep,
+    Command, Handle, LossCause, QueueError, Quotas, ReplayMode, ReplayRequest, SAFE_DEFAULTS_LEVEL, TopicStep,
 };
 use types::{LeaseToken, QueueId, Sequence};
 
@@ -97,7 +97,7 @@ fn a_replay_that_resumes_a_pause_has_the_messages_of_the_pause() {
     let end = topic.wall().plus_seconds(10);
     let pausing = ReplayRequest {
         to: Some(end),
-        pauses: true,
+        mode: ReplayMode::Pause,
         ..request(1)
     };
     let resuming = ReplayRequest {

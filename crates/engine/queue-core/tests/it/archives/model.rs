@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use queue_core::{
-    ARCHIVE_GRACE_SECONDS, ArchiveStep, QueueError, Quota, Quotas, ReplayBatch, ReplayFailure, ReplayRequest,
-    TopicError, TopicReplayStatus, TopicStep,
+    ARCHIVE_GRACE_SECONDS, ArchiveStep, QueueError, Quota, Quotas, ReplayBatch, ReplayFailure, ReplayMode,
+    ReplayRequest, TopicError, TopicReplayStatus, TopicStep,
 };
 use queue_model::rng::Rng;
 use types::{MessageId, Sequence, WallTime};
@@ -321,7 +321,11 @@ impl Run {
             id: MessageId::from_random(self.rng.bytes()),
             from: self.rng.percent(60).then_some(WallTime::from_millis(from)),
             to: self.rng.percent(40).then_some(WallTime::from_millis(to)),
-            pauses: self.rng.percent(50),
+            mode: if self.rng.percent(50) {
+                ReplayMode::Pause
+            } else {
+                ReplayMode::Continue
+            },
             policy: None,
         }
     }
@@ -378,7 +382,8 @@ impl Run {
             return;
         }
 
-        let skips_pause = subscriber.is_paused(self.topic.wall()) && request.to.is_some() && !request.pauses;
+        let skips_pause =
+            subscriber.is_paused(self.topic.wall()) && request.to.is_some() && !request.pauses();
         // A cancel erases whether the replay's end has paused the subscription, so the state machine assumes
         // a pause.
         let may_have_paused = subscriber.replay.as_ref().is_some_and(|replay| {
@@ -427,7 +432,7 @@ impl Run {
             id: request.id,
             status: TopicReplayStatus::Running,
             unread: start.min(live)..end.min(live),
-            paused_from: if request.pauses { request.to } else { None },
+            paused_from: if request.pauses() { request.to } else { None },
             to: request.to,
         });
     }

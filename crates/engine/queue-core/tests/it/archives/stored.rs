@@ -1,8 +1,8 @@
 //! The stored forms of archives and their replays.
 
 use queue_core::{
-    ArchiveStep, Command, HostChange, Partition, PlacementError, QueueError, ReplayBatch, ReplayRequest,
-    SourceSubscription, TopicStep, TransferStep, legacy,
+    ArchiveStep, Command, HostChange, Partition, PlacementError, QueueError, ReplayBatch, ReplayMode,
+    ReplayRequest, SourceSubscription, TopicStep, TransferStep, legacy,
 };
 use types::{MessageId, Sequence, TopicKey, WallTime};
 
@@ -23,7 +23,7 @@ fn full_request() -> ReplayRequest {
     ReplayRequest {
         from: Some(WallTime::from_millis(1_700_000_000_000)),
         to: Some(WallTime::from_millis(1_700_000_060_000)),
-        pauses: true,
+        mode: ReplayMode::Pause,
         policy: Some(r#"{"PointType":"Timestamp"}"#.into()),
         ..request(5)
     }

@@ -1,6 +1,6 @@
 //! The commands for archives and replays.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use harness::{Launch, Server, Shell};
 use serde_json::{Value, json};
 
@@ -58,7 +58,10 @@ fn an_operator_counts_and_replays_the_messages_of_a_group() -> Result<()> {
     )?;
 
     let counted = shell.done(&format!("{replay} --dry-run"))?;
-    assert_eq!(counted, "would replay 1 message from a-b to a-b--g\n");
+    assert_eq!(
+        counted.lines().next(),
+        Some("would replay 1 message from a-b to a-b--g")
+    );
 
     let output = shell.done(replay)?;
     ensure!(
@@ -73,5 +76,22 @@ fn an_operator_counts_and_replays_the_messages_of_a_group() -> Result<()> {
         shell.json("group list a.b --tenant acme")?["items"][0]["messages"],
         3
     );
+    Ok(())
+}
+
+#[test]
+fn the_times_that_a_count_prints_leave_out_later_messages() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    shell.done("topic create t --archive 1d")?;
+    shell.done("sub create t q --create")?;
+    shell.done("topic publish t counted")?;
+
+    let counted = shell.done("sub replay t q --from earliest --dry-run")?;
+    let (_, times) = counted.split_once("pass ").context("no times")?;
+    shell.done("topic publish t later")?;
+
+    let ended = shell.json(&format!("sub replay t q {}", times.trim()))?;
+    assert_eq!(ended["delivered"], 1);
     Ok(())
 }

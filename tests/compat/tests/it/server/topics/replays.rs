@@ -12,7 +12,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio, advance, patiently};
 use harness::topic::Publisher;
-use harness::{Instances, Launch, Redis, Reply, Scratch, Server, Stub, eventually, list, poll, wait_for};
+use harness::{
+    Instances, Launch, Redis, Reply, Scratch, Server, Shell, Stub, eventually, list, poll, wait_for,
+};
 use serde_json::{Value, json};
 
 use super::webhooks::receiver::{ACCOUNT, advance_until, limit_account, subscriptions};
@@ -299,6 +301,38 @@ fn a_webhook_gets_the_messages_of_an_outage_through_a_failover_of_an_encrypted_c
 
     replay.wait_until_completed(survivor)?;
     check_no_plain_text(&trio)
+}
+
+#[test]
+fn a_replay_waits_for_its_webhook_so_a_cancel_stops_the_rest() -> Result<()> {
+    const WINDOW: u64 = 256;
+    let server = Server::start(Launch::dev().variable("HOLDFAST_FSYNC", "off"))?;
+    let receiver = Receiver::start()?;
+    Publisher::new(&server, EVENTS)?.call("CreateTopic")?;
+    create_archive(&server, EVENTS)?;
+    publish(&server, EVENTS, 0..WINDOW + 50)?;
+
+    let input = json!({ "url": receiver.stub.url() });
+    server.rest().post("/webhook/events", input)?;
+    let subscription = eventually(|| webhook(&server))?;
+    let arn = subscription["arn"].as_str().context("no ARN")?;
+
+    // The receiver accepts nothing, so the replay stops after its first window.
+    let replay = Replay::start(&server, EVENTS, arn)?;
+    eventually(|| {
+        let shown = server.rest().get(&replay.path)?;
+        ensure!(shown["delivered"] == WINDOW, "{shown}");
+        Ok(())
+    })?;
+    server.rest().send(&format!("DELETE {}", replay.path), b"")?;
+
+    let cancelled = server.rest().get(&replay.path)?;
+    assert_eq!(cancelled["status"], "cancelled");
+    assert_eq!(cancelled["delivered"], WINDOW);
+
+    let copied = Shell::of(&server).json(&format!("sub replay {EVENTS} {arn} --from earliest --all"))?;
+    assert_eq!(copied["delivered"], WINDOW + 50);
+    Ok(())
 }
 
 #[test]
