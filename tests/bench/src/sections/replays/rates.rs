@@ -1,5 +1,7 @@
 //! The rate of publishes with an archive, and the rate of a replay.
 
+use std::env;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -9,16 +11,17 @@ use super::topic::{
     BATCH, BODY_BYTES, Consumer, Subscription, TIMEOUT, Topic, launch, on_all_connections, sides,
     wait_until_idle,
 };
-use crate::Bench;
 use crate::bar::Bar;
 use crate::load::Scenario;
 use crate::peers::nats::{AckPolicy, Nats};
 use crate::process::Cpu;
 use crate::report::{Report, grouped, median};
 use crate::sections::rivals::nats_server;
+use crate::{Bench, PREVIOUS};
 
 const PUBLISHES: Bar = Bar::minimum(0.9, "x");
 const REPLAY: Bar = Bar::minimum(1.0, "x");
+const FAST_CONSUMER: Bar = Bar::minimum(0.9, "x");
 
 /// The rates and CPU costs of one kind of work, with one value for each run.
 #[derive(Debug, Default)]
@@ -144,6 +147,37 @@ pub(crate) fn rate(bench: &Bench, report: &mut Report) -> Result<()> {
         grouped(messages)
     );
     replays.report_against(&sends, &name, &REPLAY, report);
+    Ok(())
+}
+
+/// Compares a replay into a queue whose consumers take messages as fast as they can with the same in the previous binary.
+pub(crate) fn fast_consumer(bench: &Bench, report: &mut Report) -> Result<()> {
+    let name = "replay into a queue with 16 fast consumers / the previous binary's (--dev, fsync always)";
+    let Some(previous) = env::var_os(PREVIOUS) else {
+        report.missing(name, &format!("{PREVIOUS} is not set"), &FAST_CONSUMER);
+        return Ok(());
+    };
+
+    let messages = 2 * bench.effort.drained;
+    let topics = [
+        Topic::with_archive(launch(bench))?,
+        Topic::with_archive(launch(bench).program(&PathBuf::from(previous)))?,
+    ];
+    for topic in &topics {
+        topic.publish(messages, BODY_BYTES)?;
+    }
+
+    let mut subscriptions = [topics[0].subscribe()?, topics[1].subscribe()?];
+    let mut runs = [Runs::default(), Runs::default()];
+    for side in (0..bench.effort.runs).flat_map(sides) {
+        let topic = &topics[side];
+        runs[side].measure(topic.server.pid(), || {
+            replay_and_consume(topic, &mut subscriptions[side], messages)
+        })?;
+        wait_until_idle(&topic.server)?;
+    }
+
+    runs[0].report_against(&runs[1], name, &FAST_CONSUMER, report);
     Ok(())
 }
 

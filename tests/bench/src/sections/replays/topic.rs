@@ -22,16 +22,16 @@ pub(super) const BODY_BYTES: usize = 100;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 
 const CONNECTIONS: u32 = 16;
-const ARN: &str = "arn:aws:sns:us-east-1:000000000000:events";
+pub(super) const ARN: &str = "arn:aws:sns:us-east-1:000000000000:events";
 const ARCHIVE: &str = "/api/topics/events/archive";
-const REPLAYS: &str = "/api/topics/events/replays";
+pub(super) const REPLAYS: &str = "/api/topics/events/replays";
 const QUEUE: &str = "subscriber";
 
 /// A memory limit under which the largest archive is not trimmed. Ten million messages take less than 2 GiB, but the
 /// shares that leave capacity for a snapshot and for other accounts need a limit of more than 8 GiB.
 const MEMORY_BYTES: &str = "16GiB";
 /// Interval at which the status of a replay is polled.
-const STATUS_INTERVAL: Duration = Duration::from_millis(5);
+pub(super) const STATUS_INTERVAL: Duration = Duration::from_millis(5);
 /// A server is idle if it uses less than `IDLE_CPU_MICROS` in `IDLE_WINDOW`.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
 const IDLE_CPU_MICROS: f64 = 10_000.0;
@@ -110,7 +110,7 @@ impl Topic {
         })
     }
 
-    fn call_sns(&self, form: &str) -> Result<String> {
+    pub(super) fn call_sns(&self, form: &str) -> Result<String> {
         let mut client = Client::connect(&self.server)?;
         let request = client.prepare_form(form);
         Ok(String::from_utf8(client.answer(form, &request)?)?)
@@ -130,7 +130,11 @@ pub(super) struct Subscription<'a> {
 impl Subscription<'_> {
     /// Starts a replay, and returns its id.
     pub(super) fn start_replay(&mut self, from: &str) -> Result<String> {
-        let input = json!({ "subscription": self.arn, "from": from });
+        self.start(json!({ "from": from }))
+    }
+
+    fn start(&mut self, mut input: Value) -> Result<String> {
+        input["subscription"] = self.arn.as_str().into();
         let replay = self.client.rest(&format!("POST {REPLAYS}"), &input)?;
         Ok(replay["id"].as_str().context("the replay has no id")?.to_owned())
     }
@@ -146,7 +150,8 @@ impl Subscription<'_> {
         let mut connection = self.server.connect()?;
 
         let began = Instant::now();
-        let path = format!("{REPLAYS}/{}", self.start_replay("earliest")?);
+        let id = self.start(json!({ "from": "earliest", "all": true }))?;
+        let path = format!("{REPLAYS}/{id}");
         let replay = poll("the replay to end", TIMEOUT, STATUS_INTERVAL, || {
             let replay = connection.request("GET", &path, &[], b"")?.json()?;
             Ok((replay["status"] != "running").then_some(replay))
