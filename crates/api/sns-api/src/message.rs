@@ -87,8 +87,33 @@ impl Deliveries {
 }
 
 impl Draft<'_> {
-    /// Checks the subject. In a batch, an invalid subject fails only its own entry.
-    pub(crate) fn check_subject(&self) -> Result<(), SnsError> {
+    /// Checks the message of a Publish.
+    pub(crate) fn check(&self, topic: &TopicName) -> Result<OutgoingMessage<'_>, SnsError> {
+        self.check_entry(topic, "")?
+    }
+
+    /// Checks an entry of a batch. The inner error is that of an invalid subject or body, which need not reject the
+    /// other entries. `path` is the entry's location in the request, as shown in a ValidationError.
+    pub(crate) fn check_entry(
+        &self,
+        topic: &TopicName,
+        path: &str,
+    ) -> Result<Result<OutgoingMessage<'_>, SnsError>, SnsError> {
+        let (body, bodies) = match self.check_subject().and_then(|()| self.check_body()) {
+            Ok(checked) => checked,
+            Err(error) => return Ok(Err(error)),
+        };
+        self.check_ids(topic)?;
+
+        Ok(Ok(OutgoingMessage {
+            draft: self,
+            body,
+            bodies,
+            attributes: message_attributes::check(&self.message_attributes, path)?,
+        }))
+    }
+
+    fn check_subject(&self) -> Result<(), SnsError> {
         if self.subject.is_none_or(is_subject) {
             Ok(())
         } else {
@@ -96,29 +121,21 @@ impl Draft<'_> {
         }
     }
 
-    /// Checks everything except the subject. `path` is the message's location in the request, as shown in a
-    /// ValidationError.
-    pub(crate) fn check(&self, topic: &TopicName, path: &str) -> Result<OutgoingMessage<'_>, SnsError> {
+    /// Checks `Message`, and returns the default body and the protocol-specific bodies.
+    fn check_body(&self) -> Result<(Cow<'_, str>, Bodies), SnsError> {
         if self.message.is_empty() {
             return Err(invalid("Empty message"));
         }
         check_characters(self.message)?;
-        self.check_ids(topic)?;
 
-        let (body, bodies) = match self.message_structure {
+        match self.message_structure {
             // An oversized message is rejected later for its size, so there is no need to parse it.
             Some("json") if self.message.len() <= *limits::MESSAGE_BYTES.end() as usize => {
-                structure(self.message)?
+                structure(self.message)
             }
             // AWS ignores other values, and clients send `string`.
-            _ => (self.message.into(), Vec::new()),
-        };
-        Ok(OutgoingMessage {
-            draft: self,
-            body,
-            bodies,
-            attributes: message_attributes::check(&self.message_attributes, path)?,
-        })
+            _ => Ok((self.message.into(), Vec::new())),
+        }
     }
 
     /// Accepts an SMS message without delivering it, and returns the result. Attributes are not checked, because SMS

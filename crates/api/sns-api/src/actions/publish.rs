@@ -70,8 +70,7 @@ impl Action for Publish {
 
         let key = destination(context)?;
         let draft: Draft<'_> = context.decode()?;
-        draft.check_subject()?;
-        let outgoing = [draft.check(&key.name, "")?];
+        let outgoing = [draft.check(&key.name)?];
 
         let mut results = publish(context, &key, &outgoing, || invalid("Message too long")).await?;
         context.reply(&results.pop().expect("each message has a result")?)

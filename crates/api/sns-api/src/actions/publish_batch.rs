@@ -34,6 +34,14 @@ struct FailedEntry<'a> {
     sender_fault: bool,
 }
 
+/// A batch that is not rejected as a whole.
+struct CheckedBatch<'a> {
+    /// The messages of the valid entries.
+    outgoing: Vec<OutgoingMessage<'a>>,
+    /// The result of each entry's validation, in the order of the request.
+    verdicts: Vec<Result<(), SnsError>>,
+}
+
 impl Action for PublishBatch {
     const ACCESS: Access = Access::Policy(PUBLISH);
     const DOC: Doc = Doc {
@@ -57,8 +65,8 @@ impl Action for PublishBatch {
             Code::ValidationError,
         ],
         notes: &[
-            "An entry with a bad `Subject` is listed in `Failed`. Any other invalid entry refuses the whole batch. A missing \
-             topic is reported before either.",
+            "In a standard topic, an entry with an invalid `Message` or `Subject` is listed in `Failed`. Any other invalid \
+             entry rejects the whole batch, and so does every invalid entry in a FIFO topic. A missing topic is reported first.",
             "A batch that makes more than 1,000 copies or about 1 MiB is stored in parts. If a later part fails, its \
              entries and all after it are listed in `Failed`.",
         ],
@@ -68,8 +76,8 @@ impl Action for PublishBatch {
         let key = context.topic_key("TopicArn")?;
         let Request { entries } = context.decode()?;
 
-        let outgoing = match check(&entries, &key.name) {
-            Ok(outgoing) if !outgoing.is_empty() => outgoing,
+        let CheckedBatch { outgoing, verdicts } = match check(&entries, &key.name) {
+            Ok(batch) if !batch.outgoing.is_empty() => batch,
             // Nothing will be published, so look the topic up here: a missing topic must be reported in preference to
             // invalid entries.
             checked => context.topic(&key).await.and(checked)?,
@@ -83,10 +91,8 @@ impl Action for PublishBatch {
 
         let mut successful = Vec::new();
         let mut failed = Vec::new();
-        for entry @ Draft { id, .. } in &entries {
-            let result = entry
-                .check_subject()
-                .and_then(|()| results.next().expect("each message has a result"));
+        for (Draft { id, .. }, verdict) in entries.iter().zip(verdicts) {
+            let result = verdict.and_then(|()| results.next().expect("each message has a result"));
             match result {
                 Ok(accepted) => successful.push(accepted.with_id(id)),
                 Err(SnsError {
@@ -107,16 +113,25 @@ impl Action for PublishBatch {
     }
 }
 
-/// Validates the entries and returns their messages, skipping entries with an invalid subject. Any other error rejects
-/// the whole batch.
-fn check<'a>(entries: &'a [Draft<'_>], topic: &TopicName) -> Result<Vec<OutgoingMessage<'a>>, SnsError> {
+/// Validates the entries. An invalid subject or body fails only its own entry, except in a FIFO topic, where later
+/// entries must not overtake the failed one.
+fn check<'a>(entries: &'a [Draft<'_>], topic: &TopicName) -> Result<CheckedBatch<'a>, SnsError> {
     check_ids(entries)?;
+
     let mut outgoing = Vec::with_capacity(entries.len());
+    let mut verdicts = Vec::with_capacity(entries.len());
     for (number, entry) in (1..).zip(entries) {
-        let message = entry.check(topic, &format!("publishBatchRequestEntries.{number}.member."))?;
-        outgoing.extend(entry.check_subject().is_ok().then_some(message));
+        match entry.check_entry(topic, &format!("publishBatchRequestEntries.{number}.member."))? {
+            Ok(message) => {
+                outgoing.push(message);
+                verdicts.push(Ok(()));
+            }
+            Err(error) if topic.is_fifo() => return Err(error),
+            Err(error) => verdicts.push(Err(error)),
+        }
     }
-    Ok(outgoing)
+
+    Ok(CheckedBatch { outgoing, verdicts })
 }
 
 fn check_ids(entries: &[Draft<'_>]) -> Result<(), SnsError> {
