@@ -189,6 +189,11 @@ pub fn has_label(policy: &str, label: &str) -> Result<bool, ApiError> {
     Ok(read(policy)?.1.iter().any(|statement| statement[SID] == label))
 }
 
+/// Returns whether a policy already has the statement that adding this permission would write.
+pub fn has_permission(policy: &str, permission: &Permission<'_>, arn: &str) -> Result<bool, ApiError> {
+    Ok(read(policy)?.1.contains(&json!(permission.statement(arn))))
+}
+
 /// Returns the policy `new`, with the protection statement of `old` if `new` has none. An empty text is no policy.
 pub fn keeping_protection(old: &str, new: &str) -> Result<String, ApiError> {
     let protects = |policy: &str| has_label(policy, PROTECTION_SID).unwrap_or(false);

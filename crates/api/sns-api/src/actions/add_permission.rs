@@ -36,7 +36,10 @@ impl Action for AddPermission {
             ),
         ],
         errors: &[Code::NotFound],
-        notes: &["No statement is added to a policy that has 100."],
+        notes: &[
+            "Repeating a request changes nothing. A `Label` that names a different statement is rejected.",
+            "No statement is added to a policy that has 100.",
+        ],
     };
 
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
@@ -69,6 +72,10 @@ impl Action for AddPermission {
         let claim = context.claim(format_args!("permission {label} of topic {key}"));
         let added = context.change(&key, |topic| {
             let mut policy = topic_attributes::policy(topic, &arn);
+            if permissions::has_permission(&policy, &permission, &arn)? {
+                return Ok(None);
+            }
+
             if claim.is_some() {
                 policy = permissions::with_label_free(&policy, label)?;
             }
