@@ -47,7 +47,7 @@ def main():
     messages = sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10)["Messages"]
     envelopes = [json.loads(message["Body"]) for message in messages]
     assert [(one["Message"], one["MessageId"], one["SequenceNumber"]) for one in envelopes] == published, envelopes
-    assert [one.get("Replayed") for one in envelopes] == [True, True, None], envelopes
+    assert [one.get("Replayed") for one in envelopes] == ["true", "true", None], envelopes
 
     # The archive protects the topic until it is turned off.
     try:

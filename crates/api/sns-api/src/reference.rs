@@ -125,7 +125,11 @@ const TAIL: &str = "
 - Every subscription of a topic may have a filter policy; AWS allows 200.
 - Standard topics can have [an archive and replays](../guides/replay.md) too, but not through `ArchivePolicy` and `ReplayPolicy`.
   An archive loses its oldest messages early if capacity is short.
-- A replayed message has `Replayed` in its envelope. With raw delivery, it has the `String` attribute `Replayed` with the value `true`.
+- A standard topic's replayed message has the `String` attribute `Replayed` with the value `true` in raw delivery, unless that would be
+  its eleventh attribute or take it past 1 MiB. A FIFO topic's has none, as at AWS.
+- A FIFO queue's deduplication does not drop replayed messages. At AWS, a message that is replayed within five minutes of its
+  delivery is dropped as a duplicate.
+- Repeating a CreateTopic that has an `ArchivePolicy` succeeds. AWS rejects the repeat.
 - There is no data protection, so a new policy is [rejected](#putdataprotectionpolicy).
 - There is no encryption by KMS, and no delivery status log. Their settings are stored and have no effect.
 

@@ -10,13 +10,13 @@ use broker::ReceivedMessage;
 use digests::{Hash, Md5};
 use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{Content, PayloadId, Publication, SourceSubscription};
-use types::QueueName;
+use types::{QueueName, limits};
 
 use crate::layout::{Layout, timestamp};
 use crate::number::plain_number;
 use crate::options::TopicOptions;
 
-/// The name of the mark on a replayed message: a member of its envelope, or an attribute of a raw message.
+/// The name of the mark on a replayed message: a member of its envelope, or an attribute of a standard topic's raw message.
 pub const REPLAYED: &str = "Replayed";
 
 /// The receiver for which a message is rendered.
@@ -51,13 +51,6 @@ impl Rendering<'_> {
             content.body = body;
             content.body_md5 = md5;
             content.attributes.clear();
-        } else if self.via.is_replayed() {
-            content.attributes.retain(|attribute| attribute.name != REPLAYED);
-            content.attributes.push(Attribute {
-                name: REPLAYED,
-                data_type: "String",
-                value: AttributeValue::Text("true"),
-            });
         }
 
         // Normalise `Number` attributes only in published messages. A backfill (copying an existing queue's messages to
@@ -68,9 +61,15 @@ impl Rendering<'_> {
             attribute.value = number.as_deref().map_or(attribute.value, AttributeValue::Text);
         }
 
+        // AWS replays only FIFO topics, and adds no attribute to their raw messages.
+        let is_from_fifo = self.publication.as_ref().is_some_and(is_fifo);
+        if self.via.is_replayed() && self.envelope.is_none() && !is_from_fifo {
+            mark_as_replayed(&mut content);
+        }
+
         if !queue.is_fifo() {
             content.deduplication_id = None;
-            if self.publication.as_ref().is_some_and(is_fifo) {
+            if is_from_fifo {
                 content.group = None;
             }
         }
@@ -177,6 +176,9 @@ impl TopicOptions {
         if is_fifo(publication) {
             layout.text("SequenceNumber", &sequence_number(payload.sequence()));
         }
+        if via.is_replayed() {
+            layout.text(REPLAYED, "true");
+        }
         layout.text("TopicArn", topic_arn);
         if let Some(subject) = publication.subject {
             layout.text("Subject", subject);
@@ -198,10 +200,6 @@ impl TopicOptions {
             &format!("{base}/?Action=Unsubscribe&SubscriptionArn={topic_arn}:{id}"),
         );
 
-        if via.is_replayed() {
-            layout.json(REPLAYED, "true");
-        }
-
         let attributes: BTreeMap<_, _> = content.attributes.iter().map(typed).collect();
         layout.attributes(
             attributes
@@ -211,6 +209,31 @@ impl TopicOptions {
 
         layout.finish()
     }
+}
+
+/// Adds the attribute [`REPLAYED`] to a raw message, unless SQS would then reject the message if it were sent again.
+fn mark_as_replayed(content: &mut Content<'_>) {
+    let mut attributes = content.attributes.clone();
+    attributes.retain(|attribute| attribute.name != REPLAYED);
+    attributes.push(Attribute {
+        name: REPLAYED,
+        data_type: "String",
+        value: AttributeValue::Text("true"),
+    });
+
+    let bytes = content.body.len() + attributes.iter().map(attribute_bytes).sum::<usize>();
+    if attributes.len() <= limits::MESSAGE_ATTRIBUTES_MAX && bytes <= *limits::MESSAGE_BYTES.end() as usize {
+        content.attributes = attributes;
+    }
+}
+
+/// Returns the number of bytes that an attribute counts against the size limit of a message.
+fn attribute_bytes(attribute: &Attribute<'_>) -> usize {
+    let value_bytes = match attribute.value {
+        AttributeValue::Text(text) => text.len(),
+        AttributeValue::Binary(bytes) => bytes.len(),
+    };
+    attribute.name.len() + attribute.data_type.len() + value_bytes
 }
 
 /// Returns an attribute's name, type and value in the form that an envelope uses.
@@ -237,4 +260,47 @@ fn is_fifo(publication: &Publication<'_>) -> bool {
 /// Formats a sequence number as SNS does: with 20 digits, so that text order matches numeric order.
 pub fn sequence_number(sequence: u64) -> String {
     (10_u128.pow(19) + u128::from(sequence)).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the names of a raw message's attributes after the message is marked as replayed.
+    fn names_after_marking(names: &[&str], body: &str) -> Vec<String> {
+        let attributes = names.iter().map(|&name| Attribute {
+            name,
+            data_type: "String",
+            value: AttributeValue::Text("v"),
+        });
+        let mut content = Content {
+            message_id: types::MessageId::from_bytes([0; 16]),
+            body_md5: [0; 16],
+            sender: "",
+            group: None,
+            deduplication_id: None,
+            trace_header: None,
+            attributes: attributes.collect(),
+            body,
+        };
+
+        mark_as_replayed(&mut content);
+        content.attributes.iter().map(|one| one.name.to_owned()).collect()
+    }
+
+    #[test]
+    fn the_mark_is_never_the_eleventh_attribute() {
+        let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+
+        assert_eq!(names_after_marking(&names[..9], "m")[9], REPLAYED);
+        assert_eq!(names_after_marking(&names, "m"), names);
+    }
+
+    #[test]
+    fn the_mark_never_makes_a_message_too_long() {
+        let longest_marked = "x".repeat(*limits::MESSAGE_BYTES.end() as usize - "ReplayedStringtrue".len());
+
+        assert_eq!(names_after_marking(&[], &longest_marked), [REPLAYED]);
+        assert!(names_after_marking(&[], &format!("{longest_marked}x")).is_empty());
+    }
 }

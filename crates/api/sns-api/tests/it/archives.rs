@@ -130,8 +130,15 @@ async fn a_replayed_envelope_is_the_original_with_a_mark() {
     for member in ["MessageId", "Timestamp", "SequenceNumber"] {
         assert!(expected[member].is_string(), "{member}");
     }
-    expected["Replayed"] = true.into();
-    assert_eq!(take_envelope(&world).await, expected);
+    let messages = take(&world).await;
+    let text = messages[0]["Body"].as_str().unwrap();
+    assert!(
+        text.contains("\"Replayed\" : \"true\",\n  \"TopicArn\""),
+        "{text}"
+    );
+
+    expected["Replayed"] = "true".into();
+    assert_eq!(serde_json::from_str::<Value>(text).unwrap(), expected);
 }
 
 #[tokio::test]
@@ -157,7 +164,8 @@ async fn a_new_subscription_gets_the_matching_archived_messages_before_the_live_
             ])
         })
         .collect();
-    assert_eq!(marks, json!([["b", "true"], ["c", null]]));
+    // A FIFO topic's raw messages get no mark.
+    assert_eq!(marks, json!([["b", null], ["c", null]]));
 
     // Repeating the request does not restart the replay.
     assert_eq!(subscribe(&world, attributes).await, arn);

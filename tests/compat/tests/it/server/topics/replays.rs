@@ -184,14 +184,14 @@ fn finish_replay_of_orders(server: &Server, replay: &Replay) -> Result<()> {
     replay.wait_until_held(server)?;
     publish(server, ORDERS, LIVE.start.midpoint(LIVE.end)..LIVE.end)?;
 
-    assert_eq!(consume_orders(server, LIVE.end)?, replayed_then_live());
+    assert_eq!(consume_orders(server, LIVE.end)?, Vec::from_iter(0..LIVE.end));
     replay.wait_until_completed(server)?;
     assert_eq!(eventually(|| server.sqs().counters(ORDERS))?, [0; 3]);
     Ok(())
 }
 
-/// Receives and deletes at least `count` messages of the FIFO queue, and returns them in the order of their arrival.
-fn consume_orders(server: &Server, count: u64) -> Result<Vec<Arrival>> {
+/// Receives and deletes at least `count` messages of the FIFO queue, and returns their numbers in order of arrival.
+fn consume_orders(server: &Server, count: u64) -> Result<Vec<u64>> {
     let mut sqs = server.sqs();
     let mut arrivals = Vec::new();
     let mut attempt = 0_u32;
@@ -207,7 +207,7 @@ fn consume_orders(server: &Server, count: u64) -> Result<Vec<Arrival>> {
 
         for message in list(&output["Messages"]) {
             let number = number_of(message["Body"].as_str().context("no body")?)?;
-            arrivals.push((number, message["MessageAttributes"]["Replayed"].is_object()));
+            arrivals.push(number);
 
             let input = json!({ "QueueUrl": ORDERS, "ReceiptHandle": message["ReceiptHandle"] });
             patiently(&mut sqs, "DeleteMessage", input)?;
@@ -338,7 +338,7 @@ fn a_restored_archive_can_be_replayed() -> Result<()> {
     let replay = Replay::start(&server, ORDERS, &subscription)?;
     publish(&server, ORDERS, LIVE)?;
 
-    assert_eq!(consume_orders(&server, LIVE.end)?, replayed_then_live());
+    assert_eq!(consume_orders(&server, LIVE.end)?, Vec::from_iter(0..LIVE.end));
     replay.wait_until_completed(&server)
 }
 
@@ -377,9 +377,7 @@ fn commands_count_and_carry_the_live_messages_that_wait_behind_a_replay() -> Res
     })?;
     operator.run(&format!("restore backups --account {ACCOUNT} --queue {ORDERS}"))?;
 
-    let arrivals = consume_orders(&server, expected.len() as u64)?;
-    let numbers: Vec<u64> = arrivals.iter().map(|(number, _)| *number).collect();
-    assert_eq!(numbers, expected);
+    assert_eq!(consume_orders(&server, expected.len() as u64)?, expected);
     Ok(())
 }
 
