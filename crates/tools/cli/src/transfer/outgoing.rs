@@ -41,7 +41,7 @@ impl OutgoingMessage {
             |header| json!({ "AWSTraceHeader": { "DataType": "String", "StringValue": header } });
         let deduplication_id = is_to_fifo.then_some(deduplication_id);
 
-        let entry = SendEntry {
+        let mut entry = SendEntry {
             message_body: body.to_owned(),
             message_attributes: attributes.cloned().map(sendable),
             message_system_attributes: system.trace_header.as_str().map(trace_header),
@@ -55,7 +55,11 @@ impl OutgoingMessage {
         };
 
         let sent = message.own_attributes();
-        let bytes = body.len() + sent.map(|(name, value)| size(name, &value)).sum::<usize>();
+        let mut bytes = body.len() + sent.map(|(name, value)| size(name, &value)).sum::<usize>();
+        if let Some(attributes) = &mut entry.message_attributes {
+            bytes -= legacy::remove_excess_mark(attributes, bytes);
+        }
+
         Ok(Self {
             entry,
             bytes: bytes as u64,
@@ -88,6 +92,28 @@ pub(super) fn batch_length(outgoing: &[OutgoingMessage]) -> usize {
         bytes <= BATCH_BYTES_MAX
     });
     fitting.count().max(1).min(outgoing.len())
+}
+
+/// Messages that version 0.4 has delivered or exported.
+mod legacy {
+    use serde_json::{Map, Value, json};
+    use types::limits::{MESSAGE_ATTRIBUTES_MAX, MESSAGE_BYTES};
+
+    const MARK: &str = "Replayed";
+
+    /// Removes the mark of a replay if the message exceeds a limit of SQS, because version 0.4 marked every raw message.
+    /// `bytes` is the size of the message. Returns the number of bytes removed.
+    pub(super) fn remove_excess_mark(attributes: &mut Map<String, Value>, bytes: usize) -> usize {
+        let is_excessive = attributes.len() > MESSAGE_ATTRIBUTES_MAX || bytes > *MESSAGE_BYTES.end() as usize;
+        if is_excessive
+            && attributes.get(MARK) == Some(&json!({ "DataType": "String", "StringValue": "true" }))
+        {
+            attributes.remove(MARK);
+            MARK.len() + "String".len() + "true".len()
+        } else {
+            0
+        }
+    }
 }
 
 #[cfg(test)]
@@ -133,6 +159,24 @@ mod tests {
             "i"
         );
         assert!(OutgoingMessage::from_received(&read_object(json!({ "Body": 5 })), false, "i").is_err());
+    }
+
+    #[test]
+    fn the_mark_of_a_replay_is_dropped_only_as_the_eleventh_attribute() {
+        for (others, is_kept) in [(9, true), (10, false)] {
+            let attribute = json!({ "DataType": "String", "StringValue": "true" });
+            let names = (0..others)
+                .map(|number| format!("a{number}"))
+                .chain(["Replayed".to_owned()]);
+            let attributes: Map<String, Value> = names.map(|name| (name, attribute.clone())).collect();
+            let message = read_object(json!({ "Body": "b", "MessageAttributes": attributes }));
+
+            let outgoing = OutgoingMessage::from_received(&message, false, "i").unwrap();
+            let sent = outgoing.entry.message_attributes.unwrap();
+
+            assert_eq!(sent.len(), 10);
+            assert_eq!(sent.contains_key("Replayed"), is_kept);
+        }
     }
 
     #[test]

@@ -119,6 +119,30 @@ fn pipes_work_in_both_directions() -> Result<()> {
 }
 
 #[test]
+fn a_replayed_message_with_ten_attributes_is_moved_exported_and_imported() -> Result<()> {
+    let desk = Desk::with(&["q", "moved", "imported"])?;
+    let attributes: Vec<_> = (0..10).map(|number| format!("--attr a{number}=v")).collect();
+
+    desk.run("$H topic create t --archive 1d", 0, "")?;
+    desk.run(&format!("$H topic publish t m {}", attributes.join(" ")), 0, "")?;
+    desk.run("$H sub create t q --raw", 0, "")?;
+    desk.run("$H sub replay t q --from earliest", 0, "")?;
+
+    desk.run("$H export q --to m && $H import m imported", 0, "")?;
+    desk.run("$H move q moved --yes", 0, "")?;
+
+    for queue in ["imported", "moved"] {
+        let messages = desk.drain(queue)?;
+        let message = messages.first().context(queue)?;
+        assert_eq!(
+            message["MessageAttributes"].as_object().map(|all| all.len()),
+            Some(10)
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn large_input_takes_bounded_memory() -> Result<()> {
     let desk = Desk::with(&["q"])?;
     desk.write("m", "{\"Body\":\"\\u001b[0m\"}\n".repeat(2_000))?;
