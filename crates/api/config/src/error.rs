@@ -1,6 +1,7 @@
 //! The error reported when invalid options prevent the server from starting.
 
 use std::fmt;
+use std::path::Path;
 
 use crate::origin::Origin;
 
@@ -28,6 +29,15 @@ impl ConfigError {
             origins: Vec::new(),
             hint: hint.into(),
         }
+    }
+
+    /// Returns the error for a file that would take too much memory to parse or to expand.
+    pub(crate) fn too_costly(path: &Path, cause: impl fmt::Display) -> Self {
+        Self::new(
+            format!("{} is too costly to read", path.display()),
+            cause.to_string(),
+            "check that the path names the right file; if it does, make the file simpler or give the process more memory",
+        )
     }
 
     pub(crate) fn at(mut self, origin: Origin) -> Self {

@@ -1,6 +1,7 @@
 //! Parses the TOML configuration file into strings with line numbers. An unknown key is rejected, and the error
 //! suggests the most similar known key.
 
+mod cost;
 mod queues;
 mod schedules;
 mod text_tables;
@@ -77,6 +78,8 @@ struct Reader<'a> {
 
 impl File {
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
+        cost::check(text).map_err(|error| ConfigError::too_costly(path, error))?;
+
         let line_ends = text.match_indices('\n').map(|(at, _)| at).collect();
         let reader = Reader { path, line_ends };
 

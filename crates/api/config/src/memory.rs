@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use input::detect_memory;
+
 use crate::declared_option::{DeclaredOption, Kind};
 use crate::error::ConfigError;
 use crate::raw_options::RawOptions;
@@ -96,89 +98,5 @@ fn text(option: &DeclaredOption, number: u64) -> String {
         format!("{}MiB", number / MIB)
     } else {
         number.to_string()
-    }
-}
-
-/// Returns the machine's total memory, or the cgroup limit of the container or service if that is lower. Works only on
-/// Linux.
-fn detect_memory(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
-    let kibibytes = |line: &str| -> Option<u64> {
-        let rest = line.strip_prefix("MemTotal:")?;
-        rest.split_whitespace().next()?.parse().ok()
-    };
-
-    let machine = read("/proc/meminfo").and_then(|text| text.lines().find_map(kibibytes));
-
-    let groups = read("/proc/self/cgroup").unwrap_or_default();
-    let limits = groups.lines().flat_map(limit_files);
-    let limits = limits.filter_map(|file| read(&file)?.trim().parse().ok());
-    limits.chain(machine.map(|kibibytes| kibibytes << 10)).min()
-}
-
-/// Returns the paths of the memory limit files of a cgroup (v1 or v2) and its ancestors, given a line of
-/// `/proc/self/cgroup`. `memory.high` counts as a limit, because the kernel throttles a process that exceeds it.
-fn limit_files(line: &str) -> Vec<String> {
-    let (root, names, path): (_, &[&str], _) = match line.split_once(":/") {
-        Some(("0:", path)) => ("/sys/fs/cgroup", &["memory.max", "memory.high"], path),
-        Some((kind, path)) if kind.ends_with(":memory") => {
-            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"], path)
-        }
-        Some(_) | None => return Vec::new(),
-    };
-
-    let around = std::iter::successors(Some(path), |path| path.rsplit_once('/').map(|(outer, _)| outer));
-    let mut files = Vec::new();
-    for group in around.chain([""]) {
-        files.extend(names.iter().map(|name| format!("{root}/{group}/{name}")));
-    }
-    files
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_smallest_limit_counts() {
-        let memory_in = |groups: &str| {
-            detect_memory(&|path| {
-                let text = match path {
-                    "/proc/meminfo" => "MemTotal:         100 kB\nMemFree:    1 kB\n",
-                    "/proc/self/cgroup" => groups,
-                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.max" => "max\n",
-                    "/sys/fs/cgroup/system.slice/memory.max" => "4000\n",
-                    "/sys/fs/cgroup//memory.max" => "9000\n",
-                    "/sys/fs/cgroup/memory/docker/memory.limit_in_bytes" => "7000\n",
-                    _ => return None,
-                };
-                Some(text.to_owned())
-            })
-        };
-        assert_eq!(memory_in("0::/system.slice/holdfast.service\n"), Some(4_000));
-        assert_eq!(memory_in("1:cpu:/docker\n0::/\n"), Some(9_000));
-        assert_eq!(memory_in("4:memory:/docker/x\n0::/\n"), Some(7_000));
-        assert_eq!(memory_in(""), Some(102_400));
-        assert_eq!(detect_memory(&|_| None), None);
-    }
-
-    #[test]
-    fn the_lower_of_the_throttling_limit_and_the_hard_limit_counts() {
-        let memory_with = |high: &str, max: &str| {
-            detect_memory(&|path| {
-                let text = match path {
-                    "/proc/meminfo" => "MemTotal:         100 kB\n",
-                    "/proc/self/cgroup" => "0::/system.slice/holdfast.service\n",
-                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.high" => high,
-                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.max" => max,
-                    _ => return None,
-                };
-                Some(text.to_owned())
-            })
-        };
-
-        assert_eq!(memory_with("5000\n", "max\n"), Some(5_000));
-        assert_eq!(memory_with("5000\n", "8000\n"), Some(5_000));
-        assert_eq!(memory_with("8000\n", "5000\n"), Some(5_000));
-        assert_eq!(memory_with("max\n", "max\n"), Some(102_400));
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod elasticmq;
 mod elasticmq_queues;
 pub(crate) mod fauxqs;
 mod form;
+mod hocon_cost;
 mod hocon_file;
 mod hocon_merge;
 mod hocon_setting;

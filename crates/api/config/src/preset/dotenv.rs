@@ -1,11 +1,19 @@
 //! Parser for environment files in the format of shells, Compose and systemd: one `NAME=value` per line.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::Path;
+
+use input::check_memory;
 
 use crate::error::ConfigError;
 use crate::origin::Origin;
 use crate::sources::{BYTE_ORDER_MARK, Environment};
+
+/// Memory for each byte of the text or of an expanded reference, which is copied into strings that grow.
+const BYTES_PER_BYTE: u64 = 6;
+/// Memory of an [`Entry`] and of the note that it may cause, without their texts.
+const ENTRY_BYTES: u64 = 1_024;
 
 /// The value of a variable, and the line that sets it.
 pub(super) struct Entry {
@@ -21,6 +29,13 @@ pub(super) fn parse(
     text: &str,
     environment: Environment<'_>,
 ) -> Result<BTreeMap<String, Entry>, ConfigError> {
+    let estimate = Cell::new(0);
+    let charge = |bytes: u64| {
+        estimate.set(estimate.get() + bytes);
+        check_memory(estimate.get()).map_err(|error| ConfigError::too_costly(path, error))
+    };
+    charge(BYTES_PER_BYTE * text.len() as u64)?;
+
     let text = text
         .trim_start_matches(BYTE_ORDER_MARK)
         .replace("\r\n", "\n")
@@ -44,11 +59,7 @@ pub(super) fn parse(
         let content = content.strip_prefix("export ").unwrap_or(content);
         let (name, rest) = content.split_once(['=', ':']).unwrap_or_default();
         let name = name.trim();
-        if name.is_empty()
-            || !name
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
-        {
+        if !is_name(name) {
             let what = "a line of the environment file sets no variable".to_owned();
             return Err(refuse(
                 what,
@@ -76,16 +87,29 @@ pub(super) fn parse(
             )
         })?;
 
-        let lookup = |name: &str| environment(name).or_else(|| entries.get(name)?.value.clone().ok());
+        // References can double a value on each line. Past the limit they count as unset, and the next charge fails.
+        let lookup = |name: &str| -> Option<String> {
+            charge(0).ok()?;
+            let value = environment(name).or_else(|| entries.get(name)?.value.clone().ok())?;
+            charge(BYTES_PER_BYTE * value.len() as u64).ok()?;
+            Some(value)
+        };
         let value = if quote == Some('\'') {
             Ok(value)
         } else {
             expand(&value, &lookup)
         };
+
+        charge(ENTRY_BYTES)?;
         entries.insert(name.to_owned(), Entry { value, origin });
     }
 
     Ok(entries)
+}
+
+fn is_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_allowed)
 }
 
 /// Strips a trailing comment from an unquoted value. A comment must follow whitespace, because `#` is common in

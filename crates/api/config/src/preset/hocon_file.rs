@@ -8,6 +8,7 @@ use hocon::resolver::{InternalResolveOptions, resolve};
 use hocon::{HoconError, HoconValue};
 
 use super::bad_value;
+use super::hocon_cost;
 use super::hocon_merge::merged;
 use crate::error::ConfigError;
 use crate::origin::Origin;
@@ -40,6 +41,8 @@ impl HoconFile {
         properties: &[(String, String)],
         defaults: &[(&str, &str)],
     ) -> Result<Self, ConfigError> {
+        hocon_cost::check_text(path, text)?;
+
         // Normalise line endings: with bare CRs, a comment would swallow the rest of the file.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let text = without_classpath(text.trim_start_matches(BYTE_ORDER_MARK));
@@ -51,6 +54,8 @@ impl HoconFile {
         };
 
         let mut tree = tree_of(&text)?;
+        hocon_cost::check_tree(path, &tree)?;
+
         let mut lines = BTreeMap::new();
         note_lines(&tree, &[], &mut lines);
         let AstNode::Object { fields, .. } = &mut tree else {

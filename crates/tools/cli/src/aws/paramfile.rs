@@ -18,6 +18,9 @@ pub(super) fn file_text(word: &str) -> Result<String, String> {
         (Some(below), Some(home)) => Path::new(&home).join(below),
         _ => PathBuf::from(name),
     };
-    input::read_file(path, FILE_BYTES_MAX)
-        .map_err(|error| format!("Unable to load paramfile {word}: {error}"))
+
+    let unloadable = |cause: String| format!("Unable to load paramfile {word}: {cause}");
+    let text = input::read_file(path, FILE_BYTES_MAX).map_err(|error| unloadable(error.to_string()))?;
+    input::check_json(text.as_bytes()).map_err(|error| unloadable(error.to_string()))?;
+    Ok(text)
 }

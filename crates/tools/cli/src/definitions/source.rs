@@ -41,6 +41,11 @@ impl<'a> Source<'a> {
 
         let text = text_source::read_large(Path::new(file), DEFINITIONS_BYTES_MAX)
             .map_err(|error| refuse(error.to_string()))?;
+        input::check_json(text.as_bytes()).map_err(|error| Failure {
+            hint: format!("{USE_AN_EXPORT}; if it is one, split it or give this command more memory"),
+            ..refuse(error.to_string())
+        })?;
+
         let document = serde_json::from_str(&text).map_err(|error| refuse(error.to_string()))?;
         Ok((Self { name, text }, document))
     }

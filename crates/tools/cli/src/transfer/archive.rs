@@ -146,6 +146,13 @@ fn read_ids(file: &File) -> io::Result<IntactPart> {
             .trim_ascii();
         let is_last = !line.ends_with(b"\n") && length < RECORD_BYTES_MAX;
 
+        input::check_json(text).map_err(|error| {
+            io::Error::new(
+                ErrorKind::InvalidInput,
+                format!("its line {number} is not a message: {error}"),
+            )
+        })?;
+
         match serde_json::from_slice::<Map<String, Value>>(text) {
             Ok(message) => {
                 let message: SqsMessage = read_object(message.into());

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::io::{self, BufRead, Read};
 
-use input::{TextError, Transcoder};
+use input::{JsonCost, TextError, Transcoder};
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -76,6 +76,8 @@ struct Meter {
     line_ends: Cell<u64>,
     /// Number of bytes read since the current message began.
     bytes: Cell<u64>,
+    /// Estimate of the memory that the current message takes.
+    cost: Cell<JsonCost>,
     has_nul: Cell<bool>,
     /// The line on which the current message began.
     first_line: Cell<u64>,
@@ -88,6 +90,7 @@ impl Meter {
 
     fn begin_message(&self) {
         self.bytes.set(0);
+        self.cost.set(JsonCost::default());
         self.first_line.set(self.line());
     }
 
@@ -96,8 +99,8 @@ impl Meter {
     }
 }
 
-/// Reader that updates the `Meter`, and fails if a record exceeds [`RECORD_BYTES_MAX`]. Returns one byte per call,
-/// because the parser reads single bytes anyway.
+/// Reader that updates the `Meter`, and fails if a record exceeds [`RECORD_BYTES_MAX`] or is too costly to parse.
+/// Returns one byte per call, because the parser reads single bytes anyway.
 struct MeteredReader<'a> {
     source: Transcoder<&'a mut dyn Read>,
     meter: &'a Meter,
@@ -123,6 +126,11 @@ impl MeteredReader<'_> {
     fn explain(&mut self, error: serde_json::Error) -> Stop {
         let meter = self.meter;
         let at = self.meter.line();
+        if let Err(too_costly) = meter.cost.get().check() {
+            let line = meter.first_line.get();
+            let cause = too_costly.to_string();
+            return Stop::Json { line, cause };
+        }
         if error.is_io() && !meter.is_over_limit() {
             return Stop::Text(io::Error::from(error).into());
         }
@@ -155,7 +163,8 @@ impl MeteredReader<'_> {
 impl Read for MeteredReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let meter = self.meter;
-        if meter.is_over_limit() {
+        let mut cost = meter.cost.get();
+        if meter.is_over_limit() || cost.check().is_err() {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
 
@@ -166,6 +175,8 @@ impl Read for MeteredReader<'_> {
         *slot = byte;
         self.source.consume(1);
         meter.bytes.set(meter.bytes.get() + 1);
+        cost.push(byte);
+        meter.cost.set(cost);
 
         match byte {
             b'\n' => meter.line_ends.update(|ends| ends + 1),

@@ -13,7 +13,7 @@ use std::{env, fs, io};
 use tempfile::TempDir;
 use tracing::warn;
 
-use super::script::search_path;
+use super::script::{read, search_path};
 
 /// The variable from which `awslocal` and `run_python.py` take the region as a last resort.
 const FALLBACK_REGION: &str = "AWSLOCAL_FALLBACK_REGION";
@@ -53,7 +53,7 @@ pub(super) fn prepare(
         }
     }
 
-    let bytes = fs::read(script)?;
+    let bytes = read(script)?;
     let text = input::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     let key = [("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")];
     // The key id and the secret are set together, because SDKs reject partial credentials.

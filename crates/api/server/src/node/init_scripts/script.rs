@@ -48,6 +48,12 @@ pub(super) fn find(directory: &Path) -> Vec<PathBuf> {
     scripts
 }
 
+/// Reads a script of at most 16 MiB. The server keeps several copies of the text while it starts the script.
+pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    const SCRIPT_BYTES_MAX: u64 = 16 << 20;
+    input::read_bytes(path, SCRIPT_BYTES_MAX).map_err(io::Error::other)
+}
+
 /// Returns the command that runs a script: `python3` for Python, and otherwise the `#!` interpreter or a shell.
 /// LocalStack sourced scripts in the legacy directory into Bash, so those scripts may use Bash syntax despite
 /// `#!/bin/sh`.
@@ -63,7 +69,7 @@ pub(super) fn command(path: &Path, is_legacy: bool) -> io::Result<Command> {
         return Ok(command);
     }
 
-    let bytes = fs::read(path)?;
+    let bytes = read(path)?;
     let decoded = input::decode(&bytes).ok();
     let is_recoded = decoded.as_ref().is_some_and(|text| text.as_bytes() != bytes);
     let text = decoded.unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned());

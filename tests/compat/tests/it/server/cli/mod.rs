@@ -2,6 +2,7 @@
 
 pub(crate) mod bench;
 pub(crate) mod contexts;
+pub(crate) mod costly_files;
 pub(crate) mod error_reasons;
 pub(crate) mod followed_hints;
 pub(crate) mod job_control;
