@@ -291,6 +291,8 @@ export type ClaimedJob = {
   lease_until: string;
   max_attempts?: number;
   metadata: { [key: string]: string };
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: string | null;
   /** Present if the job has failed for good. The worker must run only its failure hook, and then report `succeed`, or `fail` if the hook has failed */
   on_failure?: boolean | null;
   /** The length of its output, if it has one */
@@ -998,6 +1000,8 @@ export type Job = {
   /** Number of calls from workers that no longer held the lease */
   late_calls: number;
   max_attempts: number;
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: string | null;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
   parent?: ParentJob | null;
@@ -1488,6 +1492,8 @@ export type JobWithTimeline = {
   max_attempts: number;
   /** Only with `payload=true`, and until the job ends */
   metadata?: { [key: string]: string } | null;
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: string | null;
   /** The job's return value, if requested */
   output?: unknown;
   /** The length of its output, if it has one */
@@ -2829,6 +2835,8 @@ export type ReplayedJob = {
   /** Number of calls from workers that no longer held the lease */
   late_calls: number;
   max_attempts: number;
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: string | null;
   /** The length of its output, if it has one */
   output_bytes?: number | null;
   parent?: ParentJob | null;
