@@ -7,7 +7,7 @@ use axum::Router;
 use broker::{Broker, BrokerError, KnownTopic};
 use diagnosis::findings::Watch;
 use identity::Issuers;
-use telemetry::{LossSample, QueueSample};
+use telemetry::{ArchiveSample, LossSample, QueueSample};
 use tokio::runtime::Runtime;
 
 use crate::access::directory::Directory;
@@ -17,6 +17,7 @@ use crate::fanout::Partitions;
 use crate::holder::serve_relayed;
 use crate::queues::metrics::{held_topics, queue_samples};
 use crate::sampler::Sampler;
+use crate::state::archives::archive_samples;
 use crate::state::node_config::NodeConfig;
 use crate::state::server_state::{Dependencies, ServerState};
 
@@ -100,6 +101,11 @@ impl AdminApi {
     #[must_use]
     pub fn held_topics(&self) -> Vec<Arc<KnownTopic>> {
         held_topics(self.state.broker())
+    }
+
+    /// Returns the metrics of the archives in the partitions that this node holds.
+    pub async fn archive_samples(&self) -> Vec<ArchiveSample> {
+        archive_samples(self.state.broker()).await
     }
 
     /// Returns the data loss metrics of the partitions that this node holds.

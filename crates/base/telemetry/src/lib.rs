@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod accounts;
+mod archives;
 mod declared_metric;
 mod histogram;
 mod log;
@@ -25,6 +26,7 @@ mod value;
 mod webhooks;
 
 pub use accounts::{AccountRates, Accounts, LastAccount, RequestKind};
+pub use archives::{ArchiveSample, render_archives};
 pub use declared_metric::{DeclaredMetric, Kind};
 pub use histogram::Histogram;
 pub use log::{LogError, LogFormat, init_log};

@@ -1,7 +1,7 @@
 //! The metrics reference page, generated from the table.
 
 use crate::table::METRICS;
-use crate::{losses, queues, topics};
+use crate::{archives, losses, queues, topics};
 
 const INTRODUCTION: &str = "\
 # Metrics
@@ -24,7 +24,8 @@ number. Of accounts, 200 of those that ask most have series of requests of their
 pub fn render_reference() -> String {
     let metrics = METRICS.iter().copied().chain(queues::declared());
     let metrics = metrics.chain([&losses::DECLARED]);
-    let rows = metrics.chain(&topics::DECLARED).map(|metric| {
+    let metrics = metrics.chain(&topics::DECLARED);
+    let rows = metrics.chain(&archives::DECLARED).map(|metric| {
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         format!(
             "| `{}` | {} | {} | {} | {} |\n",

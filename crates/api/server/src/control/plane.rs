@@ -282,6 +282,9 @@ async fn metrics_page(plane: &ControlPlane, caller: &Caller, queues: usize) -> S
     plane.health.deployment.measure(&plane.metrics);
     plane.admin_api.measure_backups();
 
+    let mut archives = plane.admin_api.archive_samples().await;
+    archives.retain(|archive| sees_label(caller, &archive.tenant));
+
     let admin_api = plane.admin_api.clone();
     let viewer = caller.clone();
     let queues = queue_page(plane, caller, move |samples| {
@@ -295,7 +298,9 @@ async fn metrics_page(plane: &ControlPlane, caller: &Caller, queues: usize) -> S
             .filter(|topic| viewer.sees(topic.key.tenant))
             .map(|topic| topic_sample(topic))
             .collect();
-        telemetry::render_queues(samples, queues) + &telemetry::render_topics(&topics, queues)
+        telemetry::render_queues(samples, queues)
+            + &telemetry::render_topics(&topics, queues)
+            + &telemetry::render_archives(&archives, queues)
     });
     let queues = queues.await;
     let losses = telemetry::render_losses(&plane.admin_api.loss_samples().await);

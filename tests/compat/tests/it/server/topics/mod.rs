@@ -1,5 +1,6 @@
 //! Topics, subscriptions and webhooks.
 
+mod archive_metrics;
 mod default_queue;
 pub(crate) mod deliveries;
 pub(crate) mod fan_out;
