@@ -103,6 +103,18 @@ impl Rule {
         self.admit_beside(0, all, own, more)
     }
 
+    /// Returns the amount that other accounts must free before [`Self::admit`] admits `more`, or 0 if it does already.
+    /// The result assumes that the request is within the account's maximum.
+    pub fn lacking(&self, all: u64, own: u64, more: u64) -> u64 {
+        if self.admit(all, own, more).is_ok() {
+            return 0;
+        }
+
+        let wanted = own + more;
+        let kept_free = wanted.max(self.reserve.kept_from(own, wanted));
+        (all + more + kept_free).saturating_sub(self.capacity)
+    }
+
     /// Decides like [`Self::admit`], but also considers `unread`: the amount that other accounts hold for responses
     /// that clients have not read yet. A client controls how long reading takes, so `unread` counts only against an
     /// account that would hold more than `first_request_max`.

@@ -134,5 +134,6 @@ pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};
 pub use views::sources::{SourceCount, Sources, SubscriberCount};
+pub use views::spare::{SpareMessage, SpareQueue};
 pub use views::view::{MessageState, MessageView, PeekOptions, QueueView};
 pub use views::withheld::WithheldMessages;

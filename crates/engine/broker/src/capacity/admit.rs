@@ -13,6 +13,7 @@ use admission::{Meters, Resource, Shortage};
 use queue_core::{Command, Footprint, JobGrowth, Partition, QueueError, Quota, TopicStep};
 use types::{QueueId, QueueKey, TenantId};
 
+use self::eviction::{EVICTED_FOR, Writers};
 use crate::capacity::allowance::Allowance;
 use crate::capacity::disk_space::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::footprint::{DiskSample, DiskUsage};
@@ -53,10 +54,7 @@ pub(crate) struct Capacity {
     meters: Meters,
     /// The accounts that are short of capacity, each with the size of its last rejected addition.
     shortages: BTreeMap<TenantId, Footprint>,
-    /// An account that is short of memory or disk space, and may have spare copies to evict.
-    evict_from: Option<TenantId>,
-    /// An account that is short of memory, and may have an archive to trim.
-    trim_for: Option<TenantId>,
+    writers: Writers,
 }
 
 impl Capacity {
@@ -68,8 +66,7 @@ impl Capacity {
             memory: ProcessMemory::new(limits.process_memory_max),
             meters,
             shortages: BTreeMap::new(),
-            evict_from: None,
-            trim_for: None,
+            writers: Writers::default(),
         }
     }
 
@@ -118,6 +115,8 @@ impl Capacity {
         reported: u64,
         now: Duration,
     ) -> Option<u64> {
+        self.writers.sample();
+
         let free = self.memory.sample(resident_bytes, reported, now, &self.meters);
         self.memory.warn_of_refusal(state.partition, resident_bytes, now);
         free
@@ -142,8 +141,11 @@ impl Capacity {
         if let Some(key) = key {
             self.shortages.insert(key.tenant, Footprint::default());
         }
-        if partition.may_have_spare_copies() {
-            self.evict_from = key.map(|key| key.tenant).or(partition.account_of(command));
+        if let Some(tenant) = key
+            .map(|key| key.tenant)
+            .or_else(|| partition.account_of(command))
+        {
+            self.writers.record(partition, tenant, 0);
         }
         Err(self.refuse(NO_DISK))
     }
@@ -162,11 +164,10 @@ impl Capacity {
 
         let verdict = self.check(state, command, Allowance::default());
         let verdict = verdict.or_else(|why| self.check_with_allowance(state, command, why));
-        if state.partition.may_have_spare_copies() {
-            self.follow_verdict(state, command, &verdict);
-        }
-        if state.partition.has_archives() {
-            self.watch_archives(state, command, &verdict);
+        if is_short_of_space(&verdict)
+            && let Some(tenant) = state.partition.account_of(command)
+        {
+            self.writers.record(state.partition, tenant, 0);
         }
         verdict.map_err(|why| self.refuse(why))
     }
@@ -176,6 +177,11 @@ impl Capacity {
     pub(crate) fn admit_job_growth(&mut self, state: State<'_>, queue: QueueId) -> Result<(), Reply> {
         let verdict = self.check_job_growth(state, queue, Allowance::default());
         let verdict = verdict.or_else(|why| self.check_claim_with_allowance(state, queue, why));
+        if is_short_of_space(&verdict)
+            && let Some(tenant) = state.partition.account_of_queue(queue)
+        {
+            self.writers.record(state.partition, tenant, 0);
+        }
         verdict.map_err(|why| self.refuse(why))
     }
 
@@ -283,6 +289,7 @@ impl Capacity {
         let Some((tenant, added)) = addition else {
             return Ok(());
         };
+        self.writers.record(partition, tenant, added.memory);
         self.check_storage(state, command, tenant, allowance)?;
 
         if added.webhooks > 0 {
@@ -385,10 +392,31 @@ impl Capacity {
     }
 
     fn check_memory(&mut self, state: State<'_>, tenant: TenantId, more: u64) -> Result<(), Refusal> {
-        self.check_share(Resource::StateMemory, state, tenant, more)
+        self.check_memory_share(Resource::StateMemory, state, tenant, more)
             .and_then(|()| self.check_process(state.partition, tenant, more))
-            .and_then(|()| self.check_share(Resource::SnapshotMemory, state, tenant, more))
+            .and_then(|()| self.check_memory_share(Resource::SnapshotMemory, state, tenant, more))
             .inspect_err(|_| self.memory.record_refusal(tenant))
+    }
+
+    /// Checks a share of memory, without the data that is evicted for the account.
+    fn check_memory_share(
+        &mut self,
+        of: Resource,
+        state: State<'_>,
+        tenant: TenantId,
+        more: u64,
+    ) -> Result<(), Refusal> {
+        let verdict = self.check_share(of, state, tenant, more);
+        if verdict.is_ok() {
+            return verdict;
+        }
+
+        self.writers.record(state.partition, tenant, more);
+        if self.fits_after_evictions(of, state, tenant, more) {
+            Ok(())
+        } else {
+            verdict
+        }
     }
 
     fn check_process(&mut self, partition: &Partition, tenant: TenantId, more: u64) -> Result<(), Refusal> {
@@ -568,6 +596,11 @@ impl Capacity {
             Ok(())
         }
     }
+}
+
+/// Returns whether a command was rejected for lack of a resource that an eviction frees.
+fn is_short_of_space(verdict: &Result<(), Refusal>) -> bool {
+    matches!(verdict, Err(Refusal::Short(resource, _)) if EVICTED_FOR.contains(resource))
 }
 
 /// Rejects an addition that would take an account beyond twice its byte quota plus its allowance (the usage that is

@@ -41,7 +41,7 @@ impl BackupSpace {
         hold
     }
 
-    fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         self.hold.strong_count() > 0
     }
 

@@ -202,20 +202,35 @@ impl Headroom {
             .filter(|spare| *spare < self.reserve.min(TIGHT_BYTES_MAX))
     }
 
-    /// Returns the bytes that archives must give up, so that the largest account is not rejected before the next
-    /// snapshot has freed their space.
+    /// Returns the most bytes that evictions may have to free, so that the largest account is not rejected before the
+    /// next snapshot has freed their space.
     pub(crate) fn lacking_beside_archives(self) -> u64 {
-        let margin = self.reserve.min(TIGHT_BYTES_MAX) + self.snapshot;
-        self.left()
-            .map_or(0, |left| (self.reserve + margin).saturating_sub(left))
+        self.left().map_or(0, |left| {
+            (self.reserve + self.eviction_margin()).saturating_sub(left)
+        })
+    }
+
+    /// Returns the bytes that an account can still write when evictions begin for the account.
+    pub(crate) fn eviction_margin(self) -> u64 {
+        self.reserve.min(TIGHT_BYTES_MAX) + self.snapshot
+    }
+
+    /// Returns the free space above the reserve below which [`Self::is_short_for`] is true.
+    pub(crate) fn short_below(self, own: u64, others: u64) -> u64 {
+        self.kept_from(own) + self.counted(own, others)
+    }
+
+    /// Returns the part of an account's `own` bytes that the account must leave free.
+    fn counted(self, own: u64, others: u64) -> u64 {
+        let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
+        own.min((self.reserve - self.kept_from(own)) / 100 * percent)
     }
 
     /// Returns whether an account that holds `own` bytes must be rejected, to leave the remaining space to other
     /// accounts, which hold `others` bytes. The largest account is rejected first. Smaller accounts continue for
     /// longer, so that deleted data still in the log does not get them rejected at the same time.
     pub(crate) fn is_short_for(self, own: u64, others: u64) -> bool {
-        let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
-        let counted = own.min((self.reserve - self.kept_from(own)) / 100 * percent);
+        let counted = self.counted(own, others);
         let all = own + others;
         let rule = Resource::Disk.rule(all.saturating_add(self.left_for(own)));
         rule.admit(all, counted, 0).is_err()

@@ -14,7 +14,7 @@ use types::{Slot, TenantId};
 
 use crate::capacity::backup_space::{BackupSpace, Hold};
 use crate::capacity::disk_space::{Headroom, WARN_EVERY};
-use crate::capacity::peaks::Peaks;
+use crate::capacity::peaks::{Peaks, is_clearly_larger};
 use crate::capacity::shares::{Shares, State, snapshot_bytes, snapshot_bytes_of};
 use crate::capacity::trimming::Trimming;
 use crate::store::Contents;
@@ -27,6 +27,44 @@ const JOB_GROWTH_BYTES: u64 = 2 << 10;
 const GROWTH_BYTES_MIN: u64 = 256 << 10;
 /// Number of slots scanned in each disk sample for contents that several messages share: about a millisecond of work.
 const SLOTS_PER_SAMPLE: usize = 16_384;
+/// Divisor of the reserve that gives the margin at which evictions begin for an account that is not the largest. The
+/// margin is small enough that the largest account is rejected first.
+const SMALLER_MARGIN_PARTS: u64 = 4;
+
+/// The bytes that evictions must free for a writer, depending on the data that makes way.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Shortfall {
+    /// Bytes to take from dropped messages.
+    pub(super) of_dropped: u64,
+    /// Bytes to take from the largest account.
+    pub(super) of_largest: u64,
+    /// Bytes to take from a smaller account, if the largest account has nothing to evict.
+    pub(super) of_smaller: u64,
+    /// Free space above the reserve once `of_smaller` bytes are freed.
+    pub(super) smaller_target: u64,
+}
+
+impl Shortfall {
+    /// Returns a shortfall of memory, which is the same for all data.
+    pub(super) const fn from_memory(bytes: u64) -> Self {
+        Self {
+            of_dropped: bytes,
+            of_largest: bytes,
+            of_smaller: bytes,
+            smaller_target: 0,
+        }
+    }
+}
+
+/// Free disk space that an account's evictions have made, and that larger accounts may not use.
+#[derive(Debug, Clone, Copy)]
+struct KeptSpace {
+    /// The account that gave way, and its disk usage at that time.
+    tenant: TenantId,
+    usage: u64,
+    /// Free space above the reserve.
+    bytes: u64,
+}
 
 /// The free disk space, and recent measurements of each account's disk usage.
 #[derive(Debug, Default)]
@@ -51,6 +89,7 @@ pub(crate) struct DiskUsage {
     peaks: Peaks,
     backup: BackupSpace,
     trimming: Trimming,
+    kept: Option<KeptSpace>,
     /// The most recently rejected account. Cleared once the account would be admitted again.
     refused: Option<TenantId>,
     warnings: RateLimits<TenantId>,
@@ -88,8 +127,82 @@ impl DiskUsage {
         &self.backup
     }
 
-    pub(super) fn trimming(&mut self) -> &mut Trimming {
-        &mut self.trimming
+    /// Returns the estimated disk usage of an account in bytes.
+    pub(super) fn usage(&self, state: State<'_>, tenant: TenantId) -> u64 {
+        self.estimate(state, tenant).0
+    }
+
+    /// Records that proposed evictions will free `bytes`.
+    pub(super) const fn count_evicted(&mut self, bytes: u64) {
+        self.trimming.count(bytes);
+    }
+
+    /// Returns whether the disk has yet to get back the space of evicted or deleted messages.
+    pub(super) fn awaits_evicted_bytes(&self) -> bool {
+        self.returning_bytes() > 0
+    }
+
+    /// Returns the bytes that become free without further evictions. The figures overlap, so the largest counts.
+    fn returning_bytes(&self) -> u64 {
+        let deleted = self.peaks.unfreed().max(self.backup.held_bytes());
+        self.trimming.pending().max(deleted)
+    }
+
+    /// Rejects the accounts that are clearly larger than `usage` while less than `bytes` are left. Otherwise they would
+    /// take the space that a smaller account's evictions free.
+    pub(super) fn keep_from_larger(&mut self, tenant: TenantId, usage: u64, bytes: u64) {
+        self.kept = Some(KeptSpace { tenant, usage, bytes });
+    }
+
+    /// Returns the free bytes that an account of `own` bytes must leave to a smaller account that gave way.
+    fn kept_from(&self, tenant: TenantId, own: u64) -> u64 {
+        let kept = self
+            .kept
+            .filter(|kept| kept.tenant != tenant && is_clearly_larger(own, kept.usage));
+        kept.map_or(0, |kept| kept.bytes)
+    }
+
+    /// Returns the bytes that evictions must free for a writer, when the largest account uses `largest` bytes.
+    pub(super) fn shortfall(
+        &self,
+        state: State<'_>,
+        shares: &Shares,
+        writer: TenantId,
+        largest: u64,
+    ) -> Shortfall {
+        let headroom = self.headroom;
+        let (own, all) = self.estimate(state, writer);
+        let all = (all + shares.elsewhere(Resource::Disk)).max(largest);
+
+        // A server that stores little needs little margin, or other files on its disk would empty its archives.
+        let margin = headroom.eviction_margin().min(all);
+        let smaller_margin = headroom.reserve_bytes() / SMALLER_MARGIN_PARTS;
+        let target_min = if self.is_full { smaller_margin } else { 0 };
+
+        // These are the limits of `exceeds_share`.
+        let others = all.saturating_sub(own);
+        let others = if is_clearly_larger(largest, own) {
+            others.max(2 * own)
+        } else {
+            others
+        };
+        let growth = state.partition.open_jobs(writer) * JOB_GROWTH_BYTES * (100 * own / all.max(1)) / 100;
+        let smaller_target = headroom.short_below(own + growth, others) + margin.min(smaller_margin);
+        let smaller_target = smaller_target.max(target_min).max(self.kept_from(writer, own));
+        let largest_target = (headroom.short_below(largest, all - largest) + margin).max(smaller_target);
+
+        let left = headroom.left().unwrap_or(0);
+        let expected = left + self.returning_bytes();
+        // Once senders are rejected, dropped messages do not wait for space that may return.
+        let is_rejecting = self.is_full || self.refused.is_some();
+        let expected_by_dropped = if is_rejecting { left } else { expected };
+
+        Shortfall {
+            of_dropped: (largest_target + growth).saturating_sub(expected_by_dropped),
+            of_largest: (largest_target + growth).saturating_sub(expected),
+            of_smaller: (smaller_target + growth).saturating_sub(expected),
+            smaller_target,
+        }
     }
 
     /// Returns the estimated disk usage in bytes: of this account, and of all accounts in this partition.
@@ -110,6 +223,11 @@ impl DiskUsage {
     /// could need the space.
     pub(super) fn exceeds_share(&mut self, state: State<'_>, shares: &Shares, tenant: TenantId) -> bool {
         let (own, all) = self.estimate(state, tenant);
+        let is_kept_from = self
+            .headroom
+            .left()
+            .is_some_and(|left| left < self.kept_from(tenant, own));
+
         // Also count the bytes written to the log: an account that deletes its messages stores little, but its log
         // entries can still use up the last free space.
         let written = self.written.get(&tenant).copied().unwrap_or(0);
@@ -136,7 +254,8 @@ impl DiskUsage {
         // Otherwise a little unreclaimed data would get the second largest account rejected together with the largest.
         let is_smaller = self.peaks.has_larger(own + growth);
         let others = if is_smaller { others.max(2 * own) } else { others };
-        let is_short = headroom.is_short_for(own + growth, others)
+        let is_short = is_kept_from
+            || headroom.is_short_for(own + growth, others)
             || (held > 0 && self.outgrows_backup(tenant, written));
 
         let exceeds = is_short && shares.has_neighbours(state.partition, tenant);
@@ -216,7 +335,8 @@ impl DiskUsage {
     ) {
         self.headroom = sample.headroom;
         self.is_full = sample.is_full;
-        self.trimming.sample(self.headroom.lacking_beside_archives(), now);
+        self.trimming
+            .sample(sample.cleaning_waits || self.backup.is_running(), now);
 
         let mut backup = std::mem::take(&mut self.backup);
         backup.update(
@@ -238,6 +358,7 @@ impl DiskUsage {
 
         if self.headroom.last_bytes().is_none() {
             self.written.clear();
+            self.kept = None;
         }
         self.refused = refused.filter(|account| sample.leads && self.exceeds_share(state, shares, *account));
 

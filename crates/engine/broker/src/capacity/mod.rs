@@ -2,13 +2,15 @@
 //! use.
 //!
 //! [`Capacity`] applies the rules of the `admission` crate to the counters of the state (`shares.rs`), and to estimates
-//! of each account's disk usage (`footprint.rs`) and process memory (`memory.rs`).
+//! of each account's disk usage (`footprint.rs`) and process memory (`memory.rs`). Before an account is rejected,
+//! data that may make way is evicted (`admit/eviction.rs`).
 
 mod admit;
 mod allowance;
 mod backup_space;
 mod capacity_waits;
 mod disk_space;
+mod eviction_plan;
 mod footprint;
 mod limits;
 mod memory;

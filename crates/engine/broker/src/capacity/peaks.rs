@@ -18,6 +18,7 @@ pub(crate) struct Peaks {
     by_account: BTreeMap<TenantId, Peak>,
     sum: u64,
     largest: u64,
+    unfreed: u64,
 }
 
 #[derive(Debug, Default)]
@@ -37,10 +38,14 @@ impl Peaks {
         (own, self.sum - own)
     }
 
-    /// Returns whether some account is clearly larger than `bytes`. Without the margin, two accounts that fill the disk
-    /// would keep overtaking each other.
+    /// Returns the deleted bytes of all accounts that are not yet freed.
+    pub(crate) const fn unfreed(&self) -> u64 {
+        self.unfreed
+    }
+
+    /// Returns whether some account is clearly larger than `bytes`.
     pub(crate) const fn has_larger(&self, bytes: u64) -> bool {
-        self.largest > bytes + bytes / 16
+        is_clearly_larger(self.largest, bytes)
     }
 
     /// Restarts the [`RETURNS_WITHIN`] period for all accounts. Called while segment cleaning is delayed, because no
@@ -80,7 +85,14 @@ impl Peaks {
 
         self.sum = self.by_account.values().map(|peak| peak.bytes).sum();
         self.largest = self.by_account.values().map(|peak| peak.bytes).max().unwrap_or(0);
+        self.unfreed = self.sum.saturating_sub(held.values().sum::<u64>());
     }
+}
+
+/// Returns whether an account of `one` bytes is clearly larger than an account of `other` bytes. Without the margin,
+/// two accounts that fill the disk would keep overtaking each other.
+pub(super) const fn is_clearly_larger(one: u64, other: u64) -> bool {
+    one > other + other / 16
 }
 
 #[cfg(test)]

@@ -17,6 +17,10 @@ use crate::store::Contents;
 /// Memory reserved for each job that may still be quarantined when its retention ends, because a quarantine cannot be
 /// rejected.
 pub(super) const QUARANTINE_BYTES: u64 = 128;
+/// Snapshot bytes per message: a header, the location of the message's content, and a little overhead.
+pub(super) const MESSAGE_SNAPSHOT_BYTES: u64 = 136;
+/// Memory counted per message. An account's remaining memory belongs to ids, groups, jobs, queues and queue tags.
+pub(super) const MESSAGE_MEMORY: u64 = 256;
 /// Bytes that a free slot uses in a snapshot.
 const FREE_SLOT_BYTES: u64 = 24;
 
@@ -56,6 +60,16 @@ pub(super) struct Share {
 impl Share {
     pub(super) fn admit(self, more: u64) -> Result<(), Shortage> {
         self.rule.admit(self.all, self.own, more)
+    }
+
+    /// Returns the bytes that other accounts must free before the account may add `more`.
+    pub(super) fn lacking(self, more: u64) -> u64 {
+        self.rule.lacking(self.all, self.own, more)
+    }
+
+    /// Returns whether `more` bytes are free, regardless of the account's share.
+    pub(super) fn has_free(self, more: u64) -> bool {
+        self.all + more <= self.rule.capacity()
     }
 
     /// Returns the share as if the account held `own` bytes less, and the other accounts `others` less.
@@ -225,12 +239,8 @@ pub(super) fn snapshot_bytes_of(partition: &Partition, tenant: TenantId) -> u64 
 }
 
 fn stored_bytes(messages: u64, held: Footprint) -> u64 {
-    // Snapshot bytes per message: a header, the location of the message's content, and a little overhead.
-    const MESSAGE_BYTES: u64 = 136;
-    // Memory counted per message. The remaining memory belongs to ids, groups, jobs, queues and queue tags.
-    const MESSAGE_MEMORY: u64 = 256;
     let rest = held.memory.saturating_sub(messages * MESSAGE_MEMORY);
-    messages * MESSAGE_BYTES + rest.max(held.ids * 64)
+    messages * MESSAGE_SNAPSHOT_BYTES + rest.max(held.ids * 64)
 }
 
 #[cfg(test)]

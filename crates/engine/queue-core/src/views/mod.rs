@@ -7,5 +7,6 @@ pub(crate) mod job_backlog;
 pub(crate) mod oldest_job_worker;
 pub(crate) mod scan;
 pub(crate) mod sources;
+pub(crate) mod spare;
 pub(crate) mod view;
 pub(crate) mod withheld;
