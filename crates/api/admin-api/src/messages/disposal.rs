@@ -154,7 +154,7 @@ impl Disposer {
 }
 
 fn is_search(asked: &MessageSelection) -> bool {
-    asked.text.is_some() || asked.attribute.is_some() || asked.state.is_some()
+    asked.text.is_some() || asked.attribute.is_some() || asked.cause.is_some() || asked.state.is_some()
 }
 
 fn check(asked: &MessageSelection, verb: Verb) -> Result<(), &'static str> {
@@ -164,9 +164,9 @@ fn check(asked: &MessageSelection, verb: Verb) -> Result<(), &'static str> {
     } else if count.is_some_and(|count| !SEQUENCES.contains(&count)) {
         Err("sequences takes 1 to 100 numbers")
     } else if count.is_some() && (asked.source.is_some() || asked.rate.is_some() || is_search(asked)) {
-        Err("source, text, attribute, state and rate require until, not sequences")
+        Err("source, text, attribute, cause, state and rate require until, not sequences")
     } else if asked.expected.is_some() && !is_search(asked) {
-        Err("expected requires text, attribute or state")
+        Err("expected requires text, attribute, cause or state")
     } else if asked.text.iter().any(String::is_empty) {
         Err("text is empty, and would match every message")
     } else if matches!(asked.state.as_deref(), Some("in_flight" | "in-flight")) {
@@ -297,6 +297,7 @@ impl Request<'_> {
             source: asked.source.clone(),
             text: asked.text.clone(),
             attribute: asked.attribute.clone(),
+            cause: asked.cause.clone(),
             until: asked.until,
             incarnation: Some(self.incarnation),
             ..MessageFilter::default()
@@ -359,13 +360,15 @@ impl Request<'_> {
         disposer: &Disposer,
         inspect: impl FnOnce(&PartitionSnapshot, QueueId) -> T,
     ) -> Result<T, AdminAnswer> {
+        // Dropped messages come from queues of both types.
+        let source = &self.key.name;
+        let fits = |key: &QueueKey| source.is_dropped() || key.name.is_fifo() == source.is_fifo();
+
         let scan = |state: &PartitionSnapshot, queue| match &self.action {
             DisposalAction::MoveTo(key) if key == self.key || state.queue_id(key).is_none() => {
                 Err(QueueError::NoSuchDestination)
             }
-            DisposalAction::MoveTo(key) if key.name.is_fifo() != self.key.name.is_fifo() => {
-                Err(QueueError::WrongDestinationType)
-            }
+            DisposalAction::MoveTo(key) if !fits(key) => Err(QueueError::WrongDestinationType),
             DisposalAction::MoveTo(_) | DisposalAction::MoveBack | DisposalAction::Delete => {
                 Ok(inspect(state, queue))
             }

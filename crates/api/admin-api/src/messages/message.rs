@@ -83,6 +83,7 @@ impl MessageReader {
                 .dead_letter_source
                 .as_ref()
                 .map(|key| context.caller.name_of(key)),
+            cause: message.drop_cause.map(|cause| cause.name().to_owned()),
             topic: topic_of(peeked).map(str::to_owned),
             replayed: message.via.is_replayed(),
             resend_to: resend_queue(&self.broker, queue, peeked).map(|key| context.caller.name_of(&key)),

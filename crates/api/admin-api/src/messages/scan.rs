@@ -6,13 +6,13 @@ use std::collections::{BTreeSet, VecDeque};
 use admin_model::messages::{MessageFilter, WithheldRange};
 use broker::{Broker, PeekedMessage};
 use queue_core::{
-    MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions, WithheldMessages,
+    LossCause, MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions, WithheldMessages,
 };
 use turns::aside;
 use types::{QueueId, QueueKey, Sequence};
 
 use crate::messages::message::{check_incarnation, origins_of};
-use crate::messages::search::{Search, parse_state};
+use crate::messages::search::{Search, parse_cause, parse_state};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
@@ -43,6 +43,7 @@ pub(crate) struct Scan {
     within: Option<WithheldRange>,
     state: Option<MessageState>,
     origins: Origins,
+    cause: Option<LossCause>,
     sequences: Option<BTreeSet<u64>>,
     window: VecDeque<MessageView>,
     /// Sequence number up to which messages have been listed into `window`.
@@ -97,6 +98,7 @@ impl Scan {
             within,
             state,
             origins: origins_of(resolver, context, key, filter.source.as_deref()).await?,
+            cause: parse_cause(filter.cause.as_deref())?,
             sequences: filter.sequences.as_deref().map(parse_sequences).transpose()?,
             window: VecDeque::new(),
             listed: Sequence(filter.after.unwrap_or_default()),
@@ -166,6 +168,9 @@ impl Scan {
 
         self.listed = headers.get(WINDOW - 1).map_or(self.until, |last| last.sequence);
         headers.retain(|one| one.sequence <= self.until);
+        if self.cause.is_some() {
+            headers.retain(|one| one.drop_cause == self.cause);
+        }
         if let Some(sequences) = &self.sequences {
             headers.retain(|one| sequences.contains(&one.sequence.0));
         }

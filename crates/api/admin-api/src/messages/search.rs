@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use broker::{Broker, BrokerError, PEEK_BYTES_MAX, PeekedMessage};
 use queue_core::content::{Attribute, AttributeValue, Content};
-use queue_core::{MessageState, MessageView, Page, SourceSubscription};
+use queue_core::{LossCause, MessageState, MessageView, Page, SourceSubscription};
 use types::{QueueId, Sequence};
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::{invalid, nearest};
 
 /// Maximum number of messages that one request searches.
 pub(crate) const SEARCHED_MAX: usize = 10_000;
@@ -154,6 +154,23 @@ pub(crate) fn parse_state(named: Option<&str>) -> Result<Option<MessageState>, A
             "?state=visible",
         )),
     }
+}
+
+/// Parses the `cause` parameter of a filter. Returns `None` if any cause matches.
+pub(crate) fn parse_cause(named: Option<&str>) -> Result<Option<LossCause>, AdminAnswer> {
+    let Some(named) = named else {
+        return Ok(None);
+    };
+    if let Some(cause) = LossCause::ALL.iter().find(|cause| cause.name() == named) {
+        return Ok(Some(*cause));
+    }
+
+    let names = LossCause::ALL.iter().map(|cause| cause.name());
+    Err(invalid(
+        format!("there is no cause {named:?}"),
+        "a cause is a name such as expired or webhook_failed",
+        nearest(named, names).unwrap_or_else(|| "the list of sources shows the causes".to_owned()),
+    ))
 }
 
 #[cfg(test)]

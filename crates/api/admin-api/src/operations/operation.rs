@@ -13,7 +13,7 @@ use queue_core::{
     AccountMove, Bulk, BulkKind, BulkStatus, MovePhase, MoveTask, Origins, ReplayFailure, ReplayView,
     SelectiveTask, TaskFailure, TaskStatus,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use turns::aside;
 use types::{QueueKey, QueueName, TenantId, TopicKey, WallTime};
 
@@ -229,11 +229,33 @@ pub(crate) struct TasksQuestion {
 pub(crate) struct TasksPart {
     /// The tasks, each with its source queue and its message selection. The selection is sent separately because a
     /// serialised [`MoveTask`] omits the selection.
-    tasks: Vec<(QueueKey, MoveTask, Option<Box<SelectiveTask>>)>,
+    tasks: Vec<(TaskSource, MoveTask, Option<Box<SelectiveTask>>)>,
     /// The replays of topics, each with its start time.
     replays: Vec<(WallTime, Operation)>,
     /// Number of tasks and replays, including those beyond `max`.
     total: usize,
+}
+
+/// The queue of a task. The JSON is that of a [`QueueKey`], which would reject the name [`QueueName::DROPPED`].
+#[derive(Debug, Serialize, Deserialize)]
+struct TaskSource {
+    tenant: TenantId,
+    #[serde(deserialize_with = "source_name")]
+    name: QueueName,
+}
+
+impl From<QueueKey> for TaskSource {
+    fn from(QueueKey { tenant, name }: QueueKey) -> Self {
+        Self { tenant, name }
+    }
+}
+
+fn source_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<QueueName, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    if text == QueueName::DROPPED {
+        return Ok(QueueName::dropped());
+    }
+    text.parse().map_err(de::Error::custom)
 }
 
 /// An operation that is stored in its account's partition.
@@ -310,7 +332,13 @@ impl Question for TasksQuestion {
 
             TasksPart {
                 tasks: first
-                    .map(|(source, task)| (source.clone(), task.clone(), task.selective.clone()))
+                    .map(|(source, task)| {
+                        (
+                            TaskSource::from(source.clone()),
+                            task.clone(),
+                            task.selective.clone(),
+                        )
+                    })
                     .collect(),
                 replays: first_replays.collect(),
                 total: wanted.len() + replays.len(),
@@ -402,7 +430,8 @@ impl OperationIndex {
             for (_, part) in gathered.parts {
                 total += part.total;
                 listed.extend(part.replays);
-                for (source, mut task, selective) in part.tasks {
+                for (TaskSource { tenant, name }, mut task, selective) in part.tasks {
+                    let source = QueueKey { tenant, name };
                     task.selective = selective;
                     listed.push((
                         task.started,

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use api_core::ApiCore;
-use broker::Broker;
-use queue_core::Operations;
-use types::{QueueKey, QueueName, TenantId};
+use broker::{Broker, BrokerError};
+use http::StatusCode;
+use queue_core::{Operations, PeekOptions, QueueError};
+use types::{QueueKey, QueueName, Sequence, TenantId};
 
 use crate::access::directory::Directory;
-use crate::protocol::answer::AdminAnswer;
+use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{nearest, not_found, refused};
 use crate::protocol::request_context::RequestContext;
@@ -87,6 +88,32 @@ impl Resolver {
         key.map_err(|error| refused(&error))
     }
 
+    /// Returns the queue whose messages a path names. Unlike [`Self::queue_key`], also resolves [`QueueName::DROPPED`], so
+    /// never use the result as a destination.
+    pub(crate) async fn message_queue_key(
+        &self,
+        context: &RequestContext,
+        tenant: &str,
+        queue: &str,
+    ) -> Result<QueueKey, AdminAnswer> {
+        if queue != QueueName::DROPPED {
+            return self.queue_key(context, tenant, queue).await;
+        }
+
+        let key = QueueKey {
+            tenant: self.own_account(&context.caller, tenant)?,
+            name: QueueName::dropped(),
+        };
+
+        // Use a local read, because a leader of the previous release cannot decode the name.
+        let first = PeekOptions::after(Sequence(0), 1);
+        match self.broker.list_messages(key.clone(), first).await {
+            Ok(_) => Ok(key),
+            Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Err(no_dropped_messages(tenant)),
+            Err(error) => Err(refused(&error)),
+        }
+    }
+
     /// Looks up a stored record, such as an account or a key. A node that has not caught up may lack the record, and
     /// then returns a 503 error instead of `None`.
     pub(crate) fn look_up<T>(
@@ -101,4 +128,15 @@ impl Resolver {
             (found, _) => Ok(found),
         }
     }
+}
+
+fn no_dropped_messages(account: &str) -> AdminAnswer {
+    let error = AdminError {
+        code: "no_dropped_messages",
+        message: format!("account {account} has no dropped messages"),
+        cause: "the server has dropped none, or broker.keep_dropped is 0".to_owned(),
+        hint: "if you expected some, check the account".to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::NOT_FOUND, &error)
 }

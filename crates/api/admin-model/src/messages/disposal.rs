@@ -51,8 +51,8 @@ pub struct MessageSelection {
     /// Selects all messages up to this sequence number, which a background operation then handles
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
-    /// With `until`: only messages that were dead-lettered from this queue; empty for messages that were not
-    /// dead-lettered
+    /// With `until`: only messages that were dead-lettered or dropped from this queue; empty for those without a
+    /// source queue
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// With `until`: only messages that contain this text, as in the list of messages
@@ -61,11 +61,14 @@ pub struct MessageSelection {
     /// With `until`: only messages with this exact attribute, as NAME=VALUE
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attribute: Option<String>,
+    /// With `until`: only messages that were dropped for this cause, such as expired
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// With `until`: only messages in this state: any, visible or delayed
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
-    /// With `text`, `attribute` or `state`: the confirmed number of matches. The call fails if more messages match now,
-    /// and never handles more than this number
+    /// With `text`, `attribute`, `cause` or `state`: the confirmed number of matches. The call fails if more messages
+    /// match now, and never handles more than this number
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected: Option<u64>,
     /// With `until`: rate limit in messages per second, 1 to 500

@@ -26,8 +26,11 @@ pub struct Message {
     pub receive_count: u32,
     pub first_received: Option<String>,
     pub message_group_id: Option<Box<str>>,
-    /// The queue that the message was dead-lettered from
+    /// The queue that the message was dead-lettered or dropped from
     pub dead_letter_source: Option<String>,
+    /// Why the message was dropped, or why a publish made it a dead letter; such as expired
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// The topic that the message was published to
     pub topic: Option<String>,
     /// Whether the message was replayed from the topic's archive

@@ -29,7 +29,7 @@ impl Route for PeekMessages {
 pub struct MessagesQuery {
     /// any, visible, delayed or in_flight
     pub state: Option<String>,
-    /// Only messages that were dead-lettered from this queue; empty for messages that were not dead-lettered
+    /// Only messages that were dead-lettered or dropped from this queue; empty for those without a source queue
     pub source: Option<String>,
     /// Only messages whose id contains this text, ignoring case. For callers who may read bodies, the search also
     /// covers the body and the attributes, and the audit log records the search. One call searches at most 10,000
@@ -37,6 +37,8 @@ pub struct MessagesQuery {
     pub text: Option<String>,
     /// Only messages with this exact attribute, as NAME=VALUE; needs the right to read bodies
     pub attribute: Option<String>,
+    /// Only messages that were dropped for this cause, such as expired
+    pub cause: Option<String>,
     /// `next` of the previous page
     #[serde(default)]
     pub after: u64,
@@ -66,7 +68,7 @@ pub struct MessageList {
     pub next: Option<u64>,
     /// Distinguishes this queue from earlier and later queues of the same name; required for moves and deletes
     pub incarnation: u64,
-    /// Number of messages searched; null without `text`
+    /// Number of messages searched; null without `text`, `attribute` or `cause`
     pub searched: Option<usize>,
     /// Whether the search went through bodies and attributes, or only through ids
     pub searched_bodies: bool,

@@ -44,12 +44,14 @@ impl Route for ExportMessages {
 pub struct MessageFilter {
     /// any, visible, delayed or in_flight
     pub state: Option<String>,
-    /// Only messages that were dead-lettered from this queue; empty for those without a source queue
+    /// Only messages that were dead-lettered or dropped from this queue; empty for those without a source queue
     pub source: Option<String>,
     /// Only messages that contain this text, as in the list of messages
     pub text: Option<String>,
     /// Only messages with this exact attribute, as NAME=VALUE; needs the right to read bodies
     pub attribute: Option<String>,
+    /// Only messages that were dropped for this cause, such as expired
+    pub cause: Option<String>,
     /// Only these sequence numbers: up to 100, separated by commas
     pub sequences: Option<String>,
     /// `next` of the previous page

@@ -5,7 +5,7 @@
     reason = "a doc comment becomes a description in the OpenAPI document"
 )]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -69,6 +69,9 @@ pub struct Source {
     pub last_age_seconds: f64,
     /// The highest receive count that one of the messages had before being dead-lettered
     pub receives: u32,
+    /// The number of messages for each `cause`; messages without a cause are left out
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<String, u64>,
     #[serde(flatten)]
     pub publishers: Publishers,
     /// If `source` is null: the messages that never reached a subscriber, counted by subscriber. At most 100, largest

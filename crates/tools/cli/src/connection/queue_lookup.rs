@@ -65,13 +65,7 @@ impl Session {
                 let named = operator.fetch::<ShowTenant>(&AccountPath::new(tenant), &Nothing {})?;
                 named.account.clone()
             }
-            None => {
-                let output = self.query(&what, "sts", "GetCallerIdentity", &json!({}))?;
-                Answer::<CallerIdentity>::or_default(output)
-                    .reply
-                    .account
-                    .unwrap_or_default()
-            }
+            None => self.key_account(&what)?,
         };
 
         if own == account {
@@ -79,6 +73,13 @@ impl Session {
         } else {
             Err(foreign(given, account))
         }
+    }
+
+    /// Returns the account of the access key.
+    pub(super) fn key_account(&mut self, what: &str) -> Result<String, Failure> {
+        let output = self.query(what, "sts", "GetCallerIdentity", &json!({}))?;
+        let identity = Answer::<CallerIdentity>::or_default(output).reply;
+        Ok(identity.account.unwrap_or_default())
     }
 
     /// Rejects a queue URL that belongs to another server. `url` is this server's URL for the queue of the same name.

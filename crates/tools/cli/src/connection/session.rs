@@ -20,7 +20,7 @@ use client::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
-use types::Reason;
+use types::{QueueName, Reason};
 
 use crate::connection::access::{Access, Target};
 use crate::connection::call_input::{CallInput, last_name};
@@ -116,6 +116,10 @@ impl Account {
         let token = session.access.admin_token.take();
         let failure = match session.queue_url(queue) {
             Ok(url) => return Ok(account_of(&url).to_owned()),
+            // SQS never finds the dropped messages, but this failure shows that the server has accepted the key.
+            Err(failure) if queue == QueueName::DROPPED && failure.kind == Kind::NotFound => {
+                return session.key_account("cannot look up the account of the key");
+            }
             Err(failure) => failure,
         };
 

@@ -14,7 +14,7 @@ use crate::connection::operator::{OperatorOptions, with_schema};
 use crate::connection::request::Answer;
 use crate::connection::session::{Account, confirm};
 use crate::display::output::{counted, print_part};
-use crate::display::table::table;
+use crate::display::table::Table;
 use crate::invocation::failure::{Failure, Kind, finish};
 use crate::invocation::queue_arg::queue_name;
 use crate::messages::count::Count;
@@ -27,6 +27,9 @@ const AFTER_HELP: &str = "\
 Identify a message by its ID or its sequence number (the # column of `holdfast peek QUEUE`). A moved message gets a new ID, and its
 receive count and age are reset. Moving a job back replays it; deleting it, or moving it elsewhere, discards it.
 
+The queue holdfast.dropped has the account's messages that expired or could not be delivered. A move returns each one to its own
+queue or subscriber. If that no longer exists, name another with --to; `holdfast sub list TOPIC --json` shows the queue of a webhook.
+
 Examples:
   holdfast messages sources orders-dlq
   holdfast messages count orders-dlq --by error
@@ -35,13 +38,15 @@ Examples:
   holdfast messages move orders-dlq 17 21
   holdfast messages move orders-dlq --until 340 --from returns --to returns-v2 --rate 50/s --wait
   holdfast messages delete orders-dlq --until 340
+  holdfast messages sources holdfast.dropped
+  holdfast messages move holdfast.dropped --from orders --cause expired --wait
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were skipped or a resent original was not deleted, 4 not found,
 5 not possible in the current state or not confirmed, 6 token not accepted, 7 the server is unavailable.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Counts the messages of a dead-letter queue by source queue.
+    /// Counts dead letters, or the messages of holdfast.dropped, by source and cause.
     Sources {
         /// The queue.
         queue: String,
@@ -82,15 +87,15 @@ pub(crate) struct Choice {
     /// The queue that holds the messages.
     pub(crate) queue: String,
     /// Sequence numbers or IDs of up to 100 messages.
-    #[arg(value_name = "MESSAGE", value_parser = MessageArg::parse, required_unless_present_any = ["until", "text", "attr"])]
-    #[arg(conflicts_with_all = ["until", "text", "attr", "from", "rate", "wait"])]
+    #[arg(value_name = "MESSAGE", value_parser = MessageArg::parse, required_unless_present_any = ["until", "text", "attr", "cause", "from"])]
+    #[arg(conflicts_with_all = ["until", "text", "attr", "cause", "from", "rate", "wait"])]
     pub(crate) sequences: Vec<MessageArg>,
-    /// All messages up to this sequence number or ID. This and a search start an operation, which runs on the server.
+    /// All messages up to this sequence number or ID. This and each filter start an operation, which runs on the server.
     #[arg(long, value_name = "MESSAGE", value_parser = MessageArg::parse)]
     pub(crate) until: Option<MessageArg>,
     #[command(flatten)]
     pub(crate) search: Search,
-    /// With --until or a search: only messages that were dead-lettered from this queue; "" for those without a source queue.
+    /// Only messages that were dead-lettered or dropped from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     pub(crate) from: Option<String>,
     /// Rate limit of the operation, 1/s to 500/s [default: unlimited].
@@ -263,6 +268,7 @@ impl Choice {
         body.expected = Some(count.matches);
         body.text = filter.text;
         body.attribute = filter.attribute;
+        body.cause = filter.cause;
         Ok((body, counted(count.matches, "matching message")))
     }
 }
@@ -383,20 +389,34 @@ fn sources(list: &SourceList) -> String {
             names.push(format!("{} for {}{state}", subscriber.messages, subscriber.queue));
         }
 
+        let causes: Vec<_> = source
+            .causes
+            .iter()
+            .map(|(cause, count)| format!("{count} {cause}"))
+            .collect();
         [
             names.join(", "),
             source.messages.to_string(),
             source.first.clone(),
             source.last.clone(),
             source.receives.to_string(),
+            causes.join(", "),
         ]
     };
 
     let rows: Vec<_> = list.sources.iter().map(row).collect();
-    let shown = table(
-        ["SOURCE", "MESSAGES", "FIRST SENT", "LAST SENT", "RECEIVES"],
-        &rows,
-    );
+    let has_causes = list.sources.iter().any(|source| !source.causes.is_empty());
+    let header = [
+        "SOURCE",
+        "MESSAGES",
+        "FIRST SENT",
+        "LAST SENT",
+        "RECEIVES",
+        "CAUSES",
+    ];
+    let shown = Table::new(header, &rows)
+        .unused((!has_causes).then_some("CAUSES"))
+        .text();
     format!("{shown}to exclude later arrivals: --until {}\n", list.until)
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Count {
     pub(super) queue: String,
     #[command(flatten)]
     search: Search,
-    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
+    /// Only messages that were dead-lettered or dropped from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     from: Option<String>,
     /// Only messages in this state.

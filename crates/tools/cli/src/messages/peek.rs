@@ -23,7 +23,7 @@ const BODY_CHARACTERS: usize = 60;
 
 #[derive(Debug, Parser)]
 struct Peek {
-    /// The queue.
+    /// The queue, or holdfast.dropped for the account's dropped messages.
     queue: String,
     #[command(flatten)]
     account: Account,
@@ -36,7 +36,10 @@ struct Peek {
     /// Only messages with this exact attribute value.
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     attr: Option<(String, String)>,
-    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
+    /// Only messages that were dropped for this cause, as `holdfast messages sources` shows it.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    cause: Option<String>,
+    /// Only messages that were dead-lettered or dropped from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     from: Option<String>,
     /// Maximum number of messages, up to 100.
@@ -58,7 +61,8 @@ pub fn command() -> Command {
         .about("Shows messages without receiving them")
         .long_about(None)
         .after_help(format!(
-            "Examples:\n  holdfast peek orders\n  holdfast peek orders-dlq --reveal --limit 3\n\n{EXIT_CODES}"
+            "Examples:\n  holdfast peek orders\n  holdfast peek orders-dlq --reveal --limit 3\n  \
+             holdfast peek holdfast.dropped --from orders --cause expired\n\n{EXIT_CODES}"
         ))
 }
 
@@ -75,6 +79,7 @@ fn peek(arguments: &Peek) -> Result<String, Failure> {
         state,
         text,
         attr,
+        cause,
         from,
         limit,
         after,
@@ -87,6 +92,7 @@ fn peek(arguments: &Peek) -> Result<String, Failure> {
         source: from.as_deref().map(|from| queue_name(from).to_owned()),
         text: text.clone(),
         attribute: attr.as_ref().map(|(name, value)| format!("{name}={value}")),
+        cause: cause.clone(),
         after: queue.sequence(*after)?,
         reveal: *reveal,
         ..MessagesQuery::default()
@@ -125,10 +131,32 @@ pub(super) fn report_id_search(shown: &str) -> Failure {
 }
 
 fn listing(list: &MessageList) -> String {
-    let rows: Vec<_> = list.messages.iter().map(message_cells).collect();
-    let header = ["#", "MESSAGE ID", "STATE", "SENT", "RECEIVES", "BYTES", "BODY"];
-    let optional = ["RECEIVES", "MESSAGE ID", "SENT", "BYTES"];
-    let mut shown = Table::new(header, &rows).optional(&optional).text();
+    let row = |message: &Message| {
+        let [sequence, id, state, sent, receives, bytes, body] = message_cells(message);
+        let source = or_dash(message.dead_letter_source.as_ref());
+        let cause = or_dash(message.cause.as_ref());
+        [sequence, id, state, sent, receives, bytes, source, cause, body]
+    };
+    let rows: Vec<_> = list.messages.iter().map(row).collect();
+    let has_causes = list.messages.iter().any(|message| message.cause.is_some());
+
+    let header = [
+        "#",
+        "MESSAGE ID",
+        "STATE",
+        "SENT",
+        "RECEIVES",
+        "BYTES",
+        "SOURCE",
+        "CAUSE",
+        "BODY",
+    ];
+    let optional = ["SOURCE", "RECEIVES", "MESSAGE ID", "SENT", "BYTES"];
+    let mut shown = Table::new(header, &rows)
+        .optional(&optional)
+        .unused((!has_causes).then_some("SOURCE"))
+        .unused((!has_causes).then_some("CAUSE"))
+        .text();
 
     if let Some(next) = list.next {
         shown += &format!("more: --after {next}\n");

@@ -119,6 +119,7 @@ fn field_lines(message: &Message) -> Vec<String> {
         ),
         ("message deduplication id", deduplication_id),
         ("dead letter source", message.dead_letter_source.clone()),
+        ("cause", message.cause.clone()),
         ("topic", message.topic.clone()),
         ("body bytes", message.body_bytes.map(|bytes| bytes.to_string())),
     ];

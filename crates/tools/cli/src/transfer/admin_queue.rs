@@ -19,7 +19,7 @@ use crate::invocation::failure::Failure;
 use crate::invocation::queue_arg::queue_name;
 use crate::queues::queue::pair;
 
-/// The options that search the contents of messages.
+/// The options that search the contents and causes of messages.
 #[derive(Debug, Default, Args)]
 pub(crate) struct Search {
     /// Only messages with this text in the ID, body or an attribute, ignoring case; recorded in the audit log.
@@ -28,11 +28,14 @@ pub(crate) struct Search {
     /// Only messages with this exact attribute value.
     #[arg(long, value_name = "NAME=VALUE", value_parser = attribute_filter)]
     pub(crate) attr: Option<(String, String)>,
+    /// Only messages that were dropped for this cause, as `holdfast messages sources` shows it.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) cause: Option<String>,
 }
 
 impl Search {
     pub(crate) const fn is_set(&self) -> bool {
-        self.text.is_some() || self.attr.is_some()
+        self.text.is_some() || self.attr.is_some() || self.cause.is_some()
     }
 
     /// Returns the admin API filter for this search. If `from` is set, the filter matches only dead letters from that
@@ -41,6 +44,7 @@ impl Search {
         MessageFilter {
             text: self.text.clone(),
             attribute: self.attr.as_ref().map(|(name, value)| format!("{name}={value}")),
+            cause: self.cause.clone(),
             source: from.map(|from| queue_name(from).to_owned()),
             ..MessageFilter::default()
         }

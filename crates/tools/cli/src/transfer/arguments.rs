@@ -9,7 +9,7 @@ use super::pace::rate;
 use crate::connection::session::SessionOptions;
 
 /// The filter options of `export`, which work only through the admin API.
-const FILTERS: [&str; 4] = ["text", "attr", "from", "state"];
+const FILTERS: [&str; 5] = ["text", "attr", "cause", "from", "state"];
 
 #[derive(Debug, Parser)]
 pub(super) struct Move {
@@ -42,7 +42,7 @@ pub(super) struct Move {
 
 #[derive(Debug, Parser)]
 pub(super) struct Export {
-    /// The queue.
+    /// The queue, or holdfast.dropped for the account's dropped messages.
     pub(super) queue: String,
     /// Output file, one message per line; - for standard output.
     #[arg(long, value_name = "FILE", value_parser = crate::backup::local_path)]
@@ -52,7 +52,7 @@ pub(super) struct Export {
     pub(super) delete: bool,
     #[command(flatten)]
     pub(super) search: Search,
-    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
+    /// Only messages that were dead-lettered or dropped from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     pub(super) from: Option<String>,
     /// Only messages in this state [default: any].

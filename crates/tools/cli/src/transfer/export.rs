@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use serde_json::json;
+use types::QueueName;
 
 use super::archive::{self, Archive, cannot_export, shown};
 use super::arguments::Export;
@@ -40,13 +41,17 @@ struct Exporter<'a> {
 
 pub(super) fn run(arguments: &Export) -> Result<Outcome, Failure> {
     let mut sender = Sender::new(&arguments.common)?;
+    if arguments.queue == QueueName::DROPPED {
+        return download::run_dropped(arguments, &mut sender);
+    }
+
     let mut obstacle = None;
     if !arguments.delete {
         let queue = sender.own_queue(&arguments.queue)?;
         let has_state = arguments.state.as_ref().is_some_and(|state| state != "any");
         let has_filter = arguments.search.is_set() || arguments.from.is_some() || has_state;
         match download::connect(&arguments.common.target, &sender, &queue)? {
-            Ok(source) => return download::run(arguments, &mut sender, &source, &queue),
+            Ok(source) => return download::run(arguments, &mut sender, &source, Some(&queue)),
             Err(failure) if has_filter => return Err(failure),
             Err(failure) => obstacle = Some(failure),
         }

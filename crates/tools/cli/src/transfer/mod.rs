@@ -79,11 +79,15 @@ leaves them. Carry them with `holdfast backup create --to DIR` and `holdfast res
 
 --delete leaves messages in flight, and takes delayed messages only with an operator token that may read bodies and delete messages.
 
+The queue holdfast.dropped has the account's dropped messages, and always needs an operator token. There, --delete deletes the messages
+after the file is complete.
+
 With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
 Exit code 8 means that the backup is damaged.
 
 Examples:
   holdfast export orders-dlq --text timeout --to timeouts.jsonl
+  holdfast export holdfast.dropped --from orders --cause expired --to expired.jsonl
   holdfast export orders --from-backup /backups/prod --tenant shop --to orders.jsonl
   holdfast export orders --to orders.jsonl --delete
   holdfast export orders --to orders.jsonl --delete --append   # continues after Ctrl-C";

@@ -36,7 +36,7 @@ impl Endpoint for CountMessages {
         }
 
         let key = resolver
-            .queue_key(context, &call.path.tenant, &call.path.queue)
+            .message_queue_key(context, &call.path.tenant, &call.path.queue)
             .await?;
         let mut scan = Scan::open(resolver, broker, context, &key, &call.query).await?;
         let count = count_page(broker, &mut scan, by).await?;

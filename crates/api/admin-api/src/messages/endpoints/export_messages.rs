@@ -44,7 +44,7 @@ impl Endpoint for ExportMessages {
         }
 
         let key = resolver
-            .queue_key(context, &call.path.tenant, &call.path.queue)
+            .message_queue_key(context, &call.path.tenant, &call.path.queue)
             .await?;
         let mut scan = Scan::open(resolver, broker, context, &key, &call.query).await?;
 

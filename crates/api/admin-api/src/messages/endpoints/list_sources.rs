@@ -29,7 +29,8 @@ const SAMPLED_MAX: usize = 8;
 const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Endpoint for ListSources {
-    const SUMMARY: &'static str = "Counts the messages of a dead-letter queue by the queue they came from";
+    const SUMMARY: &'static str =
+        "Counts dead letters, or the messages of holdfast.dropped, by source and cause";
     const ACCESS: Access = Access::Viewer;
     type Services = (Resolver, Broker, Arc<RecentResults>);
 
@@ -39,7 +40,7 @@ impl Endpoint for ListSources {
     ) -> Result<SourceList, AdminAnswer> {
         let context = &call.context;
         let key = resolver
-            .queue_key(context, &call.path.tenant, &call.path.queue)
+            .message_queue_key(context, &call.path.tenant, &call.path.queue)
             .await?;
 
         let described = timeout(LEADER_TIMEOUT, broker.describe_queue(key.clone())).await;
@@ -127,6 +128,16 @@ fn subscribers(caller: &Caller, counted: &Sources) -> Vec<SubscriberBacklog> {
         .collect()
 }
 
+fn causes(counted: &Sources, source: Option<&QueueKey>) -> BTreeMap<String, u64> {
+    let mut causes = BTreeMap::new();
+    for ((origin, cause), count) in &counted.causes {
+        if origin.as_ref() == source {
+            causes.insert(cause.name().to_owned(), *count);
+        }
+    }
+    causes
+}
+
 fn list(
     broker: &Broker,
     caller: &Caller,
@@ -147,6 +158,7 @@ fn list(
         first_age_seconds: seconds_since(broker, count.first),
         last_age_seconds: seconds_since(broker, count.last),
         receives: count.receives,
+        causes: causes(counted, source.as_ref()),
         publishers: publishers.get(source).cloned().unwrap_or_default(),
         subscribers: match source {
             Some(_) => Vec::new(),

@@ -18,7 +18,7 @@ impl Endpoint for MoveMessages {
     ) -> Result<DisposalResult, AdminAnswer> {
         let context = &call.context;
         let key = resolver
-            .queue_key(context, &call.path.tenant, &call.path.queue)
+            .message_queue_key(context, &call.path.tenant, &call.path.queue)
             .await?;
         disposer.dispose(context, &key, Verb::Move, &call.body).await
     }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 pub(crate) use admin_model::messages::PeekMessages;
 use admin_model::messages::{MessageList, MessagesQuery};
 use broker::{Broker, BrokerError, PEEK_BYTES_MAX, PeekedMessage};
-use queue_core::{MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
+use queue_core::{LossCause, MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
 use types::{QueueId, QueueKey, Sequence};
 
 use crate::messages::message::{Detail, MessageReader, origins_of};
-use crate::messages::search::{SEARCHED_MAX, Search, parse_state};
+use crate::messages::search::{SEARCHED_MAX, Search, parse_cause, parse_state};
 use crate::protocol::refusals::refused;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
@@ -43,7 +43,9 @@ impl Endpoint for PeekMessages {
             context.caller.require_bodies()?;
         }
 
-        let key = resolver.queue_key(context, &path.tenant, &path.queue).await?;
+        let key = resolver
+            .message_queue_key(context, &path.tenant, &path.queue)
+            .await?;
         let asked = PageQuery::new(resolver, context, &key, &query).await?;
         let list = asked
             .answer(reader, broker, recent, context, query.max_age)
@@ -71,6 +73,7 @@ struct PageQuery<'a> {
     key: &'a QueueKey,
     options: PeekOptions,
     origins: Origins,
+    cause: Option<LossCause>,
     search: Option<Search>,
     detail: Detail,
 }
@@ -85,6 +88,12 @@ impl<'a> PageQuery<'a> {
         key: &'a QueueKey,
         query: &MessagesQuery,
     ) -> Result<Self, AdminAnswer> {
+        // No list is ordered by cause, so a cause needs a search. An empty text matches all messages.
+        let cause = parse_cause(query.cause.as_deref())?;
+        let search =
+            Search::from_request(&context.caller, query.text.as_deref(), query.attribute.as_deref())?;
+        let search = search.or_else(|| cause.is_some().then(|| Search::new("", false)));
+
         Ok(Self {
             key,
             options: PeekOptions {
@@ -97,7 +106,8 @@ impl<'a> PageQuery<'a> {
                 max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
             },
             origins: origins_of(resolver, context, key, query.source.as_deref()).await?,
-            search: Search::from_request(&context.caller, query.text.as_deref(), query.attribute.as_deref())?,
+            cause,
+            search,
             detail: match (query.reveal, query.cut) {
                 (false, _) => Detail::Hidden,
                 (true, true) => Detail::Cut,
@@ -216,14 +226,18 @@ impl<'a> PageQuery<'a> {
         if options.page == Page::Newest {
             messages.reverse();
         }
+        let last_of_full_list = messages.get(SEARCHED_MAX - 1).cloned();
+        if self.cause.is_some() {
+            messages.retain(|message| message.drop_cause == self.cause);
+        }
+
         let (mut peeked, searched) = search.run(broker, queue, &messages, self.options.max).await?;
         peeked.sort_unstable_by_key(|one| one.message.sequence);
 
-        let has_more = searched < messages.len() || searched == SEARCHED_MAX;
-        let last = if has_more {
+        let last = if searched < messages.len() {
             messages[..searched].last()
         } else {
-            None
+            last_of_full_list.as_ref()
         };
         Ok(MessageList {
             searched: Some(searched),

@@ -36,7 +36,9 @@ impl Endpoint for ResendMessage {
         let path = call.path;
         let asked = call.body;
 
-        let key = resolver.queue_key(context, &path.tenant, &path.queue).await?;
+        let key = resolver
+            .message_queue_key(context, &path.tenant, &path.queue)
+            .await?;
         let (queue, original) =
             find_message(resolver, broker, context, &key, &path.sequence, asked.incarnation).await?;
         check(&original.message, &asked)?;

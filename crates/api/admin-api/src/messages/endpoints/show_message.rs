@@ -26,7 +26,9 @@ impl Endpoint for ShowMessage {
             context.caller.require_bodies()?;
         }
 
-        let key = resolver.queue_key(context, &path.tenant, &path.queue).await?;
+        let key = resolver
+            .message_queue_key(context, &path.tenant, &path.queue)
+            .await?;
         let (_, peeked) =
             find_message(resolver, broker, context, &key, &path.sequence, query.incarnation).await?;
 
