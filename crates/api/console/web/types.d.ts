@@ -59,6 +59,9 @@ declare global {
     claimFields(typed: Values): View;
   }
 
+  /** The facts about a queue that its messages need. Dropped messages have no `Api.QueueDetails`. */
+  type MessageQueue = Pick<Api.QueueDetails, "account" | "name" | "is_dead_letter_queue" | "visible" | "in_flight" | "delayed"> & Partial<Pick<Api.QueueDetails, "jobs">>;
+
   interface MessageData {
     list: Api.MessageList;
     /** The open message, not truncated. */

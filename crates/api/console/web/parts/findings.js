@@ -71,7 +71,7 @@ function linkLabel(code, { screen, query }) {
   if (screen == "activity") return w.tabs.activity;
   if (screen == "server") return w.openServer;
   if (query.message) return w.viewBlocker;
-  return screen == "queues" && !code.endsWith("dead_letters") ? w.openQueue : w.look;
+  return screen == "queues" && !code.endsWith("dead_letters") && code != "messages_dropped" ? w.openQueue : w.look;
 }
 
 /**

@@ -9,7 +9,10 @@ import { handle, lastOperation, withCounts } from "./queue-actions.js";
 import { isRevealed, revealToggle, viewer } from "./reveal.js";
 import { selection } from "./selection.js";
 import { table, unseen } from "./table.js";
-import { bytes, count, say, span, text, time, w } from "./words.js";
+import { bytes, count, say, span, text, time, w, word } from "./words.js";
+
+/** The name under which the message routes serve the dropped messages of an account. */
+export const DROPPED = "holdfast.dropped";
 
 /** Cached responses that are too costly to request at each refresh, with their key and time. @type {Record<string, [string, number, unknown]>} */
 const kept = {};
@@ -47,7 +50,7 @@ export function loadMessages(get, at, query, max_age) {
   const reveal = isRevealed();
   /** @type {() => Promise<Api.MessageList>} */
   const loadList = () => get(`${at}/messages`, { ...filter, after, newest, reveal, cut: true, max: 50, max_age });
-  const list = filter.text || filter.attribute ? loadCached("search", !max_age, loadList) : loadList();
+  const list = filter.text || filter.attribute || filter.cause ? loadCached("search", !max_age, loadList) : loadList();
 
   /**
    * Loads one message. Actions pair a message with the list's incarnation, so both must come from the same queue.
@@ -71,7 +74,7 @@ export function loadMessages(get, at, query, max_age) {
 
 const bodiesToggle = () => revealToggle(w.showBodies, w.hideBodies);
 
-/** Renders the message that `?message=` names by sequence number or ID, in any state. @type {(queue: Api.QueueDetails, data: MessageData) => View} */
+/** Renders the message that `?message=` names by sequence number or ID, in any state. @type {(queue: MessageQueue, data: MessageData) => View} */
 export function linkedMessage(queue, { list, linked }) {
   // Right after a click, the data still belongs to the previous URL.
   if (!page.query.message || new URL(page.shown).searchParams.get("message") != page.query.message) return "";
@@ -88,14 +91,17 @@ function preview(message) {
   return body == null ? w.hidden : html`<span class="mono">${text(body.slice(0, 200))}</span>`;
 }
 
-/** @type {(queue: Api.QueueDetails, incarnation: number, rows: Api.Message[]) => View} */
+/** @type {(queue: MessageQueue, incarnation: number, rows: Api.Message[]) => View} */
 function listedActions(queue, incarnation, rows) {
   const sequences = rows.map(({ sequence }) => sequence);
   const filter = { incarnation, sequences: sequences.join(), until: Math.max(...sequences) };
   return bulkButtons((verb) => (verb == "download" ? download(queue, filter, rows.length) : handleListed(verb, queue, incarnation, rows)));
 }
 
-/** @type {(queue: Api.QueueDetails, data: MessageData, query: Values) => View} */
+/** @type {<Row>(isShown: boolean, show: (row: Row) => View) => [View, (row: Row) => View, string][]} */
+const causeColumn = (isShown, show) => (isShown ? [[w.dropCause, show, "wrap"]] : []);
+
+/** @type {(queue: MessageQueue, data: MessageData, query: Values) => View} */
 function messageTable(queue, { list, whole }, { open, after, newest }) {
   const total = currentTally()?.matches;
   const hasMore = total == null ? list.next != null || !!(after || newest) : total > list.messages.length;
@@ -119,6 +125,7 @@ function messageTable(queue, { list, whole }, { open, after, newest }) {
     picks.column,
     [w.age, (message) => span(message.age_seconds), "short"],
     [w.message, opener],
+    ...causeColumn(list.messages.some(({ cause }) => cause), (/** @type {Api.Message} */ { cause }) => word(w.dropCauses, cause)),
     [w.receives, (message) => count(message.receive_count), "n w3"],
     [w.size, (message) => bytes(message.body_bytes), "n w3"],
     [w.body, preview, "cut soft"],
@@ -126,20 +133,21 @@ function messageTable(queue, { list, whole }, { open, after, newest }) {
 }
 
 /**
- * Renders the messages section. `progress` shows the last bulk action.
- * @type {(queue: Api.QueueDetails, data: MessageData, query: Values, progress: View) => View}
+ * Renders the messages section. `progress` shows the last bulk action, and `causeTabs` replaces the choice of a state.
+ * @type {(queue: MessageQueue, data: MessageData, query: Values, progress: View, causeTabs?: View) => View}
  */
-export function messages(queue, data, query, progress) {
+export function messages(queue, data, query, progress, causeTabs) {
   const { list } = data;
-  const { state, source, attribute } = filterOf(query);
-  const searched = list.searched == null ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list);
+  const { state, source, attribute, cause } = filterOf(query);
+  const searched = list.searched == null || !(query.text || attribute) ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list);
   const nothing = list.next != null ? w.noMatchOnPage : searched ? w.noMatch : w.noMessages;
   const elsewhere = state == "visible" && queue.jobs && queue.delayed ? w.jobsAreDelayed : "";
   const turn = () => set({ newest: query.newest ? "" : true, after: "" });
 
   /** @type {Choice[]} */
   const states = [["visible", w.visible, queue.visible], ["in_flight", w.inFlight, queue.in_flight], ["delayed", w.delayed, queue.delayed]];
-  const tools = html`${tabs(w.state, "state", states, state)}${chip("source", source)}${chip("attribute", attribute && say("{attribute}", { attribute }))}
+  const tools = html`${causeTabs ?? [tabs(w.state, "state", states, state), chip("cause", cause && word(w.dropCauses, cause))]}
+    ${chip("source", source)}${chip("attribute", attribute && say("{attribute}", { attribute }))}
     ${search(w.searchMessages, w.searchHint)}${bodiesToggle()}`;
   return section(w.messages, html`<p class="row note pager">${w.lookingChangesNothing}${page.session?.reads_bodies ? groupingToggle() : ""}</p>
     ${progress}${matchSummary(queue)}${list.messages.length ? messageTable(queue, data, query) : empty(nothing, elsewhere)}
@@ -156,6 +164,12 @@ function origin({ source, topics = [], sent_directly }) {
   return parts.map((part, i) => html`${i ? ", " : ""}${part}`);
 }
 
+/** Counts the messages of one source by cause, with links that select them. @type {(source: Api.SourceList["sources"][0]) => View} */
+function causeLinks({ source, causes = {} }) {
+  return Object.entries(causes).map(([cause, n], i) =>
+    html`${i ? ", " : ""}<a href=${link("queues", page.params, { source, cause })}>${word(w.dropCauses, cause)} (${count(n)})</a>`);
+}
+
 /**
  * Lists the queues that the dead letters of one source can return to: the source queue, or the queues of subscribers.
  * @type {(source: Api.SourceList["sources"][0]) => { source: string, messages: number }[]}
@@ -165,13 +179,14 @@ function returnQueues({ source, exists, messages, subscribers = [] }) {
   return subscribers.filter((one) => one.exists).map((one) => ({ source: one.queue, messages: one.messages }));
 }
 
-/** @type {(queue: Api.QueueDetails, list: Api.SourceList) => View} */
+/** @type {(queue: MessageQueue, list: Api.SourceList) => View} */
 export const moveAllBack = (queue, { returnable, sources, incarnation, until }) => returnable ? action(w.moveBack, () => handle("move", queue, returnable, { incarnation, until },
   withCounts(sources.flatMap(returnQueues)))) : "";
 
-/** @type {(queue: Api.QueueDetails, list: Api.SourceList) => View} */
+/** @type {(queue: MessageQueue, list: Api.SourceList) => View} */
 export const sourceTable = (queue, { sources, incarnation, until }) => html`<section>${table(w.cameFrom, sources, [
   [w.cameFrom, origin, "wrap"],
+  ...causeColumn(sources.some(({ causes }) => causes), causeLinks),
   [w.messages, ({ messages }) => count(messages), "n"],
   [w.firstSent, ({ first }) => time(first), "w3"],
   [w.lastSent, ({ last }) => time(last), "w3"],

@@ -174,7 +174,7 @@ export const withCounts = (sources) => sources.map(({ source, messages }) => `${
 /**
  * Moves or deletes the `n` messages that were shown: `selection` is fixed before the dialog opens.
  * `sources` names the queues that the messages go back to, if every message has a source.
- * @type {(verb: "move" | "delete", queue: Api.QueueDetails, n: number, selection: Api.MessageSelection, sources?: string) => void}
+ * @type {(verb: "move" | "delete", queue: MessageQueue, n: number, selection: Api.MessageSelection, sources?: string) => void}
  */
 export const handle = (verb, queue, n, selection, sources) => ask({
   title: say(verb == "delete" ? w.deleteFrom : sources ? w.moveBackTo : w.moveFrom, { n, name: queue.name, sources }),

@@ -4,6 +4,7 @@ import { keyTable, newKey, showToCopy } from "../parts/access-keys.js";
 import { action, chip, empty, flagged, menu } from "../parts/controls.js";
 import { accountField, ask, check, field, select, tell } from "../parts/dialog.js";
 import { FIRST_ACCOUNT } from "../parts/first-steps.js";
+import { DROPPED } from "../parts/messages.js";
 import { table, unseen } from "../parts/table.js";
 import { bytes, count, exactBytes, rate, say, text, time, w } from "../parts/words.js";
 
@@ -102,7 +103,8 @@ export const accounts = {
       return html`<section class="rule" aria-label=${name}>
         <div class="row bar"><h2><a href=${link("", [], { tenant: name })}>${name}</a></h2><span class="faint">${account.name ? account.account : w.unmanaged}</span>
           ${account.suspended ? flagged("warning", w.suspended) : ""}
-          <div class="row end">${account.name && may("admin") ? tools(/** @type {Api.Account} */ (account), identity) : ""}</div></div>
+          <div class="row end"><a class="act" href=${link("queues", [name, DROPPED])}>${w.droppedMessages}</a>
+            ${account.name && may("admin") ? tools(/** @type {Api.Account} */ (account), identity) : ""}</div></div>
         ${usage(account)}${keys.length ? keyTable(keys) : account.name && html`<p class="note">${w.noKeys}</p>`}${account.name && identity?.roles(account.account)}</section>`;
     })}
     ${tenants.length + unmanaged.length ? "" : empty(w.noAccounts, w.fromShell, FIRST_ACCOUNT)}

@@ -181,3 +181,30 @@ visit("a link opens an in-flight message, which is made visible", async (page) =
   await open(page, "held.fifo?message=99");
   await page.sees("This message is no longer in the queue.");
 }, { failing: /404/, permissions: ["clipboard-read", "clipboard-write"] });
+
+visit("an account's dropped messages are found, downloaded and returned by source and cause", async (page) => {
+  const { id, sqs, sns, arn } = api.account("111111111111");
+  const TopicArn = arn("events", "sns");
+  await sns("CreateTopic", { Name: "events" });
+  await sqs("CreateQueue", { QueueName: "audit" });
+  await page.open(`/accounts?tenant=${id}`);
+  await page.role("link", "Dropped messages").click();
+  await page.sees("No dropped messages");
+
+  for (const name of ["mail", "billing"]) await sns("Subscribe", { TopicArn, Protocol: "sqs", Endpoint: arn(name) });
+  for (const Message of ["one", "two"]) await sns("Publish", { TopicArn, Message });
+  await sqs("CreateQueue", { QueueName: "mail" });
+  await page.open(`/queues/${id}/holdfast.dropped`);
+  await page.role("link", "Queue missing (2)", page.rows("Source").filter({ hasText: "mail" })).click();
+  const matches = page.role("group", "All matches");
+  await page.sees("2 match", matches);
+  await assertGoodScreen(page);
+
+  await page.push("Download", matches);
+  await page.sees("Downloaded 2 messages.", page);
+  await page.push("Move…", matches);
+  await page.sees("Move 2 messages back to mail", page.dialog);
+  await page.submit("Move 2 messages");
+  const held = async (queue) => (await api.call("GET", `/queues/${id}/${queue}/messages/count`)).matches;
+  await eventually(() => Promise.all(["mail", "holdfast.dropped"].map(held)), [2, 2]);
+}, { failing: /404/ });

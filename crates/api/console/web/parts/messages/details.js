@@ -4,15 +4,15 @@ import { link, page, path, post } from "../../page.js";
 import { action, button, copy, facts } from "../controls.js";
 import { area, ask, attributeFields, check, edited, field, tell } from "../dialog.js";
 import { handle, messageAttributes, withCounts } from "../queue-actions.js";
-import { body, count, say, text, time, w } from "../words.js";
+import { body, count, say, text, time, w, word } from "../words.js";
 
 /** The chosen view of bodies: "", "envelope" or "decoded". The choice carries over to the next message, which is usually similar. */
 let form = "";
 
-/** @type {(queue: Api.QueueDetails, message: Api.Message) => string} */
+/** @type {(queue: MessageQueue, message: Api.Message) => string} */
 const addressOf = (queue, message) => path`/queues/${queue.account}/${queue.name}/messages/${`${message.sequence}`}`;
 
-/** @type {(verb: "move" | "delete", queue: Api.QueueDetails, incarnation: number, chosen: Api.Message[]) => void} */
+/** @type {(verb: "move" | "delete", queue: MessageQueue, incarnation: number, chosen: Api.Message[]) => void} */
 export function handleListed(verb, queue, incarnation, chosen) {
   const homes = chosen.map((message) => message.dead_letter_source ?? message.resend_to);
   const sources = [...new Set(homes)];
@@ -22,7 +22,7 @@ export function handleListed(verb, queue, incarnation, chosen) {
   handle(verb, queue, chosen.length, { incarnation, sequences }, sources.every(Boolean) ? `${names}` : "");
 }
 
-/** @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message) => void} */
+/** @type {(queue: MessageQueue, incarnation: number, message: Api.Message) => void} */
 function resend(queue, incarnation, message) {
   const given = Object.entries(message.attributes ?? {}).map(([name, { type, value, base64 }]) => ({ name, type, value: base64 ?? value }));
   const published = form == "envelope" ? undefined : message.published;
@@ -60,7 +60,7 @@ function resend(queue, incarnation, message) {
   ask({ title: w.editAndResend, body: fields, submit: w.send, run });
 }
 
-/** @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message) => void} */
+/** @type {(queue: MessageQueue, incarnation: number, message: Api.Message) => void} */
 function release(queue, incarnation, message) {
   ask({
     title: w.makeVisible,
@@ -100,6 +100,7 @@ function properties(message) {
     [w.receives, count(message.receive_count)],
     [w.group, message.message_group_id && text(message.message_group_id)],
     [w.cameFrom, message.dead_letter_source],
+    [w.dropCause, message.cause && word(w.dropCauses, message.cause)],
     [w.publishedTo, topic && html`<a href=${link("topics", [], { text: topic })}>${topic}</a>`],
     [w.cameFrom, message.replayed ? w.archive.replayed : null],
     [w.messageSubject, published?.subject && text(published.subject)],
@@ -109,7 +110,7 @@ function properties(message) {
 
 /**
  * Renders a message. `isWhole` is false while the body may be truncated.
- * @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message, isWhole: boolean) => View}
+ * @type {(queue: MessageQueue, incarnation: number, message: Api.Message, isWhole: boolean) => View}
  */
 export function messageDetails(queue, incarnation, message, isWhole) {
   const shown = shownBody(message);

@@ -17,7 +17,7 @@ function save(name, parts) {
 
 /**
  * Downloads the matching messages. A dialog shows the progress, and closing it cancels the download.
- * @type {(queue: Api.QueueDetails, filter: Query, total: number) => Promise<void>}
+ * @type {(queue: MessageQueue, filter: Query, total: number) => Promise<void>}
  */
 export async function download(queue, filter, total) {
   const title = say(w.downloadFrom, { n: total, name: queue.name });

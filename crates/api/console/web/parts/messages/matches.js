@@ -8,7 +8,7 @@ import { viewer } from "../reveal.js";
 import { table } from "../table.js";
 import { count, reason, say, text, w } from "../words.js";
 
-/** @typedef {{ state: string, source?: string, text?: string, attribute?: string }} Filter */
+/** @typedef {{ state: string, source?: string, text?: string, attribute?: string, cause?: string }} Filter */
 /** @typedef {Omit<Api.MessageCount, "values"> & { values: Map<string, number> }} Tally */
 /** @typedef {{ key: string, expires: number, soFar: number, tally?: Tally, failure?: string }} Counting */
 
@@ -27,14 +27,14 @@ let grouping = { viewer: "", by: "" };
 const groupedBy = () => (grouping.viewer == viewer() ? grouping.by : "");
 
 /** @type {(query: Values) => Filter} */
-export function filterOf({ text, attribute, source, state }) {
-  return { state: state || (text || attribute ? "any" : "visible"), source, text, attribute };
+export function filterOf({ text, attribute, cause, source, state }) {
+  return { state: state || (text || attribute ? "any" : "visible"), source, text, attribute, cause };
 }
 
 /** Returns a key for the count that the screen needs, or "" if no count is needed. */
 function countKey() {
   const filter = filterOf(page.query);
-  const isNeeded = filter.text || filter.attribute || filter.source || groupedBy();
+  const isNeeded = filter.text || filter.attribute || filter.cause || filter.source || groupedBy();
   return isNeeded ? JSON.stringify([viewer(), filter, groupedBy()]) : "";
 }
 
@@ -105,7 +105,7 @@ async function sourcesOf(at, selection) {
   return withCounts(counted.filter(({ messages }) => messages));
 }
 
-/** Renders the buttons that act on all matches. The count fixes `until`, so later arrivals are not affected. @type {(queue: Api.QueueDetails) => View} */
+/** Renders the buttons that act on all matches. The count fixes `until`, so later arrivals are not affected. @type {(queue: MessageQueue) => View} */
 export function matchActions(queue) {
   const filter = filterOf(page.query);
 
@@ -168,7 +168,7 @@ function valueTable({ values, matches, missing }, by) {
   ])}</div>`;
 }
 
-/** Renders the match count with its actions, and the counts by attribute. @type {(queue: Api.QueueDetails) => View} */
+/** Renders the match count with its actions, and the counts by attribute. @type {(queue: MessageQueue) => View} */
 export function matchSummary(queue) {
   if (counting?.key != countKey()) return "";
   const { tally, soFar, failure } = counting;
