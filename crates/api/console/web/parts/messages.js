@@ -98,8 +98,8 @@ function listedActions(queue, incarnation, rows) {
   return bulkButtons((verb) => (verb == "download" ? download(queue, filter, rows.length) : handleListed(verb, queue, incarnation, rows)));
 }
 
-/** @type {<Row>(isShown: boolean, show: (row: Row) => View) => [View, (row: Row) => View, string][]} */
-const causeColumn = (isShown, show) => (isShown ? [[w.dropCause, show, "wrap"]] : []);
+/** @type {<Row>(isShown: boolean, kind: string, show: (row: Row) => View) => [View, (row: Row) => View, string][]} */
+const causeColumn = (isShown, kind, show) => (isShown ? [[w.dropCause, show, kind]] : []);
 
 /** @type {(queue: MessageQueue, data: MessageData, query: Values) => View} */
 function messageTable(queue, { list, whole }, { open, after, newest }) {
@@ -125,7 +125,7 @@ function messageTable(queue, { list, whole }, { open, after, newest }) {
     picks.column,
     [w.age, (message) => span(message.age_seconds), "short"],
     [w.message, opener],
-    ...causeColumn(list.messages.some(({ cause }) => cause), (/** @type {Api.Message} */ { cause }) => word(w.dropCauses, cause)),
+    ...causeColumn(list.messages.some(({ cause }) => cause), "w3", (/** @type {Api.Message} */ { cause }) => word(w.dropCauses, cause)),
     [w.receives, (message) => count(message.receive_count), "n w3"],
     [w.size, (message) => bytes(message.body_bytes), "n w3"],
     [w.body, preview, "cut soft"],
@@ -186,7 +186,7 @@ export const moveAllBack = (queue, { returnable, sources, incarnation, until }) 
 /** @type {(queue: MessageQueue, list: Api.SourceList) => View} */
 export const sourceTable = (queue, { sources, incarnation, until }) => html`<section>${table(w.cameFrom, sources, [
   [w.cameFrom, origin, "wrap"],
-  ...causeColumn(sources.some(({ causes }) => causes), causeLinks),
+  ...causeColumn(sources.some(({ causes }) => causes), "wrap", causeLinks),
   [w.messages, ({ messages }) => count(messages), "n"],
   [w.firstSent, ({ first }) => time(first), "w3"],
   [w.lastSent, ({ last }) => time(last), "w3"],
