@@ -168,6 +168,16 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         Verb::Delete { choice } => (choice, Disposal::Delete),
     };
 
+    // An unset shell variable must not select every message of an ordinary queue.
+    if choice.from.as_deref() == Some("") && choice.until.is_none() && !choice.search.is_set() {
+        return Err(Failure::new(
+            Kind::Usage,
+            "an empty --from needs --until or a search",
+            "alone, it would select all messages without a source queue",
+            "name a source queue, or add --until",
+        ));
+    }
+
     dispose_and_report(choice, disposal, account, access)
 }
 
