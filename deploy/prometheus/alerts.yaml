@@ -80,15 +80,18 @@ groups:
           description: "One message holds up its group in the FIFO queue {{ $labels.queue }} (account {{ $labels.tenant }}). `holdfast status` names the group."
           runbook: docs/operations/runbooks.md#group-blocked
 
-      - alert: HoldfastMessagesExpired
-        expr: max by (job, tenant, queue) (increase(holdfast_queue_expired_total[15m])) > 0
+      - alert: HoldfastMessagesDropped
+        # The findings of a webhook or a missing queue have no series by queue.
+        expr: |
+          max by (job, tenant, queue) (holdfast_queue_findings{code="messages_dropped", level="warning"}) > 0
+          or on (job) max by (job) (holdfast_findings{code="messages_dropped", level="warning"}) > 0
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "Messages of {{ $labels.queue }} have expired"
-          description: "About {{ $value | humanize }} messages of queue {{ $labels.queue }} (account {{ $labels.tenant }}) reached the queue's retention in 15 minutes without being deleted by a consumer."
-          runbook: docs/operations/runbooks.md#messages-expiring
+          summary: "Messages of {{ or $labels.queue $labels.job }} were dropped"
+          description: "They expired, or could not be delivered. `holdfast status` names their source and the cause, and shows the command that returns those that are kept."
+          runbook: docs/operations/runbooks.md#messages-dropped
 
       - alert: HoldfastDeadLetters
         expr: max by (job, tenant, queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
@@ -99,16 +102,6 @@ groups:
           summary: "Messages of {{ $labels.queue }} go to its dead-letter queue"
           description: "About {{ $value | humanize }} messages of queue {{ $labels.queue }} (account {{ $labels.tenant }}) were received too often without being deleted in the last 15 minutes."
           runbook: docs/operations/runbooks.md#dead-letters
-
-      - alert: HoldfastDeliveriesDropped
-        expr: sum by (job, tenant, topic) (increase(holdfast_topic_deliveries_total{result="dropped"}[15m])) > 0
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "A subscriber of {{ $labels.topic }} is missing messages"
-          description: "About {{ $value | humanize }} deliveries of topic {{ $labels.topic }} (account {{ $labels.tenant }}) were dropped in the last 15 minutes because a subscribed queue was missing or could not take them."
-          runbook: docs/operations/runbooks.md#deliveries-dropped
 
       - alert: HoldfastWebhooksFailing
         expr: >

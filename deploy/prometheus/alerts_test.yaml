@@ -57,7 +57,8 @@ tests:
       - {series: 'holdfast_queue_dead_lettered_total{job="holdfast", instance="a", tenant="000000000000", queue="mails"}', values: '0x30 1+1x30'}
       - {series: 'holdfast_queue_jobs{job="holdfast", instance="a", tenant="000000000000", queue="exports", state="quarantined"}', values: '0x30 1+1x30'}
       - {series: 'holdfast_queue_jobs{job="holdfast", instance="a", tenant="000000000000", queue="replayed", state="quarantined"}', values: '90-1x60'}
-      - {series: 'holdfast_queue_expired_total{job="holdfast", instance="a", tenant="000000000000", queue="logs"}', values: '0x30 1+1x30'}
+      - {series: 'holdfast_queue_findings{job="holdfast", instance="a", tenant="000000000000", queue="logs", code="messages_dropped", level="warning"}', values: '_x30 1x30'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="messages_dropped", level="warning", alert="HoldfastMessagesDropped"}', values: '_x30 1x30'}
     alert_rule_test:
       - eval_time: 15m
         alertname: HoldfastAgeRising
@@ -75,7 +76,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastAgeRising", queue="orders"}', value: 1}
           - {labels: '{alertname="HoldfastDeadLetters", queue="mails"}', value: 1}
-          - {labels: '{alertname="HoldfastMessagesExpired", queue="logs"}', value: 1}
+          - {labels: '{alertname="HoldfastMessagesDropped", queue="logs"}', value: 1}
           - {labels: '{alertname="HoldfastQuarantineGrows", queue="exports"}', value: 1}
 
   - name: the age rises in a batch that drains, and in a queue without consumers
@@ -128,16 +129,16 @@ tests:
           - {labels: '{alertname="HoldfastJobsDropped", job="holdfast", reason="content_lost"}', value: 1}
           - {labels: '{alertname="HoldfastScheduleRefused", job="holdfast"}', value: 1}
 
-  - name: one topic drops messages, and another only filters them
+  - name: one server keeps the messages of a failed webhook, and another those of a removed one
     interval: 1m
     input_series:
-      - {series: 'holdfast_topic_deliveries_total{job="holdfast", instance="a", tenant="1", topic="orders", result="dropped"}', values: '0+1x10'}
-      - {series: 'holdfast_topic_deliveries_total{job="holdfast", instance="a", tenant="1", topic="clicks", result="filtered"}', values: '0+9x10'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="messages_dropped", level="warning", alert="HoldfastMessagesDropped"}', values: '1x20'}
+      - {series: 'holdfast_findings{job="other", instance="b", code="messages_dropped", level="held", alert="HoldfastMessagesDropped"}', values: '1x20'}
     promql_expr_test:
-      - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
-        eval_time: 10m
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="HoldfastDeliveriesDropped", topic="orders"}', value: 1}
+          - {labels: '{alertname="HoldfastMessagesDropped", job="holdfast"}', value: 1}
 
   - name: webhook requests are blocked and messages dropped, while others are only retried
     interval: 1m

@@ -23,7 +23,7 @@ number. Of accounts, 200 of those that ask most have series of requests of their
 /// Returns the reference page, in Markdown.
 pub fn render_reference() -> String {
     let metrics = METRICS.iter().copied().chain(queues::declared());
-    let metrics = metrics.chain([&losses::DECLARED]);
+    let metrics = metrics.chain([&losses::DECLARED, &losses::KEPT]);
     let rows = metrics.chain(&topics::DECLARED).map(|metric| {
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         format!(

@@ -1,4 +1,4 @@
-//! Totals of data losses by partition and cause, for `/metrics`.
+//! Totals of data losses and numbers of dropped messages by partition and cause, for `/metrics`.
 
 use std::time::Duration;
 
@@ -29,11 +29,15 @@ pub(crate) async fn loss_samples(broker: &Broker) -> Vec<LossSample> {
 
     let mut samples = Vec::new();
     for (id, losses) in join_all(reads).await.into_iter().flatten().flatten() {
-        samples.extend(LossCause::ALL.iter().map(|cause| LossSample {
-            partition: id.0,
-            cause: cause.name(),
-            total: losses.total(*cause),
-        }));
+        for &cause in LossCause::ALL {
+            let kept = losses.kept().filter(|(_, of_kept, _)| *of_kept == cause);
+            samples.push(LossSample {
+                partition: id.0,
+                cause: cause.name(),
+                total: losses.total(cause),
+                kept: kept.map(|(_, _, count)| count).sum(),
+            });
+        }
     }
     samples
 }

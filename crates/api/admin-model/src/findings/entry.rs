@@ -32,9 +32,7 @@ pub struct FindingEntry {
 pub(super) enum Age {
     /// The problem has lasted for this time. This is the default.
     Ongoing,
-    /// The problem last occurred this long ago.
-    SinceLatest,
-    /// The sentence already states the age.
+    /// The sentence states the age, if it is known.
     InSentence,
 }
 
@@ -71,7 +69,6 @@ impl Finding {
         let age = duration(self.age_seconds);
         self.age_text = match entry.age {
             Age::Ongoing => Some(format!("for {age}")),
-            Age::SinceLatest => Some(format!("most recently {age} ago")),
             Age::InSentence => None,
         };
 
@@ -84,6 +81,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::findings::list::FindingLevel;
 
     fn described(code: &str, numbers: Value) -> Finding {
         let mut finding = Finding {
@@ -129,12 +127,35 @@ mod tests {
     }
 
     #[test]
+    fn only_kept_messages_with_a_source_are_offered_a_return() {
+        let remedy = |level, queue: Option<&str>, kept| {
+            let mut finding = described("messages_dropped", json!({ "loss": "expired", "kept": kept }));
+            finding.level = level;
+            finding.subject.tenant = Some("shop".to_owned());
+            finding.subject.queue = queue.map(str::to_owned);
+            finding.build_remedy().unwrap()
+        };
+
+        assert_eq!(
+            remedy(FindingLevel::Warning, Some("orders"), true),
+            "holdfast messages move holdfast.dropped --from orders --cause expired --wait --tenant shop"
+        );
+        assert_eq!(
+            remedy(FindingLevel::Held, None, true),
+            "holdfast peek holdfast.dropped --cause expired --tenant shop"
+        );
+        assert_eq!(
+            remedy(FindingLevel::Warning, Some("orders"), false),
+            "holdfast queue show orders --tenant shop"
+        );
+    }
+
+    #[test]
     fn the_age_is_stated_once() {
         for (code, expected) in [
             ("unread", Some("for 3 min")),
             ("on_fire", Some("for 3 min")),
-            ("deliveries_dropped", Some("most recently 3 min ago")),
-            ("messages_expired", None),
+            ("messages_dropped", None),
         ] {
             assert_eq!(described(code, json!({})).age_text.as_deref(), expected, "{code}");
         }

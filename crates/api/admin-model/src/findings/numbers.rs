@@ -78,9 +78,12 @@ pub struct Numbers {
     /// The id of the backup from which the whole deployment was restored
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
-    /// The cause for which messages were or will be lost, as in docs/reference/loss-rules.md
+    /// The cause for which messages were or will be dropped or lost, as in docs/reference/loss-rules.md
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,
+    /// Whether the dropped messages are kept in the queue `holdfast.dropped`; otherwise they are lost
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept: Option<bool>,
     /// The names of up to 10 schedules that were deleted with the queue; `count` includes the others. A name repeats if
     /// its schedule was deleted more than once
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

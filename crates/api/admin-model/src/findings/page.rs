@@ -145,7 +145,11 @@ mod tests {
                 json!({ "code": "group_blocked", "sequence": 7, "remedy": "a command" }),
                 "queues/shop/mail?message=7",
             ),
-            (json!({ "code": "messages_expired" }), "activity?"),
+            (json!({ "code": "messages_dropped" }), "activity?"),
+            (
+                json!({ "code": "messages_dropped", "kept": true }),
+                "queues/shop/holdfast.dropped?",
+            ),
             (
                 json!({ "code": "messages_removed", "remedy": "a command" }),
                 "activity?",

@@ -41,6 +41,22 @@ pub(super) fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
     value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
 }
 
+/// Describes the reason that messages were or will be dropped.
+pub(super) fn drop_reason(numbers: &Numbers) -> Option<&str> {
+    Some(match numbers.loss.as_deref()? {
+        "expired" => "expired in the queue",
+        "delivery_denied" => "denied by its policy",
+        "delivery_no_queue" => "the queue does not exist",
+        "delivery_invalid" => "the queue does not accept this kind of message",
+        "webhook_failed" => "the webhook failed every retry",
+        "unsubscribed" => "the webhook subscription was removed",
+        "inbox_unread" => "left unread by ended jobs",
+        "dropped_expired" => "not returned in time",
+        "dropped_evicted" => "evicted for lack of space",
+        other => other,
+    })
+}
+
 /// Describes lost messages, jobs, runs or writes. Each cause of loss is a variant.
 pub(super) fn loss(finding: &Finding) -> Option<Sentence> {
     let cause = finding.numbers.loss.as_deref()?;
@@ -52,7 +68,6 @@ fn loss_text(cause: &str, numbers: &Numbers, age: &str) -> Option<String> {
     let writes = |event| Some(format!("{event} {age} ago; acknowledged writes may be missing"));
 
     let (noun, outcome) = match cause {
-        "expired" => ("message", "expired"),
         "content_lost" => ("message", "lost to damaged storage"),
         "purged" => ("message", "purged"),
         "queue_deleted" => ("message", "deleted with the queue"),

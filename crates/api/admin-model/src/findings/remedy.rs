@@ -1,6 +1,7 @@
 //! Builds the commands that findings suggest.
 //!
-//! Operators paste these commands in a hurry, so no command deletes or moves messages, or contains a placeholder.
+//! Operators paste these commands in a hurry, so no command deletes messages, moves them without asking, or contains a
+//! placeholder.
 
 use super::list::Finding;
 

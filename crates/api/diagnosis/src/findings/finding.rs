@@ -40,8 +40,8 @@ pub struct FindingSubject {
 #[derive(Debug, Default)]
 pub struct OnsetTimes(BTreeMap<Identity, WallTime>);
 
-/// The key that identifies a finding: code, subject, limit, and the name of the resource, issuer, peer, operation or
-/// credential.
+/// The key that identifies a finding: code, subject, limit, and the name of the resource, issuer, peer, operation,
+/// cause of loss or credential.
 type Identity = (FindingCode, FindingSubject, Option<FindingLimit>, Option<String>);
 
 impl Finding {
@@ -110,8 +110,9 @@ impl Finding {
             ..model::Finding::default()
         };
 
-        // A deleted queue has no remedy, except for `messages_removed`, whose remedy shows the audit log.
-        if !self.is_subject_gone || self.code == FindingCode::MessagesRemoved {
+        // A deleted queue has no remedy, unless the remedy shows the audit log or returns kept messages.
+        let outlasts_queue = self.code == FindingCode::MessagesRemoved || self.numbers.kept == Some(true);
+        if !self.is_subject_gone || outlasts_queue {
             document.remedy = document.build_remedy();
         }
 
@@ -192,6 +193,7 @@ impl OnsetTimes {
                 &numbers.issuer,
                 &numbers.peer,
                 &numbers.operation,
+                &numbers.loss,
             ]
             .into_iter()
             .find_map(Clone::clone);
@@ -213,7 +215,7 @@ pub fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> 
     findings.sort_by_key(|finding| finding.rank());
 
     // Each resource, issuer, cause of loss, and kind of stall or of stopped replay keeps its own line,
-    // so that a frequent kind cannot hide a rare kind.
+    // so that a frequent kind cannot hide a rare kind. So do kept and lost messages.
     let kind = |finding: &Finding| {
         let is_stalled = finding.code == FindingCode::Stalled;
         (
@@ -227,6 +229,7 @@ pub fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> 
             finding.numbers.resource.clone(),
             finding.numbers.issuer.clone(),
             finding.numbers.loss.clone(),
+            finding.numbers.kept.map(|is_kept| (is_kept, finding.level)),
             finding.numbers.paused_since.is_some(),
         )
     };

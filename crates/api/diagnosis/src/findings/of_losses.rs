@@ -1,5 +1,7 @@
-//! Findings about messages and jobs that a partition lost in the last day: one finding for each cause and each account,
-//! queue or topic.
+//! Findings about the dropped messages that a partition keeps, and about the messages and jobs that it lost in the last
+//! day: one finding for each cause and each account, queue or topic.
+
+use std::collections::BTreeMap;
 
 use admin_model::findings::FindingCode;
 use queue_core::{LossCause, LossSite, RecentLoss, WEBHOOK_QUEUE_PREFIX};
@@ -7,6 +9,40 @@ use types::QueueKey;
 
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 use crate::samples::Sample;
+
+/// Returns the findings about dropped messages that are kept. The findings have no start time of their own.
+pub(super) fn of_kept(sample: &Sample) -> Vec<Finding> {
+    // The webhooks of one topic have the same subject.
+    let mut counts = BTreeMap::<(FindingSubject, LossCause), u64>::new();
+    for (site, cause, count) in sample.losses.kept() {
+        *counts.entry((subject(site, sample), cause)).or_default() += count;
+    }
+
+    let mut findings = Vec::new();
+    for ((subject, cause), count) in counts {
+        // The messages of a removed webhook or an ended job have nowhere to return to.
+        let has_source = subject.queue.is_some() || subject.topic.is_some();
+        let level = if has_source && cause != LossCause::InboxUnread {
+            FindingLevel::Warning
+        } else {
+            FindingLevel::Held
+        };
+
+        let numbers = Numbers {
+            loss: Some(cause.name().to_owned()),
+            count: Some(count),
+            kept: Some(true),
+            ..Numbers::default()
+        };
+        findings.push(Finding::new(
+            (FindingCode::MessagesDropped, level),
+            subject,
+            sample.wall,
+            numbers,
+        ));
+    }
+    findings
+}
 
 pub(super) fn of_losses(sample: &Sample) -> impl Iterator<Item = Finding> {
     sample
@@ -16,7 +52,15 @@ pub(super) fn of_losses(sample: &Sample) -> impl Iterator<Item = Finding> {
 }
 
 fn finding(loss: RecentLoss<'_>, sample: &Sample) -> Option<Finding> {
-    let (code, level) = kind(loss.cause)?;
+    let (code, mut level) = kind(loss.cause)?;
+    let subject = subject(loss.site, sample);
+
+    // The kept messages of a removed webhook raise no alert, and neither does their end.
+    let is_of_removed_webhook =
+        loss.site.queue.is_some() && subject.queue.is_none() && subject.topic.is_none();
+    if is_of_removed_webhook && matches!(loss.cause, LossCause::DroppedExpired | LossCause::DroppedEvicted) {
+        level = FindingLevel::Held;
+    }
 
     let schedules = if loss.cause == LossCause::ScheduleDeleted {
         sample.losses.deleted_schedules(loss.site, sample.at)
@@ -26,13 +70,14 @@ fn finding(loss: RecentLoss<'_>, sample: &Sample) -> Option<Finding> {
     let numbers = Numbers {
         loss: Some(loss.cause.name().to_owned()),
         count: (code != FindingCode::WritesLost).then_some(loss.count),
+        kept: (code == FindingCode::MessagesDropped).then_some(false),
         schedules: schedules.into_iter().map(ToString::to_string).collect(),
         ..Numbers::default()
     };
 
     Some(Finding::new(
         (code, level),
-        subject(loss.site, sample),
+        subject,
         sample.to_wall_time(loss.last),
         numbers,
     ))
@@ -43,11 +88,13 @@ fn finding(loss: RecentLoss<'_>, sample: &Sample) -> Option<Finding> {
 const fn kind(cause: LossCause) -> Option<(FindingCode, FindingLevel)> {
     use FindingLevel::{Held, Warning};
     Some(match cause {
-        LossCause::Expired => (FindingCode::MessagesExpired, Warning),
-        LossCause::DeliveryNoQueue
+        LossCause::Expired
+        | LossCause::DeliveryNoQueue
         | LossCause::DeliveryDenied
         | LossCause::DeliveryInvalid
-        | LossCause::WebhookFailed => (FindingCode::DeliveriesDropped, Warning),
+        | LossCause::WebhookFailed
+        | LossCause::DroppedExpired
+        | LossCause::DroppedEvicted => (FindingCode::MessagesDropped, Warning),
         LossCause::ContentLost => (FindingCode::ContentsLost, Warning),
         LossCause::Purged
         | LossCause::QueueDeleted

@@ -9,7 +9,7 @@ use types::{QueueKey, TenantId, WallTime};
 
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, Numbers, OnsetTimes, lines};
 use super::of_jobs::{describe_block, describe_stall, of_jobs, of_long_cancel, of_quarantine};
-use super::of_losses::of_losses;
+use super::of_losses::{of_kept, of_losses};
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
 /// Divisor `N`: an account is reported as near a quota when at most `1/N` of the quota is left.
@@ -60,6 +60,7 @@ impl QueueFindings {
         }
         findings.extend(of_subscriptions);
         findings.extend(sample.troubled().filter_map(|queue| expiring(queue, sample.wall)));
+        findings.extend(of_kept(sample));
         seen.date(&mut findings);
 
         findings.extend(sample.troubled().filter_map(|queue| outlook(queue, sample)));

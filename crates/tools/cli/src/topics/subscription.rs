@@ -257,7 +257,7 @@ fn set(
 }
 
 /// Fails if a subscription's dead-letter queue is also its target queue. SNS accepts that setting, but messages that
-/// the queue rejects are then still lost.
+/// the queue rejects are then still dropped.
 fn check_dlq(what: &str, endpoint: &str, attributes: &[(String, String)]) -> Result<(), Failure> {
     let policy = attributes.iter().rfind(|(name, _)| name == "RedrivePolicy");
     let target = policy.and_then(|(_, policy)| dead_letter_target(policy));
@@ -266,7 +266,7 @@ fn check_dlq(what: &str, endpoint: &str, attributes: &[(String, String)]) -> Res
     }
 
     let cause = format!(
-        "{} is the subscription's own queue, so messages that it rejects would still be lost",
+        "{} is the subscription's own queue, so messages that it rejects would still be dropped",
         name_in(endpoint)
     );
     Err(Failure::new(

@@ -73,7 +73,7 @@ Examples:
         /// The topic.
         name: String,
     },
-    /// Deletes a topic with its subscriptions. Subscribed queues keep their messages; webhooks lose theirs.
+    /// Deletes a topic with its subscriptions. Subscribed queues keep their messages; those of webhooks are dropped.
     ///
     /// A topic cannot be deleted while it has an archive.
     Delete {

@@ -7,7 +7,6 @@ const { shell } = require("../shell.cjs");
 const FINDING = { level: "warning", subject: {}, age_seconds: 180, total: 1, runbook: "any-finding" };
 /** These codes have only variants, one for each cause of loss. */
 const VARIANTS = {
-  messages_expired: "expired",
   contents_lost: "content_lost",
   messages_removed: "purged",
   runs_skipped: "tick_missed",

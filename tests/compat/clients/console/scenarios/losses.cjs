@@ -33,9 +33,7 @@ visit("dead letters are listed before they expire, and afterwards", async (page)
   await page.sees(/30 dead letters; the first expires in \d+\smin/);
   await api.advance(11 * MINUTE);
   await openHome(page);
-  await api.advance(3 * MINUTE);
-  await page.refresh();
-  await page.sees(/30 messages expired \d\smin ago/);
+  await page.sees("30 messages dropped: expired in the queue; kept, and can be returned");
 });
 
 visit("dropped deliveries name the queue and the cause", async (page) => {
@@ -52,8 +50,8 @@ visit("dropped deliveries name the queue and the cause", async (page) => {
     await sns("Publish", { TopicArn, Message: "m" });
   }
   await openHome(page);
-  await page.sees("20 deliveries to analytics dropped: denied by its policy");
-  await page.sees("20 deliveries to gone dropped: the queue does not exist");
+  await page.sees(/analytics\s*20 messages dropped: denied by its policy/);
+  await page.sees(/gone\s*20 messages dropped: the queue does not exist/);
 });
 
 visit("a blocked group leads to the message that blocks it", async (page) => {

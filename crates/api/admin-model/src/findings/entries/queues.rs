@@ -2,11 +2,14 @@
 
 use crate::english::{duration, grouped};
 use crate::findings::entry::Age;
-use crate::findings::list::Finding;
+use crate::findings::list::{Finding, FindingLevel};
 use crate::findings::numbers::Numbers;
 use crate::findings::page::ConsolePage;
-use crate::findings::phrases::{Sentence, amount, clause, loss, variant};
-use crate::findings::remedy::{command, list_jobs, on_queue, plain};
+use crate::findings::phrases::{Sentence, amount, clause, drop_reason, loss, variant};
+use crate::findings::remedy::{command, list_jobs, on_queue, on_topic, option, plain};
+
+/// The reserved name of an account's queue of dropped messages.
+const DROPPED_QUEUE: &str = "holdfast.dropped";
 
 declare_findings! {
     /// Messages have been visible for 5 minutes, while none was received or in flight, no long poll waited,
@@ -67,12 +70,16 @@ declare_findings! {
         remedy: |finding| on_queue("queue show", finding),
     }
 
-    /// Messages expired in the last day.
-    MessagesExpired: "messages_expired", rank 660, runbook "messages-expiring" {
-        sentence: |_, finding| loss(finding)?,
-        remedy: |finding| on_queue("queue show", finding),
+    /// The server gave up on messages, because they expired or could not be delivered. With `kept`, they
+    /// can be [returned](../guides/dead-letters.md#recover-dropped-messages), and the finding lasts until they
+    /// are returned or deleted. Otherwise they were lost in the last day. `held` for a removed webhook or an
+    /// ended job.
+    MessagesDropped: "messages_dropped", rank 660, runbook "messages-dropped" {
+        sentence: |_, finding| dropped(finding)?,
+        remedy: return_dropped,
+        page: page_of_dropped,
         age: Age::InSentence,
-        alert: "HoldfastMessagesExpired",
+        alert: "HoldfastMessagesDropped",
     }
 
     /// A FIFO message group has waited 3 minutes behind a message that keeps failing, waits for a retry or is
@@ -145,6 +152,54 @@ fn expiry(numbers: &Numbers) -> String {
         "; the first expires in ",
         numbers.first_expires_in_seconds.map(duration),
     )
+}
+
+fn dropped(finding: &Finding) -> Option<Sentence> {
+    let Finding { subject, numbers, .. } = finding;
+    let reason = drop_reason(numbers)?;
+
+    // A subject with a topic is shown by the topic's name.
+    let subscriber = subject.topic.as_ref().and(subject.queue.as_ref());
+    let messages = amount(numbers.count, "message")? + &clause(" for ", subscriber);
+
+    Some(if numbers.kept != Some(true) {
+        let age = duration(finding.age_seconds);
+        variant(
+            "lost",
+            format!("{messages} dropped: {reason}; lost for good {age} ago"),
+        )
+    } else if finding.level == FindingLevel::Held {
+        let advice = "kept with nowhere to return to, so a move needs --to QUEUE";
+        variant("no_source", format!("{messages} dropped: {reason}; {advice}"))
+    } else {
+        format!("{messages} dropped: {reason}; kept, and can be returned").into()
+    })
+}
+
+/// Returns the command that returns kept messages to their source, or that lists them if they have none.
+fn return_dropped(finding: &Finding) -> Option<String> {
+    let Finding { subject, numbers, .. } = finding;
+    if numbers.kept != Some(true) {
+        return on_topic("sub list", finding).or_else(|| on_queue("queue show", finding));
+    }
+
+    // The name of a webhook's queue is secret, so only the cause selects a webhook's messages.
+    let from = subject.queue.as_deref().map(|queue| option("from", queue));
+    let search = from.unwrap_or_default() + &option("cause", numbers.loss.as_deref()?);
+
+    let verb = if finding.level == FindingLevel::Held {
+        format!("peek {DROPPED_QUEUE}{search}")
+    } else {
+        format!("messages move {DROPPED_QUEUE}{search} --wait")
+    };
+    Some(command(&verb, &[], Some(subject.account_name()?)))
+}
+
+fn page_of_dropped(finding: &Finding) -> ConsolePage {
+    match (finding.numbers.kept, finding.subject.account_name()) {
+        (Some(true), Some(account)) => ConsolePage::new("queues", &[account, DROPPED_QUEUE]),
+        _ => ConsolePage::from_subject(finding),
+    }
 }
 
 fn blocked_group(finding: &Finding) -> Option<Sentence> {

@@ -1,11 +1,10 @@
 //! Findings about topics, their subscriptions and their archives.
 
 use crate::english::{counted, duration, grouped};
-use crate::findings::entry::Age;
 use crate::findings::list::Finding;
 use crate::findings::numbers::{Numbers, WebhookCause};
 use crate::findings::page::ConsolePage;
-use crate::findings::phrases::{Sentence, clause, variant};
+use crate::findings::phrases::{Sentence, clause, drop_reason, variant};
 use crate::findings::remedy::{command, on_queue, on_topic, option, plain};
 
 declare_findings! {
@@ -20,21 +19,6 @@ declare_findings! {
     SubscriptionBlocked: "subscription_blocked", rank 460, runbook "deliveries-dropped" {
         sentence: |_, finding| blocked_subscription(finding)?,
         remedy: |finding| on_topic("sub list", finding),
-        check: "topics",
-    }
-
-    /// A topic dropped deliveries in the last day.
-    DeliveriesDropped: "deliveries_dropped", rank 670, runbook "deliveries-dropped" {
-        sentence: |numbers, finding| format!(
-            "{} {}{} dropped: {}",
-            grouped(numbers.count?),
-            if numbers.count == Some(1) { "delivery" } else { "deliveries" },
-            clause(" to ", finding.subject.queue.as_ref()),
-            obstacle(numbers)?
-        ),
-        remedy: |finding| on_topic("sub list", finding),
-        age: Age::SinceLatest,
-        alert: "HoldfastDeliveriesDropped",
         check: "topics",
     }
 
@@ -87,17 +71,7 @@ declare_findings! {
 
 fn blocked_subscription(finding: &Finding) -> Option<String> {
     let to = clause(" to ", finding.subject.queue.as_ref());
-    Some(format!("cannot deliver{to}: {}", obstacle(&finding.numbers)?))
-}
-
-fn obstacle(numbers: &Numbers) -> Option<&str> {
-    Some(match numbers.loss.as_deref()? {
-        "delivery_denied" => "denied by its policy",
-        "delivery_no_queue" => "the queue does not exist",
-        "delivery_invalid" => "the queue does not accept this kind of message",
-        "webhook_failed" => "the webhook failed every retry",
-        other => other,
-    })
+    Some(format!("cannot deliver{to}: {}", drop_reason(&finding.numbers)?))
 }
 
 fn stopped_replay(Finding { subject, numbers, .. }: &Finding) -> Option<Sentence> {

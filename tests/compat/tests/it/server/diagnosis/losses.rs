@@ -10,10 +10,13 @@ use harness::cluster::Trio;
 use harness::{Connection, Launch, Redis, Relay, Server, Shell, eventually};
 use serde_json::{Value, json};
 
-use crate::fixtures::diagnosis::{SENTENCES, check_printed, check_shown, counted, find, findings};
+use crate::fixtures::diagnosis::{
+    SENTENCES, check_printed, check_shown, counted, find, findings, kept, run_remedies,
+};
 use crate::fixtures::jobs;
 
 const MINUTE: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_hours(24);
 
 /// Runs commands whose arguments have no spaces.
 fn run(server: &Server, lines: &[&str]) -> Result<()> {
@@ -64,7 +67,7 @@ fn a_test_causes_every_loss_that_the_server_counts() -> Result<()> {
 }
 
 #[test]
-fn dead_letters_are_listed_until_they_expire_and_then_for_a_day() -> Result<()> {
+fn expired_dead_letters_are_listed_while_they_are_kept_and_then_for_a_day() -> Result<()> {
     let mut server = Server::dev()?;
     run(
         &server,
@@ -86,16 +89,101 @@ fn dead_letters_are_listed_until_they_expire_and_then_for_a_day() -> Result<()> 
     }
     check_printed(&server, "3 dead letters")?;
     server.advance(30 * MINUTE)?;
-    ensure!(check_shown(&server, "expired", 3)?["subject"]["queue"] == "dead");
+    let dropped = check_shown(&server, "expired", 3)?;
+    ensure!(dropped["subject"]["queue"] == "orders", "{dropped}");
+    ensure!(dropped["kept"] == true, "{dropped}");
 
     run(&server, &["queue delete orders --yes", "queue delete dead --yes"])?;
     server.kill()?;
     server.restart()?;
-    server.advance(23 * 60 * MINUTE)?;
-    ensure!(check_shown(&server, "expired", 3)?["age_seconds"].as_u64() >= Some(23 * 3_600));
-    server.advance(60 * MINUTE)?;
+    server.advance(6 * DAY)?;
+    ensure!(check_shown(&server, "expired", 3)?["kept"] == true);
+
+    server.advance(DAY)?;
+    let lost = check_shown(&server, "dropped_expired", 3)?;
+    ensure!(lost["kept"] == false, "{lost}");
+    ensure!(lost["remedy"].is_null(), "{lost}");
     ensure!(find(&server, "loss", "expired").is_err());
+
+    server.advance(23 * 60 * MINUTE)?;
+    ensure!(check_shown(&server, "dropped_expired", 3)?["age_seconds"].as_u64() >= Some(23 * 3_600));
+    server.advance(60 * MINUTE)?;
+    ensure!(find(&server, "code", "messages_dropped").is_err());
     check_total(&server, "expired", 3)
+}
+
+/// Lets three messages of the queue `orders` reach the default retention period, and returns their finding.
+fn expire_orders(server: &Server) -> Result<Value> {
+    run(server, &["queue create orders"])?;
+    send(server, "orders", 3)?;
+    server.advance(4 * DAY + MINUTE)?;
+    check_shown(server, "expired", 3)
+}
+
+fn wait_until_none_is_kept(server: &Server) -> Result<()> {
+    eventually(|| {
+        ensure!(kept(server, "expired")? == 0);
+        ensure!(find(server, "code", "messages_dropped").is_err());
+        Ok(())
+    })
+}
+
+#[test]
+fn the_remedy_returns_dropped_messages_and_ends_their_finding() -> Result<()> {
+    let server = Server::dev()?;
+    let finding = expire_orders(&server)?;
+    assert_eq!(finding["code"], "messages_dropped");
+    assert_eq!(finding["level"], "warning");
+    assert_eq!(kept(&server, "expired")?, 3);
+
+    run_remedies(&server)?;
+
+    assert_eq!(server.sqs().counters("orders")?, [3, 0, 0]);
+    wait_until_none_is_kept(&server)
+}
+
+#[test]
+fn deleting_dropped_messages_ends_their_finding() -> Result<()> {
+    let server = Server::dev()?;
+    expire_orders(&server)?;
+
+    run(
+        &server,
+        &["messages delete holdfast.dropped --cause expired --wait --yes"],
+    )?;
+
+    wait_until_none_is_kept(&server)
+}
+
+#[test]
+fn a_server_that_keeps_nothing_reports_a_loss_and_offers_no_return() -> Result<()> {
+    let server = Server::start(Launch::dev().variable("HOLDFAST_KEEP_DROPPED", "0s"))?;
+
+    let finding = expire_orders(&server)?;
+
+    assert_eq!(finding["kept"], false);
+    assert_eq!(
+        finding["remedy"],
+        "holdfast queue show orders --tenant 000000000000"
+    );
+    check_printed(&server, "lost for good")
+}
+
+#[test]
+fn dropped_messages_that_make_way_for_a_send_are_reported_as_lost() -> Result<()> {
+    let server = Server::dev()?;
+    let account = json!({ "account": "000000000000", "name": "dev", "quotas": { "bytes": 150_000 } });
+    server.admin().post("/tenants", account)?;
+    run(&server, &["queue create orders"])?;
+    let large = json!({ "QueueUrl": "orders", "MessageBody": "x".repeat(100_000) });
+    server.sqs().call("SendMessage", large.clone())?;
+    server.advance(4 * DAY + MINUTE)?;
+    check_shown(&server, "expired", 1)?;
+
+    server.sqs().call("SendMessage", large)?;
+
+    assert_eq!(check_shown(&server, "dropped_evicted", 1)?["kept"], false);
+    Ok(())
 }
 
 fn check_total(server: &Server, cause: &str, count: u64) -> Result<()> {
@@ -216,7 +304,7 @@ fn deliberate_losses_are_held_and_a_reset_forgets_them() -> Result<()> {
 }
 
 #[test]
-fn dropped_deliveries_name_their_topic_queue_and_cause() -> Result<()> {
+fn dropped_deliveries_name_their_queue_and_cause() -> Result<()> {
     let server = Server::dev()?;
     let policy = json!({ "Statement": [{ "Effect": "Deny", "Principal": "*", "Action": "sqs:SendMessage", "Resource": "*" }] });
     let attributes = (0..11)
@@ -244,16 +332,18 @@ fn dropped_deliveries_name_their_topic_queue_and_cause() -> Result<()> {
         (check_shown(&server, "delivery_denied", 2)?, "analytics"),
         (check_shown(&server, "delivery_invalid", 1)?, "raw"),
     ] {
-        ensure!(
-            finding["subject"]["queue"] == queue && finding["subject"]["topic"] == "events",
-            "{finding}"
-        );
+        assert_eq!(finding["subject"]["queue"], queue);
+
+        let cause = finding["loss"].as_str().unwrap_or_default();
+        let search = format!("--from {queue} --cause {cause}");
+        let remedy = format!("holdfast messages move holdfast.dropped {search} --wait --tenant 000000000000");
+        assert_eq!(finding["remedy"], remedy);
     }
     Ok(())
 }
 
 #[test]
-fn the_losses_of_a_webhook_name_its_topic_and_never_its_queue() -> Result<()> {
+fn the_dropped_messages_of_a_webhook_never_name_its_queue() -> Result<()> {
     // A relay without a target closes every connection.
     let server = Server::dev()?;
     let endpoint = Relay::start(&[])?;
@@ -271,14 +361,21 @@ fn the_losses_of_a_webhook_name_its_topic_and_never_its_queue() -> Result<()> {
         )?;
     }
     run(&server, &[&format!("sub delete patient {url} --yes")])?;
-    for (finding, topic) in [
-        (check_shown(&server, "webhook_failed", 1)?, "once"),
-        (check_shown(&server, "unsubscribed", 1)?, "patient"),
-    ] {
-        assert_eq!(
-            finding["subject"],
-            json!({ "account": "000000000000", "topic": topic })
-        );
+
+    let failed = check_shown(&server, "webhook_failed", 1)?;
+    assert_eq!(
+        failed["subject"],
+        json!({ "account": "000000000000", "topic": "once" })
+    );
+    assert_eq!(failed["level"], "warning");
+
+    let removed = check_shown(&server, "unsubscribed", 1)?;
+    assert_eq!(removed["subject"], json!({ "account": "000000000000" }));
+    assert_eq!(removed["level"], "held");
+    check_printed(&server, "--to QUEUE")?;
+
+    for finding in [failed, removed] {
+        ensure!(!finding.to_string().contains("sns-hook-"), "{finding}");
     }
     check_total(&server, "queue_deleted", 0)
 }

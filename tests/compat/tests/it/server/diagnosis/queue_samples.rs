@@ -182,7 +182,7 @@ fn a_queue_that_has_lost_messages_needs_attention_and_a_scheduled_job_is_not_old
     let lossy = queue(&server, "lossy")?;
     let later = queue(&server, "later")?;
     ensure!(
-        lossy["outlook"]["state"] == "attention" && lossy["findings"][0]["code"] == "messages_expired",
+        lossy["outlook"]["state"] == "attention" && lossy["findings"][0]["code"] == "messages_dropped",
         "{lossy}"
     );
     ensure!(

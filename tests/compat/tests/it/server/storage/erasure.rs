@@ -62,7 +62,7 @@ fn a_node_erases_what_was_deleted_before_its_restart() -> Result<()> {
     server.restart()?;
     wait_until_stored(&server, false)?;
 
-    // Expired messages go too.
+    // Expired messages go too, because a short retention period keeps no dropped messages.
     server.sqs().call(
         "SetQueueAttributes",
         json!({ "QueueUrl": "secrets", "Attributes": { "MessageRetentionPeriod": "3600" } }),
