@@ -1,5 +1,6 @@
 //! The promise of delivery, against seeded faults: every acknowledged publish is, for each matching subscription,
-//! delivered, dead-lettered or counted as lost, once nothing waits any more.
+//! delivered, waiting, dead-lettered or recoverable. Only a deleted queue or a lack of space loses a message, and the
+//! server counts both. The check waits until nothing waits any more, and returns all dropped messages.
 //!
 //! Each seed plays two rounds on one node, three nodes or two instances over Redis. The first round also kills nodes. The
 //! second does not, so the counts of `sub stats`, which start again with each leader, must add up exactly. A seed fixes
@@ -11,18 +12,24 @@ use std::collections::BTreeSet;
 use std::env;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use harness::cluster::{Trio, patiently};
-use harness::{Launch, Random, Redis, Server, eventually, in_parallel, list};
+use harness::{Launch, Random, Redis, Server, Shell, eventually, in_parallel, list};
 use serde_json::{Value, json};
 
 use self::receivers::{Policy, Webhook};
 use super::receiver::{advance_until, limit_account, subscriptions};
+use crate::fixtures::diagnosis::{counted, kept};
 
 const STEPS: usize = 24;
 const GROUP_QUEUE: &str = "events--even";
-/// The causes of loss that the faults of the model can have.
-const CAUSES: [&str; 4] = ["webhook_failed", "expired", "queue_deleted", "delivery_no_queue"];
+/// The causes for which the faults of the model can drop a message.
+const DROP_CAUSES: [&str; 3] = ["webhook_failed", "expired", "delivery_no_queue"];
+/// Maximum number of returns in a round. An overloaded machine can make a returned message fail again.
+const RETURNS_MAX: usize = 5;
+/// A byte quota that every dropped message exceeds, and one that the model never reaches.
+const FEW_BYTES: u64 = 1;
+const MANY_BYTES: u64 = 1 << 30;
 
 struct World {
     random: Random,
@@ -38,9 +45,14 @@ struct World {
 }
 
 /// The server's counts at the end of a round.
+#[derive(Default)]
 struct Counts {
     listed: Value,
-    lost: u64,
+    dropped: u64,
+    /// The messages that were deleted with their queue.
+    deleted: u64,
+    /// The dropped messages that were evicted for lack of space.
+    evicted: u64,
 }
 
 impl World {
@@ -122,6 +134,11 @@ impl World {
                 self.webhooks[webhook].has_deleted_queue = true;
                 delete_queue(self.node(), &self.webhooks[webhook].queue);
             }
+            17 => {
+                self.set_quotas(&json!({ "bytes": FEW_BYTES }))?;
+                self.publish()?;
+                self.set_quotas(&json!({ "bytes": MANY_BYTES }))?;
+            }
             18 | 19 if may_kill => self.kill_a_node()?,
             _ => {}
         }
@@ -179,6 +196,11 @@ impl World {
         })?;
 
         self.webhooks.iter().for_each(Webhook::accept_everything);
+        self.empty_queues()
+    }
+
+    /// Waits until the webhooks have taken their messages, and consumes the other queues.
+    fn empty_queues(&mut self) -> Result<()> {
         advance_until(self.node(), 30, || {
             for webhook in &self.webhooks {
                 ensure!(
@@ -200,9 +222,32 @@ impl World {
         Ok(())
     }
 
+    /// Returns every dropped message to its subscriber, and waits until the subscribers have taken them.
+    fn return_dropped(&mut self) -> Result<()> {
+        for _ in 0..RETURNS_MAX {
+            let mut has_returned = false;
+            for cause in DROP_CAUSES {
+                eventually(|| {
+                    if kept(self.node(), cause)? > 0 {
+                        has_returned = true;
+                        let line = format!("messages move holdfast.dropped --cause {cause} --wait --yes");
+                        Shell::operator(self.node()).done(&line)?;
+                    }
+                    Ok(())
+                })?;
+            }
+
+            if !has_returned {
+                return Ok(());
+            }
+            self.empty_queues()?;
+        }
+        bail!("messages are still dropped after {RETURNS_MAX} returns")
+    }
+
     /// Returns the number of acknowledged messages that reached neither a subscriber nor its dead-letter queue. Fails if
     /// a subscriber that no fault can excuse lacks one.
-    fn missing(&self) -> Result<u64> {
+    fn missing(&self, has_evicted: bool) -> Result<u64> {
         let even = self.acknowledged.iter().filter(|number| number.is_multiple_of(2));
         let mut missing = even.filter(|number| !self.consumed.contains(number)).count();
         ensure!(
@@ -216,7 +261,7 @@ impl World {
 
         for webhook in &self.webhooks {
             let lacking = webhook.lacking(&self.acknowledged);
-            let may_lose = webhook.has_deleted_queue || webhook.policy == Policy::OneRetry;
+            let may_lose = webhook.has_deleted_queue || (has_evicted && webhook.policy == Policy::OneRetry);
             ensure!(lacking.is_empty() || may_lose, "{webhook} lacks {lacking:?}");
             missing += lacking.len();
         }
@@ -224,23 +269,24 @@ impl World {
     }
 
     fn counts(&self) -> Result<Counts> {
-        let metrics = self.node().get("/metrics")?.text();
-        let losses = metrics.lines().filter(|line| {
-            let cause = line.strip_prefix("holdfast_losses_total{cause=\"");
-            cause.is_some_and(|cause| CAUSES.iter().any(|known| cause.starts_with(known)))
-        });
-        let lost = losses
-            .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
-            .sum();
+        let mut dropped = 0;
+        for cause in DROP_CAUSES {
+            dropped += counted(self.node(), cause)?;
+        }
 
         let listed = subscriptions(self.node())?;
         ensure!(listed["totals"].is_object(), "the leader has not responded");
 
-        Ok(Counts { listed, lost })
+        Ok(Counts {
+            listed,
+            dropped,
+            deleted: counted(self.node(), "queue_deleted")?,
+            evicted: counted(self.node(), "dropped_evicted")?,
+        })
     }
 
-    /// Plays a round, and checks that every message that is missing was counted as lost.
-    fn play(&mut self, may_kill: bool, lost_before: u64) -> Result<Counts> {
+    /// Plays a round, until no message waits any more.
+    fn play(&mut self, may_kill: bool) -> Result<()> {
         self.acknowledged.clear();
         self.has_deleted_group_queue = false;
         for webhook in &mut self.webhooks {
@@ -250,12 +296,17 @@ impl World {
         for _ in 0..STEPS {
             self.step(may_kill)?;
         }
-        self.settle()?;
+        self.settle()
+    }
 
-        let missing = self.missing()?;
+    /// Returns the dropped messages, and checks that every message that is still missing was counted as lost.
+    fn recover(&mut self, before: &Counts) -> Result<Counts> {
+        self.return_dropped()?;
+
         eventually(|| {
             let counts = self.counts()?;
-            let lost = counts.lost - lost_before;
+            let missing = self.missing(counts.evicted > before.evicted)?;
+            let lost = (counts.deleted + counts.evicted).saturating_sub(before.deleted + before.evicted);
             ensure!(
                 lost >= missing,
                 "{missing} messages are missing, and {lost} were counted as lost"
@@ -320,7 +371,7 @@ fn check_counts(before: &Counts, after: &Counts, acknowledged: usize) -> Result<
     }
 
     // The messages that a group's queue held when it was deleted count as lost, but had been delivered to the group.
-    let lost = (after.lost - before.lost) as i64;
+    let lost = (after.dropped + after.deleted) as i64 - (before.dropped + before.deleted) as i64;
     ensure!(dropped <= lost, "{dropped} dropped, but {lost} lost");
     ensure!(lost - dropped <= published, "{dropped} dropped, but {lost} lost");
     Ok(())
@@ -329,18 +380,30 @@ fn check_counts(before: &Counts, after: &Counts, acknowledged: usize) -> Result<
 fn play(seed: u64) -> Result<()> {
     let mut world = World::new(seed)?;
 
-    let first = world.play(true, 0).context("the round with kills")?;
-    let second = world.play(false, first.lost).context("the round without kills")?;
+    world.play(true).context("the round with kills")?;
+    let first = world
+        .recover(&Counts::default())
+        .context("the recovery after kills")?;
+    world.play(false).context("the round without kills")?;
 
-    // An overloaded machine can cause an election, which starts the counts again.
-    if first.listed["totals"]["since"] == second.listed["totals"]["since"] {
-        eventually(|| check_counts(&first, &world.counts()?, world.acknowledged.len()))?;
-    }
-    Ok(())
+    // The counts are compared before the recovery, because a returned message is counted as dropped and as delivered.
+    eventually(|| {
+        let second = world.counts()?;
+        // An overloaded machine can cause an election, which starts the counts again.
+        if first.listed["totals"]["since"] == second.listed["totals"]["since"] {
+            check_counts(&first, &second, world.acknowledged.len())?;
+        }
+        Ok(())
+    })?;
+
+    world
+        .recover(&first)
+        .context("the recovery without kills")
+        .map(drop)
 }
 
 #[test]
-fn every_acknowledged_publish_is_delivered_dead_lettered_or_counted_as_lost() -> Result<()> {
+fn every_acknowledged_publish_is_delivered_dead_lettered_or_recoverable() -> Result<()> {
     let number = |name: &str| env::var(name).ok().map(|text| text.parse::<u64>()).transpose();
     let count = number("HOLDFAST_SEEDS")?.unwrap_or(3);
     let only = number("HOLDFAST_SEED")?;
