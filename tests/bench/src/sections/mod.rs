@@ -6,6 +6,7 @@ mod cluster;
 mod console;
 mod depth;
 mod disk;
+mod dropped;
 mod durability;
 mod emulator;
 mod encryption;
@@ -48,7 +49,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 80] = [
+pub(crate) const SECTIONS: [(&str, Section); 82] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -81,6 +82,8 @@ pub(crate) const SECTIONS: [(&str, Section); 80] = [
     ("incremental backups", backup_s3::incremental),
     ("restores", restores::run),
     ("disk", disk::run),
+    ("dropped, recovery", dropped::recovery),
+    ("dropped, sends", dropped::sends),
     ("snapshots", snapshots::run),
     ("jobs, rate", jobs::rate),
     ("jobs, lists", jobs::lists),
