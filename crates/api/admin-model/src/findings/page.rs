@@ -147,8 +147,8 @@ mod tests {
             ),
             (json!({ "code": "messages_dropped" }), "activity?"),
             (
-                json!({ "code": "messages_dropped", "kept": true }),
-                "queues/shop/holdfast.dropped?",
+                json!({ "code": "messages_dropped", "kept": true, "loss": "expired" }),
+                "queues/shop/holdfast.dropped?cause=expired&source=mail",
             ),
             (
                 json!({ "code": "messages_removed", "remedy": "a command" }),

@@ -197,7 +197,9 @@ fn return_dropped(finding: &Finding) -> Option<String> {
 
 fn page_of_dropped(finding: &Finding) -> ConsolePage {
     match (finding.numbers.kept, finding.subject.account_name()) {
-        (Some(true), Some(account)) => ConsolePage::new("queues", &[account, DROPPED_QUEUE]),
+        (Some(true), Some(account)) => ConsolePage::new("queues", &[account, DROPPED_QUEUE])
+            .with("source", finding.subject.queue.as_deref())
+            .with("cause", finding.numbers.loss.as_deref()),
         _ => ConsolePage::from_subject(finding),
     }
 }
