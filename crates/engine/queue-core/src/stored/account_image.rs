@@ -24,7 +24,7 @@ use crate::base::vectors::{RestoreError, read_vec, write_all};
 use crate::jobs::schedule_table::ScheduleTable;
 use crate::messages::group::Group;
 use crate::messages::header::{Header, NO_GROUP};
-use crate::messages::history::{self, Histories};
+use crate::messages::history::{self, Histories, NO_HISTORY};
 use crate::queues::limiter::Limiters;
 use crate::queues::queue::Record;
 use crate::queues::retention_pause::EndedPauses;
@@ -90,10 +90,26 @@ pub(crate) struct Reach {
 }
 
 impl PartitionSnapshot {
-    /// Returns the accounts that have a queue or a topic, whether they are served or not.
+    /// Returns the accounts that have a queue, a topic or dropped messages, whether they are served or not.
     pub fn accounts(&self) -> BTreeSet<TenantId> {
-        let of_queues = self.queues.iter().map(|(record, ..)| record.settings.key.tenant);
-        of_queues.chain(self.topics.accounts()).collect()
+        let mut accounts: BTreeSet<TenantId> = self.topics.accounts().collect();
+        let mut dropped = BTreeMap::new();
+        for (record, ..) in &self.queues {
+            let key = &record.settings.key;
+            if key.name.is_dropped() {
+                dropped.insert(record.id, key.tenant);
+            } else {
+                accounts.insert(key.tenant);
+            }
+        }
+
+        // A queue of dropped messages stays when it is empty, and only the slots show whether it is.
+        dropped.retain(|_, account| !accounts.contains(account));
+        if !dropped.is_empty() {
+            let headers = self.headers.iter();
+            accounts.extend(headers.filter_map(|header| dropped.get(&header.queue).copied()));
+        }
+        accounts
     }
 
     /// Lists the distinct contents of an account's messages and job outputs, as `(a slot that refers to the content,
@@ -383,6 +399,15 @@ impl AccountImage {
         queues
             .chain(names)
             .chain(self.topics.by_key.keys().map(|key| key.tenant))
+    }
+
+    /// Returns whether a queue or a message of the image has fields that exist only from feature level 27 on.
+    pub(crate) fn needs_safe_defaults(&self) -> bool {
+        let is_new = |queue: &Queue| queue.is_dropped() || queue.record.worker_state.is_some();
+        let has_cause = |(_, header): &(Slot, Header)| {
+            header.history != NO_HISTORY && self.histories.get(header.history).drop_cause.is_some()
+        };
+        self.queues.values().any(is_new) || self.headers.iter().any(has_cause)
     }
 
     /// Returns the index in `headers` of the message or output that had this slot in the source.

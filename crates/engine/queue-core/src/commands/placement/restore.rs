@@ -136,7 +136,10 @@ fn require_served(partition: &Partition, account: TenantId) -> Result<(), QueueE
 
 pub(super) fn require_vacant(partition: &Partition, account: TenantId) -> Result<(), QueueError> {
     require_served(partition, account)?;
-    if partition.has_account(account) {
+
+    // Dropped messages do not count, because the restore keeps them.
+    let (_, own) = partition.queues_and_topics(account);
+    if own > 0 {
         Err(QueueError::TenantHasQueues)
     } else {
         Ok(())

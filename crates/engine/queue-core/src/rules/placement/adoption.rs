@@ -100,10 +100,11 @@ impl Partition {
             .map_or(0, BTreeMap::len);
         let image = state.and_then(|state| AccountImage::read(state, contents, self.in_flight_max()).ok());
         let image = image.filter(|image| image.accounts().all(|owner| owner == account));
-        // An image is rejected if it has retention pauses, archives or workflow fields that not every node of the
-        // feature level could read, so that all nodes get the same result.
+        // An image is rejected if it has retention pauses, archives, dropped messages or workflow fields that not every
+        // node of the feature level could read, so that all nodes get the same result.
         let image = image.filter(|image| self.level >= legacy::LEVEL_23 || image.pauses.is_empty());
         let image = image.filter(|image| self.level >= legacy::LEVEL_26 || image.topics.archives.is_empty());
+        let image = image.filter(|image| self.level >= SAFE_DEFAULTS_LEVEL || !image.needs_safe_defaults());
 
         let is_too_new = |extras: &job_core::Extras| {
             (self.level < legacy::LEVEL_23 && extras.needs_workflows_2())
@@ -172,6 +173,9 @@ impl Partition {
         let shift = self.align_with_source(&image);
         let staged = self.release_staging(staged_for);
 
+        let dropped = image.queues.values().filter(|queue| queue.is_dropped());
+        let superseded: Vec<_> = dropped.filter_map(|queue| self.queue_id(queue.key())).collect();
+
         let ids = self.adopt_queues(&mut image, shift);
         let groups = self.adopt_headers(&image, &mut slots, shift);
         let orphans = self.adopt_jobs(&mut image, &slots, shift);
@@ -211,6 +215,33 @@ impl Partition {
         self.adopt_tasks(&mut image, &live, shift);
         self.adopt_tables(image, shift);
         self.free_staged(staged);
+
+        for id in superseded {
+            self.join_dropped(id);
+        }
+    }
+
+    /// Moves the dropped messages that an account had before its restore to the restored queue of dropped messages, and
+    /// removes the queue `superseded`, which held them.
+    fn join_dropped(&mut self, superseded: QueueId) {
+        let key = self.queues[&superseded].key().clone();
+        let restored = self.queue_id(&key).expect("the queue was adopted");
+
+        loop {
+            let queue = self
+                .queues
+                .get_mut(&superseded)
+                .expect("the queue was found above");
+            let Some((_, slot)) = queue.oldest(&self.slab) else {
+                break;
+            };
+            let cause = self.slab.history(slot).drop_cause;
+            self.transfer(slot, restored, |_, history| history.drop_cause = cause);
+        }
+
+        // The removal also frees the name, which both queues have.
+        self.remove_queue(superseded);
+        self.catalog.insert(key, restored);
     }
 
     /// Adds the queues without their messages, and returns their ids.
@@ -244,8 +275,6 @@ impl Partition {
         queue.deduplication = shift.ids(&queue.deduplication);
 
         if queue.is_dropped() {
-            // An account that arrives has no data here, but may have left this queue behind empty.
-            self.delete_dropped(Some(queue.key().tenant));
             queue.set_retention(self.dropped_seconds());
         }
 

@@ -173,6 +173,7 @@ fn empty_partitions(
         };
         // Partitions exist from level 15 on.
         partition.raise_level(old.level.max(legacy::LEVEL_15), last);
+        partition.operations.dropped_seconds = old.operations.dropped_seconds;
         partition
     };
 
