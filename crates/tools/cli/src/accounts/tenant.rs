@@ -93,7 +93,7 @@ Examples:
         /// The account.
         tenant: String,
     },
-    /// Deletes an account that has no queues or topics, with its keys and roles.
+    /// Deletes an account that has no queues or topics, with its keys, roles and dropped messages.
     Delete {
         /// The account.
         tenant: String,
@@ -357,8 +357,8 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
 
         TenantVerb::Delete { tenant, yes } => {
             let question = format!(
-                "This will delete account {tenant} and its keys and roles, with any second copy of it, and end its limits and any \
-                 suspension. Its keys in the configuration file stay valid"
+                "This will delete account {tenant} and its keys and roles, with its dropped messages and any second copy of it, \
+                 and end its limits and any suspension. Its keys in the configuration file stay valid"
             );
             confirm(&question, yes)?;
             let deletion = operator.fetch::<DeleteTenant>(&AccountPath { tenant }, &Nothing {})?;

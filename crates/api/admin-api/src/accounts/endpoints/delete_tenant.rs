@@ -16,8 +16,7 @@ use crate::state::node_config::NodeConfig;
 use crate::state::resolver::Resolver;
 
 impl Endpoint for DeleteTenant {
-    const SUMMARY: &'static str =
-        "Stops managing an account that has no queues or topics, and deletes its keys and roles";
+    const SUMMARY: &'static str = "Stops managing an account that has no queues or topics, and deletes its keys, roles and dropped messages";
     const RUNS: Runs = Runs::Here;
     type Services = (Resolver, AuditLog, Broker, Arc<Directory>, Arc<NodeConfig>);
 

@@ -132,7 +132,7 @@ impl Broker {
     ) -> BoxFuture<'_, Result<(), BrokerError>> {
         Box::pin(async move {
             if matches!(change, OperatorChange::DeleteTenant { .. }) {
-                self.require_empty(account).await?;
+                self.clear_home(account).await?;
             }
 
             self.send_request::<()>(Request::operate(change)).await?;
@@ -141,6 +141,28 @@ impl Broker {
             }
             Ok(())
         })
+    }
+
+    /// Deletes the dropped messages of an account that is about to be deleted, so that a later account with its id
+    /// cannot read them. Fails if the account has a queue or topic.
+    async fn clear_home(&self, account: TenantId) -> Result<(), BrokerError> {
+        let mut cleared = None;
+        // Repeat if the account has moved meanwhile, because its messages may have been copied first.
+        loop {
+            self.require_empty(account).await?;
+
+            // The deletion itself clears the first partition, and is rejected for an account that is not managed.
+            let home = self.home(account);
+            let is_managed = self.first().operations().tenants.contains_key(&account);
+            if home == PartitionId::FIRST || !is_managed || cleared == Some(home) {
+                return Ok(());
+            }
+
+            let forget = Command::Operate(Box::new(OperatorChange::ForgetLosses(Some(account))));
+            let reply = self.write_in(home, forget).await?;
+            <()>::from_reply(reply)?;
+            cleared = Some(home);
+        }
     }
 
     /// Fails if an account has a queue or topic in its home partition, whether or not this node holds that partition.
