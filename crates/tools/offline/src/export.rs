@@ -25,7 +25,7 @@ use types::{LogIndex, QueueId, QueueKey, Sequence, WallTime};
 
 use crate::backups::choice::chosen;
 use crate::backups::damage::{DamageReport, lost_bodies, name_of};
-use crate::backups::scope::Scope;
+use crate::backups::scope::{Scope, queues_named};
 use crate::backups::seal_keys::{SealKeys, configured_keys};
 use crate::backups::states::{account_named, read_part};
 use crate::failure::Failure;
@@ -94,8 +94,13 @@ fn messages(
     let documents = found.messages.into_iter().map(move |message| {
         // A worker gets a published job without the envelope.
         let job = job_of(&state, &message);
+        // A dropped message keeps the fields that its source would have delivered, such as a FIFO group.
+        let queue = match &message.dead_letter_source {
+            Some(source) if name.is_dropped() => &source.name,
+            Some(_) | None => &name,
+        };
         let recipient = Recipient {
-            queue: &name,
+            queue,
             base: ENVELOPE_BASE,
             is_raw: job.is_some(),
         };
@@ -149,11 +154,9 @@ fn find<'a>(stored: &'a StoredBackup, asked: &SavedQueue<'_>) -> Result<FoundQue
         };
 
         let is_asked = |key: &QueueKey| {
-            key.name.as_str() == asked.name
-                && account.is_none_or(|account| account == key.tenant)
-                && home(key.tenant) == part.partition
+            account.is_none_or(|account| account == key.tenant) && home(key.tenant) == part.partition
         };
-        let queues = state.queues().filter(|queue| is_asked(queue.key()));
+        let queues = queues_named(&state, Some(asked.name)).filter(|queue| is_asked(queue.key()));
         let mut queues: Vec<_> = queues.map(|queue| (queue.id(), queue.key().clone())).collect();
 
         let keys = found

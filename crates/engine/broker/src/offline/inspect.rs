@@ -31,6 +31,8 @@ pub struct StateInspection {
     pub messages: u64,
     /// Number of messages in the archives of all topics.
     pub archived: u64,
+    /// Number of dropped messages of all accounts.
+    pub dropped: u64,
     /// Number of contents with a valid checksum.
     pub contents: u64,
     /// Total size of the valid contents.
@@ -97,6 +99,7 @@ pub(super) fn inspect_state(
         queues: recovered.partition.queue_count() as u64,
         messages: messages(recovered),
         archived: recovered.partition.archived_total(),
+        dropped: dropped(recovered),
         contents: read.contents,
         content_bytes: read.bytes,
         lost,
@@ -123,6 +126,15 @@ pub(crate) fn messages(recovered: &RecoveredPartition) -> u64 {
     let withheld: u64 = recovered.partition.withheld_counts().into_values().sum();
 
     queued + withheld
+}
+
+/// Returns the number of dropped messages of all accounts.
+pub(crate) fn dropped(recovered: &RecoveredPartition) -> u64 {
+    let partition = &recovered.partition;
+    partition
+        .holders()
+        .map(|account| partition.dropped_messages(account))
+        .sum()
 }
 
 /// Reads the content of every message.

@@ -12,7 +12,7 @@ use queue_core::{Partition, PayloadId, QueueError, RegroupError, Sites, regroup}
 use types::{LogIndex, PartitionId, QueueKey, Slot};
 
 use crate::offline::discard::{QueueLoss, discard_slots};
-use crate::offline::inspect::{StateInspection, contradiction, messages, slots};
+use crate::offline::inspect::{StateInspection, contradiction, dropped, messages, slots};
 use crate::offline::rewrite::{COPIES_BYTES, store_whole, write_copies, write_whole};
 use crate::store::{RecoveredPartition, copies, recover};
 
@@ -191,6 +191,7 @@ impl IncompleteState {
             queues: self.recovered.partition.queue_count() as u64,
             messages: messages(&self.recovered),
             archived: self.recovered.partition.archived_total(),
+            dropped: dropped(&self.recovered),
             contents: self.found,
             content_bytes: self.content_bytes,
             lost,

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use backup::StoredBackup;
 use clap::ArgMatches;
-use queue_core::{LossCause, LossSite, Partition};
-use types::{QueueKey, Timestamp};
+use queue_core::{LossCause, LossSite, Partition, Queue};
+use types::{QueueKey, QueueName, Timestamp};
 
 use crate::backups::states::{account_named, read_part};
 
@@ -100,11 +100,9 @@ impl<'a> Scope<'a> {
         for part in searched {
             let read = first.take().filter(|_| part.partition == 0);
             let state = read.or_else(|| read_part(stored, part).ok())?;
-            let queues = state.queues().filter(|queue| {
+            let queues = queues_named(&state, self.queue).filter(|queue| {
                 let key = queue.key();
-                home(key.tenant) == part.partition
-                    && account.is_none_or(|account| account == key.tenant)
-                    && self.queue.is_none_or(|name| name == key.name.as_str())
+                home(key.tenant) == part.partition && account.is_none_or(|account| account == key.tenant)
             });
             let withheld = state.withheld_counts();
             for queue in queues {
@@ -122,6 +120,23 @@ impl<'a> Scope<'a> {
         holding.homes = accounts.map(home).collect();
         Some(holding)
     }
+}
+
+/// Returns the queues with this name in all accounts, or all queues of clients if `name` is `None`. Dropped messages are
+/// found only by name, so that a backup from after the deletion of all queues counts as empty.
+pub(crate) fn queues_named<'a>(
+    state: &'a Partition,
+    name: Option<&'a str>,
+) -> impl Iterator<Item = &'a Queue> {
+    let dropped = state.holders().filter_map(move |tenant| {
+        let name = QueueName::dropped();
+        state.queue(state.queue_id(&QueueKey { tenant, name })?)
+    });
+
+    state.queues().chain(dropped).filter(move |queue| match name {
+        Some(name) => name == queue.key().name.as_str(),
+        None => !queue.is_dropped(),
+    })
 }
 
 impl ScopeContents {

@@ -89,7 +89,8 @@ fn find<'a>(
         .ok_or_else(|| left_out(stored, account, home))?;
     let first = (home == 0).then_some(first);
     let mut state = first.map_or_else(|| read_part(stored, part), Ok)?;
-    if !state.has_account(account) {
+    let (_, own) = state.queues_and_topics(account);
+    if own == 0 {
         return Err(match saved.record {
             Some(_) => absent(stored, format!("account {named} has no queues or topics in it")),
             None => unknown(),
@@ -100,6 +101,9 @@ fn find<'a>(
     // the account's partition may have a key that was added during the backup.
     let mut data_keys = state.operations().sealing.data_keys.clone();
     data_keys.extend(operations.sealing.data_keys.clone());
+
+    // A server below this level cannot read such a state, and a new definition would start a paused schedule there.
+    let is_new_state = state.level() >= SAFE_DEFAULTS_LEVEL;
 
     let names = queues::named(matches);
     let subscriptions = queues::subscriptions(&state, account, &names);
@@ -117,8 +121,7 @@ fn find<'a>(
         part,
         names,
         subscriptions,
-        // Below that level, a new definition would start a paused schedule.
-        feature_level: notices.has_pauses().then_some(SAFE_DEFAULTS_LEVEL),
+        feature_level: (is_new_state || notices.has_pauses()).then_some(SAFE_DEFAULTS_LEVEL),
         state: exported.state,
         contents: contents
             .map(|(id, bytes)| (id.index.0, id.ordinal, bytes))

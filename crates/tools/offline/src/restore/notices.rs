@@ -10,7 +10,7 @@ use broker::{OsRandom, new_history};
 use cli::backup::resume_command;
 use queue_core::{Command, Operations, Partition, RESTORE_PAUSE_ACTION};
 use serde_json::{Value, json};
-use types::{QueueId, TenantId, WallTime};
+use types::{QueueId, QueueName, TenantId, WallTime};
 
 use crate::backups::damage::DamageReport;
 use crate::backups::seal_keys::SealKeys;
@@ -44,6 +44,8 @@ pub(crate) struct Notices {
     archives: u64,
     /// Number of messages in the archives.
     archived: u64,
+    /// Number of messages in the accounts' queues of dropped messages.
+    recoverable: u64,
     /// Number of replays that had not ended.
     replays: u64,
     /// Whether the restore brings back access keys, roles or operators.
@@ -131,6 +133,10 @@ impl Notices {
         is_restored: &dyn Fn(TenantId) -> bool,
     ) -> Result<(), Failure> {
         self.add_archives(state, is_restored);
+        let accounts = state.holders().filter(|account| is_restored(*account));
+        self.recoverable += accounts
+            .map(|account| state.dropped_messages(account))
+            .sum::<u64>();
 
         let is_of_restored = |resource: &Resource| match resource {
             Resource::Queue(key) => is_restored(key.tenant),
@@ -204,6 +210,9 @@ impl Notices {
             document["archives"] = self.archives.into();
             document["archived_messages"] = self.archived.into();
         }
+        if self.recoverable > 0 {
+            document["dropped_messages"] = self.recoverable.into();
+        }
         document
     }
 
@@ -219,6 +228,14 @@ impl Notices {
                 "  the backup also has {} with {}",
                 count(self.archives, "topic archive"),
                 count(self.archived, "message")
+            );
+        }
+
+        if self.recoverable > 0 {
+            cli::say!(
+                "  the backup also has {} in {}",
+                count(self.recoverable, "message"),
+                QueueName::DROPPED
             );
         }
 

@@ -151,8 +151,12 @@ pub(crate) fn print_state(state: &StateInspection) {
         0 => String::new(),
         messages => format!(", and {}", count(messages, "archived message")),
     };
+    let dropped = match state.dropped {
+        0 => String::new(),
+        messages => format!(", and {}", count(messages, "dropped message")),
+    };
     cli::say!(
-        "  {} with {}{archived}; {} with {} are intact",
+        "  {} with {}{archived}{dropped}; {} with {} are intact",
         count(state.queues, "queue"),
         count(state.messages, "message"),
         count(state.contents, "message payload"),
@@ -219,6 +223,7 @@ pub(crate) fn state_document(state: &StateInspection) -> Value {
         "queues": state.queues,
         "messages": state.messages,
         "archived": state.archived,
+        "dropped": state.dropped,
         "contents": state.contents,
         "content_bytes": state.content_bytes,
         "lost": lost.collect::<Vec<_>>(),
