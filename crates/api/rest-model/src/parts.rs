@@ -2,21 +2,21 @@
 
 use std::borrow::Cow;
 
-use job_core::{PartState, PartType, State};
+use job_core::{PartState, State};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::time::Time;
 
-/// A step, a child, a signal, a timer or a read message of a job.
+/// A step, a child, a signal, a timer or a message of a job.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 #[schemars(rename = "Part")]
 pub struct PartView<'a> {
     #[serde(rename = "type")]
-    #[schemars(extend("enum" = PartType::ALL.map(PartType::name)))]
+    #[schemars(extend("enum" = ["step", "child", "signal", "timer", "message", "unread"]))]
     pub kind: Cow<'static, str>,
     pub name: Cow<'a, str>,
     /// The order in which steps, signals and timers were recorded, from 1; none if the stored part has no position
@@ -38,7 +38,7 @@ pub struct PartView<'a> {
     #[serde(skip_deserializing)]
     #[schemars(!skip_deserializing)]
     pub output: Option<&'a RawValue>,
-    /// The channel of the message that has ended a select
+    /// The channel of an unread message, or of the message that has ended a select
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<Cow<'a, str>>,
     /// The signal that has ended a select. The value is the output of the signal's own part
@@ -90,8 +90,9 @@ pub struct PartsQuery {
     pub max: Option<usize>,
     /// Adds the outputs
     pub output: bool,
+    /// Only parts of this type; `unread` lists the messages in the inbox, which no other list has
     #[serde(rename = "type")]
-    #[schemars(extend("enum" = ["step", "child", "signal", "timer", "message", null]))]
+    #[schemars(extend("enum" = ["step", "child", "signal", "timer", "message", "unread", null]))]
     pub kind: Option<String>,
     /// Only names that begin with this; needs `type`
     pub prefix: Option<String>,

@@ -44,17 +44,17 @@ pub enum PartType {
     Timer,
     /// A message of the inbox, under the name of the wait that received the message, or the outcome of a select.
     Message,
-    /// A message of the inbox that no wait has received yet. Clients never see this type.
+    /// A message of the inbox that no wait has received yet. Listed only on request.
     Unread,
     /// An open child that the job added before a continuation. Clients never see this type.
     EarlierChild,
 }
 
 impl PartType {
-    /// All types that clients see, in the order in which parts are listed.
+    /// The types that a list of all parts has, in its order.
     pub const ALL: [Self; 5] = [Self::Step, Self::Child, Self::Signal, Self::Timer, Self::Message];
 
-    /// Returns whether clients see parts of this type.
+    /// Returns whether a list of all parts has this type.
     pub const fn is_listed(self) -> bool {
         !matches!(self, Self::Unread | Self::EarlierChild)
     }
@@ -66,7 +66,8 @@ impl PartType {
             Self::Child | Self::EarlierChild => "child",
             Self::Signal => "signal",
             Self::Timer => "timer",
-            Self::Message | Self::Unread => "message",
+            Self::Message => "message",
+            Self::Unread => "unread",
         }
     }
 }
@@ -167,7 +168,7 @@ pub struct Workflow {
     /// The signal's position among the messages of its job. Set only in the record of a signal.
     #[serde(skip)]
     pub(crate) arrival: Option<Arrival>,
-    /// The source of the event that has ended a select. Set only in the select's record.
+    /// The source of the event that has ended a select, in the select's record. An unread message has its channel here.
     #[serde(skip)]
     pub selected: Option<EventSource>,
 }

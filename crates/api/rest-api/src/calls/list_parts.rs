@@ -1,4 +1,4 @@
-//! Lists the steps, children, signals, timers and read messages of a job.
+//! Lists the steps, children, signals, timers and messages of a job.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,8 @@ pub(crate) struct ListParts;
 impl Call for ListParts {
     const METHOD: &'static str = routes::ListParts::METHOD_NAME;
     const PATH: &'static str = routes::ListParts::TEMPLATE;
-    const SUMMARY: &'static str = "Lists the steps, children, signals, timers and read messages of the job, by type and name. A page ends early after 1 MiB \
-         of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
+    const SUMMARY: &'static str = "Lists the steps, children, signals, timers and read messages of the job, by type and name. With `type=unread`, \
+         lists the messages in its inbox, also after its end. A page ends early after 1 MiB of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
     const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<PartsQuery, ListedParts<'_>>(&[200]);
@@ -122,7 +122,10 @@ pub(super) fn with_output<'a>(page: &'a PartPage, part: &'a Part) -> Result<Part
 }
 
 fn search(query: &PartsQuery) -> Result<PartSearch, ApiError> {
-    let type_named = |name: &str| PartType::ALL.into_iter().find(|kind| kind.name() == name);
+    let type_named = |name: &str| {
+        let mut types = PartType::ALL.into_iter().chain([PartType::Unread]);
+        types.find(|kind| kind.name() == name)
+    };
     let only = match (query.kind.as_deref(), query.prefix.as_deref()) {
         (None, None) => None,
         (None, Some(_)) => {
@@ -132,7 +135,7 @@ fn search(query: &PartsQuery) -> Result<PartSearch, ApiError> {
         }
         (Some(name), prefix) => {
             let kind = type_named(name)
-                .ok_or_else(|| invalid("type must be step, child, signal, timer or message."))?;
+                .ok_or_else(|| invalid("type must be step, child, signal, timer, message or unread."))?;
             Some((kind, prefix.unwrap_or_default().into()))
         }
     };

@@ -12,7 +12,7 @@ use super::Ledger;
 use super::parts::family_of;
 use crate::name::PartName;
 use crate::workflow::{Family, Order, PartKey, PartType, PendingWait};
-use crate::{Job, PartSearch, Record, Row, RowId, SendId};
+use crate::{EventSource, Job, PartSearch, Record, Row, RowId, SendId};
 
 impl Ledger {
     /// Adds an unread message to the inbox of a job, and returns the message's row.
@@ -39,6 +39,14 @@ impl Ledger {
             [now; 2],
             None,
         )
+    }
+
+    /// Stores the name of an unread message's channel, so that the message can be listed with it.
+    pub fn record_channel(&mut self, message: RowId, channel: &PartName) {
+        let source = EventSource::Channel(channel.clone());
+        self.rewrite(message, |record| {
+            record.change_workflow(|workflow| workflow.selected = Some(source));
+        });
     }
 
     /// Returns the number and the row of a channel's oldest unread message.
@@ -71,6 +79,7 @@ impl Ledger {
             record.change_workflow(|workflow| {
                 workflow.part = Some(part);
                 workflow.order = Some(order);
+                workflow.selected = None;
             });
         });
 

@@ -85,10 +85,15 @@ impl Ledger {
         family.flat_map(move |family| self.families.list(family, search))
     }
 
-    /// Works like [`Ledger::parts`], but omits the parts that clients never see.
+    /// Works like [`Ledger::parts`], but omits the parts that clients never see, and returns unread messages only if
+    /// `search` names their type.
     pub fn listed_parts(&self, parent: &Job, search: &PartSearch) -> impl Iterator<Item = RowId> {
+        let unread = search.only.is_some().then_some(PartType::Unread);
         let family = family_of(parent).into_iter();
-        family.flat_map(move |family| self.families.list_of(family, search, PartType::ALL.into_iter()))
+        family.flat_map(move |family| {
+            let types = PartType::ALL.into_iter().chain(unread);
+            self.families.list_of(family, search, types)
+        })
     }
 
     /// Returns whether a job has recorded the outcome of a step.

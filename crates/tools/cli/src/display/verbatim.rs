@@ -1,7 +1,7 @@
 //! Preserves the exact JSON text of job payloads and outputs. A `serde_json::Value` cannot always hold that text,
 //! because it rounds long numbers and rejects lone surrogates.
 //!
-//! The raw text of such a field is kept in a side field of the job or schedule document, and is put back when the
+//! The raw text of such a field is kept in a side field of the job, schedule or part, and is put back when the
 //! document is printed.
 
 use std::collections::BTreeMap;
@@ -12,13 +12,31 @@ use serde_json::{Value, json};
 /// The side field of a document, which maps field names to their raw JSON text.
 const ASIDE: &str = "$verbatim";
 
+/// The fields of a JSON object, unparsed.
+type Fields<'a> = BTreeMap<String, &'a RawValue>;
+
 /// Parses a response body, or returns null if the body is not JSON.
 pub(crate) fn read(body: &[u8]) -> Value {
-    let fields = serde_json::from_slice::<BTreeMap<String, &RawValue>>(body).ok();
-    let Some(fields) = fields.filter(|fields| fields.contains_key("payload_version")) else {
-        return serde_json::from_slice(body).unwrap_or_default();
-    };
+    let fields: Fields<'_> = serde_json::from_slice(body).unwrap_or_default();
+    if fields.contains_key("payload_version") {
+        return object(fields);
+    }
 
+    let parts = fields
+        .get("parts")
+        .map(|parts| serde_json::from_str::<Vec<Fields<'_>>>(parts.get()));
+    if let Some(Ok(parts)) = parts
+        && fields.contains_key("next")
+    {
+        let mut page = object(fields);
+        page["parts"] = parts.into_iter().map(object).collect();
+        return page;
+    }
+    serde_json::from_slice(body).unwrap_or_default()
+}
+
+/// Parses the fields of a job, a schedule or a part.
+fn object(fields: Fields<'_>) -> Value {
     let mut document = json!({});
     for (name, text) in fields {
         let value = serde_json::from_str(text.get()).ok();
@@ -45,6 +63,12 @@ fn has_float(value: &Value) -> bool {
 /// Returns the raw JSON of a field that is kept in the side field.
 pub(crate) fn field(document: &Value, name: &str) -> Option<String> {
     document[ASIDE][name].as_str().map(str::to_owned)
+}
+
+/// Adds a list of documents from [`read`] to `document`, so that [`write()`] puts back their raw fields too.
+pub(crate) fn insert_list(document: &mut Value, name: &str, rows: Vec<Value>) {
+    let rows: Vec<_> = rows.into_iter().map(write).collect();
+    document[ASIDE][name] = format!("[{}]", rows.join(",")).into();
 }
 
 /// Serializes a document that [`read`] returned, with the raw fields put back.

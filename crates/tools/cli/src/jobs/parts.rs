@@ -23,6 +23,7 @@ use crate::display::shell::quote;
 use crate::display::table::Table;
 use crate::display::terminal::blank;
 use crate::display::time::age;
+use crate::display::verbatim;
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::hints::with_account;
@@ -32,11 +33,12 @@ const SHOWN_MAX: usize = 20;
 const PAGE: usize = 1_000;
 
 /// Shows a job with its first `SHOWN_MAX` workflow parts and all failed steps, or with all parts if `wants_all` is set.
-/// The JSON output has the parts in `listed_parts`.
+/// The JSON output has the parts in `listed_parts`. With `wants_payload`, the job's unread messages follow.
 pub(super) fn show(
     session: &mut Session,
     mut job: Answer<JobWithTimeline>,
     wants_all: bool,
+    wants_payload: bool,
 ) -> Result<Output, Failure> {
     let mut parts = Vec::new();
     if job.workflow().parts > Some(0) {
@@ -72,8 +74,39 @@ pub(super) fn show(
     }
 
     let parts = parts.into_iter().map(|part| part.reply).collect();
-    let text = with_table(&job, parts, &tenant_option(session));
+    let mut text = with_table(&job, parts, &tenant_option(session));
+
+    if wants_payload && job.workflow().unread > Some(0) {
+        let messages = unread_messages(session, &job.name())?;
+        text.push('\n');
+        text.extend(messages.iter().map(unread_line));
+
+        let rows = messages.into_iter().map(|message| message.document).collect();
+        verbatim::insert_list(&mut job.document, "unread_messages", rows);
+    }
     Ok(Output::new("jobs.show", text, job.document))
+}
+
+/// Returns the unread messages of a job with their values, the oldest first.
+fn unread_messages(session: &mut Session, job: &JobName) -> Result<Vec<Answer<Part>>, Failure> {
+    let query = PartsQuery {
+        kind: Some("unread".to_owned()),
+        output: true,
+        ..PartsQuery::default()
+    };
+
+    // The server lists the messages channel by channel.
+    let mut messages = read_pages(session, job, query, usize::MAX)?;
+    messages.sort_by_key(|message| message.started);
+    Ok(messages)
+}
+
+/// Formats an unread message. The value is JSON, as `jobs send --output` takes it.
+fn unread_line(message: &Answer<Part>) -> String {
+    let channel = or_dash(message.channel.as_ref());
+    let value = verbatim::field(&message.document, "output");
+    let value = value.unwrap_or_else(|| message.document["output"].to_string());
+    printed::labelled(&[("unread", format!("{channel}  {value}"))])
 }
 
 /// Returns whether a circuit breaker holds back a snoozed job, which the jobs API reports only in lists. If the list
@@ -348,11 +381,20 @@ fn list(
     part_type: Option<&str>,
     max: usize,
 ) -> Result<Vec<Answer<Part>>, Failure> {
-    let mut parts = Vec::new();
-    let mut query = PartsQuery {
+    let query = PartsQuery {
         kind: part_type.map(str::to_owned),
         ..PartsQuery::default()
     };
+    read_pages(session, job, query, max)
+}
+
+fn read_pages(
+    session: &mut Session,
+    job: &JobName,
+    mut query: PartsQuery,
+    max: usize,
+) -> Result<Vec<Answer<Part>>, Failure> {
+    let mut parts = Vec::new();
     loop {
         query.max = Some((max - parts.len()).min(PAGE));
         let page = session.rest_fetch::<ListParts>(&job.path(), &query)?;

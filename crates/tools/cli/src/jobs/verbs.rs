@@ -58,7 +58,7 @@ Examples:
     Show {
         #[command(flatten)]
         job: OneJob,
-        /// Also shows the payload, the metadata, the stack trace and the errors of earlier attempts. They are kept until the job ends.
+        /// Also shows the payload, the metadata, the stack trace and the errors of earlier attempts. They are kept until the job ends. Also shows the unread messages of a workflow, which stay after its end.
         #[arg(long)]
         payload: bool,
         /// Also shows the output of a job that has succeeded.
@@ -224,7 +224,7 @@ impl Verb {
                     ..JobQuery::default()
                 };
                 let job = job.name.show(session, &query)?;
-                parts::show(session, job, *parts)
+                parts::show(session, job, *parts, *payload)
             }
             Self::Signal { job, signal } => signal.send(session, &job.name),
             Self::Send { job, message } => message.send(session, &job.name),

@@ -1,6 +1,8 @@
 //! The inbox of a job: each message is received once and in order, over HTTP and from the command line.
 
-use anyhow::{Result, ensure};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
 use harness::cluster::Trio;
 use harness::{Server, Shell};
 use serde_json::{Value, json};
@@ -113,6 +115,29 @@ fn a_continuation_keeps_unread_messages_and_the_options_that_it_does_not_name() 
 }
 
 #[test]
+fn the_unread_messages_of_an_ended_job_are_listed_in_pages_with_their_channel() -> Result<()> {
+    let server = Server::dev()?;
+    let caller = Caller::of(&server).with_queues()?;
+    caller.done("PUT /jobs/flows/a", &json!({}))?;
+    for value in ["revise", "approve"] {
+        caller.done(SEND, &json!({ "output": value }))?;
+    }
+    caller.done("POST /jobs/flows/a/cancel", &json!({}))?;
+    server.advance(Duration::from_hours(13 * 24))?;
+
+    let path = "/jobs/flows/a/parts?type=unread&output=true&max=1";
+    let first = caller.get(path)?;
+    check_equal(&first["parts"][0]["channel"], &json!("review"))?;
+    check_equal(&first["parts"][0]["output"], &json!("revise"))?;
+
+    let next = first["next"].as_str().context("no second page")?;
+    let second = caller.get(&format!("{path}&after={next}"))?;
+    check_equal(&second["parts"][0]["output"], &json!("approve"))?;
+    check_equal(&second["next"], &Value::Null)?;
+    check_equal(&caller.parts("flows/a")?, &json!([]))
+}
+
+#[test]
 fn a_name_in_a_path_may_be_percent_encoded() -> Result<()> {
     let server = Server::dev()?;
     let caller = Caller::of(&server).with_queues()?;
@@ -145,12 +170,21 @@ fn the_command_line_sends_messages_and_shows_those_that_stay_unread() -> Result<
         &shell.json("jobs send flows/a review")?["channel"],
         &json!("review"),
     )?;
+    shell.done("jobs send flows/a notes --output 1.50")?;
     shell.fails("jobs send flows/a review --id m", 5, "another ID")?;
     shell.fails("jobs send flows/a review --output yes", 2, "not JSON")?;
     shell.fails("jobs send flows/missing review", 4, "")?;
 
     claim.tell("succeed", json!({}))?;
     shell.fails("jobs send flows/a review", 5, "how the job ended")?;
-    says(&shell.done("jobs show flows/a")?, &["unread messages  2\n"])?;
+    says(&shell.done("jobs show flows/a")?, &["unread messages  3\n"])?;
+    says(
+        &shell.done("jobs show flows/a --payload")?,
+        &["review  -2\n", "review  null\n", "notes  1.50\n"],
+    )?;
+    says(
+        &shell.done("jobs show flows/a --payload --json")?,
+        &[r#""unread_messages":[{"#, r#""output":1.50"#],
+    )?;
     server.admin().wait_for_finding("messages_removed").map(drop)
 }

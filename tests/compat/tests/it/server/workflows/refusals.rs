@@ -57,7 +57,7 @@ PUT none/signals/x | {} | 404 not_found | The queue has no job with this id.
 GET none/parts | null | 404 not_found | The queue has no job with this id.
 GET a/parts?max=0 | null | 400 invalid | max must be from 1 to 1000.
 GET a/parts?max=1001 | null | 400 invalid | max must be from 1 to 1000.
-GET a/parts?type=job | null | 400 invalid | type must be step, child, signal, timer or message.
+GET a/parts?type=job | null | 400 invalid | type must be step, child, signal, timer, message or unread.
 GET a/parts?prefix=x | null | 400 invalid | prefix needs a type.
 GET a/parts?after=x | null | 400 invalid | after must be the next of an earlier page."#;
 

@@ -1,7 +1,9 @@
 //! Delivers a message to the inbox of a job.
 
 use job_core::limits::{UNREAD_MESSAGES_MAX, VALUE_BYTES_MAX};
-use job_core::{EventSource, PartKey, PartName, PartState, PartType, SendId, Spec, State};
+use job_core::{
+    EventSource, PartKey, PartName, PartState, PartType, SAFE_DEFAULTS_LEVEL, SendId, Spec, State,
+};
 use types::WallTime;
 
 use super::subject::{Refusal, Subject};
@@ -47,6 +49,9 @@ pub(super) fn store(
     let message = partition
         .jobs
         .add_message(row, channel, (id, digest), partition.wall);
+    if partition.level >= SAFE_DEFAULTS_LEVEL {
+        partition.jobs.record_channel(message, channel);
+    }
     partition.store_output(message, context, &value.0);
 
     partition.offer_event(row, &EventSource::Channel(channel.clone()));
