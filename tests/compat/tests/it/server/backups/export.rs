@@ -3,10 +3,11 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use harness::{Launch, Redis, Server, eventually};
+use harness::{ACCOUNT, Launch, Redis, Server, eventually};
 use serde_json::{Value, json};
 
-use crate::fixtures::backups::{Operator, packs};
+use crate::fixtures::backups::{Operator, packs, restored};
+use crate::fixtures::undelivered::{drop_message, recover};
 
 fn exported(operator: &Operator, arguments: &str) -> Result<Vec<Value>> {
     let (lines, _) = operator.exits(0, &format!("export {arguments} --from-backup backups --to -"))?;
@@ -110,6 +111,29 @@ fn dead_letters_keep_the_order_of_their_queue_and_published_messages_their_envel
     ensure!(serde_json::from_str::<Value>(bodies(&published)[0])?["Message"] == "news");
     ensure!(published[0]["MessageId"] == sqs.receive("orders", 600)?[0]["MessageId"]);
     Ok(())
+}
+
+#[test]
+fn dropped_messages_are_verified_exported_and_restored_beside_later_ones() -> Result<()> {
+    let server = Server::dev()?;
+    let operator = Operator::of(&server)?;
+    operator.run("queue create orders")?;
+    drop_message(&server, ACCOUNT, "mail", "saved")?;
+    operator.back_up()?;
+
+    let (report, _) = operator.exits(0, "verify backups --deep")?;
+    ensure!(report.contains("1 dropped message"), "{report}");
+    assert_eq!(bodies(&exported(&operator, "holdfast.dropped")?), ["saved"]);
+
+    let copy = restored(&operator.home.path().join("backups"), None)?;
+    recover(&copy, ACCOUNT, &["saved"])?;
+
+    // The account keeps its own dropped messages, which follow those of the backup.
+    drop_message(&server, ACCOUNT, "billing", "later")?;
+    operator.run("queue delete orders --yes")?;
+    let (report, _) = operator.exits(0, &format!("restore backups --account {ACCOUNT}"))?;
+    ensure!(report.contains("1 message in holdfast.dropped"), "{report}");
+    recover(&server, ACCOUNT, &["saved", "saved", "later"])
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! While any node is set to encrypt, nothing is stored unencrypted without a finding.
 
 use anyhow::{Context, Result, ensure};
-use harness::{Launch, Server, Shell, eventually, list};
+use harness::cluster::Trio;
+use harness::{ACCOUNT, Launch, Server, Shell, eventually, list};
 
 use super::faulty::{FaultyCluster, address_of};
+use crate::fixtures::stored_text;
+use crate::fixtures::undelivered::{drop_message, recover};
 
 const ENCRYPTION: &str = "HOLDFAST_ENCRYPTION";
 const FINDING: &str = "encryption_lapsed";
@@ -78,4 +81,20 @@ fn a_lapse_stays_reported_while_the_only_node_with_the_setting_is_down() -> Resu
     nodes[2].kill()?;
     nodes[0].admin().wait_for_finding("node_down")?;
     nodes[0].admin().wait_for_finding(FINDING).map(drop)
+}
+
+#[test]
+fn a_dropped_message_stays_encrypted_and_is_recovered_after_a_failover() -> Result<()> {
+    const BODY: &str = "an-undelivered-secret";
+    let mut trio = Trio::form_from(&sealed(), |_, launch| launch)?;
+    let leader = trio.leader()?;
+    drop_message(&trio.nodes[leader], ACCOUNT, "mail", BODY)?;
+
+    trio.nodes[leader].kill()?;
+    recover(&trio.nodes[(leader + 1) % 3], ACCOUNT, &[BODY]).with_context(|| trio.logs())?;
+
+    for node in &trio.nodes {
+        assert_eq!(stored_text::count(&node.data_dir(), BODY)?, 0);
+    }
+    Ok(())
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::account::{Account, QUEUE};
 use super::deployment::launch;
 use super::writer::write_during;
+use crate::fixtures::undelivered::{drop_message, path_of_dropped, recover, wait_for_dropped};
 
 pub(super) const ENDED: [&str; 2] = ["done", "cancelled"];
 
@@ -143,6 +144,7 @@ fn handles_leases_deduplication_order_and_jobs_stay_valid() -> Result<()> {
     let mut instances = Instances::start(launch(&redis.url()), 3, 3)?;
     let [account, neighbour] = Account::several(&instances[0], 0)?;
     neighbour.send(&instances[0], &["stays"])?;
+    drop_message(&instances[0], &account.name, "mail", "undelivered")?;
     let held = HeldHandles::take(&account, &instances[0])?;
     write_during(&account, &instances, || {
         // Out of the first partition, between two others, and back to where it has been.
@@ -166,6 +168,23 @@ fn handles_leases_deduplication_order_and_jobs_stay_valid() -> Result<()> {
     held.check(&account, instance)?;
     held.finish(&account, instance)?;
     ensure!(neighbour.drain(instance)? == ["stays"]);
+    recover(instance, &account.name, &["undelivered"])?;
+    check_deletion_takes_dropped_messages(&neighbour, instance)
+}
+
+/// Deletes an account that has a dropped message, and checks that a new account with its number has none.
+fn check_deletion_takes_dropped_messages(account: &Account, instance: &Server) -> Result<()> {
+    drop_message(instance, &account.name, "mail", "private")?;
+    wait_for_dropped(instance, &account.name, &["private"])?;
+    account.call(instance, "DeleteQueue", json!({ "QueueUrl": QUEUE }))?;
+
+    let admin = instance.admin();
+    admin.delete(&format!("/tenants/{}", account.name))?;
+    admin.create_account("successor", &account.number)?;
+
+    let request = format!("GET {}", path_of_dropped("successor"));
+    let (status, document) = admin.try_call(&request, &Value::Null)?;
+    ensure!(status == 404, "{status} {document}");
     Ok(())
 }
 

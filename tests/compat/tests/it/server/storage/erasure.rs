@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use harness::cluster::{Trio, patiently};
-use harness::{Launch, Server, eventually};
+use harness::{ACCOUNT, Launch, Server, eventually};
 use serde_json::json;
+
+use crate::fixtures::undelivered::{drop_message, wait_for_dropped};
 
 const SECRET: &str = "a-deleted-secret";
 
@@ -59,6 +61,7 @@ fn a_node_erases_what_was_deleted_before_its_restart() -> Result<()> {
     server.kill()?;
     wait_until_stored(&server, true)?;
     server.set_variable("HOLDFAST_ERASE_AFTER", "2s");
+    server.set_variable("HOLDFAST_KEEP_DROPPED", "2h");
     server.restart()?;
     wait_until_stored(&server, false)?;
 
@@ -71,6 +74,14 @@ fn a_node_erases_what_was_deleted_before_its_restart() -> Result<()> {
     wait_until_stored(&server, true)?;
     server.advance(Duration::from_secs(3_700))?;
     wait_until_stored(&server, false)?;
+
+    // A dropped message goes at the end of the time for which it is kept.
+    drop_message(&server, ACCOUNT, "mail", SECRET)?;
+    server.advance(Duration::from_hours(1))?;
+    wait_for_dropped(&server, ACCOUNT, &[SECRET])?;
+    server.advance(Duration::from_hours(2))?;
+    wait_until_stored(&server, false)?;
+
     server.kill()?;
     server.restart()?;
     has_live_message(&server)
