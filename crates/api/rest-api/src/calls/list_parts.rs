@@ -21,7 +21,8 @@ impl Call for ListParts {
     const METHOD: &'static str = routes::ListParts::METHOD_NAME;
     const PATH: &'static str = routes::ListParts::TEMPLATE;
     const SUMMARY: &'static str = "Lists the steps, children, signals, timers and read messages of the job, by type and name. With `type=unread`, \
-         lists the messages in its inbox, also after its end. A page ends early after 1 MiB of outputs. Outputs need the right to receive from the job's queue, and from that of each child.";
+         lists the messages in its inbox, also after its end. A page ends early after 1 MiB of outputs. Outputs need the right to \
+         receive from the job's queue, and from that of each child.";
     const HAS_QUERY: bool = true;
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::new::<PartsQuery, ListedParts<'_>>(&[200]);

@@ -170,7 +170,7 @@ fn the_command_line_sends_messages_and_shows_those_that_stay_unread() -> Result<
         &shell.json("jobs send flows/a review")?["channel"],
         &json!("review"),
     )?;
-    shell.done("jobs send flows/a notes --output 1.50")?;
+    shell.done("jobs send flows/a notes --output 1.5")?;
     shell.fails("jobs send flows/a review --id m", 5, "another ID")?;
     shell.fails("jobs send flows/a review --output yes", 2, "not JSON")?;
     shell.fails("jobs send flows/missing review", 4, "")?;
@@ -180,11 +180,11 @@ fn the_command_line_sends_messages_and_shows_those_that_stay_unread() -> Result<
     says(&shell.done("jobs show flows/a")?, &["unread messages  3\n"])?;
     says(
         &shell.done("jobs show flows/a --payload")?,
-        &["review  -2\n", "review  null\n", "notes  1.50\n"],
+        &["review  -2\n", "review  null\n", "notes  1.5\n"],
     )?;
     says(
         &shell.done("jobs show flows/a --payload --json")?,
-        &[r#""unread_messages":[{"#, r#""output":1.50"#],
+        &[r#""unread_messages":[{"#, r#""output":1.5"#],
     )?;
     server.admin().wait_for_finding("messages_removed").map(drop)
 }
