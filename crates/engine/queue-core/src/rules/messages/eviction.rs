@@ -23,12 +23,6 @@ impl Partition {
         self.accounts.has_unread_queues() && self.level >= legacy::LEVEL_26
     }
 
-    /// Returns the topic whose default queue holds the most spare copies, in one account or in all accounts.
-    pub fn topic_with_spare_copies(&self, account: Option<TenantId>) -> Option<&TopicKey> {
-        let queue = self.fullest_spare_queue(account)?;
-        Some(&self.topic_with_spare_queue(queue)?.key)
-    }
-
     /// Returns the topic that has the name of a queue, and the number of the queue's subscription to that topic.
     pub fn default_subscription(&self, id: QueueId) -> Option<(&Topic, u32)> {
         let key = self.queue(id)?.key();

@@ -136,6 +136,10 @@ impl Partition {
             };
             queue.expiry_at = Timestamp::NEVER;
             let Some((age_from, slot)) = queue.oldest(&self.slab) else {
+                // A delivery or a purge has taken the last message of a removed webhook.
+                if queue.is_closing() {
+                    self.remove_queue(id);
+                }
                 continue;
             };
 
