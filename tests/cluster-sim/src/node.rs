@@ -285,6 +285,7 @@ impl Machine {
                 tenant_bytes_max: BYTES_MAX,
             },
             in_flight_max: IN_FLIGHT_MAX,
+            dropped_seconds: types::limits::DROPPED_RETENTION_SECONDS,
             held: HeldLimits {
                 ids_max: IN_FLIGHT_MAX,
                 memory_max: u64::MAX,

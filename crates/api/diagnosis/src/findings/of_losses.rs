@@ -20,9 +20,9 @@ pub(super) fn of_kept(sample: &Sample) -> Vec<Finding> {
 
     let mut findings = Vec::new();
     for ((subject, cause), count) in counts {
-        // The messages of a removed webhook or an ended job have nowhere to return to.
+        // The messages of a removed webhook have nowhere to return to.
         let has_source = subject.queue.is_some() || subject.topic.is_some();
-        let level = if has_source && cause != LossCause::InboxUnread {
+        let level = if has_source {
             FindingLevel::Warning
         } else {
             FindingLevel::Held

@@ -83,19 +83,23 @@ impl Partition {
         }
 
         self.check_origins(&origins);
-        self.check_dropped();
         self.catalog.check_invariants(&self.queues);
         let all = |queue: &Queue| held.get(&queue.id()).copied().unwrap_or_default();
         let queues = self.queues.values().map(|queue| (queue, all(queue)));
         self.accounts.check_invariants(queues, self.topics.held());
 
+        self.check_groups(&groups);
+        self.check_indexes();
+    }
+
+    fn check_indexes(&self) {
         self.check_timers();
         self.check_histories();
-        self.check_groups(&groups);
         self.check_tasks();
         self.check_limits();
         self.check_hosting();
         self.check_archives();
+        self.check_dropped();
     }
 
     /// Checks the catalog's count of dead letters from each source queue.

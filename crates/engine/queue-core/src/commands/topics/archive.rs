@@ -8,8 +8,8 @@ use types::{QueueId, QueueName, TopicKey, WallTime, limits};
 use crate::queues::queue::Role;
 use crate::topics::archive::Archive;
 use crate::{
-    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, Partition, SAFE_DEFAULTS_LEVEL,
-    Topic, TopicError, TopicReplay,
+    ARCHIVE_GRACE_SECONDS, ARCHIVE_POLICY, ArchiveSettings, Partition, SAFE_DEFAULTS_LEVEL, Topic,
+    TopicError, TopicReplay,
 };
 
 /// Maximum number of messages that one [`ArchiveStep::Trim`](crate::ArchiveStep::Trim) removes.

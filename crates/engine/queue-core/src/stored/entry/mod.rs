@@ -21,6 +21,7 @@ use job_core::NewJob;
 use types::{LeaseToken, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
 
 use self::fields::{Contents, QueueNaming, enqueue_entry, put_enqueue_entry, put_queue, put_queue_with};
+use self::replay_plan::stored;
 pub use crate::base::codec::DecodeError;
 use crate::base::codec::{
     Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
@@ -305,9 +306,7 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
         Command::Succeed { queue, success } => success::put(out, (*queue, key), success, contents),
         Command::Workflow { queue, call } => workflow::put(out, (*queue, key), call, contents),
-        Command::ReplayJobs { queue, plan } => {
-            put_queue_with(out, *queue, key, &replay_plan::StoredPlan::from(plan.clone()))
-        }
+        Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, &stored(plan.clone())),
         Command::Schedule { queue, change } => put_queue_with(out, *queue, key, change),
         Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
         Command::LimitJobs { queue, limits } => put_queue_with(out, *queue, key, limits),

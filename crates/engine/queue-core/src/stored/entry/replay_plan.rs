@@ -13,6 +13,11 @@ pub(super) enum StoredPlan {
     InGroup(Box<ReplayPlan>, bool, Box<str>),
 }
 
+/// Returns the stored form of a plan.
+pub(super) fn stored(plan: Option<Box<ReplayPlan>>) -> StoredPlan {
+    plan.into()
+}
+
 impl From<Option<Box<ReplayPlan>>> for StoredPlan {
     fn from(plan: Option<Box<ReplayPlan>>) -> Self {
         match plan {
