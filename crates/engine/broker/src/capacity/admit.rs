@@ -13,7 +13,7 @@ use admission::{Meters, Resource, Shortage};
 use queue_core::{Command, Footprint, JobGrowth, Partition, QueueError, Quota, TopicStep};
 use types::{QueueId, QueueKey, TenantId};
 
-use self::eviction::{EVICTED_FOR, Writers};
+use super::writers::{EVICTED_FOR, Writers};
 use crate::capacity::allowance::Allowance;
 use crate::capacity::disk_space::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::footprint::{DiskSample, DiskUsage};

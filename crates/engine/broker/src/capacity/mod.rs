@@ -17,6 +17,7 @@ mod memory;
 mod peaks;
 mod shares;
 mod trimming;
+mod writers;
 
 pub(crate) use admit::Capacity;
 pub(crate) use admit::shortages::Need;

@@ -234,7 +234,9 @@ pub(crate) fn snapshot_bytes(partition: &Partition) -> u64 {
 
 /// Returns the estimated size of an account's part of a snapshot, in bytes.
 pub(super) fn snapshot_bytes_of(partition: &Partition, tenant: TenantId) -> u64 {
-    let messages = partition.usage(tenant).messages + partition.archived_messages(tenant);
+    let messages = partition.usage(tenant).messages
+        + partition.archived_messages(tenant)
+        + partition.dropped_messages(tenant);
     stored_bytes(messages, partition.held(tenant))
 }
 

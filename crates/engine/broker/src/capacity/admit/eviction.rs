@@ -13,7 +13,6 @@ mod test_server;
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 use admission::Resource;
 use queue_core::{Command, Partition};
@@ -25,53 +24,12 @@ use crate::capacity::eviction_plan::{EvictionPlan, is_similar, message_bytes, qu
 use crate::capacity::footprint::Shortfall;
 use crate::capacity::peaks::is_clearly_larger;
 use crate::capacity::shares::{MESSAGE_MEMORY, State};
+use crate::capacity::writers::{EVICTED_FOR, has_evictable_data};
 
-/// The resources that an eviction frees.
-pub(super) const EVICTED_FOR: [Resource; 4] = [
-    Resource::StateMemory,
-    Resource::SnapshotMemory,
-    Resource::ProcessMemory,
-    Resource::Disk,
-];
 /// Divisor `N`: evictions begin once an account's memory could not grow by `1/N`.
 const HEADROOM_PARTS: u64 = 8;
 /// Divisor `N`: an eviction for memory frees at least `1/N` of the writer's usage, so that most batches need none.
 const EVICTED_PARTS_MAX: u64 = 64;
-
-/// The accounts for which data may have to be evicted.
-#[derive(Debug, Default)]
-pub(super) struct Writers {
-    /// The accounts that wrote or were rejected since the last check, each with the memory of its largest request.
-    unchecked: BTreeMap<TenantId, u64>,
-    /// The accounts that are checked again after the next sample, because evicted data is still on the disk.
-    deferred: BTreeSet<TenantId>,
-    /// For each resource, the usage of the smallest writer for which nothing could be evicted since the last sample. A
-    /// search for a larger writer would find nothing either.
-    exhausted: [Option<u64>; Resource::COUNT],
-}
-
-impl Writers {
-    /// Records that an account wants to store more, including `memory` bytes of memory.
-    #[inline]
-    pub(super) fn record(&mut self, partition: &Partition, tenant: TenantId, memory: u64) {
-        if has_evictable_data(partition) {
-            let largest = self.unchecked.entry(tenant).or_default();
-            *largest = memory.max(*largest);
-        }
-    }
-
-    /// Allows new searches, because the memory and the disk are being measured again.
-    pub(super) fn sample(&mut self) {
-        self.exhausted.fill(None);
-        for tenant in std::mem::take(&mut self.deferred) {
-            self.unchecked.entry(tenant).or_default();
-        }
-    }
-
-    fn is_exhausted(&self, resource: Resource, usage: u64) -> bool {
-        self.exhausted[resource as usize].is_some_and(|smallest| usage >= smallest)
-    }
-}
 
 impl Capacity {
     /// Returns whether [`Self::take_evictions`] has an account to check.
@@ -287,11 +245,6 @@ impl Capacity {
             0
         }
     }
-}
-
-#[inline]
-fn has_evictable_data(partition: &Partition) -> bool {
-    partition.may_have_spare_copies() || partition.has_archives() || partition.has_dropped_queues()
 }
 
 /// Returns whether all archives and unread default queues together are too small to free a file of the log.
