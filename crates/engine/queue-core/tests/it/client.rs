@@ -9,8 +9,9 @@ use job_core::{Failure, FailureClass, Job, JobId, ReplayPlan, SubmissionSource, 
 use queue_core::{
     AttributeChange, ChosenMessages, Command, Deduplication, Delivery, Disposal, DisposalAction,
     EnqueueEntry, FollowUp, Handle, JobCall, JobChange, JobLimits, OperatorChange, Origins, Outcome,
-    PeekOptions, Publish, PublishEntry, Rate, RedrivePolicy, ScheduleChange, ScheduleStep, Selection,
-    SharedContent, Subscription, Success, Texts, TopicChange, TopicStep, WorkerReport,
+    PeekOptions, Publish, PublishEntry, Rate, RedrivePolicy, SAFE_DEFAULTS_LEVEL, ScheduleChange,
+    ScheduleStep, Selection, SharedContent, Subscription, Success, Texts, TopicChange, TopicStep,
+    WorkerReport,
 };
 use types::{MessageId, QueueId, QueueKey, Sequence, TenantId, TopicKey, WallTime};
 
@@ -100,7 +101,7 @@ impl Client {
 
     /// Makes one call, and returns a description of the outcome.
     pub(crate) fn act(&mut self, host: &mut Host) -> String {
-        let command = match self.rng.below(100) {
+        let mut command = match self.rng.below(100) {
             0..28 => self.send(host),
             28..50 => self.receive(host),
             50..76 => self.use_handle(),
@@ -108,6 +109,9 @@ impl Client {
             82..91 => self.rework(host),
             _ => self.manage(host),
         };
+        if host.partition.level() < SAFE_DEFAULTS_LEVEL {
+            leave_out_worker_state(&mut command);
+        }
         self.ask(host, &command)
     }
 
@@ -536,4 +540,20 @@ fn describe_job(job: &Job) -> String {
             job.timeline()
         )
     )
+}
+
+/// Removes the hooks, holds and rates of groups from a command, as the API does below feature level 27.
+fn leave_out_worker_state(command: &mut Command) {
+    if let Command::Receive {
+        worker: Some(worker), ..
+    } = command
+    {
+        worker.hooks = None;
+    } else if let Command::LimitJobs { limits, .. } = command {
+        limits.rate_per_group = None;
+    } else if let Command::Job { call, .. } = command
+        && let JobChange::Work(_, WorkerReport::Snooze { holds_group, .. }) = &mut call.step
+    {
+        *holds_group = false;
+    }
 }

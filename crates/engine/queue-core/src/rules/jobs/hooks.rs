@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use job_core::{Hooks, RowId, Verdict, WaitReason};
+use job_core::{Hooks, RowId, State, Verdict, WaitReason};
 use types::{QueueId, Slot};
 
 use crate::messages::header::Delivery;
@@ -87,10 +87,10 @@ impl Partition {
 
     /// Returns whether a live message is available, and only the failure hook of its job is left to run.
     pub(crate) fn has_due_hook(&self, slot: Slot) -> bool {
-        let header = self.slab.header(slot);
-        header.delivery == Delivery::Available
-            && self.has_failing_jobs(header.queue)
-            && self.job_in_hand(slot).is_some_and(|job| job.is_failing())
+        // Most available jobs are queued, which shows without decoding the job.
+        let is_failing = |row| self.jobs.state(row) != State::Queued && self.jobs.read(row).job.is_failing();
+        self.slab.header(slot).delivery == Delivery::Available
+            && self.job_at_home(slot).is_some_and(is_failing)
     }
 
     /// Updates the due hooks of a queue, after a live message or its job has changed.
