@@ -344,7 +344,7 @@ impl<R> Owner<R> {
             },
             receive_count: 0,
             attempts: 0,
-            sent: WallTime::default(),
+            sent: self.partition.sent(slot).unwrap_or_default(),
             first_received: WallTime::default(),
             dead_letter_source: None,
             payload: payload.id,

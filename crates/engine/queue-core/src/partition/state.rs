@@ -225,6 +225,12 @@ impl Partition {
         })
     }
 
+    /// Returns the time at which the message in `slot` was sent; `None` if the slot holds no live message.
+    pub fn sent(&self, slot: Slot) -> Option<WallTime> {
+        let header = self.slab.headers.get(slot.0 as usize)?;
+        self.is_live(slot).then_some(header.sent)
+    }
+
     /// Returns the length of the content that `slot` holds, even if the message was purged; `None` if the slot is free.
     pub fn content_bytes(&self, slot: Slot) -> Option<u32> {
         let header = self.slab.headers.get(slot.0 as usize)?;
