@@ -75,6 +75,9 @@ impl Transcript {
         let mut transcript: Self = serde_json::from_slice(&bytes).context("cannot read the transcript")?;
         forget_ended_waits(&mut transcript.after_start);
         name_the_holders_kind(&mut transcript.after_start);
+        for step in &mut transcript.after_start {
+            remove_fifo_replay_marks(&mut step.answer);
+        }
         Ok(transcript)
     }
 
@@ -101,6 +104,32 @@ fn name_the_holders_kind(steps: &mut [Step]) {
             && let Some(kind) = step.answer.get("kind").filter(|kind| kind.is_string())
         {
             body["kind"] = kind.clone();
+        }
+    }
+}
+
+/// Accounts for a known difference. Up to 0.4.0, a FIFO topic's raw replays were shown with the attribute `Replayed`, which
+/// was never stored. AWS adds none. The admin API's field `replayed` must stay.
+fn remove_fifo_replay_marks(answer: &mut Value) {
+    for list in ["messages", "Messages"] {
+        for message in answer
+            .get_mut(list)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+        {
+            let is_fifo = message["message_deduplication_id"].is_string()
+                || message["Attributes"]["MessageDeduplicationId"].is_string();
+            let has_only_mark = |field: &str| {
+                let attributes = message[field].as_object();
+                attributes.is_some_and(|all| all.keys().eq(["Replayed"]))
+            };
+            if is_fifo && (has_only_mark("attributes") || has_only_mark("MessageAttributes")) {
+                remove(
+                    message,
+                    &["Replayed", "MessageAttributes", "MD5OfMessageAttributes"],
+                );
+            }
         }
     }
 }
