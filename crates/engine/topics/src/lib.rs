@@ -27,6 +27,7 @@ mod regions;
 mod replay_texts;
 mod replayer;
 mod signer;
+mod webhook_secret;
 
 pub use archive::{ARCHIVE_SECONDS, ReplayCount, archive_policy_seconds, configure_archive};
 pub use attributes::{
@@ -51,6 +52,7 @@ pub use regions::{Arns, Regions, Resource};
 pub use replay_texts::{describe_failure, parse_replay_end, parse_replay_start, parse_timestamp};
 pub use replayer::run_replays;
 pub use signer::{Signer, SigningKey, Vault, sealed_private_key, signature_version};
+pub use webhook_secret::{is_malformed_secret, standard_key};
 
 /// The tag that marks a topic as having a default queue. REST calls create and subscribe that queue if it is missing.
 pub const DEFAULT_QUEUE_TAG: &str = "holdfast:default-queue";

@@ -1,19 +1,9 @@
 //! The signatures of a plain webhook's requests.
 
-use base64::alphabet;
-use base64::engine::general_purpose::{GeneralPurpose, PAD_INDIFFERENT};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use types::WallTime;
-
-/// The start of a secret in the form of Standard Webhooks. The rest is the key, in base64.
-const STANDARD_PREFIX: &str = "whsec_";
-/// A decoder for keys that is as lenient as the libraries of receivers.
-const KEY_DECODER: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::STANDARD,
-    PAD_INDIFFERENT.with_decode_allow_trailing_bits(true),
-);
 
 /// Returns the headers that sign one attempt to deliver a message.
 ///
@@ -23,10 +13,7 @@ pub(crate) fn headers(secret: &str, id: &str, now: WallTime, body: &[u8]) -> Vec
     let tag = hex::encode(sign(secret.as_bytes(), "", body));
     let mut headers = vec![("x-tinymq-signature", format!("sha256={tag}"))];
 
-    if let Some(encoded) = secret.strip_prefix(STANDARD_PREFIX)
-        && let Ok(key) = KEY_DECODER.decode(encoded)
-        && !key.is_empty()
-    {
+    if let Some(key) = topics::standard_key(secret) {
         let timestamp = now.as_seconds();
         let tag = BASE64_STANDARD.encode(sign(&key, &format!("{id}.{timestamp}."), body));
         headers.extend([

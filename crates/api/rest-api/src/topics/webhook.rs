@@ -100,6 +100,12 @@ pub(crate) fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), Api
         ));
     }
 
+    if topics::is_malformed_secret(secret) {
+        return Err(invalid(
+            "A secret for Standard Webhooks must be whsec_ and standard base64, with nothing before or after it.",
+        ));
+    }
+
     if topic.name.is_fifo() {
         return Err(invalid(
             "A FIFO topic cannot have webhooks, because they do not keep the order.",
