@@ -9,7 +9,7 @@ use broker::{Broker, BrokerError};
 use http::StatusCode;
 use queue_core::{
     ChosenMessages, Disposal, DisposalAction, DisposalRefusal, Origins, PartitionSnapshot, QueueError,
-    Selection, Sources,
+    Selection, Sources, WEBHOOK_QUEUE_PREFIX,
 };
 use types::{QueueId, QueueKey, Sequence};
 
@@ -345,6 +345,13 @@ impl Request<'_> {
             .await?;
         if source.is_some() {
             counted.counts.retain(|origin, _| origin.is_none());
+        }
+
+        if self.key.name.is_dropped() && destination.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX) {
+            let others = OtherOwners::of_dropped(destination, &counted, asked.cause.as_deref());
+            if !others.is_empty() {
+                return Ok(others);
+            }
         }
 
         let found = OtherOwners::find(&disposer.broker, self.key, destination, &counted).await;

@@ -66,6 +66,25 @@ impl OtherOwners {
         Ok(owners)
     }
 
+    /// Finds the sources whose dropped messages must not move to the webhook `destination`. A webhook can take over from
+    /// one source, but not get the copies of several, even of removed webhooks.
+    pub(crate) fn of_dropped(destination: &QueueKey, counted: &Sources, cause: Option<&str>) -> Self {
+        let chosen = counted
+            .causes
+            .keys()
+            .filter(|(_, own)| cause.is_none_or(|cause| own.name() == cause));
+        let mut queues: BTreeSet<_> = chosen.filter_map(|(source, _)| source.clone()).collect();
+        if queues.len() == 1 {
+            return Self::default();
+        }
+
+        queues.remove(destination);
+        Self {
+            queues,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.queues.is_empty() && self.subscriptions.is_empty()
     }
