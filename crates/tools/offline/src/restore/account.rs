@@ -89,8 +89,7 @@ fn find<'a>(
         .ok_or_else(|| left_out(stored, account, home))?;
     let first = (home == 0).then_some(first);
     let mut state = first.map_or_else(|| read_part(stored, part), Ok)?;
-    let (_, own) = state.queues_and_topics(account);
-    if own == 0 {
+    if !state.has_account(account) {
         return Err(match saved.record {
             Some(_) => absent(stored, format!("account {named} has no queues or topics in it")),
             None => unknown(),

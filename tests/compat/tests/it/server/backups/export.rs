@@ -117,7 +117,6 @@ fn dead_letters_keep_the_order_of_their_queue_and_published_messages_their_envel
 fn dropped_messages_are_verified_exported_and_restored_beside_later_ones() -> Result<()> {
     let server = Server::dev()?;
     let operator = Operator::of(&server)?;
-    operator.run("queue create orders")?;
     drop_message(&server, ACCOUNT, "mail", "saved")?;
     operator.back_up()?;
 
@@ -130,7 +129,6 @@ fn dropped_messages_are_verified_exported_and_restored_beside_later_ones() -> Re
 
     // The account keeps its own dropped messages, which follow those of the backup.
     drop_message(&server, ACCOUNT, "billing", "later")?;
-    operator.run("queue delete orders --yes")?;
     let (report, _) = operator.exits(0, &format!("restore backups --account {ACCOUNT}"))?;
     ensure!(report.contains("1 message in holdfast.dropped"), "{report}");
     recover(&server, ACCOUNT, &["saved", "saved", "later"])
