@@ -419,6 +419,11 @@ export type CreatedCredentials = {
   unknown_creators: number;
 };
 
+export type CreatedWebhook = {
+  /** The ARN of the webhook's subscription */
+  arn: string;
+};
+
 export type CredentialKind = "operator" | "key" | "role";
 
 /** Present if a stored schedule probably does not tick as its author expects. A new schedule with such times is rejected. */
@@ -719,6 +724,8 @@ export type Finding = {
   job_state?: string | null;
   /** The ids of up to 3 jobs that this worker runs */
   jobs?: string[];
+  /** Whether the dropped messages are kept in the queue `holdfast.dropped`; otherwise they are lost */
+  kept?: boolean | null;
   /** The kind of the jobs */
   kind?: string | null;
   /** The status or error of the last failed request to the webhook, or the reason that a replay failed, in English */
@@ -727,7 +734,7 @@ export type Finding = {
   limit?: FindingLimit | null;
   /** The reason that the responding node has no link to this node */
   link_fault?: LinkFault | null;
-  /** The cause for which messages were or will be lost, as in docs/reference/loss-rules.md */
+  /** The cause for which messages were or will be dropped or lost, as in docs/reference/loss-rules.md */
   loss?: string | null;
   max?: number | null;
   /** The problem in English, worded to follow the name of the subject. Absent in a response from version 0.4.0 */
@@ -794,7 +801,7 @@ export type Finding = {
 };
 
 /** The kind of problem that a finding reports; later versions add codes */
-export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_expired" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "deliveries_dropped" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "long_cancel" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
+export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_dropped" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "long_cancel" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
 
 /** The severity of a finding. critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
@@ -1720,7 +1727,9 @@ export type Message = {
   body_bytes?: number | null;
   /** Whether `body` is truncated */
   body_cut?: boolean;
-  /** The queue that the message was dead-lettered from */
+  /** Why the message was dropped, or why a publish made it a dead letter; such as expired */
+  cause?: string | null;
+  /** The queue that the message was dead-lettered or dropped from */
   dead_letter_source?: string | null;
   /** For a single message: the text of a base64 body or published message, with the arguments of a Celery task decoded too */
   decoded?: string | null;
@@ -1787,7 +1796,7 @@ export type MessageList = {
   messages: Message[];
   /** `after` for the next page; null on the last page. A search may have a next page although it found nothing */
   next?: number | null;
-  /** Number of messages searched; null without `text` */
+  /** Number of messages searched; null without `text`, `attribute` or `cause` */
   searched?: number | null;
   /** Whether the search went through bodies and attributes, or only through ids */
   searched_bodies: boolean;
@@ -1805,9 +1814,11 @@ export type MessageRelease = {
 export type MessageSelection = {
   /** With `until`: only messages with this exact attribute, as NAME=VALUE */
   attribute?: string | null;
+  /** With `until`: only messages that were dropped for this cause, such as expired */
+  cause?: string | null;
   /** For a move: a queue of the same account and type. By default, each message returns to its source queue. If the destination is one of several users of the dead-letter queue, the call fails rather than give it the messages of the others, unless `sequences` or the name of a `source` selects them */
   destination?: string | null;
-  /** With `text`, `attribute` or `state`: the confirmed number of matches. The call fails if more messages match now, and never handles more than this number */
+  /** With `text`, `attribute`, `cause` or `state`: the confirmed number of matches. The call fails if more messages match now, and never handles more than this number */
   expected?: number | null;
   /** `incarnation` of the list that showed the messages */
   incarnation: number;
@@ -1815,7 +1826,7 @@ export type MessageSelection = {
   rate?: number | null;
   /** The sequence numbers of 1 to 100 messages, which are handled immediately */
   sequences?: number[] | null;
-  /** With `until`: only messages that were dead-lettered from this queue; empty for messages that were not dead-lettered */
+  /** With `until`: only messages that were dead-lettered or dropped from this queue; empty for those without a source queue */
   source?: string | null;
   /** With `until`: only messages in this state: any, visible or delayed */
   state?: string | null;
@@ -1967,6 +1978,16 @@ export type NewRole = {
   scopes: string[];
   /** Patterns, of which a token's subject must match one; `*` and `?` are wildcards */
   subjects: string[];
+};
+
+/** A plain webhook, which needs no confirmation */
+export type NewWebhook = {
+  /** Attributes as for SetSubscriptionAttributes */
+  attributes?: { [key: string]: string };
+  /** The secret that signs the requests; without a secret, they are not signed */
+  secret?: string;
+  /** The http or https URL that gets the messages */
+  url: string;
 };
 
 export type Node = {
@@ -2179,9 +2200,9 @@ export type ParentJob = {
   queue: string;
 };
 
-/** A step, a child, a signal, a timer or a read message of a job. */
+/** A step, a child, a signal, a timer or a message of a job. */
 export type Part = {
-  /** The channel of the message that has ended a select */
+  /** The channel of an unread message, or of the message that has ended a select */
   channel?: string | null;
   /** Null for a child that is queued, running or waiting */
   ended: string | null;
@@ -2213,7 +2234,7 @@ export type Part = {
   started: string;
   /** The state of a child; `succeeded` or `failed` for a step, and `succeeded` for a signal that was received */
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded" | "timed_out" | "lost" | "failed";
-  type: "step" | "child" | "signal" | "timer" | "message";
+  type: "step" | "child" | "signal" | "timer" | "message" | "unread";
 };
 
 export type PartitionList = {
@@ -3388,6 +3409,8 @@ export type SortOrder = "asc" | "desc";
 
 /** The messages that came from one queue */
 export type Source = {
+  /** The number of messages for each `cause`; messages without a cause are left out */
+  causes?: { [key: string]: number };
   /** Whether the source queue still exists, so that the messages can be moved back */
   exists: boolean;
   /** Time at which the oldest message was sent */
@@ -3525,7 +3548,7 @@ export type SubscriptionReplay = {
   state: OperationState;
   /** Archived messages that the replay covers */
   total: number;
-  /** Whether the replay waits for capacity */
+  /** Whether the replay waits for its consumer, or for capacity */
   waiting: boolean;
 };
 

@@ -205,6 +205,7 @@ impl OutgoingMessage<'_> {
             trace_header: trace_header.filter(message::is_trace_header),
             sender: context.user(),
             job: message::named_job(&self.attributes, for_queues.map_or(&*self.body, |(_, body)| body))?,
+            needs_queue: false,
         })
     }
 }

@@ -7,6 +7,9 @@ use queue_core::content::{Attribute, AttributeValue};
 use queue_core::{QueueError, Topic};
 use sha2::{Digest, Sha256};
 
+/// Maximum number of attributes in a raw delivery, which is the limit of SQS.
+const RAW_ATTRIBUTES_MAX: usize = 10;
+
 /// A message to publish. The texts may contain only characters that SQS allows, and the size must be within
 /// [`message_bytes_max`](crate::message_bytes_max).
 #[derive(Debug, Clone, Default)]
@@ -31,9 +34,16 @@ pub struct Message<'a> {
     pub sender: &'a str,
     /// The job to create in each receiving queue, if the message is a job submission.
     pub job: Option<Box<NewJob>>,
+    /// Whether the publisher gets an error if no queue takes the message, which is then not kept as a dropped message.
+    pub needs_queue: bool,
 }
 
 impl<'a> Message<'a> {
+    /// Returns whether a raw subscription of a queue cannot accept the message.
+    pub(crate) fn needs_envelope(&self) -> bool {
+        self.attributes.len() > RAW_ATTRIBUTES_MAX || self.body_for("sqs").is_empty()
+    }
+
     /// Returns the size of the attributes, as counted against the size limit.
     pub fn attribute_bytes(&self) -> usize {
         let value_bytes = |value| match value {

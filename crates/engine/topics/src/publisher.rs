@@ -18,8 +18,8 @@ use broker::{Broker, BrokerError, KnownTopic};
 use digests::{Hash, Md5};
 use queue_core::{
     Audience, COMMAND_BYTES_MAX, Content, DeliveryResult, DeniedQueues, EncryptedHead, Obstacle, Publication,
-    Publish, PublishEntry, PublishOutcome, QueueError, ReplayRequest, SharedContent, Subscription, Texts,
-    Topic, TopicError, TopicStep,
+    Publish, PublishEntry, PublishOutcome, QueueError, ReplayRequest, SAFE_DEFAULTS_LEVEL, SharedContent,
+    Subscription, Texts, Topic, TopicError, TopicStep,
 };
 use turns::{LongWork, Turns};
 use types::{QueueName, Region, TopicKey, limits};
@@ -31,8 +31,6 @@ use crate::queue_policies::QueuePolicies;
 use crate::recent::{RecentPublish, RecentPublishes};
 use crate::signer::{Signer, SigningKey, signature_version};
 
-/// Maximum number of attributes in a raw delivery, which is the limit of SQS.
-const RAW_ATTRIBUTES_MAX: usize = 10;
 /// Maximum total bytes of filter policies to compile in the quick filtering pass. Larger totals are compiled through
 /// `LongWork::run_slow`.
 const QUICK_FILTER_BYTES_MAX: usize = 256 << 10;
@@ -459,7 +457,7 @@ impl Publisher {
                 let topic = current()?;
                 let lacks_key = signing_key.is_none()
                     && !key.name.is_fifo()
-                    && receivers(&topic).any(|(_, one)| self.signs_for(one));
+                    && receivers(&topic).any(|(_, one)| self.signs_for(one, message));
                 (!lacks_key)
                     .then(|| self.entry(region, &topic, message, signing_key.as_deref(), pace))
                     .transpose()
@@ -512,7 +510,7 @@ impl Publisher {
                 let mut receivers = subscriptions
                     .iter()
                     .filter_map(|number| topic.subscriptions.get(number));
-                receivers.any(|subscription| self.signs_for(subscription))
+                receivers.any(|subscription| self.signs_for(subscription, message))
             });
             contents.push(SharedContent {
                 bytes: self.stored(region, topic, message.subject, &content, key).into(),
@@ -528,10 +526,10 @@ impl Publisher {
             group: message.group.map(Box::from),
             deduplication,
             delay_seconds: message.delay_seconds,
-            needs_envelope: message.attributes.len() > RAW_ATTRIBUTES_MAX
-                || message.body_for("sqs").is_empty(),
+            needs_envelope: message.needs_envelope(),
             job: message.job.clone(),
             contents,
+            needs_queue: message.needs_queue && self.broker.feature_level() >= SAFE_DEFAULTS_LEVEL,
         })
     }
 
@@ -559,8 +557,10 @@ impl Publisher {
         }
     }
 
-    fn signs_for(&self, subscription: &Subscription) -> bool {
-        !subscription.is_raw && (subscription.owns_queue || self.options.signs_all)
+    fn signs_for(&self, subscription: &Subscription, message: &Message<'_>) -> bool {
+        // A copy that a raw subscription cannot accept is dead-lettered or dropped in an envelope.
+        let has_envelope = !subscription.is_raw || (!subscription.owns_queue && message.needs_envelope());
+        has_envelope && (subscription.owns_queue || self.options.signs_all)
     }
 }
 

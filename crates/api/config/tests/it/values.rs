@@ -87,6 +87,7 @@ fn every_option_of_the_file_is_read() {
         [broker]
         inbox_commands_max = 16
         in_flight_max = 5
+        keep_dropped = 0
         queues_max = 9
         deduplication_ids_max = 7
         state_memory_max = '1GiB'
@@ -149,6 +150,7 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.backup.expect_every.unwrap().as_secs(), 90_000);
     assert_eq!(options.broker.inbox_commands_max, 16);
     assert_eq!(options.broker.in_flight_max, 5);
+    assert_eq!(options.broker.keep_dropped.as_secs(), 0);
     assert_eq!(options.broker.queues_max, 9);
     assert_eq!(options.broker.deduplication_ids_max, 7);
     assert_eq!(options.broker.state_memory_max, 1 << 30);

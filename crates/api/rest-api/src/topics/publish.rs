@@ -197,6 +197,7 @@ async fn publish(
     let key = options.key(params, payload)?;
     let message = Message {
         deduplication_id: key.as_deref(),
+        needs_queue: true,
         ..outgoing.as_published(context)
     };
 

@@ -60,6 +60,10 @@ pub struct PublishEntry {
     /// The stored contents: a single one, or one per protocol if the publisher supplied protocol-specific texts. The
     /// content is empty if no subscription receives the message.
     pub contents: Vec<SharedContent>,
+    /// Whether the publisher gets an error if no queue takes the message, so that no copy must be kept then. A log entry
+    /// stores this once for all messages, as the command's kind. Requires feature level 27.
+    #[serde(skip)]
+    pub needs_queue: bool,
 }
 
 /// A content that is stored once, and the subscriptions that receive it.
@@ -98,6 +102,11 @@ impl Publish {
     /// Returns all contents, in their order in the log entry.
     pub fn contents(&self) -> impl Iterator<Item = &SharedContent> {
         self.messages.iter().flat_map(|message| &message.contents)
+    }
+
+    /// Returns whether the publisher gets an error for a message that no queue takes.
+    pub(crate) fn needs_queue(&self) -> bool {
+        self.messages.iter().any(|message| message.needs_queue)
     }
 
     /// Returns the maximum number of messages that the publish adds to queues.

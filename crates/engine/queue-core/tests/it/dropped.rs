@@ -16,7 +16,7 @@ use crate::runner::restored;
 const DAY_MILLIS: u64 = 24 * 3_600 * 1_000;
 
 /// Returns the commands that have golden files.
-pub(crate) fn examples() -> [(&'static str, Command); 2] {
+pub(crate) fn examples() -> [(&'static str, Command); 3] {
     let keep = OperatorChange::KeepDropped { seconds: 3_600 };
     let trim = Command::TrimDropped {
         tenant: tenant(),
@@ -25,6 +25,7 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
     [
         ("operate-keep-dropped", Command::Operate(keep.into())),
         ("trim-dropped", trim),
+        ("publish-needing-queue", publish_needing_queue(&[1])),
     ]
 }
 
@@ -66,6 +67,30 @@ fn to_queue(name: &str) -> Subscription {
 
 fn retention(seconds: u32) -> AttributeChange {
     AttributeChange::MessageRetentionPeriod(seconds)
+}
+
+fn publish(subscriptions: &[u32], denied: DeniedQueues) -> Publish {
+    let content = SharedContent {
+        bytes: Arc::from(*b"content"),
+        size_bytes: 7,
+        subscriptions: subscriptions.to_vec(),
+    };
+    Publish {
+        key: topic(),
+        revision: None,
+        messages: vec![PublishEntry {
+            contents: vec![content],
+            ..PublishEntry::default()
+        }],
+        denied,
+    }
+}
+
+/// Returns a publish whose publisher gets an error if no queue takes the message.
+fn publish_needing_queue(subscriptions: &[u32]) -> Command {
+    let mut publish = publish(subscriptions, DeniedQueues::default());
+    publish.messages[0].needs_queue = true;
+    Command::Publish(publish.into())
 }
 
 /// An account with a topic.
@@ -126,21 +151,7 @@ impl Account {
     }
 
     fn publish(&mut self, subscriptions: &[u32], denied: DeniedQueues) {
-        let content = SharedContent {
-            bytes: Arc::from(*b"content"),
-            size_bytes: 7,
-            subscriptions: subscriptions.to_vec(),
-        };
-        let publish = Publish {
-            key: topic(),
-            revision: None,
-            messages: vec![PublishEntry {
-                contents: vec![content],
-                ..PublishEntry::default()
-            }],
-            denied,
-        };
-        self.apply(Command::Publish(publish.into()));
+        self.apply(Command::Publish(publish(subscriptions, denied).into()));
     }
 
     /// Lets time pass and the background work finish, and restarts.
@@ -228,11 +239,11 @@ fn a_short_retention_keeps_only_dead_letters_and_paused_messages() {
     });
     account.publish(&[1], DeniedQueues::default());
 
-    let paused = account.node.create(2, vec![retention(60)]);
+    let paused = account.node.create(5, vec![retention(60)]);
     account.node.send(paused, 4, 0, None);
     for is_paused in [true, false] {
         account.operate(OperatorChange::PauseQueue {
-            key: key(2),
+            key: key(5),
             is_paused,
         });
     }
@@ -240,7 +251,7 @@ fn a_short_retention_keeps_only_dead_letters_and_paused_messages() {
 
     let mut expected = [
         (key(1).name.to_string(), 1),
-        (key(2).name.to_string(), 4),
+        (key(5).name.to_string(), 4),
         ("missing".to_owned(), 1),
     ]
     .map(|(source, count)| (source, LossCause::Expired, count));
@@ -252,7 +263,7 @@ fn a_short_retention_keeps_only_dead_letters_and_paused_messages() {
 #[test]
 fn fifo_messages_return_in_order_and_with_their_group() {
     let mut account = Account::new(LEVEL);
-    let queue = account.node.create(2, Vec::new());
+    let queue = account.node.create(5, Vec::new());
     account.node.send(queue, 5, 0, Some("customer"));
     account.node.take(queue, 2, 43_200);
     let contents = |messages: Vec<MessageView>| -> Vec<_> {
@@ -421,4 +432,21 @@ fn the_last_release_keeps_nothing() {
     account.subscribe(to_queue("missing"));
     account.publish(&[1], DeniedQueues::default());
     assert_eq!(account.dropped_queue(), None);
+}
+
+#[test]
+fn a_publish_that_its_sender_must_repeat_is_not_kept() {
+    let mut account = Account::new(LEVEL);
+    account.create("served");
+    for name in ["missing", "served"] {
+        account.subscribe(to_queue(name));
+    }
+
+    account.apply(publish_needing_queue(&[1]));
+    assert_eq!(account.kept(), []);
+    account.apply(publish_needing_queue(&[1, 2]));
+    assert_eq!(
+        account.kept(),
+        [("missing".to_owned(), LossCause::DeliveryNoQueue, 1)]
+    );
 }

@@ -175,7 +175,7 @@ fn only_the_commands_of_a_new_leader_are_proposed_below_the_baseline() {
     for (name, command) in entries().into_iter().chain(later_examples::all()) {
         let expected = match name {
             "add-seal-key" | "set-limits" | "raise-level" => 0,
-            "operate-sign-out" => SAFE_DEFAULTS_LEVEL,
+            "operate-sign-out" | "operate-keep-dropped" | "trim-dropped" => SAFE_DEFAULTS_LEVEL,
             _ => BASELINE,
         };
         assert_eq!(command.level(), expected, "{name}");

@@ -205,7 +205,9 @@ pub(crate) fn dispose_and_report(
     let mut count = skipped.len() as u64;
     if let Some(by_operation @ 1..) = result.operation.as_ref().map(|one| one.progress.skipped) {
         count = by_operation;
-        skipped.push("they were in flight, already gone, or had no source queue".to_owned());
+        skipped.push(
+            "they were in flight or already gone, or their source queue must be created first".to_owned(),
+        );
     }
 
     if result.left > 0 {

@@ -180,7 +180,7 @@ fn fan_out(
                 via,
                 ..content_header(context, content)
             };
-            if let Some(slot) = partition.drop_delivery((topic, denied), like, message.group.as_deref()) {
+            if let Some(slot) = drop_copy(partition, (topic, denied), message, like) {
                 keep(partition, slot);
             }
             continue;
@@ -200,6 +200,20 @@ fn fan_out(
             keep(partition, slot);
         }
     }
+}
+
+/// Drops a copy that no queue has accepted. Returns its slot if it is kept.
+fn drop_copy(
+    partition: &mut Partition,
+    to: (&Topic, &DeniedQueues),
+    message: &PublishEntry,
+    like: Header,
+) -> Option<Slot> {
+    if message.needs_queue && !partition.has_taker(to, message) {
+        partition.lose_delivery(to, like.via.number());
+        return None;
+    }
+    partition.drop_delivery(to, like, message.group.as_deref())
 }
 
 /// Returns a header with only the fields of a content and the send time.
@@ -311,6 +325,17 @@ impl Partition {
             .messages
             .iter()
             .filter(|message| self.published_before(&publish.key, message).is_none())
+    }
+
+    /// Returns whether the queue or the dead-letter queue of any subscription takes a copy of a message.
+    fn has_taker(&self, to: (&Topic, &DeniedQueues), message: &PublishEntry) -> bool {
+        message.contents.iter().any(|content| {
+            let mut numbers = content.subscriptions.iter();
+            numbers.any(|number| {
+                self.target(to, *number, message, content)
+                    .is_some_and(|target| target.queue.is_some())
+            })
+        })
     }
 
     /// Returns the destination of a subscription's copy, or `None` if the subscription is paused or no longer exists.

@@ -74,24 +74,30 @@ impl Partition {
         group: Option<&str>,
     ) -> Option<Slot> {
         let number = like.via.number();
-        let cause = self.cause_of_failed_delivery(topic, denied, number);
-        let subscription = &topic.subscriptions[&number];
-        let name = subscription.queue.as_ref();
-
-        if self.keeps_dropped() {
-            // As in a publish, a standard queue does not get the groups of a FIFO topic.
-            let has_group = name.is_some_and(|name| name.is_fifo() || !topic.key.name.is_fifo());
-            let group = if has_group { group } else { None };
-            return Some(self.add_dropped((topic.key.tenant, name), like, group, cause));
+        if !self.keeps_dropped() {
+            self.lose_delivery((topic, denied), number);
+            return None;
         }
 
+        // As in a publish, a standard queue does not get the groups of a FIFO topic.
+        let name = topic.subscriptions[&number].queue.as_ref();
+        let has_group = name.is_some_and(|name| name.is_fifo() || !topic.key.name.is_fifo());
+        let group = if has_group { group } else { None };
+
+        let cause = self.cause_of_failed_delivery(topic, denied, number);
+        Some(self.add_dropped((topic.key.tenant, name), like, group, cause))
+    }
+
+    /// Records that a subscription's copy of a message is neither delivered nor kept.
+    #[cold]
+    pub(crate) fn lose_delivery(&mut self, (topic, denied): (&Topic, &DeniedQueues), number: u32) {
+        let subscription = &topic.subscriptions[&number];
         let site = LossSite {
             // Omit the name of a webhook's queue, because that name is a secret.
-            queue: name.filter(|_| !subscription.owns_queue).cloned(),
+            queue: subscription.queue.clone().filter(|_| !subscription.owns_queue),
             ..LossSite::of_topic(&topic.key)
         };
-        self.record_loss(cause, site, 1);
-        None
+        self.record_loss(self.cause_of_failed_delivery(topic, denied, number), site, 1);
     }
 
     /// Records as losses the scheduled runs that a schedule missed, or skipped because its previous job had not ended.

@@ -90,6 +90,8 @@ pub mod kind {
     pub const CHANGE_LEASES: u8 = 38;
     /// A removal of dropped messages.
     pub const TRIM_DROPPED: u8 = 39;
+    /// A publish like [`PUBLISH_DENIED`], whose publisher gets an error if no queue takes a message.
+    pub const PUBLISH_NEEDING_QUEUE: u8 = 40;
 }
 
 /// A decoded journal entry: one batch of commands.
@@ -363,7 +365,7 @@ fn put_messages(out: &mut Vec<u8>, entries: &[EnqueueEntry], contents: &mut Cont
 }
 
 fn put_publish(out: &mut Vec<u8>, publish: &Publish, contents: &mut Contents) {
-    if !publish.denied.is_empty() {
+    if !publish.denied.is_empty() || publish.needs_queue() {
         put_postcard(out, &publish.denied);
     }
     put_postcard(out, publish);
@@ -440,6 +442,7 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Place(_) => kind::PLACE,
         Command::Host(_) => kind::HOST,
         Command::Topic(_) => kind::TOPIC,
+        Command::Publish(publish) if publish.needs_queue() => kind::PUBLISH_NEEDING_QUEUE,
         Command::Publish(publish) if publish.denied.is_empty() => kind::PUBLISH,
         Command::Publish(_) => kind::PUBLISH_DENIED,
     }
@@ -503,7 +506,9 @@ fn fields(
         kind::TOPIC => Command::Topic(postcard(decoder)?),
         kind::PLACE => Command::Place(postcard(decoder)?),
         kind::HOST => host::read(decoder, entry_bytes, contents)?,
-        kind::PUBLISH | kind::PUBLISH_DENIED => publish(kind, decoder, entry_bytes, contents)?,
+        kind::PUBLISH | kind::PUBLISH_DENIED | kind::PUBLISH_NEEDING_QUEUE => {
+            publish(kind, decoder, entry_bytes, contents)?
+        }
         kind::JOB => {
             let (queue, call) = named.queue_with(decoder)?;
             Command::Job { queue, call }
@@ -559,12 +564,16 @@ fn publish(
     contents: &mut Contents,
 ) -> Result<Command, DecodeError> {
     let denied = match kind {
-        kind::PUBLISH_DENIED => postcard(decoder)?,
-        _ => DeniedQueues::default(),
+        kind::PUBLISH => DeniedQueues::default(),
+        _ => postcard(decoder)?,
     };
 
     let mut publish: Box<Publish> = postcard(decoder)?;
     publish.denied = denied;
+    for message in &mut publish.messages {
+        message.needs_queue = kind == kind::PUBLISH_NEEDING_QUEUE;
+    }
+
     for content in publish
         .messages
         .iter_mut()

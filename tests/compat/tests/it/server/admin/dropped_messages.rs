@@ -131,6 +131,50 @@ fn the_messages_of_an_unsubscribed_webhook_move_to_a_new_one() -> Result<()> {
 }
 
 #[test]
+fn a_webhook_does_not_get_the_dropped_messages_of_several_sources() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    drop_four(&shell)?;
+    let (_endpoint, queue) = subscribe(&server)?;
+
+    let line = format!("messages move holdfast.dropped --cause delivery_no_queue --to {queue} --wait --yes");
+    shell.fails(&line, 5, "other queues or subscribers")?;
+    shell.done(&format!("{line} --from mail")).map(drop)
+}
+
+#[test]
+fn a_publish_that_was_rejected_is_not_kept() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    drop_four(&shell)?;
+
+    let reply = server.rest().send("POST /publish/events", b"again")?;
+    assert_eq!(reply.status, 409);
+    let two = json!({ "delivery_no_queue": 2 });
+    wait_for_dropped(&shell, &json!({ "mail": two, "billing": two }))
+}
+
+#[test]
+fn a_copy_that_a_raw_subscription_could_not_accept_returns_in_a_signed_envelope() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    run(
+        &shell,
+        &["topic create events", "sub create events raw --create --raw"],
+    )?;
+    let attributes: Vec<_> = (0..11).map(|number| format!("--attr a{number}=1")).collect();
+    shell.exits(&format!("topic publish events wide {}", attributes.join(" ")), 3)?;
+    shell.done("messages move holdfast.dropped --from raw --wait --yes")?;
+
+    let received = server
+        .sqs()
+        .call("ReceiveMessage", json!({ "QueueUrl": "raw" }))?;
+    let envelope: Value = serde_json::from_str(&text(&received["Messages"][0], "Body"))?;
+    ensure!(!text(&envelope, "Signature").is_empty(), "{envelope}");
+    Ok(())
+}
+
+#[test]
 fn undeliverable_copies_return_to_their_own_queues_by_source_and_cause() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);
