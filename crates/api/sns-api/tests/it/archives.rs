@@ -222,6 +222,35 @@ async fn a_policy_completes_although_nobody_reads_its_standard_queue() {
 }
 
 #[tokio::test]
+async fn more_filtered_replays_than_there_are_pages_in_memory_all_complete() {
+    let world = archiving_world().await;
+    let mut replays = Vec::new();
+    for number in 0..20 {
+        publish(&world, &number.to_string()).await;
+        let name = format!("customer-{number}");
+        world.ok("sqs:CreateQueue", json!({"QueueName": name})).await;
+
+        let filter = json!({"name": [number.to_string()]}).to_string();
+        let mut input = subscription(json!({
+            "RawMessageDelivery": "true", "FilterPolicy": filter, "ReplayPolicy": replay_policy(START, ""),
+        }));
+        input["Endpoint"] = format!("{QUEUES}{name}").into();
+        replays.push((
+            name,
+            world.ok("Subscribe", input).await["SubscriptionArn"].clone(),
+        ));
+    }
+
+    for (number, (name, arn)) in replays.iter().enumerate() {
+        replay_until(&world, arn, "Completed").await;
+        let input = json!({"QueueUrl": name, "MaxNumberOfMessages": 10});
+        let received = world.ok("sqs:ReceiveMessage", input).await;
+        assert_eq!(received["Messages"].as_array().map(Vec::len), Some(1));
+        assert_eq!(received["Messages"][0]["Body"], number.to_string());
+    }
+}
+
+#[tokio::test]
 async fn a_replay_fails_if_its_queue_is_deleted() {
     let world = archiving_world().await;
     publish(&world, "a").await;
