@@ -165,7 +165,6 @@ pub(super) fn claimed_job<'a>(queue: &'a str, job: &'a Job) -> JobView<'a> {
     JobView {
         // The claim has its own field for the group, which a plain message has too.
         group: None,
-        run_at: job.extras().delayed_until.map(Time).or(view.run_at),
         summary: job.is_failing().then(|| SummaryJson {
             failed_step: job.failed_step().map(ToString::to_string),
             ..SummaryJson::default()

@@ -444,14 +444,3 @@ fn a_waiting_worker_gets_a_hook_although_the_rate_is_used_up() -> Result<()> {
     ensure!(repeated["next_state"] == "quarantined", "{repeated}");
     Ok(())
 }
-
-#[test]
-fn a_claim_has_the_end_of_a_delay_as_run_at() -> Result<()> {
-    let server = Server::dev()?;
-    let caller = developer(&server)?;
-    put(&caller, "later", json!({ "delay_seconds": 1 }))?;
-
-    let job = claim(&caller)?;
-    ensure!(job["run_at"].as_str() > job["created"].as_str(), "{job}");
-    Ok(())
-}
