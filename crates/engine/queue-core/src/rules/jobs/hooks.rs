@@ -102,8 +102,13 @@ impl Partition {
 
         if !is_due {
             due_hooks.remove(&(header.sequence, slot));
-        } else if due_hooks.insert((header.sequence, slot)) {
-            self.effects.push(Effect::Available(header.queue));
+            return;
+        }
+
+        // One receive is woken, never two: a worker without the hook would otherwise get ahead of the other each time.
+        let wake = Effect::Available(header.queue);
+        if due_hooks.insert((header.sequence, slot)) && self.effects.last() != Some(&wake) {
+            self.effects.push(wake);
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use job_core::limits::{CRASHES_MAX, HOOK_TIMEOUT_SECONDS, UNSUPPORTED_GRACE_SECONDS};
 use job_core::{EventRefusal, Hooks, State, UniqueKey, UniqueUntil, Word};
-use queue_core::{Claimant, JobChange, JobLimits, Outcome, Rate, WorkerReport};
+use queue_core::{Claimant, Effect, JobChange, JobLimits, Outcome, Rate, WorkerReport};
 
 use super::{LEASE_SECONDS, claimant, hold, job, per_group, retry};
 use crate::job_queue::{JobQueue, permanent};
@@ -191,4 +191,13 @@ fn a_job_that_expires_in_a_held_group_gets_its_hook_at_once() {
     let ((id, _), job) = queue.claim_with_hook();
     assert_eq!(id, 1);
     assert_eq!(job.state_after_hook(), Some(State::Discarded));
+}
+
+#[test]
+fn a_hook_that_was_passed_over_wakes_one_receive() {
+    let mut queue = failing();
+    assert!(queue.claim_as(claimant(false), LEASE_SECONDS).is_empty());
+
+    let effects = queue.node.tick(1_001).effects;
+    assert_eq!(effects, [Effect::Available(queue.home)]);
 }
