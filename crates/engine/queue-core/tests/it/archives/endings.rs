@@ -1,4 +1,4 @@
-//! What a replay waits for, when its end pauses the subscription, and how the deletion of its archive ends it.
+//! The pacing of a replay, the pause at its end, and the deletion of its archive.
 
 use queue_core::{Quotas, REPLAY_BATCH, ReplayMode, ReplayRequest, TargetBacklog, TopicReplayStatus};
 
