@@ -5,4 +5,5 @@ pub(crate) mod dry_run;
 pub(crate) mod endpoint;
 pub(crate) mod endpoints;
 pub(crate) mod parameters;
+mod rest_call;
 pub(crate) mod rest_calls;

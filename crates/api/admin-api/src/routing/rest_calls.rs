@@ -2,51 +2,24 @@
 //! operators can call them on behalf of an account.
 
 use axum::Router;
-use axum::body::Bytes;
-use axum::extract::{FromRequest, Path, Query, Request, State};
+use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
 use futures_util::future::BoxFuture;
 use rest_api::RestApi;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-use serde_json::Value;
 
 use crate::fanout::{Runs, carry_out};
-use crate::protocol::answer::{AdminAnswer, answer};
-use crate::protocol::caller::{Caller, Role};
-use crate::protocol::refusals::{not_found, too_large};
+use crate::protocol::answer::answer;
+use crate::protocol::caller::Role;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::admit;
-use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::routing::rest_call::{TOPICS, call};
+use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::ServerState;
 
 /// Path prefix under which operators make these calls for an account.
 pub(crate) const PREFIX: &str = "/api/v1/tenants/{tenant}";
-
-/// The root of the calls about a topic's archive and replays.
-const TOPICS: &str = "api/topics";
-
-/// The calls that are recorded in the audit log. Each row is: method, first path segment, path suffix, audit action.
-/// Calls by senders and workers are omitted, because they would push all other notes out.
-const NOTED: [[&str; 4]; 15] = [
-    ["POST", "jobs", "/run", "job.run"],
-    ["POST", "jobs", "/cancel", "job.cancel"],
-    ["POST", "jobs", "/discard", "job.discard"],
-    ["POST", "jobs", "/replay", "job.replay"],
-    ["POST", "jobs", "/pause", "queue.pause"],
-    ["POST", "jobs", "/resume", "queue.resume"],
-    ["POST", "quarantine", "/replay", "quarantine.replay"],
-    ["DELETE", "quarantine", "/replay", "quarantine.stop_replay"],
-    ["PUT", "schedules", "", "schedule.set"],
-    ["DELETE", "schedules", "", "schedule.delete"],
-    ["POST", "schedules", "/pause", "schedule.pause"],
-    ["POST", "schedules", "/resume", "schedule.resume"],
-    ["POST", "schedules", "/run", "schedule.run"],
-    ["PUT", "limits", "", "limits.set"],
-    ["DELETE", "limits", "", "limits.remove"],
-];
 
 /// Returns the routes for the jobs API, `/api/groups` and `/api/topics`.
 pub(crate) fn routes() -> Router<ServerState> {
@@ -114,199 +87,4 @@ async fn serve(
     let request = Request::from_parts(head, body);
     let replied = Box::pin(carry_out(state, context, Runs::AtAccount, request, &here));
     broker::track_call(fence, replied).await.unwrap_or_else(answer)
-}
-
-async fn call(
-    resolver: &Resolver,
-    audit: &AuditLog,
-    rest_api: &RestApi,
-    caller: &Caller,
-    tenant: &str,
-    [root, rest]: [&str; 2],
-    request: Request,
-) -> Result<AdminAnswer, AdminAnswer> {
-    check_path(root, rest)?;
-
-    let (head, body) = request.into_parts();
-    let method = head.method.as_str();
-    let query = head.uri.query();
-
-    let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
-    let reveals = parameters.any(|(name, value)| matches!(&*name, "payload" | "output") && value != "false");
-    // Recording a workflow step that already exists returns the step's original result, so this call can reveal bodies.
-    let adds_parts = (method, root) == ("POST", "jobs") && rest.split('/').nth(2) == Some("parts");
-    if root == "claims" || reveals || adds_parts {
-        caller.require_bodies()?;
-    }
-
-    let tenant = resolver.own_account(caller, tenant)?;
-    let body = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await;
-    let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
-    let has_claim = root == "reports" && has_claim(&body);
-    if has_claim {
-        caller.require_bodies()?;
-    }
-
-    let path = if rest.is_empty() {
-        format!("/{root}")
-    } else {
-        format!("/{root}/{rest}")
-    };
-    let noted = match (root, rest) {
-        ("api", _) => noted_group(&head, &body),
-        (TOPICS, _) => noted_archive(method, rest, &body),
-        _ if has_claim => Some(("job.claim", rest.to_owned())),
-        ("claims", "") => noted_claim(&body),
-        ("jobs", _) if method == "POST" && is_dry_run(&body) => None,
-        _ => noted(method, [root, rest], reveals).map(|(action, target)| (action, target.to_owned())),
-    };
-
-    let (status, body) = rest_api
-        .call_jobs_for(tenant, (method, &path, query), &body)
-        .await;
-    if let Some((action, target)) = noted
-        && status.is_success()
-    {
-        let note = AuditNote {
-            action,
-            target: &format!("{tenant}/{target}"),
-            detail: "",
-        };
-        match action {
-            "job.claim" | "job.reveal" | "schedule.reveal" => audit.note_once_a_minute(caller, note).await?,
-            _ => audit.note(caller, note).await?,
-        }
-    }
-
-    let body = if caller.reads_bodies || body.is_empty() || root == TOPICS {
-        String::from_utf8_lossy(&body).into_owned()
-    } else {
-        without_results(&body)
-    };
-
-    Ok(AdminAnswer {
-        status,
-        body,
-        header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
-    })
-}
-
-/// Rejects a path below [`TOPICS`] that is not about an archive or a replay, because other calls could reveal bodies.
-fn check_path(root: &str, rest: &str) -> Result<(), AdminAnswer> {
-    let segments: Vec<_> = rest.split('/').collect();
-    if root != TOPICS || matches!(segments[..], [_, "archive" | "replays"] | [_, "replays", _]) {
-        return Ok(());
-    }
-
-    let hint = "only the archive and the replays of a topic are served here".to_owned();
-    Err(not_found("path", &format!("/{root}/{rest}"), Some(hint)))
-}
-
-/// Returns a JSON response without the fields that [`hide_results`] removes.
-fn without_results(body: &[u8]) -> String {
-    let mut document: Value = serde_json::from_slice(body).unwrap_or_default();
-    hide_results(&mut document);
-    document.to_string()
-}
-
-/// Returns whether a worker's batch of job reports also claims new jobs, in which case the response contains payloads.
-fn has_claim(reports: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Reports {
-        claim: Option<IgnoredAny>,
-    }
-    serde_json::from_slice(reports).is_ok_and(|Reports { claim }| claim.is_some())
-}
-
-/// Returns whether a request only counts what it would change.
-fn is_dry_run(body: &[u8]) -> bool {
-    #[derive(Deserialize)]
-    struct Body {
-        dry_run: bool,
-    }
-    serde_json::from_slice(body).is_ok_and(|Body { dry_run }| dry_run)
-}
-
-/// Removes all fields from a response that could quote a job's input: job results, error and progress texts, unique
-/// keys, and the metadata of schedules.
-fn hide_results(document: &mut Value) {
-    match document {
-        Value::Object(job) if job.contains_key("result") => {
-            job["result"] = Value::Null;
-            if let Some(message) = job.get_mut("error").and_then(|error| error.get_mut("message")) {
-                *message = Value::Null;
-            }
-            if let Some(Value::Object(progress)) = job.get_mut("progress") {
-                progress.remove("text");
-            }
-            job.remove("unique_key");
-        }
-        Value::Object(fields) => {
-            if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
-                metadata.clear();
-            }
-            // Also hide a child job's error message in a list of workflow parts (steps, children, signals and timers).
-            let is_part = fields.contains_key("started");
-            if let Some(message) = fields.get_mut("error").and_then(|error| error.get_mut("message"))
-                && is_part
-            {
-                *message = Value::Null;
-            }
-            fields.remove("unique_key");
-            fields.values_mut().for_each(hide_results);
-        }
-        Value::Array(items) => items.iter_mut().for_each(hide_results),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
-}
-
-/// Returns the audit action and target of a call, or `None` if the call is not recorded in the audit log.
-fn noted<'a>(method: &str, [root, rest]: [&'a str; 2], reveals: bool) -> Option<(&'static str, &'a str)> {
-    match (method, root) {
-        ("POST", "claims") => Some(("job.claim", rest)),
-        ("GET", "jobs") if reveals => Some(("job.reveal", rest)),
-        ("PUT", "jobs") if rest.split('/').nth(2) == Some("signals") => Some(("job.signal", rest)),
-        ("POST", "jobs") if rest.split('/').nth(2) == Some("inbox") => Some(("job.send", rest)),
-        ("GET", "schedules") if reveals => Some(("schedule.reveal", rest)),
-        _ => {
-            let mut of_root = NOTED.iter().filter(|noted| noted[..2] == [method, root]);
-            of_root.find_map(|[.., last, action]| Some((*action, rest.strip_suffix(last)?)))
-        }
-    }
-}
-
-/// Returns the audit action and target of a request that claims jobs from several queues.
-fn noted_claim(body: &[u8]) -> Option<(&'static str, String)> {
-    let claim: Value = serde_json::from_slice(body).ok()?;
-    let queues = claim["queues"].as_array()?.iter().filter_map(Value::as_str);
-    Some(("job.claim", queues.collect::<Vec<_>>().join(",")))
-}
-
-/// Returns the audit action and target of a call that creates or deletes a consumer group.
-fn noted_group(head: &http::request::Parts, body: &[u8]) -> Option<(&'static str, String)> {
-    #[derive(Deserialize)]
-    struct Group {
-        topic: String,
-        group: String,
-    }
-
-    let (action, Group { topic, group }) = match head.method.as_str() {
-        "POST" => ("group.create", serde_json::from_slice(body).ok()?),
-        "DELETE" => ("group.delete", Query::try_from_uri(&head.uri).ok()?.0),
-        _ => return None,
-    };
-    Some((action, format!("{topic}/{group}")))
-}
-
-/// Returns the audit action and target of a call that changes a topic's archive, or starts or cancels a replay.
-fn noted_archive(method: &str, rest: &str, body: &[u8]) -> Option<(&'static str, String)> {
-    let (topic, resource) = rest.split_once('/')?;
-    let action = match (method, resource) {
-        ("PUT", "archive") => "archive.set",
-        ("DELETE", "archive") => "archive.delete",
-        ("POST", _) if !is_dry_run(body) => "replay.start",
-        ("DELETE", _) => "replay.cancel",
-        _ => return None,
-    };
-    Some((action, topic.to_owned()))
 }
