@@ -283,6 +283,8 @@ def test_a_step_whose_attempts_crash_or_time_out_is_undone_without_a_result_afte
 
     # A step's own timeout is its failure, which the handler could catch.
     submit(deployment, "own-timeout", undoable("charge"), undoable("ship", hold="own-timeout", timeout=1), max_attempts=1)
+    # The next job must have the event loop to itself, or a slow moment of this one could return it to the queue.
+    deployment.wait_until("own-timeout", "quarantined")
     submit_saga("job-timeout", {"hold": "job-timeout"}, max_attempts=1, timeout_seconds=2)
 
     for id, attempts in {"crashes": 3, "own-timeout": 1, "job-timeout": 1}.items():
