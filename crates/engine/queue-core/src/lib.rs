@@ -50,10 +50,11 @@ pub use accounts::deployment_keys::{
 pub use accounts::grant::{Grant, NewCredential};
 pub use accounts::key_details::{KeyDetails, KeyUse};
 pub use accounts::losses::{LossSite, Losses, RecentLoss};
-pub use accounts::operator::{
-    ALL_ACCOUNTS_TARGET, BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operations, OperatorChange,
-    RESTORE_PAUSE_ACTION, RESTORE_RESUME_ACTION, Tenants,
+pub use accounts::notes::{
+    ALL_ACCOUNTS_TARGET, ClientNotes, NOTES_MAX, Note, NumberedNote, REJECTED_SUFFIX, RESTORE_PAUSE_ACTION,
+    RESTORE_RESUME_ACTION, excess_notes, note_text,
 };
+pub use accounts::operator::{BackupReport, KEYS_MAX, OPERATORS_MAX, Operations, OperatorChange, Tenants};
 pub use accounts::origin::{Actor, Credential, ORIGIN_ACTORS_MAX, Origin};
 pub use accounts::rights::{Operator, OperatorRole, Operators};
 pub use accounts::role::{ClaimRule, ROLES_MAX, Role, Roles};

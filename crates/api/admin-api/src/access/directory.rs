@@ -320,6 +320,7 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
         | OperatorChange::RecordLoss(_)
         | OperatorChange::ForgetLosses(_)
         | OperatorChange::KeepDropped { .. }
+        | OperatorChange::ClientNotes(_)
         | OperatorChange::Note(_) => true,
     }
 }

@@ -87,14 +87,17 @@ pub(crate) async fn seal_status(
 /// has passed or is unknown.
 fn previous_sessions_expire(broker: &Broker, directory: &Directory) -> Option<WallTime> {
     let key = text(directory.secrets.current)?;
-    let notes = directory.records().notes;
+    let records = directory.records();
+    let notes = &records.notes;
 
     // Find the first `seal.rotate` audit note for the current key, because repeating a rotation does not switch the key
-    // again. If the audit log has dropped that note, the oldest remaining note is an upper bound for the time of the
-    // switch.
+    // again. If the audit log has dropped that note, the end of the gap or the oldest remaining note is an upper bound
+    // for the time of the switch.
     let rotations = notes.iter().rev().filter(|note| &*note.action == "seal.rotate");
     let first = rotations.take_while(|note| *note.target == *key).last();
-    let rotated = first.or(notes.front())?.at;
+    let dropped_until = records.notes_dropped_until(|account| account.is_none());
+    let bound = dropped_until.max(notes.front().map(|note| note.at));
+    let rotated = first.map(|note| note.at).or(bound)?;
 
     // Use the longest possible session, because the roles' current maximum may have been lowered since the rotation.
     let end = WallTime::from_millis(rotated.as_millis() + 1_000 * u64::from(*auth::SESSION_SECONDS.end()));

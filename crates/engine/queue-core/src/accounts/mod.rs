@@ -5,6 +5,7 @@ pub(crate) mod deployment_keys;
 pub(crate) mod grant;
 pub(crate) mod key_details;
 pub(crate) mod losses;
+pub(crate) mod notes;
 pub(crate) mod operator;
 pub(crate) mod origin;
 pub(crate) mod rights;

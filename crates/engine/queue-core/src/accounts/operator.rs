@@ -1,5 +1,6 @@
 //! The changes that operators make: accounts, keys, limits, paused queues, and the audit log.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -8,6 +9,10 @@ use types::{MessageId, QueueKey, TenantId, WallTime};
 
 use super::grant::Grant;
 use super::key_details::{KeyDetails, KeyUse};
+use super::notes::{
+    ALL_ACCOUNTS_TARGET, ClientNotes, Note, NoteIndex, NumberedNote, RESTORE_PAUSE_ACTION,
+    RESTORE_RESUME_ACTION, StoredClientNotes,
+};
 use super::origin::{Credential, Origin};
 use super::rights::{Operator, OperatorRole, Operators};
 use super::role::{ClaimRule, Role, Roles};
@@ -20,16 +25,6 @@ use crate::{Bulk, BulkChange, DeploymentKeys, LossCause, Losses, QueueError, Sea
 pub const KEYS_MAX: usize = 100;
 /// Maximum number of operators.
 pub const OPERATORS_MAX: usize = 1_000;
-/// Maximum number of audit notes kept. The oldest note is removed first.
-pub const NOTES_MAX: usize = 1_000;
-
-/// The action of the audit note that a whole restore leaves. The note's target is the id of the backup.
-pub const RESTORE_PAUSE_ACTION: &str = "restore.pause";
-/// The action of the audit note that ends the pauses of a restore. The note's target is an account, or
-/// [`ALL_ACCOUNTS_TARGET`].
-pub const RESTORE_RESUME_ACTION: &str = "restore.resume";
-/// The target of an audit note that concerns every account.
-pub const ALL_ACCOUNTS_TARGET: &str = "all accounts";
 
 /// The accounts that are managed through the admin API, by id.
 pub type Tenants = BTreeMap<TenantId, Tenant>;
@@ -192,21 +187,8 @@ pub enum OperatorChange {
         /// The time in seconds.
         seconds: u32,
     },
-}
-
-/// An entry of the audit log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
-    /// Time of the log entry that carried the note.
-    pub at: WallTime,
-    /// The name of the actor who performed the action.
-    pub actor: Box<str>,
-    /// The name of the action, such as `key.create`.
-    pub action: Box<str>,
-    /// The object of the action.
-    pub target: Box<str>,
-    /// Additional details; never a secret or a message body.
-    pub detail: Box<str>,
+    /// Adds notes about clients' calls to the audit log. Requires feature level 27.
+    ClientNotes(ClientNotes),
 }
 
 /// A backup that has succeeded.
@@ -223,8 +205,12 @@ pub struct BackupReport {
 pub struct Operations {
     /// The accounts that are managed through the admin API.
     pub tenants: Arc<Tenants>,
-    /// The most recent audit notes, oldest first.
+    /// The audit notes of operators, oldest first.
     pub notes: Arc<VecDeque<Note>>,
+    /// The audit notes of clients, which have their own limit, so that they displace no note of an operator.
+    pub(crate) client_notes: Arc<StoredClientNotes>,
+    /// The order of all audit notes, and the record of dropped notes.
+    pub(crate) note_index: Arc<NoteIndex>,
     /// The operators, by name.
     pub operators: Arc<Operators>,
     /// The claim rules of operators who sign in with a claim instead of a token, by operator name.
@@ -291,6 +277,34 @@ impl Operations {
 
         let last = self.notes.iter().rfind(decides)?;
         (*last.action == *RESTORE_PAUSE_ACTION).then_some(&*last.target)
+    }
+
+    /// Returns the audit notes of operators and clients, newest first.
+    pub fn audit_log(&self) -> Vec<NumberedNote<'_>> {
+        let of_operators = self
+            .notes
+            .iter()
+            .enumerate()
+            .map(|(position, note)| NumberedNote {
+                number: self.note_index.number(position),
+                is_client: false,
+                note,
+            });
+        let of_clients = self.client_notes.iter().map(|(number, note)| NumberedNote {
+            number: *number,
+            is_client: true,
+            note,
+        });
+
+        let mut all: Vec<_> = of_operators.chain(of_clients).collect();
+        all.sort_by_key(|numbered| Reverse(numbered.number));
+        all
+    }
+
+    /// Returns the time until which audit notes may be missing, or `None` if no note was dropped. `selects` chooses the
+    /// accounts, with `None` for the deployment.
+    pub fn notes_dropped_until(&self, selects: impl Fn(Option<TenantId>) -> bool) -> Option<WallTime> {
+        self.note_index.dropped_until(&self.notes, selects)
     }
 
     pub(crate) fn forget_origin(&mut self, credential: &Credential) {

@@ -265,7 +265,9 @@ impl Command {
             Self::Operate(change)
                 if matches!(
                     **change,
-                    OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. }
+                    OperatorChange::SignOut { .. }
+                        | OperatorChange::KeepDropped { .. }
+                        | OperatorChange::ClientNotes(_)
                 ) =>
             {
                 SAFE_DEFAULTS_LEVEL

@@ -52,6 +52,7 @@ const ARCHIVES: u8 = 27;
 const SIGN_OUTS: u8 = 28;
 const WORKER_STATES: u8 = 29;
 const DROPPED_SECONDS: u8 = 30;
+const AUDIT_LOG: u8 = 32;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
 /// number.
@@ -183,6 +184,13 @@ fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io:
     if let Some(seconds) = &operations.dropped_seconds {
         write_value(out, DROPPED_SECONDS, seconds)?;
     }
+    if operations.note_index.is_used() {
+        write_value(
+            out,
+            AUDIT_LOG,
+            &(&*operations.note_index, &*operations.client_notes),
+        )?;
+    }
     Ok(())
 }
 
@@ -229,6 +237,7 @@ pub(crate) fn read(
             OPERATOR_EXPIRIES => operations.operator_expiries = Arc::new(read_value(decoder)?),
             SIGN_OUTS => operations.sign_outs = Arc::new(read_value(decoder)?),
             DROPPED_SECONDS => operations.dropped_seconds = Some(read_value(decoder)?),
+            AUDIT_LOG => read_audit_log(decoder, operations)?,
             RETENTION_PAUSES => operations.retention_pauses = Arc::new(read_value(decoder)?),
             PURGED_QUEUES => jobs.purged = read_value(decoder)?,
             SELECTIONS => selections = read_value(decoder)?,
@@ -271,6 +280,13 @@ fn read_jobs(input: &mut dyn Read, mut decoder: Decoder<'_>, jobs: &mut Tables) 
     for ended in ended.iter() {
         jobs.ended.push_back(*ended);
     }
+    Ok(())
+}
+
+fn read_audit_log(decoder: Decoder<'_>, operations: &mut Operations) -> Result<(), DecodeError> {
+    let (index, client_notes) = read_value(decoder)?;
+    operations.note_index = Arc::new(index);
+    operations.client_notes = Arc::new(client_notes);
     Ok(())
 }
 

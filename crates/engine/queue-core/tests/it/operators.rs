@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Command, Effect, KEYS_MAX, MessageState, NOTES_MAX, Note, OperatorChange, Outcome, Page, PeekOptions,
-    QueueError, Quota, Quotas, Usage, legacy,
+    ClientNotes, Command, Effect, KEYS_MAX, LEVEL, MessageState, NOTES_MAX, Note, OperatorChange, Outcome,
+    Page, PeekOptions, QueueError, Quota, Quotas, RESTORE_PAUSE_ACTION, RESTORE_RESUME_ACTION, Usage, legacy,
 };
 use types::{QueueId, Sequence, TenantId, WallTime};
 
@@ -272,6 +272,66 @@ fn a_paused_queue_takes_messages_and_delivers_none() {
     let resumed = node.apply(&Command::Operate(Box::new(pause(false))));
     assert!(resumed.effects.contains(&Effect::Available(queue)));
     assert_eq!(node.receive(queue, 30).len(), 5);
+}
+
+fn note(action: &str, target: &str) -> Note {
+    Note::new(WallTime::default(), "admin", action, target, "")
+}
+
+/// Returns a node at the latest level with these notes of operators, followed by a flood of notes about account 2.
+fn flooded_after(notes: &[(&str, &str)]) -> Node {
+    let mut node = Node::new();
+    node.apply(&Command::RaiseLevel { level: LEVEL });
+
+    let flood = std::iter::repeat_n(&("queue.purge", "000000000002/q"), NOTES_MAX);
+    for (action, target) in notes.iter().chain(flood) {
+        node.operate(OperatorChange::Note(note(action, target))).unwrap();
+    }
+    node
+}
+
+#[test]
+fn a_flood_of_audit_notes_displaces_only_its_own() {
+    let mut node = flooded_after(&[("seal.rotate", "key"), ("queue.set", "000000000001/q")]);
+    let mut notes = vec![note("queue.create", "000000000001/q")];
+    notes.extend(vec![note("queue.tag", "000000000002/q"); NOTES_MAX]);
+    let added = ClientNotes {
+        notes,
+        ..ClientNotes::default()
+    };
+    node.operate(OperatorChange::ClientNotes(added)).unwrap();
+
+    let operations = node.partition.operations();
+    let log = operations.audit_log();
+    let others = log.iter().filter(|one| one.note.account() != Some(tenant(2)));
+    let others: Vec<_> = others.map(|one| (one.number, &*one.note.action)).collect();
+    assert_eq!(
+        others,
+        [
+            (NOTES_MAX as u64 + 3, "queue.create"),
+            (2, "queue.set"),
+            (1, "seal.rotate")
+        ]
+    );
+    assert_eq!(operations.notes.len(), NOTES_MAX);
+    assert_eq!(log.len(), 2 * NOTES_MAX);
+
+    let dropped_until = |number| operations.notes_dropped_until(|account| account == Some(tenant(number)));
+    assert_eq!(dropped_until(1), None);
+    assert!(dropped_until(2).is_some());
+    assert_eq!(restored(&node.partition).operations(), operations);
+}
+
+#[test]
+fn a_flood_of_audit_notes_does_not_undo_the_resume_of_a_restore() {
+    let node = flooded_after(&[
+        (RESTORE_PAUSE_ACTION, "backup"),
+        (RESTORE_RESUME_ACTION, "000000000002"),
+    ]);
+
+    let operations = node.partition.operations();
+    assert_eq!(operations.unresumed_restore(tenant(2)), None);
+    assert_eq!(operations.unresumed_restore(tenant(1)), Some("backup"));
 }
 
 #[test]

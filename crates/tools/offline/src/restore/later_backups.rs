@@ -184,8 +184,10 @@ impl Ancestry {
             return self.origin == ancestor.origin;
         };
 
-        let has_dropped_it =
-            notes.len() >= NOTES_MAX && notes.front().is_some_and(|first| first.at >= last.at);
+        let dropped_until = self
+            .operations
+            .notes_dropped_until(|account| account == last.account());
+        let has_dropped_it = notes.len() >= NOTES_MAX && dropped_until >= Some(last.at);
         notes.contains(last) || (has_dropped_it && self.origin == ancestor.origin)
     }
 }

@@ -7,7 +7,8 @@ use types::{QueueKey, TenantId};
 
 use super::credentials::{add_key, add_operator};
 use super::{grant, roles, seal};
-use crate::accounts::operator::{BackupReport, KEYS_MAX, NOTES_MAX, Note, OperatorChange};
+use crate::accounts::notes::{ClientNotes, NOTES_MAX, Note};
+use crate::accounts::operator::{BackupReport, KEYS_MAX, OperatorChange};
 use crate::accounts::rights::Operator;
 use crate::accounts::tenant::{AccessKey, Quotas, Tenant};
 use crate::{
@@ -30,7 +31,9 @@ pub(in crate::commands) fn apply(
 /// Returns the feature level below which `change` is rejected.
 const fn lowest_level(change: &OperatorChange) -> u32 {
     match change {
-        OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. } => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::SignOut { .. }
+        | OperatorChange::KeepDropped { .. }
+        | OperatorChange::ClientNotes(_) => SAFE_DEFAULTS_LEVEL,
         OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
         | OperatorChange::Grant(_) => legacy::LEVEL_23,
         OperatorChange::Seal(_)
@@ -101,6 +104,7 @@ fn carry_out(partition: &mut Partition, context: Context, change: &OperatorChang
         OperatorChange::ReportKeyUses(uses) => partition.operations.record_key_uses(uses, context.wall),
         OperatorChange::PauseQueue { key, is_paused } => pause(partition, key, *is_paused)?,
         OperatorChange::Note(note) => add_note(partition, context, note),
+        OperatorChange::ClientNotes(notes) => add_client_notes(partition, context, notes),
         OperatorChange::AddOperator { name, role, reads_bodies, accounts, token_hash } => {
             let operator = Operator {
                 role: *role,
@@ -180,13 +184,31 @@ fn report_backup(partition: &mut Partition, context: Context, id: &str) {
 
 fn add_note(partition: &mut Partition, context: Context, note: &Note) {
     let notes = Arc::make_mut(&mut partition.operations.notes);
-    notes.push_back(Note {
+    let note = Note {
         at: context.wall,
         ..note.clone()
-    });
+    };
+
+    if partition.level >= SAFE_DEFAULTS_LEVEL {
+        Arc::make_mut(&mut partition.operations.note_index).add(notes, note);
+        return;
+    }
+
+    notes.push_back(note);
     while notes.len() > NOTES_MAX {
         notes.pop_front();
     }
+}
+
+fn add_client_notes(partition: &mut Partition, context: Context, added: &ClientNotes) {
+    let operations = &mut partition.operations;
+    if added.notes.is_empty() {
+        return;
+    }
+
+    let index = Arc::make_mut(&mut operations.note_index);
+    index.begin(&operations.notes);
+    index.add_clients(Arc::make_mut(&mut operations.client_notes), added, context.wall);
 }
 
 fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str) -> Result<(), QueueError> {
