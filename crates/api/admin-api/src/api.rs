@@ -60,6 +60,9 @@ impl AdminApi {
             keep_watch(&state).await;
         });
 
+        let broker: Broker = self.state.service();
+        runtime.spawn(async move { broker.keep_writing_client_notes().await });
+
         let (broker, directory): (Broker, Arc<Directory>) = self.state.service();
         runtime.spawn(directory.keep_reporting_key_uses(broker));
     }

@@ -257,6 +257,10 @@ impl Context<'_> {
 
         let is_owner = key.tenant == principal.tenant;
         let decision = self.policy_decision(principal, key);
+        if is_owner && decision == Decision::Denied {
+            self.note_denial(action.unwrap_or(self.action), key);
+        }
+
         match (is_owner, decision) {
             (true, Decision::Denied) => Err(denied(
                 principal.tenant,
@@ -311,10 +315,30 @@ impl Context<'_> {
         };
 
         if is_denied {
+            self.note_denial(action, key);
             Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY).because(Reason::PolicyDenied))
         } else {
             Ok(())
         }
+    }
+
+    /// Records in the audit log that the queue's policy has denied a destructive action.
+    #[cold]
+    fn note_denial(&self, action: &str, key: &QueueKey) {
+        let code = match action {
+            "PurgeQueue" => "queue.purge",
+            "DeleteQueue" => "queue.delete",
+            _ => return,
+        };
+
+        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
+        let policy = self.broker.policy(key);
+        let reason = if policy.is_some_and(|policy| policy.read(read).protects_from(action)) {
+            "the queue is protected"
+        } else {
+            "the queue's policy denies this action"
+        };
+        self.broker.note_rejection(code, key, reason);
     }
 
     /// Rejects a new policy that would end the queue's protection as a side effect: a policy that lacks the protecting

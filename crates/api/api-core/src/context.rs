@@ -121,6 +121,7 @@ impl<'a> Context<'a> {
                 Some(_) => self.principal.access_key_id.clone(),
                 None => "operator".into(),
             },
+            is_operator: self.entrance.is_none(),
             account: Some(self.principal.tenant),
             address: self.address,
         }

@@ -110,6 +110,7 @@ impl Context<'_> {
                 Caller::Key(principal) => principal.access_key_id.clone(),
                 Caller::Operator(_) | Caller::Anonymous => self.user().into(),
             },
+            is_operator: matches!(self.caller, Caller::Operator(_)),
             account: self.account().ok(),
             address: self.request.and_then(|request| request.address()),
         }

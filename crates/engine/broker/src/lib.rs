@@ -32,9 +32,10 @@ pub use capacity::{
 };
 pub use encryption::{DecryptError, Encryption, KeyWrap, Keyring};
 pub use handle::{
-    Actor, ArchivedMessage, AttemptCount, Broker, DamagedContent, DeadLetterOwners, ForwardingNode,
-    FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage, PeekedMessage,
-    ReceiveOptions, ReceivedBatch, Retry, Right, Take, dry_run, has_written, must_repeat, track_call,
+    Actor, ArchivedMessage, AttemptCount, AuditedChange, Broker, DamagedContent, DeadLetterOwners,
+    ForwardingNode, FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage,
+    PeekedMessage, ReceiveOptions, ReceivedBatch, Retry, Right, Take, collect_changes, dry_run, has_written,
+    must_repeat, rejection_texts, schedule_changes, track_call,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

@@ -148,6 +148,7 @@ pub(super) fn take_steps(site: &mut Site) -> Vec<Step> {
 fn remove_restore_notes(answer: &mut Value) {
     if let Some(notes) = answer.get_mut("notes").and_then(Value::as_array_mut) {
         notes.retain(|note| note["action"] != "restore.pause" && note["action"] != "restore.resume");
+        remove(answer, &["total"]);
     }
 }
 

@@ -258,10 +258,17 @@ impl AccountStore {
         tenant: TenantId,
         quotas: Quotas,
     ) -> Result<(), AdminAnswer> {
+        let old = self
+            .directory
+            .records()
+            .tenants
+            .get(&tenant)
+            .map(|old| old.quotas);
+        let from = encode(&account_quotas(old.unwrap_or_default()));
         let note = AuditNote {
             action: "tenant.set_quotas",
             target: &tenant.to_string(),
-            detail: &encode(&account_quotas(quotas)),
+            detail: &format!("from {from} to {}", encode(&account_quotas(quotas))),
         };
         self.audit
             .change(caller, note, OperatorChange::SetQuotas { tenant, quotas })

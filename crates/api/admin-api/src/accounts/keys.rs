@@ -72,10 +72,13 @@ impl AccessKeys {
 
         let id = format!("{PREFIX}{}", random_text(ID_CHARACTERS));
         let secret = random_text(SECRET_CHARACTERS);
+
+        let mut detail = format!("{id} {}", scopes.join(" ")).trim_end().to_owned();
+        detail.extend(expires.map(|at| format!(", expires {}", at.to_rfc3339())));
         let note = AuditNote {
             action: "key.create",
             target: &tenant.to_string(),
-            detail: &format!("{id} {}", scopes.join(" ")),
+            detail: &detail,
         };
 
         let key = AccessKey {
@@ -186,10 +189,12 @@ impl AccessKeys {
         id: &str,
         label: Option<&str>,
     ) -> Result<(), AdminAnswer> {
+        let old = self.label_of(id);
+        let [from, to] = [old.as_deref(), label].map(|label| label.unwrap_or("no label"));
         let note = AuditNote {
             action: "key.label",
             target: id,
-            detail: label.unwrap_or_default(),
+            detail: &format!("from {from} to {to}"),
         };
         let change = OperatorChange::LabelKey {
             tenant,

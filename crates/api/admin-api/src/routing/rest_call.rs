@@ -1,7 +1,7 @@
 //! Makes one call of the jobs API, `/api/groups` or `/api/topics` on behalf of an account.
 
 use axum::body::Bytes;
-use axum::extract::{FromRequest, Query, Request};
+use axum::extract::{FromRequest, Request};
 use rest_api::RestApi;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -16,24 +16,17 @@ use crate::state::resolver::Resolver;
 /// The root of the calls about a topic's archive and replays.
 pub(super) const TOPICS: &str = "api/topics";
 
-/// The calls that are recorded in the audit log. Each row is: method, first path segment, path suffix, audit action.
-/// Calls by senders and workers are omitted, because they would push all other notes out.
-const NOTED: [[&str; 4]; 15] = [
+/// The calls about jobs that are recorded in the audit log. Each row is: method, first path segment, path suffix, audit
+/// action. Calls by senders and workers are omitted, because they would push all other notes out. The broker describes
+/// the changes of queues, schedules, limits and topics.
+const NOTED: [[&str; 4]; 7] = [
     ["POST", "jobs", "/run", "job.run"],
     ["POST", "jobs", "/cancel", "job.cancel"],
     ["POST", "jobs", "/discard", "job.discard"],
     ["POST", "jobs", "/replay", "job.replay"],
-    ["POST", "jobs", "/pause", "queue.pause"],
-    ["POST", "jobs", "/resume", "queue.resume"],
     ["POST", "quarantine", "/replay", "quarantine.replay"],
     ["DELETE", "quarantine", "/replay", "quarantine.stop_replay"],
-    ["PUT", "schedules", "", "schedule.set"],
-    ["DELETE", "schedules", "", "schedule.delete"],
-    ["POST", "schedules", "/pause", "schedule.pause"],
-    ["POST", "schedules", "/resume", "schedule.resume"],
     ["POST", "schedules", "/run", "schedule.run"],
-    ["PUT", "limits", "", "limits.set"],
-    ["DELETE", "limits", "", "limits.remove"],
 ];
 
 /// Makes a call for an account, and returns its response without the fields that the caller may not read.
@@ -74,29 +67,18 @@ pub(super) async fn call(
         format!("/{root}/{rest}")
     };
     let noted = match (root, rest) {
-        ("api", _) => noted_group(&head, &body),
-        (TOPICS, _) => noted_archive(method, rest, &body),
         _ if has_claim => Some(("job.claim", rest.to_owned())),
         ("claims", "") => noted_claim(&body),
-        ("jobs", _) if method == "POST" && is_dry_run(&body) => None,
+        ("jobs" | "quarantine", _) if method == "POST" && is_dry_run(&body) => None,
         _ => noted(method, [root, rest], reveals).map(|(action, target)| (action, target.to_owned())),
     };
 
-    let (status, body) = rest_api
-        .call_jobs_for(tenant, (method, &path, query), &body)
-        .await;
+    let called = rest_api.call_jobs_for(tenant, (method, &path, query), &body);
+    let (status, body) = audit.record(caller, called).await?;
     if let Some((action, target)) = noted
         && status.is_success()
     {
-        let note = AuditNote {
-            action,
-            target: &format!("{tenant}/{target}"),
-            detail: "",
-        };
-        match action {
-            "job.claim" | "job.reveal" | "schedule.reveal" => audit.note_once_a_minute(caller, note).await?,
-            _ => audit.note(caller, note).await?,
-        }
+        note_call(audit, caller, action, &format!("{tenant}/{target}"), &body).await?;
     }
 
     let body = if caller.reads_bodies || body.is_empty() || root == TOPICS {
@@ -110,6 +92,47 @@ pub(super) async fn call(
         body,
         header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
     })
+}
+
+/// Writes the audit note of a successful call about jobs.
+async fn note_call(
+    audit: &AuditLog,
+    caller: &Caller,
+    action: &'static str,
+    target: &str,
+    response: &[u8],
+) -> Result<(), AdminAnswer> {
+    let note = AuditNote {
+        action,
+        target,
+        detail: "",
+    };
+    if matches!(action, "job.claim" | "job.reveal" | "schedule.reveal") {
+        return audit.note_once_a_minute(caller, note).await;
+    }
+
+    let detail = &outcome(action, &serde_json::from_slice(response).unwrap_or_default());
+    audit.note(caller, AuditNote { detail, ..note }).await
+}
+
+/// Returns the outcome of a change, as the response reports it.
+fn outcome(action: &str, response: &Value) -> String {
+    let state = response["state"].as_str();
+
+    match (action, state, response["id"].as_str()) {
+        ("job.cancel", Some(state), _) if state != "cancelled" => {
+            format!("cancellation requested; the job is {state}")
+        }
+        ("schedule.run", _, Some(id)) => format!("submitted the job {id}"),
+        ("quarantine.replay" | "quarantine.stop_replay", ..) => {
+            let fields = response.as_object().into_iter().flatten();
+            let numbers = fields.filter(|(_, value)| value.is_number());
+            let numbers: Vec<_> = numbers.map(|(name, value)| format!("{name} {value}")).collect();
+            numbers.join(", ")
+        }
+        (_, Some(state), _) => format!("the job is {state}"),
+        (_, None, _) => String::new(),
+    }
 }
 
 /// Rejects a path below [`TOPICS`] that is not about an archive or a replay, because other calls could reveal bodies.
@@ -201,33 +224,4 @@ fn noted_claim(body: &[u8]) -> Option<(&'static str, String)> {
     let claim: Value = serde_json::from_slice(body).ok()?;
     let queues = claim["queues"].as_array()?.iter().filter_map(Value::as_str);
     Some(("job.claim", queues.collect::<Vec<_>>().join(",")))
-}
-
-/// Returns the audit action and target of a call that creates or deletes a consumer group.
-fn noted_group(head: &http::request::Parts, body: &[u8]) -> Option<(&'static str, String)> {
-    #[derive(Deserialize)]
-    struct Group {
-        topic: String,
-        group: String,
-    }
-
-    let (action, Group { topic, group }) = match head.method.as_str() {
-        "POST" => ("group.create", serde_json::from_slice(body).ok()?),
-        "DELETE" => ("group.delete", Query::try_from_uri(&head.uri).ok()?.0),
-        _ => return None,
-    };
-    Some((action, format!("{topic}/{group}")))
-}
-
-/// Returns the audit action and target of a call that changes a topic's archive, or starts or cancels a replay.
-fn noted_archive(method: &str, rest: &str, body: &[u8]) -> Option<(&'static str, String)> {
-    let (topic, resource) = rest.split_once('/')?;
-    let action = match (method, resource) {
-        ("PUT", "archive") => "archive.set",
-        ("DELETE", "archive") => "archive.delete",
-        ("POST", _) if !is_dry_run(body) => "replay.start",
-        ("DELETE", _) => "replay.cancel",
-        _ => return None,
-    };
-    Some((action, topic.to_owned()))
 }

@@ -419,6 +419,7 @@ async fn run(
     health.scripts.stop().await;
     health.drain.stop_webhooks().await;
     health.directory.report_last_key_uses(&broker).await;
+    broker.flush_client_notes().await;
     health.deployment.stop_leading().await;
     if let Err(error) = broker.end_polls().await {
         warn!(%error, "cannot end long polls");

@@ -1,19 +1,30 @@
-//! The audit log: one line for each destructive write, naming the caller. The lines are produced in
-//! [`Broker::send_request`], which all APIs share, so no API needs audit code of its own.
+//! Audits the writes of all APIs, in [`Broker::send_request`], so that no API needs audit code of its own.
 //!
-//! The lines go to the server's log and not to the journal, because a flood of client calls could otherwise evict
-//! operators' notes from the state.
+//! A destructive write leaves a line in the server's log. A write that changes a queue, topic, subscription, schedule,
+//! limit or archive also gets a note in the audit log: `client_notes.rs` writes the notes of clients, and the admin API
+//! writes those of operators, which it gets from [`collect_changes`].
+
+mod change;
+mod client_notes;
+mod of_queues;
+mod of_topics;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use queue_core::{
-    ArchiveStep, Command, JobChange, OperatorChange, QueueAttributes, ScheduleStep, TopicChange, TopicStep,
+    ArchiveStep, Command, JobChange, Note, OperatorChange, QueueAttributes, QueueError, ScheduleError,
+    ScheduleStep, TopicChange, TopicStep,
 };
 use types::{QueueKey, TenantId};
 
+pub use self::change::{AuditedChange, rejection_texts};
+use self::of_queues::Inspected;
+pub use self::of_queues::schedule_changes;
 use crate::handle::broker::Broker;
+use crate::handle::call::is_dry_run;
 use crate::protocol::{BrokerError, QueueDescription, Request, Write};
 
 /// Number of affected webhooks above which an audit line omits the count of pending messages.
@@ -25,6 +36,32 @@ tokio::task_local! {
     /// The caller of the running call. This is a task-local and not a field of [`Broker`], because one call reaches the
     /// broker through several handles.
     static ACTOR: Actor;
+    /// The changes of the running call of an operator.
+    static CHANGES: Changes;
+}
+
+type Changes = Arc<Mutex<Vec<AuditedChange>>>;
+
+/// Runs an operator's call to an API of the data port. Returns the call's output, and the changes that the call has
+/// made, even if it then failed.
+pub async fn collect_changes<F: Future>(call: F) -> (F::Output, Vec<AuditedChange>) {
+    let changes = Changes::default();
+    let output = CHANGES.scope(changes.clone(), call).await;
+    let collected = std::mem::take(&mut *changes.lock());
+    (output, collected)
+}
+
+impl Broker {
+    /// Records that the running call of a client was rejected. Does nothing for an operator's call or a dry run.
+    pub fn note_rejection(&self, action: &str, queue: &QueueKey, reason: &str) {
+        if let Ok(actor) = ACTOR.try_with(Actor::clone)
+            && !actor.is_operator
+            && !is_dry_run()
+        {
+            let (action, detail) = rejection_texts(action, reason);
+            self.add_client_note(actor.note(self, &action, &queue.to_string(), &detail));
+        }
+    }
 }
 
 /// The caller that an audit line names.
@@ -34,6 +71,8 @@ pub struct Actor {
     pub action: &'static str,
     /// The caller's identity: an access key id, or the word `operator` or `anonymous`.
     pub key_id: Arc<str>,
+    /// Whether the call came through the control port.
+    pub is_operator: bool,
     /// The caller's account.
     pub account: Option<TenantId>,
     /// The client's address.
@@ -45,11 +84,19 @@ impl Actor {
     pub fn audit<F: Future>(self, call: F) -> impl Future<Output = F::Output> {
         ACTOR.scope(self, call)
     }
+
+    fn note(&self, broker: &Broker, action: &str, target: &str, detail: &str) -> Note {
+        Note::new(broker.wall_now(), &self.key_id, action, target, detail)
+    }
 }
 
-/// The audit lines for one write. The lines are logged on drop, because a write continues even if its client
+/// The log lines and the audit note of one write. Both are emitted on drop, because a write continues even if its client
 /// disconnects.
 pub(super) struct AuditRecord {
+    broker: Broker,
+    /// The receiver of an operator's change.
+    collector: Option<Changes>,
+    change: Option<AuditedChange>,
     actor: Actor,
     write: Write,
     events: Vec<&'static str>,
@@ -74,12 +121,15 @@ impl AuditRecord {
             return None;
         };
         let event = event_of(&write.command);
-        if event.is_none() && !matches!(write.command, Command::SetQueueAttributes { .. }) {
+        if event.is_none() && !is_described(&write.command) {
             return None;
         }
 
         let mut trace = Box::new(Self {
             actor: ACTOR.try_with(Actor::clone).ok()?,
+            broker: broker.clone(),
+            collector: CHANGES.try_with(Changes::clone).ok(),
+            change: None,
             write: write.clone(),
             events: Vec::new(),
             item: None,
@@ -91,13 +141,37 @@ impl AuditRecord {
         });
 
         Some(Box::pin(async move {
-            trace.inspect(broker, write).await;
+            let mut queue = None;
+            if event.is_some() || matches!(write.command, Command::SetQueueAttributes { .. }) {
+                queue = trace.inspect(broker, write).await;
+            }
+
+            // An endpoint that collects no changes writes its own note.
+            if !trace.actor.is_operator || trace.collector.is_some() {
+                trace.change = trace.describe(queue.as_ref()).await;
+            }
             trace.events.extend(event);
             trace
         }))
     }
 
-    async fn inspect(&mut self, broker: &Broker, Write { key, command }: &Write) {
+    /// Returns the change that the write is about to make. `queue` is the result of [`Self::inspect`].
+    async fn describe(&self, queue: Option<&QueueDescription>) -> Option<AuditedChange> {
+        if let Command::Topic(change) = &self.write.command {
+            let topic = self.broker.topics_of(change.key.tenant).ok()?.get(&change.key);
+            return of_topics::describe(change, topic.as_deref().map(|known| &**known), self.messages);
+        }
+
+        let before = Inspected {
+            queue,
+            messages: self.messages,
+            schedules: self.schedules.as_deref(),
+        };
+        of_queues::describe(&self.broker, &self.write, before).await
+    }
+
+    /// Counts what a destructive write affects. Returns the description of the write's queue, if that was read.
+    async fn inspect(&mut self, broker: &Broker, Write { key, command }: &Write) -> Option<QueueDescription> {
         if let Command::Topic(change) = command {
             self.inspect_topic(broker, change).await;
         } else if let Command::Schedule { change, .. } = command {
@@ -117,14 +191,17 @@ impl AuditRecord {
             if matches!(command, Command::DeleteQueue { .. }) {
                 self.schedules = schedule_names(broker, key).await;
             } else if let Command::SetQueueAttributes { attributes, .. } = command {
-                let Some(queue) = queue else {
-                    return self.events.push("queue attributes changed");
+                let Some(queue) = &queue else {
+                    self.events.push("queue attributes changed");
+                    return None;
                 };
                 let mut new = queue.attributes.clone();
                 attributes.iter().for_each(|change| new.change(change));
                 self.compare(&queue.attributes, &new);
             }
+            return queue;
         }
+        None
     }
 
     fn compare(&mut self, old: &QueueAttributes, new: &QueueAttributes) {
@@ -192,17 +269,56 @@ impl AuditRecord {
         self.messages = Some(messages);
     }
 
-    /// Records the outcome of the write. A rejected write is not logged.
+    /// Records the outcome of the write. A rejected write is not logged, and gets a note only if it was destructive.
     pub(super) fn end(&mut self, error: Option<&BrokerError>) {
         self.is_done = error.is_none();
-        if error.is_some_and(|error| *error != BrokerError::Unknown) {
-            self.events.clear();
+        let Some(error) = error else { return };
+        if *error == BrokerError::Unknown {
+            return;
+        }
+
+        if let Some(change) = &self.change
+            && change.is_destructive()
+            && !self.actor.is_operator
+            && is_rejection(error)
+        {
+            let (action, detail) = rejection_texts(change.action, &error.to_string());
+            let note = self.actor.note(&self.broker, &action, &change.target, &detail);
+            self.broker.add_client_note(note);
+        }
+        self.discard();
+    }
+
+    /// Records that the write has had no effect.
+    pub(super) fn discard(&mut self) {
+        self.events.clear();
+        self.change = None;
+    }
+
+    fn emit_change(&mut self) {
+        let Some(mut change) = self.change.take() else {
+            return;
+        };
+        if !self.is_done {
+            change.detail = format!("outcome unknown; if it was applied: {}", change.detail);
+        }
+
+        match &self.collector {
+            Some(collector) => collector.lock().push(change),
+            None => {
+                let note = self
+                    .actor
+                    .note(&self.broker, change.action, &change.target, &change.detail);
+                self.broker.add_client_note(note);
+            }
         }
     }
 }
 
 impl Drop for AuditRecord {
     fn drop(&mut self) {
+        self.emit_change();
+
         for event in &self.events {
             tracing::info!(
                 target: "audit",
@@ -223,6 +339,24 @@ impl Drop for AuditRecord {
             );
         }
     }
+}
+
+/// Returns whether a command may get a note in the audit log.
+#[inline]
+fn is_described(command: &Command) -> bool {
+    if let Command::Topic(change) = command {
+        of_topics::is_described(&change.step)
+    } else {
+        of_queues::is_described(command)
+    }
+}
+
+/// Returns whether the state machine has rejected a write to a resource that exists.
+fn is_rejection(error: &BrokerError) -> bool {
+    let BrokerError::Queue(error) = error else {
+        return false;
+    };
+    *error != QueueError::NoSuchQueue && *error != ScheduleError::Missing.into()
 }
 
 /// Returns the audit message for a command that is destructive regardless of the current state.

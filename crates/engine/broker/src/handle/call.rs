@@ -15,7 +15,7 @@ use std::cell::Cell;
 use types::{LogIndex, PartitionId};
 
 pub use self::dry_run::dry_run;
-pub(super) use self::dry_run::stop_before;
+pub(super) use self::dry_run::{is_dry_run, stop_before};
 use crate::partition::PartitionHandle;
 use crate::protocol::{BrokerError, Reply, Request};
 

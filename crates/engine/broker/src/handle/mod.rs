@@ -22,7 +22,7 @@ mod table;
 mod take;
 mod topics;
 
-pub use audit::Actor;
+pub use audit::{Actor, AuditedChange, collect_changes, rejection_texts, schedule_changes};
 pub use broker::Broker;
 pub use call::{dry_run, has_written, must_repeat, track_call};
 pub use find_message::FoundMessages;

@@ -1,5 +1,7 @@
 //! The table of a process's partitions, which all clones of a broker handle share.
 
+mod pending_notes;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use types::PartitionId;
 
+use self::pending_notes::PendingNotes;
 use crate::partition::{BrokerOptions, Driver, Resources};
 use crate::protocol::Partitions;
 
@@ -23,6 +26,8 @@ pub(super) struct Table {
     /// The connection to the owners of all partitions.
     pub(super) connected: OnceLock<Arc<dyn Partitions>>,
     are_keys_stale: AtomicBool,
+    /// The audit notes about clients' calls that are not written yet.
+    pub(super) notes: PendingNotes,
 }
 
 impl Table {
@@ -34,6 +39,7 @@ impl Table {
             others: watch::Sender::default(),
             connected: OnceLock::new(),
             are_keys_stale: AtomicBool::new(false),
+            notes: PendingNotes::default(),
         }
     }
 

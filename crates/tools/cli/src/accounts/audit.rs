@@ -12,6 +12,9 @@ use crate::invocation::failure::Failure;
 
 #[derive(Debug, Parser)]
 struct Audit {
+    /// Only the entries about this account, by number or name.
+    #[arg(long, value_name = "ACCOUNT")]
+    tenant: Option<String>,
     #[command(flatten)]
     access: OperatorOptions,
 }
@@ -22,18 +25,23 @@ pub fn command() -> Command {
         .about("Shows the audit log, newest first")
         .long_about(None)
         .after_help(format!(
-            "Examples:\n  holdfast audit\n  holdfast audit --json\n\n{EXIT_CODES}"
+            "Examples:\n  holdfast audit\n  holdfast audit --tenant shop --json\n\n{EXIT_CODES}"
         ))
 }
 
 /// Runs the command, and returns its exit code.
 pub fn run(matches: &ArgMatches) -> ExitCode {
-    let Audit { access } = Audit::from_arg_matches(matches).expect("the matches are those of this command");
-    access.run(|operator| audit(operator, access.json))
+    let Audit { tenant, access } =
+        Audit::from_arg_matches(matches).expect("the matches are those of this command");
+    access.run(|operator| audit(operator, tenant, access.json))
 }
 
-fn audit(operator: &Operator, as_json: bool) -> Result<String, Failure> {
-    let log = operator.fetch::<ListNotes>(&Nothing {}, &NotesQuery::default())?;
+fn audit(operator: &Operator, tenant: Option<String>, as_json: bool) -> Result<String, Failure> {
+    let query = NotesQuery {
+        tenant,
+        ..NotesQuery::default()
+    };
+    let log = operator.fetch::<ListNotes>(&Nothing {}, &query)?;
     if as_json {
         return Ok(with_schema("audit", log.document));
     }
@@ -50,5 +58,10 @@ fn audit(operator: &Operator, as_json: bool) -> Result<String, Failure> {
     };
 
     let rows: Vec<_> = log.notes.iter().map(row).collect();
-    Ok(table(["TIME", "WHO", "ACTION", "TARGET", "DETAIL"], &rows))
+    let mut text = table(["TIME", "WHO", "ACTION", "TARGET", "DETAIL"], &rows);
+
+    if let Some(until) = &log.dropped_until {
+        text += &format!("Some entries up to {until} were dropped, because the audit log was full.\n");
+    }
+    Ok(text)
 }

@@ -11,6 +11,7 @@ use crate::access::directory::Directory;
 use crate::accounts::operators::describe_operator;
 use crate::accounts::origins::created_through;
 use crate::protocol::refusals::{not_found, refused};
+use crate::protocol::role::role_of;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::resolver::Resolver;
@@ -27,7 +28,9 @@ impl Endpoint for RemoveOperator {
         let name = &*call.path.name;
         let missing = || not_found("operator", name, None);
         let stored = resolver.look_up(|records| records.operators.get(name).cloned())?;
-        let shown = describe_operator(broker, directory, name, &stored.ok_or_else(missing)?);
+        let stored = stored.ok_or_else(missing)?;
+        let shown = describe_operator(broker, directory, name, &stored);
+        let role = role_of(stored.role);
 
         let change = OperatorChange::RemoveOperator { name: name.into() };
         let removed = broker.operate(change.clone()).await;
@@ -43,7 +46,7 @@ impl Endpoint for RemoveOperator {
         let note = AuditNote {
             action: "operator.remove",
             target: name,
-            detail: "",
+            detail: &format!("role {role}"),
         };
         audit.note(&call.context.caller, note).await?;
 

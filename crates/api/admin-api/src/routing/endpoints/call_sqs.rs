@@ -7,18 +7,8 @@ use sqs_api::SqsApi;
 
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::account_calls::call_sqs;
-use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
-
-/// Prefixes of the actions that get no audit note. Notes about reads and routine consumer calls would push all other
-/// notes out of the audit log.
-const NOT_NOTED: [&str; 5] = [
-    "Get",
-    "List",
-    "DryRun",
-    "DeleteMessage",
-    "ChangeMessageVisibility",
-];
 
 impl Endpoint for CallSqs {
     const SUMMARY: &'static str =
@@ -37,30 +27,23 @@ impl Endpoint for CallSqs {
         context.caller.check_sqs(&action, &call.body)?;
 
         let input = Value::Object(call.body);
-        let mut output = call_sqs(sqs, context, tenant, &action, &input).await?;
+        let called = call_sqs(sqs, context, tenant, &action, &input);
+        let mut output = audit.record(&context.caller, called).await??;
         context.caller.hide_webhook_queues(&mut output)?;
 
-        let named = ["QueueUrl", "QueueName", "SourceArn"].map(|name| input[name].as_str());
-        let queue = named.into_iter().flatten().next();
-        let name = queue
+        let named = input["QueueUrl"].as_str();
+        let name = named
             .and_then(|text| text.rsplit(['/', ':']).next())
             .unwrap_or_default();
         let target = &format!("{tenant}/{name}");
 
-        if context.caller.is_person && action == "ReceiveMessage" {
+        if action == "ReceiveMessage" {
             let bodies = output["Messages"].as_array().map_or(0, Vec::len);
             audit
                 .note_bodies(&context.caller, "messages.reveal", target, bodies)
                 .await?;
         } else if action.starts_with("Send") {
             audit.note_send(&context.caller, target).await;
-        } else if !NOT_NOTED.iter().any(|quiet| action.starts_with(quiet)) {
-            let note = AuditNote {
-                action: "sqs",
-                target,
-                detail: &action,
-            };
-            audit.note(&context.caller, note).await?;
         }
 
         Ok(match output {

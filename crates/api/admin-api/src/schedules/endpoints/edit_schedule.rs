@@ -48,7 +48,6 @@ impl Endpoint for EditSchedule {
         }
 
         let (key, old) = find(resolver, broker, context, &call.path).await?;
-        let fields = call.body.0.keys().cloned().collect::<Vec<_>>().join(", ");
         let body = merged(&old.definition, call.body);
         let read = rest.read_schedule(&key, &old.name, &body);
         let (name, mut definition) =
@@ -62,6 +61,9 @@ impl Endpoint for EditSchedule {
         // Keep the `paused` value that the application declared. If the declared value changed here, the application's
         // next start could undo an operator's pause.
         definition.paused = old.definition.paused;
+        let is_changed = definition != *old.definition;
+        let changes = broker::schedule_changes(Some(&*old.definition), Some(&definition));
+
         let step = ScheduleStep::Put(Arc::new(definition));
         let changed = broker.change_schedule(key.clone(), name, step).await;
         let schedule = changed.map_err(|error| refused(&error))?.schedule;
@@ -69,9 +71,12 @@ impl Endpoint for EditSchedule {
         let note = AuditNote {
             action: "schedule.set",
             target: &format!("{key}/{}", schedule.name),
-            detail: &fields,
+            detail: &changes,
         };
-        audit.note(&context.caller, note).await?;
+        if is_changed {
+            audit.note(&context.caller, note).await?;
+        }
+
         Ok(detail(broker, directory, rest, &key, &schedule).await)
     }
 }

@@ -27,6 +27,11 @@ pub async fn dry_run<T>(call: impl Future<Output = T>) -> Option<T> {
     }
 }
 
+/// Returns whether the running call is a dry run.
+pub(crate) fn is_dry_run() -> bool {
+    REACHED_WRITE.try_with(|_| ()).is_ok()
+}
+
 /// Suspends forever if `request` is a write within a dry run. Otherwise returns immediately.
 pub(crate) async fn stop_before(request: &Request) {
     if matches!(request, Request::Write(_)) && REACHED_WRITE.try_with(|reached| reached.notify_one()).is_ok()

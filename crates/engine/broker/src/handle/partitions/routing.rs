@@ -110,14 +110,21 @@ impl Broker {
         let _permit = self.route().reserve(&request)?;
         let _pending = self.resources().drain.begin_request()?;
 
-        if self.resources().keyring.encrypts() && (request.free_bytes() > 0 || request.has_plain_texts()) {
-            self.encrypt(&mut request).await?;
-        }
-
-        let trace = match AuditRecord::begin(self, &request) {
+        // The audit record compares plain texts, so it precedes the encryption.
+        let mut trace = match AuditRecord::begin(self, &request) {
             Some(begun) => Some(begun.await),
             None => None,
         };
+
+        if self.resources().keyring.encrypts()
+            && (request.free_bytes() > 0 || request.has_plain_texts())
+            && let Err(error) = self.encrypt(&mut request).await
+        {
+            if let Some(trace) = &mut trace {
+                trace.discard();
+            }
+            return Err(error);
+        }
 
         let is_write = matches!(request, Request::Write(_));
         let reply = if self.is_alone() {

@@ -179,7 +179,7 @@ fn protection_binds_operators_too_and_keeps_the_rest_of_the_policy() -> Result<(
 }
 
 #[test]
-fn each_destructive_call_leaves_one_line_and_no_note() -> Result<()> {
+fn each_destructive_call_leaves_one_line() -> Result<()> {
     let server = Server::start(
         Launch::dev()
             .variable("HOLDFAST_LOG_FORMAT", "json")
@@ -196,7 +196,6 @@ fn each_destructive_call_leaves_one_line_and_no_note() -> Result<()> {
         ] == [200; 2]
     );
     let queue = json!({ "QueueUrl": "t" });
-    let notes = admin.try_call("GET /audit", &Value::Null)?;
 
     // These destroy nothing.
     sqs.call(
@@ -218,10 +217,6 @@ fn each_destructive_call_leaves_one_line_and_no_note() -> Result<()> {
     ensure!(rest(&server, "DELETE /api/groups?topic=t&group=g", Value::Null)? == 200);
     set_topic_policy(&server, &["sns:Publish"])?;
     ensure!(sns(&server, "DeleteTopic")? == 200);
-    ensure!(
-        notes.0 == 200 && admin.try_call("GET /audit", &Value::Null)? == notes,
-        "{notes:?}"
-    );
     admin.try_call(&format!("POST /tenants/{ACCOUNT}/sqs/DeleteQueue"), &queue)?;
 
     let t = format!("{ACCOUNT}/t");

@@ -368,7 +368,7 @@ fn readings_and_sends_are_noted_once_a_minute_under_the_name_of_the_token() -> R
         .collect();
     let [orders, returns] = ["orders", "returns"].map(|queue| format!("{SHOP}/{queue}"));
     let expected = [
-        json!(["sqs", returns, "CreateQueue"]),
+        json!(["queue.create", returns, ""]),
         json!(["messages.send", orders, ""]),
         json!(["messages.reveal", orders, "2 messages"]),
         json!(["messages.send", returns, ""]),

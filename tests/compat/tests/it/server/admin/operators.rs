@@ -75,12 +75,13 @@ fn an_account_and_its_keys_live_and_end_as_operators_say() -> Result<()> {
             == [
                 "tenant.create",
                 "key.create",
+                "queue.create",
                 "tenant.suspend",
                 "tenant.resume",
                 "key.create",
                 "key.expire",
                 "key.revoke",
-                "sqs",
+                "queue.delete",
                 "tenant.delete"
             ],
         "{actions:?}"
@@ -232,7 +233,7 @@ fn what_an_operator_does_again_and_again_is_noted_once() -> Result<()> {
         .iter()
         .map(|note| &note["detail"])
         .collect();
-    ensure!(details == ["ReceiveMessage", "CreateQueue"], "{notes}");
+    ensure!(details == ["1 message", ""], "{notes}");
     Ok(())
 }
 

@@ -167,7 +167,7 @@ fn an_edit_respects_rights_and_a_bad_one_changes_nothing() -> Result<()> {
     assert_eq!(admin.get(&reveal)?["revealed"], before["revealed"]);
     let audit = admin.get("/audit")?.to_string();
     ensure!(
-        audit.contains("schedule.reveal") && audit.contains("every_seconds, kind"),
+        audit.contains("schedule.reveal") && audit.contains("every_seconds set to 600"),
         "{audit}"
     );
     Ok(())

@@ -253,7 +253,12 @@ fn operators_need_the_right_to_bodies_for_all_that_can_quote_an_input_and_their_
         ("PUT", "limits/exports", "limits.set"),
         ("DELETE", "limits/exports", "limits.remove"),
     ] {
-        admin(method, path, Value::Null)?;
+        let body = if method == "PUT" {
+            json!({ "concurrency": 2 })
+        } else {
+            Value::Null
+        };
+        admin(method, path, body)?;
         let audit = server.admin().get("/audit")?;
         ensure!(audit["notes"][0]["action"] == action, "{path}: {audit}");
     }

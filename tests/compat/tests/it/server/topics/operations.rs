@@ -154,17 +154,25 @@ fn operators_act_for_an_account_and_the_audit_log_has_their_changes() -> Result<
     run(
         &shell,
         "group create orders emails --tenant acme
-        sub set orders orders--emails --filter {} --tenant acme
+        sub set orders orders--emails --filter {\"a\":[\"b\"]} --tenant acme
         topic publish orders m --tenant acme
         group delete orders emails --yes --tenant acme",
     )?;
     let notes = &shell.json("audit")?["notes"];
     assert_eq!(
         column(notes, "action"),
-        json!(["group.delete", "sns", "group.create", "sns", "tenant.create"])
+        json!([
+            "group.delete",
+            "queue.delete",
+            "subscription.set",
+            "group.create",
+            "queue.create",
+            "topic.create",
+            "tenant.create"
+        ])
     );
     assert_eq!(notes[0]["target"], "200000000001/orders/emails");
-    assert_eq!(notes[1]["target"], "200000000001/orders");
+    assert_eq!(notes[2]["target"], "200000000001/orders");
 
     run(&shell, "topic create other --tenant 200000000002")?;
     for (query, names, next) in [
