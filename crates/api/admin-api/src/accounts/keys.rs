@@ -131,6 +131,7 @@ impl AccessKeys {
                 .map(str::to_owned),
             expires: key.expires.map(WallTime::to_rfc3339),
             expires_in_seconds: key.expires.map(|expires| seconds_until(&self.broker, expires)),
+            lifetime_seconds: lifetime_seconds(key),
             expired: key.expires.is_some_and(|expires| expires <= now),
             readable: self.directory.secrets.open(key_id, &key.secret).is_some(),
             encrypted: !SecretBox::is_plain(&key.secret),
@@ -198,6 +199,14 @@ impl AccessKeys {
         };
         self.audit.change(caller, note, change).await
     }
+}
+
+/// Returns the time from a key's creation to its expiry, or `None` if the key never expires.
+pub(crate) fn lifetime_seconds(key: &AccessKey) -> Option<u64> {
+    let millis = key.expires?.as_millis().saturating_sub(key.created.as_millis());
+
+    // Round up, because the expiry is computed a moment before the time of creation.
+    Some(millis.div_ceil(1_000).min(LIFE_SECONDS_MAX))
 }
 
 /// Returns the expiry of a key that is valid for `seconds` from now.

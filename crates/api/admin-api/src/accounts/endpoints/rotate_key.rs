@@ -2,10 +2,11 @@
 
 use admin_model::accounts::keys::NewKey;
 pub(crate) use admin_model::accounts::keys::RotateKey;
+use admin_model::english::duration;
 use broker::Broker;
 
-use crate::accounts::keys::{AccessKeys, key_expiry};
-use crate::protocol::refusals::invalid;
+use crate::accounts::keys::{AccessKeys, key_expiry, lifetime_seconds};
+use crate::protocol::refusals::invalid_field;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, StatusCode};
 
 impl Endpoint for RotateKey {
@@ -19,27 +20,37 @@ impl Endpoint for RotateKey {
         let id = call.path.key;
         let (tenant, old) = access_keys.find_key(&id)?;
 
+        let now = broker.wall_now();
         let grace = key_expiry(broker, Some(call.body.grace_seconds))?;
-        let chosen = key_expiry(broker, call.body.expires_in_seconds)?;
-        let expires = chosen.or(old.expires);
+        let chosen = call.body.expires_in_seconds;
+        let lifetime = chosen.or_else(|| lifetime_seconds(&old));
+        let expires = key_expiry(broker, lifetime)?;
 
-        // An explicit expiry must outlast the grace period. An inherited expiry only has to be in the future, and
-        // shortens the grace period instead.
-        let (needed_until, reason) = match chosen {
-            Some(_) => (grace, "before the grace period ends"),
-            None => (Some(broker.wall_now()), "which has passed"),
-        };
-        if let Some(end) = expires.filter(|end| Some(*end) <= needed_until) {
-            let hint = match chosen {
-                Some(_) => {
-                    "make --expires longer than --grace, which is 1d by default; in the API, expires_in_seconds and grace_seconds"
-                }
-                None => "give the new key a longer life: --expires 90d, or expires_in_seconds in the API",
-            };
-            return Err(invalid(
-                "the key cannot be rotated",
-                format!("the new key would expire at {}, {reason}", end.to_rfc3339()),
-                hint,
+        if lifetime == Some(0) {
+            return Err(invalid_field(
+                "expires_in_seconds",
+                "The lifetime of the new key must be at least 1 second, got 0.",
+                "the new key would have expired already",
+                "give the new key a lifetime: --expires 90d, or expires_in_seconds in the API",
+            ));
+        }
+
+        // A chosen lifetime must outlast the grace period. An expired key has no grace period.
+        let grace_seconds = call.body.grace_seconds;
+        let has_expired = old.expires.is_some_and(|end| end <= now);
+        if let Some(seconds) = chosen
+            && seconds <= grace_seconds
+            && !has_expired
+        {
+            return Err(invalid_field(
+                "expires_in_seconds",
+                format!(
+                    "The lifetime of the new key must be longer than the grace period of {}, got {}.",
+                    duration(grace_seconds),
+                    duration(seconds)
+                ),
+                "the new key would expire before the grace period ends",
+                "make --expires longer than --grace, which is 1d by default; in the API, expires_in_seconds and grace_seconds",
             ));
         }
 

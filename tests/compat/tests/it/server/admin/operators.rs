@@ -2,7 +2,7 @@
 //! is noted.
 
 use anyhow::{Context, Result, ensure};
-use harness::{Server, Signer, TOKEN};
+use harness::{Server, Signer, TOKEN, eventually};
 use serde_json::{Value, json};
 
 const ACME: &str = "200000000001";
@@ -121,6 +121,36 @@ fn no_key_lives_longer_than_somebody_said() -> Result<()> {
     admin.patch(&path, json!({ "expires_in_seconds": null }))?;
     ensure!(end()?.is_null());
     Ok(())
+}
+
+#[test]
+fn the_replacement_of_an_expired_key_gets_its_whole_lifetime() -> Result<()> {
+    let server = Server::managed()?;
+    let admin = server.admin();
+    admin.post("/tenants", json!({ "account": ACME, "name": "acme" }))?;
+    let key = admin.create_key("acme", json!({ "expires_in_seconds": 1 }))?;
+    let listed = |id: &Value| -> Result<Value> {
+        let all = admin.get("/tenants/acme/keys")?;
+        let keys = all["keys"].as_array().context("keys")?;
+        let own = keys.iter().find(|shown| shown["access_key_id"] == *id);
+        own.cloned().context("the key")
+    };
+
+    eventually(|| {
+        ensure!(listed(&json!(key.id))?["expired"] == true);
+        Ok(())
+    })?;
+    let old = listed(&json!(key.id))?;
+    let rotate = format!("/keys/{}/rotate", key.id);
+
+    let new = listed(&admin.post(&rotate, json!({}))?["access_key_id"])?;
+    assert_eq!(new["lifetime_seconds"], old["lifetime_seconds"]);
+    ensure!(new["expires"].as_str() > old["expires"].as_str(), "{new}");
+
+    // An expired key has no grace period that the new key would have to outlast.
+    admin
+        .post(&rotate, json!({ "expires_in_seconds": 600 }))
+        .map(drop)
 }
 
 #[test]
