@@ -8,3 +8,4 @@ pub(crate) mod nodes;
 pub(crate) mod partition_list;
 pub(crate) mod seal_status;
 pub(crate) mod sealed_secrets;
+mod writes;

@@ -41,6 +41,11 @@ pub struct ServerInfo {
     pub uptime_seconds: u64,
     /// The status of the responding node
     pub status: OpenEnum<NodeStatus>,
+    /// The writes that are accepted now, as far as the responding node can tell
+    #[serde(default)]
+    pub writes: OpenEnum<Writes>,
+    /// The reason that `writes` is not `all`
+    pub writes_cause: Option<OpenEnum<WritesCause>>,
     pub durability: OpenEnum<Durability>,
     /// Number of disks, or Redis servers, that hold a write when the write is acknowledged
     pub copies: usize,
@@ -62,6 +67,40 @@ pub enum ServerMode {
     Single,
     Cluster,
     Redis,
+}
+
+/// The writes that a deployment accepts
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Writes {
+    /// Every write
+    All,
+    /// The writes of only some accounts
+    SomeAccounts,
+    /// Everything but new messages
+    NoSends,
+    /// No write
+    Nothing,
+}
+
+/// The reason that writes are rejected
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WritesCause {
+    /// No node leads, usually because too few nodes are reachable
+    NoLeader,
+    /// Redis cannot be used
+    NoRedis,
+    /// The disk, or the memory of Redis, is full or nearly full
+    StorageFull,
+    /// A write to the disk hangs
+    Stalled,
+    /// The server is replaying its log
+    Starting,
+    /// The node is drained or has halted, and no other node serves
+    Stopped,
+    /// Some partitions cannot be served
+    PartitionUnavailable,
 }
 
 /// The durability of a write at the time that the write is acknowledged

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use admin_model::deployment::server::{ServerInfo, ServerQuery, ShowServer, Writes, WritesCause};
 use admin_model::queues::{ListQueues, Queue, QueueList, QueuesQuery, Sort};
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
@@ -24,6 +25,9 @@ use crate::queues::outlook::{oldest_due, outlook};
 /// Timeout for listing the queues if the server is not ready and reports that it cannot read its queues. The disk may
 /// be hung in that case.
 const DEGRADED_LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum age of the survey of the nodes from which the accepted writes are reported.
+const SURVEY_AGE_SECONDS: u32 = 5;
 
 #[derive(Debug, Parser)]
 struct Status {
@@ -64,6 +68,9 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
 
     found.mark_gap();
 
+    let server = server_info(operator);
+    let headline = server_lines(&ready) + &server.as_deref().map_or_else(String::new, writes_line);
+
     let may_hang = !ready.has_status("ready") && found.list.as_ref().is_ok_and(|list| !list.knows_queues);
     let page = sorted_queues(Sort::OldestDue, arguments.queues.max(1), |query| {
         if may_hang {
@@ -76,7 +83,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     let page = page.map_err(|mut failure| {
         // Print the status and the findings anyway, because they may explain why the queues cannot be listed.
         if !arguments.access.json {
-            print_part(server_lines(&ready) + "\n" + &found.lines(usize::MAX));
+            print_part(format!("{headline}\n{}", found.lines(usize::MAX)));
         }
         if let Some(reason) = &ready.reason {
             failure.cause = format!(
@@ -100,6 +107,9 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         if let Some(list) = &partitions {
             document["partitions"] = list.document["partitions"].clone();
         }
+        if let Some(server) = &server {
+            document["writes"] = server.document["writes"].clone();
+        }
         found.add_to(&mut document);
         outage::carry_over(&page.document, &mut document);
         return Ok(with_schema("status", document));
@@ -107,13 +117,21 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
 
     let redundant = activity::redundant_column(&accounts.accounts, page.accounts());
     Ok(format!(
-        "{}{}\n{}{}{}",
-        server_lines(&ready),
+        "{headline}{}\n{}{}{}",
         partitions.as_deref().map_or_else(String::new, partition::summary),
         found.lines(usize::MAX),
         activity::lines(&accounts.accounts, redundant),
         queue_lines(&page, redundant)
     ))
+}
+
+/// Fetches the server's document, from the survey that the findings have just caused.
+fn server_info(operator: &Operator) -> Option<Answer<ServerInfo>> {
+    let query = ServerQuery {
+        max_age: Some(SURVEY_AGE_SECONDS),
+        ..ServerQuery::default()
+    };
+    operator.fetch::<ShowServer>(&Nothing {}, &query).ok()
 }
 
 /// Lists the first `max` queues in the order `sort`.
@@ -146,6 +164,28 @@ pub(super) fn unused_quarantine(queues: &[Queue]) -> Option<&'static str> {
         .iter()
         .all(|queue| queue.stats.quarantined() == 0)
         .then_some("QUARANTINED")
+}
+
+/// Returns the line that reports rejected writes, or an empty string if all writes are accepted.
+fn writes_line(server: &ServerInfo) -> String {
+    let effect = match server.writes.known() {
+        Some(Writes::Nothing) => "nothing can be written",
+        Some(Writes::NoSends) => "no messages can be sent",
+        Some(Writes::SomeAccounts) => "some accounts cannot write",
+        Some(Writes::All) | None => return String::new(),
+    };
+
+    let cause = match server.writes_cause.as_ref().and_then(|cause| cause.known()) {
+        Some(WritesCause::NoLeader) => ": there is no leader",
+        Some(WritesCause::NoRedis) => ": Redis cannot be used",
+        Some(WritesCause::StorageFull) => ": storage is short",
+        Some(WritesCause::Stalled) => ": the disk hangs",
+        Some(WritesCause::Starting) => ": the server is starting",
+        Some(WritesCause::Stopped) => ": the node is drained or has halted",
+        Some(WritesCause::PartitionUnavailable) => ": a partition is unavailable",
+        None => "",
+    };
+    format!("{effect}{cause}\n")
 }
 
 fn server_lines(ready: &Readiness) -> String {

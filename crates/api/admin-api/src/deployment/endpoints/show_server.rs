@@ -6,6 +6,7 @@ use std::sync::Arc;
 pub(crate) use admin_model::deployment::server::ShowServer;
 use admin_model::deployment::server::{Durability, ServerInfo, ServerMode, ServerNode, ServerRedis};
 use broker::Broker;
+use cluster::Cluster;
 use diagnosis::findings::{Node, NodeRole, NodeStatus, Survey, Watch};
 use instances::{Shards, Storage};
 use journal_redis::{Problem, Status};
@@ -13,6 +14,7 @@ use types::WallTime;
 
 use crate::checkup::{BackupMonitor, Surveyor};
 use crate::deployment::absences::quorum_from_vitals;
+use crate::deployment::writes::accepted_writes;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::deployment::Deployment;
 
@@ -39,14 +41,7 @@ impl Endpoint for ShowServer {
             Durability::Unsynced
         };
         let (mode, durability, copies) = match (deployment.cluster(), &redis) {
-            (Some(cluster), _) => {
-                let members = cluster
-                    .started()
-                    .map(|node| node.view().members)
-                    .unwrap_or_default();
-                let voters = members.values().filter(|(_, has_vote)| *has_vote).count();
-                (ServerMode::Cluster, on_disk, voters / 2 + 1)
-            }
+            (Some(cluster), _) => (ServerMode::Cluster, on_disk, majority(cluster)),
             (None, Some((_, shards))) => {
                 let waits_for = shards.all().iter().map(|shard| shard.waits_for).min();
                 (
@@ -64,6 +59,11 @@ impl Endpoint for ShowServer {
             .min();
         let backup_age = backups.backup_age_seconds().or(sent_age);
 
+        let partitions = deployment
+            .instance()
+            .map_or(1, |instance| instance.partitions().len());
+        let (writes, writes_cause) = accepted_writes(&survey, broker.writable(), partitions);
+
         let now = broker.wall_now().as_seconds();
         let name = deployment.cluster().map(|cluster| cluster.name().to_owned());
 
@@ -76,6 +76,8 @@ impl Endpoint for ShowServer {
             feature_level: broker.feature_level(),
             uptime_seconds: watch.uptime().as_secs(),
             status: host.status().into(),
+            writes: writes.into(),
+            writes_cause: writes_cause.map(Into::into),
             durability: durability.into(),
             copies,
             last_backup: backup_age
@@ -87,6 +89,17 @@ impl Endpoint for ShowServer {
             nodes: node_rows(&survey, mode),
         })
     }
+}
+
+/// Returns the number of voters that must hold a write.
+fn majority(cluster: &Cluster) -> usize {
+    let members = cluster
+        .started()
+        .map(|node| node.view().members)
+        .unwrap_or_default();
+    let voters = members.values().filter(|(_, has_vote)| *has_vote).count();
+
+    voters / 2 + 1
 }
 
 fn redis_durability(shards: &Shards) -> Durability {

@@ -113,6 +113,15 @@ fn a_node_that_starts_alone_does_not_show_an_empty_server() -> Result<()> {
         ensure!(reply.status == 503, "{path}: {}", reply.text());
     }
     Shell::of(node).exits("key rotate HFAK3NYTARFPE453AQWQ", 7)?;
+
+    // The console needs these two documents to report the outage.
+    node.admin().get("/session")?;
+    let server = node.admin().get("/server")?;
+    assert_eq!(server["writes"], "nothing");
+    assert_eq!(server["writes_cause"], "no_leader");
+
+    let (status, _) = Shell::of(node).run("status")?;
+    ensure!(status.contains("nothing can be written"), "{status}");
     Ok(())
 }
 
