@@ -121,6 +121,7 @@ endpoints! {
     topics::list_subscriptions::ListSubscriptions,
     topics::list_topics::ListTopics,
     topics::match_message::MatchMessage,
+    topics::resend_confirmation::ResendConfirmation,
     topics::suggest_queues::SuggestQueues,
 }
 

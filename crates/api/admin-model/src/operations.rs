@@ -122,6 +122,17 @@ pub struct Progress {
     /// The partition that an account moves to
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_partition: Option<u32>,
+    /// The reason that a running replay of a topic makes no progress
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<OpenEnum<OperationWait>>,
+}
+
+/// `consumer`: the subscriber must consume messages first; `capacity`: a quota, the memory or the disk is short
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OperationWait {
+    Consumer,
+    Capacity,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use auth::AuthError;
 use broker::BrokerError;
 use job_core::State;
 use queue_core::{AttributeName, QueueError, Quota, ScheduleError, TopicError};
-use types::{PartitionId, Reason, limits};
+use types::{PartitionId, Reason, WallTime, limits};
 use wire::{InputError, QueryError};
 
 pub use job_refusal::JobRefusal;
@@ -20,6 +20,9 @@ pub enum ApiError {
     /// A parameter has an invalid value. Holds the full message.
     #[error("{0}")]
     InvalidParameterValue(String),
+    /// A replay would start before its topic's archive, which begins at this time.
+    #[error("A replay must lie within the archive, which begins at {}.", .0.to_rfc3339_millis())]
+    BeforeArchive(WallTime),
     /// A parameter is missing.
     #[error("The request must contain the parameter {0}.")]
     MissingParameter(String),
@@ -452,8 +455,8 @@ impl ApiError {
             TopicError::TooManySubscriptions | TopicError::TooManyTags | TopicError::TooLarge => {
                 Self::PolicyOverLimit(text)
             }
+            TopicError::BeforeArchive(begins) => Self::BeforeArchive(begins),
             TopicError::NoArchive
-            | TopicError::BeforeArchive(_)
             | TopicError::StartsInFuture
             | TopicError::EndsBeforeStart
             | TopicError::NotReceiving
@@ -509,7 +512,7 @@ impl ApiError {
     /// Returns the error's row in the table of wire codes.
     pub fn code(&self) -> Code {
         match self {
-            Self::InvalidParameterValue(_) => Code::InvalidParameterValue,
+            Self::InvalidParameterValue(_) | Self::BeforeArchive(_) => Code::InvalidParameterValue,
             Self::MissingParameter(_) => Code::MissingParameter,
             Self::InvalidAttributeName(_) => Code::InvalidAttributeName,
             Self::InvalidAttributeValue(_) => Code::InvalidAttributeValue,

@@ -3,6 +3,7 @@
 use api_core::{ApiError, Code, JobRefusal};
 use bytes::Bytes;
 use http::StatusCode;
+use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wire::Family;
@@ -22,6 +23,9 @@ pub(super) struct ErrorView {
     /// The state of the job, if there is one
     #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<&'static str>,
+    /// The earliest time from which a replay can start, if the requested time is earlier
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archive_begins: Option<Time>,
 }
 
 impl ErrorView {
@@ -35,6 +39,11 @@ impl ErrorView {
         } else {
             None
         };
+        let archive_begins = if let ApiError::BeforeArchive(begins) = error.innermost() {
+            Some(Time(*begins))
+        } else {
+            None
+        };
 
         Self {
             code,
@@ -45,6 +54,7 @@ impl ErrorView {
                 && !matches!(error.innermost(), ApiError::PolicyOverLimit(_)),
             no_room: (family == Family::Jobs && error.is_storage_full()).then_some(true),
             state: state.map(job_core::State::name),
+            archive_begins,
         }
     }
 }

@@ -127,6 +127,12 @@ impl Context<'_> {
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
+    /// Returns whether the response to a creation reports that the resource existed. AWS has no such member, so only
+    /// operators and requests with `ReturnAlreadyExists` get it.
+    pub(crate) fn reports_existing(&self) -> bool {
+        self.is_operator() || self.is_set("ReturnAlreadyExists")
+    }
+
     /// Deserializes the parameters of a request that has lists or maps.
     pub(crate) fn decode<'de, T: Deserialize<'de>>(&'de self) -> Result<T, SnsError> {
         Ok(self.parameters.to_request(self.dialect)?)

@@ -64,13 +64,15 @@ pub(crate) struct AcceptedMessage<'a> {
 struct Deliveries {
     duplicate: bool,
     delivered: u32,
+    /// The part of `delivered` that only waits in the queues of webhooks.
+    queued: u32,
     filtered: u32,
     dead_lettered: u32,
     dropped: u32,
 }
 
 impl Deliveries {
-    fn new(published: &PublishOutcome, topic: &KnownTopic) -> Self {
+    fn new(published: &PublishOutcome, topic: &KnownTopic, webhooks: u32) -> Self {
         let receivers = topic
             .subscriptions
             .values()
@@ -79,6 +81,7 @@ impl Deliveries {
         Self {
             duplicate: published.is_repeated,
             delivered: published.delivered,
+            queued: webhooks.min(published.delivered),
             filtered: (receivers.count() as u32).saturating_sub(passed),
             dead_lettered: published.dead_lettered,
             dropped: published.dropped,
@@ -256,11 +259,23 @@ pub(crate) async fn publish(
     let topic = reports
         .then(|| context.broker().topics_of(key.tenant).ok()?.get(key))
         .flatten();
-    let accepted = results.into_iter().map(|result| {
+
+    // The messages are already published, so a failure to count must not fail the request.
+    let webhooks = match &topic {
+        Some(topic) => Box::pin(publisher.count_webhooks(context.region(), topic, &messages))
+            .await
+            .unwrap_or_default(),
+        None => Vec::new(),
+    };
+
+    let accepted = results.into_iter().enumerate().map(|(position, result)| {
         let published = result?;
+        let webhooks = webhooks.get(position).copied().unwrap_or(0);
         Ok(AcceptedMessage {
             id: None,
-            deliveries: topic.as_ref().map(|topic| Deliveries::new(&published, topic)),
+            deliveries: topic
+                .as_ref()
+                .map(|topic| Deliveries::new(&published, topic, webhooks)),
             message_id: published.message_id.to_string(),
             sequence_number: key
                 .name

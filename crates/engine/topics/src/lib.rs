@@ -36,7 +36,9 @@ pub use attributes::{
     public_attributes, subscriber_region,
 };
 pub use cancellation::Cancellation;
-pub use confirmations::{is_confirmation_paused, pause_confirmations, resume_confirmations};
+pub use confirmations::{
+    is_confirmation_paused, pause_confirmations, resend_confirmation, resume_confirmations,
+};
 pub use envelope::{REPLAYED, Recipient, sequence_number};
 pub use filter::{
     Candidate, Cause, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Mismatch, Scope, TooExpensive,
@@ -52,7 +54,7 @@ pub use regions::{Arns, Regions, Resource};
 pub use replay_texts::{describe_failure, parse_replay_end, parse_replay_start, parse_timestamp};
 pub use replayer::run_replays;
 pub use signer::{Signer, SigningKey, Vault, sealed_private_key, signature_version};
-pub use webhook_secret::{is_malformed_secret, standard_key};
+pub use webhook_secret::{STANDARD_KEY_BYTES_MIN, is_malformed_secret, standard_key};
 
 /// The tag that marks a topic as having a default queue. REST calls create and subscribe that queue if it is missing.
 pub const DEFAULT_QUEUE_TAG: &str = "holdfast:default-queue";

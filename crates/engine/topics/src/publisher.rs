@@ -28,7 +28,7 @@ use crate::filter::{Candidate, FILTER_POLICY, Filter, TooExpensive};
 use crate::message::Message;
 use crate::options::TopicOptions;
 use crate::queue_policies::QueuePolicies;
-use crate::recent::{RecentPublish, RecentPublishes};
+use crate::recent::{RecentPublish, RecentPublishes, chosen_webhooks};
 use crate::signer::{Signer, SigningKey, signature_version};
 
 /// Maximum total bytes of filter policies to compile in the quick filtering pass. Larger totals are compiled through
@@ -260,6 +260,23 @@ impl Publisher {
             }
         }
         Ok(results)
+    }
+
+    /// Returns, for each message, the number of the topic's webhooks whose filters the message passes. The outcome of a
+    /// publish does not separate webhooks from queues, so this prepares the messages a second time.
+    pub async fn count_webhooks(
+        &self,
+        region: &Region,
+        topic: &KnownTopic,
+        messages: &[Message<'_>],
+    ) -> Result<Vec<u32>, PublishError> {
+        if !topic.subscriptions.values().any(|one| one.owns_queue) {
+            return Ok(vec![0; messages.len()]);
+        }
+
+        let entries = self.entries(region, &topic.key, messages).await?;
+        let counts = entries.iter().map(|entry| chosen_webhooks(topic, entry));
+        Ok(counts.collect())
     }
 
     async fn publish_with_retries(

@@ -32,6 +32,8 @@ pub struct RecentPublish {
     pub published: PublishOutcome,
     /// Number of subscriptions that were receiving messages.
     pub subscriptions: usize,
+    /// Number of webhooks whose filters the message passed.
+    pub webhooks: u32,
     /// Results for up to `RESULTS_MAX` active subscriptions: each subscription's number, its settings at the time of
     /// the publish, and the delivery outcome.
     pub results: Vec<(u32, Arc<Subscription>, DeliveryResult)>,
@@ -48,6 +50,17 @@ pub struct RecentPublish {
 
 /// A value that distinguishes a topic from an earlier topic with the same name.
 type Seed = [u8; 16];
+
+/// Returns the number of a topic's webhooks that get a copy of `entry`.
+pub(crate) fn chosen_webhooks(topic: &Topic, entry: &PublishEntry) -> u32 {
+    let is_webhook = |number: &u32| topic.subscriptions.get(number).is_some_and(|one| one.owns_queue);
+    let chosen = entry
+        .contents
+        .iter()
+        .flat_map(|content| content.subscriptions.iter());
+
+    chosen.filter(|number| is_webhook(number)).count() as u32
+}
 
 impl RecentPublish {
     /// Creates the entry for a message before the message is proposed, assuming that every selected queue accepts it.
@@ -95,6 +108,7 @@ impl RecentPublish {
             at,
             published: PublishOutcome::default(),
             subscriptions: receivers.count(),
+            webhooks: chosen_webhooks(topic, entry),
             bytes: texts + ITEM_BYTES * (1 + attributes.len() + results.len()),
             results,
             body: message.body.to_owned(),

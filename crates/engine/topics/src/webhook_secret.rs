@@ -5,6 +5,8 @@ use base64::{Engine, alphabet};
 
 /// The start of a secret in the form of Standard Webhooks. The rest is the key, in base64.
 const STANDARD_PREFIX: &str = "whsec_";
+/// Minimum length of a new key, which Standard Webhooks requires. Stored webhooks sign with a key of any length.
+pub const STANDARD_KEY_BYTES_MIN: usize = 24;
 /// A decoder for keys that is as lenient as the libraries of receivers.
 const KEY_DECODER: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,

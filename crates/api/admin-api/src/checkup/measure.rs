@@ -10,7 +10,7 @@ use broker::{Broker, WriteScope};
 use diagnosis::findings::certificate_status::CertificateStatus;
 use diagnosis::findings::seal_report::SealReport;
 use diagnosis::findings::{
-    FailingWebhook, IssuerReport, Reading, Symptoms, Vitals, Watch, WebhookCause, account,
+    FailingWebhook, IssuerReport, Reading, Symptoms, Vitals, Watch, WebhookCause, account, reported_url,
 };
 use identity::Issuers;
 use instances::Instance;
@@ -28,8 +28,6 @@ use crate::state::server_state::{FromState, ServerState};
 const WEBHOOKS_MAX: usize = 256;
 /// Maximum number of failing webhooks reported per account, so that one account cannot crowd out the others.
 const WEBHOOKS_PER_ACCOUNT_MAX: usize = 64;
-/// Maximum length of a webhook's URL in the vitals.
-const URL_CHARS_MAX: usize = 256;
 /// Maximum number of items in each list of the vitals: topics, throttled accounts, credentials and duplicated accounts.
 const NAMED_MAX: usize = 500;
 
@@ -241,20 +239,13 @@ impl VitalsMeter {
         let topic = home.topics().get(&types::TopicKey { tenant, name })?;
         let subscription = topic.subscriptions.get(&webhook.subscription)?;
 
-        let url =
-            types::masked_url(&subscription.endpoint).unwrap_or_else(|| subscription.endpoint.to_string());
-        // Findings are pasted into chats and bug reports, and a query often holds a token.
-        let url = url
-            .split_once('?')
-            .map_or(url.clone(), |(path, _)| format!("{path}?****"));
-
         Some(FailingWebhook {
             account: webhook.account,
             topic: webhook.topic,
             failures: webhook.failures,
             cause: serde_json::from_value(webhook.cause.into()).unwrap_or(WebhookCause::Failed),
             subscription: webhook.subscription,
-            url: Some(url.chars().take(URL_CHARS_MAX).collect()),
+            url: Some(reported_url(&subscription.endpoint)),
             queue: subscription.queue.as_ref().map(ToString::to_string),
             error: Some(webhook.error),
             age_seconds: webhook.failed_at.elapsed().as_secs(),

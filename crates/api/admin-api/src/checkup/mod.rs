@@ -13,6 +13,7 @@ mod restore_pauses;
 mod rounds;
 mod seal_keys;
 mod second_copies;
+mod subscription_states;
 mod subscriptions;
 mod survey;
 
@@ -23,4 +24,5 @@ pub(crate) use measure::VitalsMeter;
 pub(crate) use queue_checkup::QueueCheckup;
 pub(crate) use rounds::{keep_watch, renew_findings};
 pub(crate) use seal_keys::SealKeyCheck;
+pub(crate) use subscription_states::{FAILURES_AGE_SECONDS, SubscriptionCheck, SubscriptionStates};
 pub(crate) use survey::Surveyor;

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use turns::aside;
 
 use super::restore_pauses::restore_findings;
+use super::subscription_states::SubscriptionCheck;
 use super::subscriptions::{archive_findings, public_url_findings, subscription_findings};
 use crate::access::directory::Directory;
 use crate::sampler::Sampler;
@@ -37,6 +38,7 @@ pub(crate) struct QueueCheckup {
     watch: Arc<Watch>,
     core: ApiCore,
     deployment: Deployment,
+    subscription_check: SubscriptionCheck,
 }
 
 impl FromState for QueueCheckup {
@@ -49,6 +51,7 @@ impl FromState for QueueCheckup {
             watch: state.service(),
             core: state.service(),
             deployment: state.service(),
+            subscription_check: state.service(),
         }
     }
 }
@@ -95,9 +98,14 @@ impl QueueCheckup {
             let records = self.directory.records();
             subscriptions.extend(restore_findings(&self.broker, &records, sample));
 
+            let webhooks = Box::pin(self.subscription_check.webhook_states(sample)).await;
+
             let tenants = records.tenants;
             let usage = |id| is_home_of(&self.broker, id).then(|| usage_in(&self.broker, sample, id));
-            let work_out = || Arc::new(QueueFindings::new(sample, &tenants, usage, subscriptions, seen));
+            let work_out = || {
+                let found = QueueFindings::new(sample, &tenants, usage, subscriptions, seen);
+                Arc::new(found.with_webhooks(webhooks))
+            };
             *findings = if sample.queues().len() > QUEUES_INLINE_MAX {
                 aside(work_out)
             } else {

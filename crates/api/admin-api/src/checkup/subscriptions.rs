@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api_core::ApiCore;
 use broker::Broker;
-use diagnosis::findings::{Finding, of_archive, of_missing_public_url, of_subscription};
+use diagnosis::findings::{Finding, of_archive, of_missing_public_url, of_subscription, reported_url};
 use diagnosis::samples::Sample;
 use tokio::time::timeout;
 use topics::describe_failure;
@@ -33,10 +33,14 @@ pub(super) async fn subscription_findings(broker: &Broker, core: &ApiCore, sampl
                 let obstacle = core
                     .publisher()
                     .obstacle(&topic.key, queue, exists(&topic.key.queue(queue)));
+                let Some(obstacle) = obstacle else { continue };
+
                 let shown = (!subscription.owns_queue).then_some(queue);
-                findings.extend(
-                    obstacle.map(|obstacle| of_subscription(&topic.key, shown, obstacle, sample.wall)),
-                );
+                let mut finding = of_subscription(&topic.key, shown, obstacle, sample.wall);
+                finding.numbers.url = subscription
+                    .owns_queue
+                    .then(|| reported_url(&subscription.endpoint));
+                findings.push(finding);
             }
         }
         findings

@@ -75,6 +75,7 @@ pub(crate) fn from_move(broker: &Broker, stored: &AccountMove) -> Operation {
         topic: None,
         from_partition: Some(stored.from.0),
         to_partition: Some(stored.to.0),
+        waiting_for: None,
     };
 
     Operation {
@@ -134,6 +135,7 @@ fn progress_of_bulk(broker: &Broker, caller: &Caller, bulk: &Bulk) -> Progress {
         topic: None,
         from_partition: None,
         to_partition: None,
+        waiting_for: None,
     }
 }
 
@@ -196,6 +198,7 @@ fn progress_of_task(caller: &Caller, source: &QueueKey, task: &MoveTask) -> Prog
         topic: None,
         from_partition: None,
         to_partition: None,
+        waiting_for: None,
     }
 }
 
@@ -278,7 +281,7 @@ impl AccountWork {
     pub(crate) fn document(&self, broker: &Broker, caller: &Caller) -> Operation {
         match self {
             Self::Task(source, task) => from_task(broker, caller, source, task),
-            Self::Replay(topic, view) => from_replay(broker, caller, topic, &view.replay),
+            Self::Replay(topic, view) => from_replay(broker, caller, topic, view),
         }
     }
 }
@@ -326,7 +329,7 @@ impl Question for TasksQuestion {
                 .collect();
             let first = wanted.iter().take(self.max);
             let first_replays = replays.iter().take(self.max).map(|(topic, view)| {
-                let operation = from_replay(broker, &context.caller, topic, &view.replay);
+                let operation = from_replay(broker, &context.caller, topic, view);
                 (view.replay.started, operation)
             });
 

@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 
-use admin_model::operations::{Operation, OperationError, OperationKind, OperationState, Progress};
+use admin_model::operations::{
+    Operation, OperationError, OperationKind, OperationState, OperationWait, Progress,
+};
 use broker::Broker;
 use queue_core::{Obstacle, ReplayFailure, ReplayView, TopicReplay, TopicReplayStatus};
 use topics::describe_failure;
@@ -49,12 +51,27 @@ pub(crate) const fn replay_state(replay: &TopicReplay) -> (OperationState, Optio
     }
 }
 
+/// Returns the reason that a running replay makes no progress.
+pub(crate) fn replay_wait(view: &ReplayView) -> Option<OperationWait> {
+    if !view.is_waiting || view.replay.status != TopicReplayStatus::Running {
+        return None;
+    }
+
+    let has_backlog = view.backlog.is_some_and(|backlog| backlog.waiting > 0);
+    if has_backlog && !view.is_target_full {
+        Some(OperationWait::Consumer)
+    } else {
+        Some(OperationWait::Capacity)
+    }
+}
+
 pub(crate) fn from_replay(
     broker: &Broker,
     caller: &Caller,
     topic: &TopicKey,
-    replay: &TopicReplay,
+    view: &ReplayView,
 ) -> Operation {
+    let replay = &view.replay;
     let (state, failure) = replay_state(replay);
     let account = topic.tenant;
     let target = caller.name_of(&topic.queue(&replay.target));
@@ -79,6 +96,7 @@ pub(crate) fn from_replay(
         topic: Some(topic.name.to_string()),
         from_partition: None,
         to_partition: None,
+        waiting_for: replay_wait(view).map(Into::into),
     };
 
     Operation {

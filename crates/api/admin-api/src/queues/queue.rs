@@ -9,8 +9,9 @@ use admin_model::paths::QueuePath;
 use admin_model::queues::{
     Delivery, Queue, QueueLine, QueueOutlook, QueueState, QueueStats, QueueType, SampleTime, WaitingJobs,
 };
+use admin_model::topics::SubscriptionState;
 use broker::{Broker, BrokerError};
-use diagnosis::findings::{FindingLevel, QueueFindings, Watch};
+use diagnosis::findings::{Finding, FindingLevel, QueueFindings, Watch};
 use diagnosis::samples::{
     Outlook, OutlookLevel, OutlookState, Point, Sample, SampledQueue, Window, is_of_webhook,
 };
@@ -161,6 +162,7 @@ impl<'a> Describer<'a> {
             partition: self.partition,
             is_dead_letter_queue: queue.is_dead_letter_queue,
             subscriber: queue.subscriber.map(Into::into),
+            webhook_state: self.findings.webhook_state(view.key()).map(Into::into),
             sent_per_second: queue.rates.map(|rates| rates.sent),
             received_per_second: queue.rates.map(|rates| rates.received),
             deleted_per_second: queue.rates.map(|rates| rates.deleted),
@@ -188,6 +190,14 @@ impl<'a> Describer<'a> {
             return Outlook::unknown(self.sample.at);
         }
 
+        // The counters of a webhook's queue do not show why its requests fail, or why none are made.
+        let webhook = self.findings.webhook_state(queue.view.key());
+        if webhook.is_some_and(|state| !matches!(state, SubscriptionState::Ok | SubscriptionState::Paused))
+            && !self.is_critical(queue)
+        {
+            return Outlook::attention(OutlookLevel::Warning, queue.outlook.since);
+        }
+
         let worst = self.findings.of_queue(queue.view.key()).first();
         let Some(worst) = worst.filter(|_| queue.outlook.level < Some(OutlookLevel::Held)) else {
             return queue.outlook;
@@ -200,6 +210,11 @@ impl<'a> Describer<'a> {
             // Keep the outlook: a `Held` finding only records a deliberate action, such as a purge.
             FindingLevel::Held => queue.outlook,
         }
+    }
+
+    fn is_critical(&self, queue: &SampledQueue) -> bool {
+        let worst = self.findings.of_queue(queue.view.key()).first();
+        worst.is_some_and(|finding| finding.level == FindingLevel::Critical)
     }
 
     fn paused_by(&self, queue: &QueueView) -> Option<String> {
@@ -224,6 +239,15 @@ impl Caller {
     /// enough to unsubscribe the webhook.
     pub(crate) fn sees_webhook_queues(&self) -> bool {
         self.role > Role::Viewer
+    }
+
+    /// Returns the public form of a finding about a queue, without the URL of a webhook that the caller may not see.
+    pub(crate) fn finding_document(&self, finding: &Finding) -> admin_model::findings::Finding {
+        let mut finding = finding.clone();
+        if !self.sees_webhook_queues() {
+            finding.numbers.url = None;
+        }
+        finding.document()
     }
 
     /// Returns the accounts that a request covers: `only` if given, or else the caller's accounts in sorted order.

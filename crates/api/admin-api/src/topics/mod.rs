@@ -1,5 +1,6 @@
 //! Topics and their subscriptions.
 
+mod conditions;
 pub(crate) mod endpoints;
 pub(crate) mod subscription_rows;
 pub(crate) mod subscriptions;

@@ -4,25 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use admin_model::topics::{BlockedBy, FilterScope, PublishTotals, SubscriptionRow, SubscriptionState};
+use admin_model::topics::{FilterScope, PublishTotals, SubscriptionRow};
 use api_core::ApiCore;
 use broker::{Broker, KnownTopic};
-use diagnosis::findings::{FailingWebhook, Survey};
-use diagnosis::samples::{Sample, SampledQueue};
+use diagnosis::findings::FailingWebhook;
+use diagnosis::samples::Sample;
 use futures_util::future::join_all;
-use queue_core::{Obstacle, Retries, Subscription, Topic, TopicTotals};
+use queue_core::{Retries, Subscription, Topic, TopicTotals};
 use tokio::time::timeout;
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE};
 use types::{QueueId, TopicKey};
 
-use crate::access::directory::Directory;
-use crate::access::needed_keys::NeededKeys;
-use crate::checkup::Surveyor;
+use crate::checkup::SubscriptionCheck;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::refused;
 use crate::state::lookups::{Lookups, SharedAnswer};
 use crate::state::server_state::{FromState, ServerState};
+use crate::topics::conditions::TopicConditions;
 use crate::topics::subscriptions::{sees_secrets, settings, subscriber};
 use crate::topics::verdicts::delivery_totals;
 
@@ -36,10 +35,8 @@ const TOTALS_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) struct SubscriptionRows<'a> {
     describer: &'a SubscriptionDescriber,
     caller: &'a Caller,
-    sample: &'a Sample,
+    conditions: &'a TopicConditions<'a>,
     retries: Option<Arc<SharedAnswer<BTreeMap<QueueId, Retries>>>>,
-    /// The vitals of all nodes, which have the last errors of webhooks; `None` if the topics have no webhook.
-    survey: Option<Arc<Survey>>,
     totals: BTreeMap<TopicKey, TopicTotals>,
 }
 
@@ -47,55 +44,51 @@ pub(crate) struct SubscriptionRows<'a> {
 #[derive(Debug, Clone)]
 pub(crate) struct SubscriptionDescriber {
     broker: Broker,
-    directory: Arc<Directory>,
     lookups: Arc<Lookups>,
     core: ApiCore,
-    surveyor: Surveyor,
+    check: SubscriptionCheck,
 }
 
 impl FromState for SubscriptionDescriber {
     fn from_state(state: &ServerState) -> Self {
         Self {
             broker: state.service(),
-            directory: state.service(),
             lookups: state.service(),
             core: state.service(),
-            surveyor: state.service(),
+            check: state.service(),
         }
     }
 }
 
 impl SubscriptionDescriber {
+    /// Collects the states of `topics` and of their subscriptions.
+    pub(crate) async fn conditions<'a>(
+        &'a self,
+        sample: &'a Sample,
+        topics: &[Arc<KnownTopic>],
+        max_age: Option<u32>,
+    ) -> TopicConditions<'a> {
+        let states = self.check.states(sample, topics, max_age).await;
+        TopicConditions::new(&self.broker, states, topics).await
+    }
+
     /// Collects the data needed to describe the subscriptions of `topics`.
     ///
     /// Scans the partition's messages for retries only if a webhook of these topics has a backlog.
     pub(crate) async fn rows<'a>(
         &'a self,
         caller: &'a Caller,
-        sample: &'a Sample,
+        conditions: &'a TopicConditions<'a>,
         topics: &[Arc<KnownTopic>],
         max_age: Option<u32>,
     ) -> Result<SubscriptionRows<'a>, AdminAnswer> {
-        let has_backlog = |topic: &Arc<KnownTopic>| {
-            let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
-            let mut queues = webhooks.filter_map(|one| queue_of(sample, topic, one));
-            queues.any(|queue| queue.view.counters.total() > 0)
-        };
-
         let compute = async {
             let state = self.broker.state().await.map_err(|error| refused(&error))?;
             let began = Instant::now();
             Ok((state.webhook_retries(), began.elapsed()))
         };
-        let retries = if topics.iter().any(has_backlog) {
+        let retries = if conditions.has_backlog {
             Some(self.lookups.retries.share(&(), max_age, compute).await?)
-        } else {
-            None
-        };
-
-        let has_webhook = |topic: &Arc<KnownTopic>| topic.subscriptions.values().any(|one| one.owns_queue);
-        let survey = if topics.iter().any(has_webhook) {
-            Some(self.surveyor.survey(max_age).await)
         } else {
             None
         };
@@ -104,9 +97,8 @@ impl SubscriptionDescriber {
         Ok(SubscriptionRows {
             describer: self,
             caller,
-            sample,
+            conditions,
             retries,
-            survey,
             totals,
         })
     }
@@ -129,20 +121,14 @@ impl SubscriptionRows<'_> {
 
     /// Returns the record of a webhook's last failure, if the webhook still fails or has messages to retry.
     fn last_failure(&self, topic: &Topic, number: u32, retries: Option<Retries>) -> Option<&FailingWebhook> {
-        let nodes = self.survey.as_ref()?.nodes.iter();
-        let failure = nodes
-            .flat_map(|node| &node.vitals.failing_webhooks)
-            .find(|webhook| {
-                webhook.subscription == number
-                    && webhook.account == topic.key.tenant.as_u64()
-                    && webhook.topic == topic.key.name.as_str()
-            })?;
-
+        let failure = self.conditions.states.failure(topic, number)?;
         (failure.failures > 0 || retries?.messages > 0).then_some(failure)
     }
 
     fn row(&self, topic: &Topic, number: u32, one: &Subscription) -> SubscriptionRow {
-        let queue = queue_of(self.sample, topic, one);
+        let states = &self.conditions.states;
+        let status = states.status(topic, number, one);
+        let queue = states.queue(topic, one);
         let sees_secrets = sees_secrets(self.caller);
 
         let retries = self.retries.as_ref().zip(queue);
@@ -159,35 +145,13 @@ impl SubscriptionRows<'_> {
         };
 
         let region = &self.describer.core.options().region;
-        let publisher = self.describer.core.publisher();
-        let target = one.queue.as_ref();
-        let obstacle = target
-            .filter(|_| !one.is_pending)
-            .and_then(|name| publisher.obstacle(&topic.key, name, queue.is_some()));
-
-        let blocked_by = match obstacle {
-            Some(Obstacle::Denied) => Some(BlockedBy::Denied),
-            Some(Obstacle::QueueType) => Some(BlockedBy::QueueType),
-            Some(Obstacle::QueueMissing | Obstacle::NeedsEnvelope) | None => None,
-        };
-
         let failure = self.last_failure(topic, number, retries);
-        let is_locked = NeededKeys::default().add_webhook(&self.describer.directory.secrets, one);
-        let state = match &one.queue {
-            None => SubscriptionState::Unsupported,
-            Some(_) if one.is_pending => SubscriptionState::Pending,
-            Some(_) if is_locked => SubscriptionState::SealKeyMissing,
-            Some(_) if obstacle == Some(Obstacle::QueueMissing) => SubscriptionState::QueueMissing,
-            Some(_) if blocked_by.is_some() => SubscriptionState::Blocked,
-            Some(_) if failure.is_some_and(|failure| failure.failures > 0) => SubscriptionState::Failing,
-            Some(_) => SubscriptionState::Ok,
-        };
 
         SubscriptionRow {
             arn: sees_secrets.then(|| format!("{}:{}", topic.key.arn(region), topic.subscription_id(number))),
             subscriber: subscriber(topic, number, one, sees_secrets),
-            state: state.into(),
-            blocked_by: blocked_by.map(Into::into),
+            state: status.state.into(),
+            blocked_by: status.blocked_by.map(Into::into),
             dead_letter_queue: one.dead_letter_queue.as_ref().map(ToString::to_string),
             totals: self.totals.get(&topic.key).map(|totals| {
                 let by_result = totals.subscriptions.get(&number);
@@ -201,13 +165,12 @@ impl SubscriptionRows<'_> {
             per_second: queue
                 .and_then(|queue| queue.rates.as_ref())
                 .map(|rates| rates.sent),
-            waiting: one
-                .owns_queue
-                .then(|| queue.map_or(0, |queue| queue.view.counters.total())),
+            waiting: status.waiting,
             last_error: failure.and_then(|failure| failure.error.clone()),
             refused: retries.map(|retries| retries.messages),
             next_try_seconds: next_try.map(|(next, now)| next.since(now).as_secs()),
             attributes: settings(one),
+            removal: self.conditions.subscription_removal(topic, number, one),
         }
     }
 }
@@ -227,8 +190,4 @@ async fn fetch_totals(broker: &Broker, topics: &[Arc<KnownTopic>]) -> BTreeMap<T
         all.extend(answered.filter_map(|(topic, totals)| Some((topic.key.clone(), *totals.ok()?))));
     }
     all
-}
-
-fn queue_of<'s>(sample: &'s Sample, topic: &Topic, one: &Subscription) -> Option<&'s SampledQueue> {
-    sample.queue(&topic.key.queue(one.queue.as_ref()?))
 }

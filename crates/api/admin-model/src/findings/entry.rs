@@ -57,13 +57,21 @@ impl Finding {
         (self.known_code().entry().remedy)(self)
     }
 
+    /// Returns the URL of the webhook, if the finding is about a webhook's queue.
+    fn webhook_of_queue(&self) -> Option<&String> {
+        self.subject.queue.as_ref().and(self.numbers.url.as_ref())
+    }
+
     /// Sets `message`, `variant`, `age_text` and `page`. The page depends on `remedy`, so set that field first.
     pub fn describe(&mut self) {
         let entry = self.known_code().entry();
 
         // A finding from another version can have an unknown code, or lack a detail.
         let sentence = (entry.sentence)(self).unwrap_or_else(|| self.code.replace('_', " ").into());
-        self.message = Some(sentence.text);
+        self.message = Some(match self.webhook_of_queue() {
+            Some(url) => format!("webhook {url}: {}", sentence.text),
+            None => sentence.text,
+        });
         self.variant = sentence.variant;
 
         let age = duration(self.age_seconds);

@@ -41,6 +41,12 @@ impl ConsolePage {
             return Self::jobs(finding, state);
         }
         if let Some(topic) = subject.topic.as_deref() {
+            // A finding with a URL is about an existing webhook, so its topic exists too.
+            if let Some(account) = account
+                && numbers.url.is_some()
+            {
+                return Self::new("topics", &[account, topic]);
+            }
             return Self::new("topics", &[])
                 .with("tenant", account)
                 .with("text", Some(topic));
@@ -157,6 +163,10 @@ mod tests {
             (
                 json!({ "code": "webhook_failing", "subject": topic }),
                 "topics?tenant=200000000001&text=events",
+            ),
+            (
+                json!({ "code": "webhook_failing", "subject": topic, "url": "https://example.com/" }),
+                "topics/200000000001/events?",
             ),
             (
                 json!({ "code": "replay_stopped", "subject": topic }),

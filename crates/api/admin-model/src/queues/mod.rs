@@ -5,6 +5,7 @@ mod details;
 mod list;
 mod outlook;
 mod queue;
+mod subscription_state;
 
 pub use delivery::{Delivery, PauseQueue, ResumeQueue};
 pub use details::{
@@ -15,3 +16,4 @@ pub use list::{
 };
 pub use outlook::{OutlookLevel, OutlookState, QueueOutlook};
 pub use queue::{Queue, QueueLine, QueueState, QueueStats, QueueType, SampleTime, Subscriber, WaitingJobs};
+pub use subscription_state::SubscriptionState;

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::outlook::QueueOutlook;
+use super::subscription_state::SubscriptionState;
 use crate::open_enum::OpenEnum;
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -21,6 +22,9 @@ pub struct Queue {
     pub is_dead_letter_queue: bool,
     /// The type of subscriber, if the queue belongs to a consumer group or a webhook
     pub subscriber: Option<OpenEnum<Subscriber>>,
+    /// The state of the webhook's subscription, if the queue belongs to a webhook
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub webhook_state: Option<OpenEnum<SubscriptionState>>,
     /// Messages sent per second over the last 10 to 20 seconds; null in the first second after a start
     pub sent_per_second: Option<f64>,
     pub received_per_second: Option<f64>,

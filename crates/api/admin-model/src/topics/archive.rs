@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::open_enum::OpenEnum;
-use crate::operations::OperationState;
+use crate::operations::{OperationState, OperationWait};
 
 /// The messages that a topic keeps for replays
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +39,8 @@ pub struct SubscriptionReplay {
     pub total: u64,
     /// Whether the replay waits for its consumer, or for capacity
     pub waiting: bool,
+    /// The reason for `waiting`
+    pub waiting_for: Option<OpenEnum<OperationWait>>,
     /// The time since which the subscription receives no new messages, because an `EndingPoint` has paused it
     pub paused_since: Option<String>,
     /// The reason that the replay failed, in English

@@ -117,6 +117,9 @@ pub struct PublishRecord {
     pub duplicate: bool,
     /// Number of subscriptions whose queue received the message
     pub delivered: u32,
+    /// The part of `delivered` that was added to the queues of webhooks, to be sent later
+    #[serde(default)]
+    pub queued: u32,
     /// Number of subscriptions that were receiving messages
     pub subscriptions: usize,
     /// The results for the first 100 of those subscriptions
@@ -130,6 +133,9 @@ pub struct PublishResult {
     pub number: u32,
     /// The name of the subscription's queue or consumer group, or else the endpoint
     pub target: String,
+    /// Whether the result `delivered` only means that the message was added to a webhook's queue
+    #[serde(default)]
+    pub queued: bool,
     /// The delivery result, with the cause
     #[serde(flatten)]
     pub verdict: DeliveryVerdict,

@@ -14,10 +14,11 @@ pub use deliveries::{
 };
 pub use matches::{Match, MatchMessage, Matches, TestAttribute, TestMessage};
 pub use subscription::{
-    BlockedBy, FilterScope, ListSubscriptions, QueueSuggestions, QueueSuggestionsQuery, Subscriber,
-    SubscriberType, SubscriptionList, SubscriptionRow, SubscriptionState, SubscriptionsQuery, SuggestQueues,
+    BlockedBy, FilterScope, ListSubscriptions, QueueSuggestions, QueueSuggestionsQuery, Removal, Subscriber,
+    SubscriberType, SubscriptionList, SubscriptionRow, SubscriptionsQuery, SuggestQueues,
 };
 pub use topic::{ListTopics, Topic, TopicList, TopicsQuery};
-pub use webhook::{CreateWebhook, CreatedWebhook, NewWebhook};
+pub use webhook::{CreateWebhook, CreatedWebhook, NewWebhook, PendingSubscription, ResendConfirmation};
 
 pub use crate::paths::TopicPath;
+pub use crate::queues::SubscriptionState;

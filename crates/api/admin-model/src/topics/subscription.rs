@@ -9,6 +9,7 @@ use super::archive::TopicArchive;
 use super::deliveries::{DeliveryTotals, PublishTotals};
 use crate::open_enum::OpenEnum;
 use crate::paths::TopicPath;
+use crate::queues::SubscriptionState;
 use crate::route::{Method, Nothing, Route};
 
 /// Lists the subscriptions of a topic.
@@ -38,6 +39,23 @@ pub struct SubscriptionList {
     /// Missing if the topic has no archive
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<TopicArchive>,
+    /// The consequences of deleting the topic
+    #[serde(default)]
+    pub removal: Removal,
+}
+
+/// The consequences of deleting a topic or a subscription. Subscribed queues keep their messages
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Removal {
+    /// Number of messages that wait for webhooks, and would be dropped
+    pub dropped_messages: u64,
+    /// Seconds for which the account's dropped messages would keep them; null if they would be lost, or there are none
+    pub kept_seconds: Option<u32>,
+    /// Number of running replays that would end
+    pub ended_replays: usize,
+    /// Number of messages in the topic's archive, which must be deleted before the topic; null without an archive, and
+    /// for a subscription
+    pub archived_messages: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -71,19 +89,9 @@ pub struct SubscriptionRow {
     pub next_try_seconds: Option<u64>,
     /// Attributes as for SetSubscriptionAttributes
     pub attributes: BTreeMap<String, String>,
-}
-
-/// `blocked` has a queue that rejects every message; `failing` is a webhook whose last request failed; `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum SubscriptionState {
-    Ok,
-    Blocked,
-    Failing,
-    Pending,
-    QueueMissing,
-    SealKeyMissing,
-    Unsupported,
+    /// The consequences of unsubscribing
+    #[serde(default)]
+    pub removal: Removal,
 }
 
 /// `denied`: the queue's policy refuses the topic; `queue_type`: the queue is FIFO and the topic is not
@@ -155,4 +163,7 @@ pub struct QueueSuggestions {
     pub exists: bool,
     /// Up to 20 similar names, closest first
     pub names: Vec<String>,
+    /// Number of similar names, including those beyond `names`; a longer `like` narrows them down
+    #[serde(default)]
+    pub total: usize,
 }

@@ -4,10 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::deliveries::PublishTotals;
-use super::subscription::SubscriptionRow;
+use super::subscription::{Removal, SubscriptionRow};
 use crate::encoded_json::EncodedJson;
 use crate::open_enum::OpenEnum;
-use crate::queues::QueueType;
+use crate::queues::{QueueType, SubscriptionState};
 use crate::route::{Method, Nothing, Route, is_default};
 
 /// Lists the topics of all accounts, page by page.
@@ -73,6 +73,21 @@ pub struct Topic {
     pub subscriptions: usize,
     /// Subscribed queues that do not exist; at most 10 are named
     pub missing_queues: Vec<String>,
+    /// Number of subscribed queues that do not exist; the topic's list of subscriptions has them all
+    #[serde(default)]
+    pub missing_queues_total: usize,
+    /// The most severe state among the subscriptions; `ok` without subscriptions
+    #[serde(default)]
+    pub state: OpenEnum<SubscriptionState>,
+    /// Number of subscriptions in `state`
+    #[serde(default)]
+    pub subscriptions_in_state: usize,
+    /// Number of messages that wait for the topic's webhooks
+    #[serde(default)]
+    pub waiting: u64,
+    /// The consequences of deleting the topic
+    #[serde(default)]
+    pub removal: Removal,
     /// Messages published through this node since it started
     pub published_total: u64,
     /// Deliveries of those messages that could not be added to any queue
@@ -80,7 +95,7 @@ pub struct Topic {
     /// Publish rate over the last 10 s, through all nodes; a message that no subscription receives is only counted on
     /// the node that accepted it
     pub published_per_second: f64,
-    /// Only with `subscribers`
+    /// Only with `subscribers`. If `subscriptions` is greater, the topic's list of subscriptions has the rest
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subscribers: Option<Vec<SubscriptionRow>>,
     /// Only with `subscribers`; missing without a leader

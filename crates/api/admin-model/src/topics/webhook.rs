@@ -1,4 +1,4 @@
-//! The registration of a plain webhook.
+//! The registration of a plain webhook, and the confirmation of an SNS subscription.
 
 use std::collections::BTreeMap;
 
@@ -39,4 +39,25 @@ pub struct NewWebhook {
 pub struct CreatedWebhook {
     /// The ARN of the webhook's subscription
     pub arn: String,
+}
+
+/// Sends the confirmation request of a pending subscription again.
+#[derive(Debug)]
+pub struct ResendConfirmation;
+
+impl Route for ResendConfirmation {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/topics/{tenant}/{topic}/confirmations";
+    type Path = TopicPath;
+    type Query = Nothing;
+    type Body = PendingSubscription;
+    type Reply = PendingSubscription;
+}
+
+/// A subscription of an HTTP endpoint that has not confirmed yet
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PendingSubscription {
+    /// The number of the subscription within its topic
+    pub number: u32,
 }

@@ -38,6 +38,7 @@ pub use of_settings::{of_settings, of_suspended};
 pub use of_symptoms::{of_symptoms, of_unreadable_queues};
 pub use of_topics::archives::of_archive;
 pub use of_topics::subscriptions::{of_missing_public_url, of_restore_pauses, of_subscription};
+pub use of_topics::webhooks::reported_url;
 pub use vitals::{FailingWebhook, IssuerReport, LockedTopic, Vitals, account};
 pub use vitals::{Host, NodeStatus};
 pub use watch::Survey;

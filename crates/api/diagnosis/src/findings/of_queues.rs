@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use admin_model::findings::FindingCode;
+use admin_model::queues::SubscriptionState;
 use queue_core::{Quotas, Tenants, Usage, WEBHOOK_QUEUE_PREFIX};
 use types::{QueueKey, TenantId, WallTime};
 
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, Numbers, OnsetTimes, lines};
 use super::of_jobs::{describe_block, describe_stall, of_jobs, of_long_cancel, of_quarantine};
 use super::of_losses::{of_kept, of_losses};
+use super::of_topics::webhooks::name_webhook;
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
 /// Divisor `N`: an account is reported as near a quota when at most `1/N` of the quota is left.
@@ -27,6 +29,8 @@ pub struct QueueFindings {
     by_account: BTreeMap<(TenantId, bool), Vec<Finding>>,
     /// The unmerged findings of each existing queue, most severe first.
     by_queue: BTreeMap<QueueKey, Vec<Finding>>,
+    /// The state of the subscription of each webhook's queue.
+    webhooks: BTreeMap<QueueKey, SubscriptionState>,
 }
 
 impl QueueFindings {
@@ -82,6 +86,7 @@ impl QueueFindings {
                 if let Some(key) = key
                     && !is_gone
                 {
+                    name_webhook(&mut finding, &key, sample);
                     by_queue.entry(key).or_default().push(finding.at(sample.wall));
                 }
                 by_account.entry((account, is_webhook)).or_default().push(finding);
@@ -102,7 +107,19 @@ impl QueueFindings {
             all: lines(by_account.values().flatten().chain(&of_partition), sample.wall),
             of_partition,
             by_account,
+            webhooks: BTreeMap::new(),
         }
+    }
+
+    /// Adds the state of the subscription of each webhook's queue.
+    #[must_use]
+    pub fn with_webhooks(self, webhooks: BTreeMap<QueueKey, SubscriptionState>) -> Self {
+        Self { webhooks, ..self }
+    }
+
+    /// Returns the state of the subscription that owns a queue, if the queue belongs to a webhook.
+    pub fn webhook_state(&self, key: &QueueKey) -> Option<SubscriptionState> {
+        self.webhooks.get(key).copied()
     }
 
     pub fn all(&self) -> &[Finding] {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use admin_model::queues::Subscriber;
 use broker::KnownTopic;
-use queue_core::{Losses, QueueView};
+use queue_core::{Losses, QueueView, Subscription};
 use types::{QueueKey, QueueName, TenantId, Timestamp, TopicName, WallTime};
 
 use super::course::{Course, Flow, HistoryUpdate, Stock, Subject};
@@ -248,6 +248,15 @@ impl Sample {
             .into_iter()
             .flatten()
             .map(|feed| (&feed.topic.key.name, feed.is_for_dead_letters))
+    }
+
+    /// Returns the topic and the subscription of the webhook that owns a queue.
+    pub fn webhook(&self, key: &QueueKey) -> Option<(&TopicName, &Subscription)> {
+        self.links.feeds(self.index_of(key)?).iter().find_map(|feed| {
+            let mut subscriptions = feed.topic.subscriptions.values();
+            let owner = subscriptions.find(|one| one.owns_queue && one.queue.as_ref() == Some(&key.name))?;
+            Some((&feed.topic.key.name, &**owner))
+        })
     }
 
     pub fn seconds_since(&self, time: Timestamp) -> u64 {

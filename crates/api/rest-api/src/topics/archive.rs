@@ -7,7 +7,7 @@ use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{ARCHIVE_SECONDS, configure_archive, describe_failure};
-use types::TopicKey;
+use types::{TopicKey, WallTime};
 
 use super::name::TopicInPath;
 use super::parameters::StatusAnswer;
@@ -33,6 +33,46 @@ struct ArchiveJson {
     evicted: u64,
     /// The latest replay of each subscription
     replays: Vec<ReplayJson>,
+    /// Only with `retention` in the query
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shortening: Option<Shortening>,
+}
+
+/// The consequences of a shorter retention.
+#[derive(Default, Serialize, JsonSchema)]
+struct Shortening {
+    /// Number of archived messages that would be deleted
+    deleted_messages: u64,
+    /// Number of running replays that have not reached those messages yet
+    affected_replays: usize,
+}
+
+impl Shortening {
+    async fn count(
+        context: &Context<'_>,
+        archive: &ArchiveView,
+        retention_seconds: u32,
+    ) -> Result<Self, ApiError> {
+        let now = context.broker.wall_now().as_millis();
+        let cutoff = WallTime::from_millis(now.saturating_sub(1_000 * u64::from(retention_seconds)));
+        if retention_seconds >= archive.retention_seconds || cutoff <= archive.begins {
+            return Ok(Self::default());
+        }
+
+        let deleted = context
+            .broker
+            .archived_range(&archive.topic, None, Some(cutoff))
+            .await?;
+        let is_affected = |view: &&ReplayView| {
+            let replay = &view.replay;
+            replay.status == TopicReplayStatus::Running && deleted.contains(&replay.next)
+        };
+
+        Ok(Self {
+            deleted_messages: deleted.end.0 - deleted.start.0,
+            affected_replays: archive.replays.values().filter(is_affected).count(),
+        })
+    }
 }
 
 /// A replay as a client sees it.
@@ -109,10 +149,14 @@ pub(super) async fn find_archive(context: &Context<'_>, key: &TopicKey) -> Resul
     archive.ok_or_else(|| ApiError::NotFound(format!("The topic {} has no archive.", key.name)))
 }
 
-async fn show(context: &Context<'_>, topic: &Topic) -> Result<Reply, ApiError> {
+async fn show(context: &Context<'_>, topic: &Topic, tried_retention: Option<u32>) -> Result<Reply, ApiError> {
     let archive = find_archive(context, &topic.key).await?;
-    let replays = archive.replays.values();
+    let shortening = match tried_retention {
+        Some(seconds) => Some(Box::pin(Shortening::count(context, &archive, seconds)).await?),
+        None => None,
+    };
 
+    let replays = archive.replays.values();
     Ok(context.reply(&ArchiveJson {
         retention_seconds: archive.retention_seconds,
         begins: Time(archive.begins),
@@ -124,17 +168,26 @@ async fn show(context: &Context<'_>, topic: &Topic) -> Result<Reply, ApiError> {
         replays: replays
             .map(|view| ReplayJson::new(context, topic, view))
             .collect(),
+        shortening,
     }))
 }
 
 pub(crate) struct ShowArchive;
 
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    /// A retention whose consequences are counted, but which is not set
+    retention: Option<String>,
+}
+
 impl Call for ShowArchive {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/topics/{topic}/archive";
-    const SUMMARY: &'static str = "Shows the span and size of a topic's archive, and the latest replay of each subscription. 404 if the topic has no archive.";
+    const SUMMARY: &'static str = "Shows the span and size of a topic's archive, and the latest replay of each subscription. With `retention`, also counts what that retention would delete. 404 if the topic has no archive.";
+    const HAS_QUERY: bool = true;
     const ACCESS: Access = Access::OwnerOrAllowed(GET_ATTRIBUTES);
-    const SHAPE: Option<Shape> = Shape::new::<EmptyBody, ArchiveJson>(&[200]);
+    const SHAPE: Option<Shape> = Shape::new::<Query, ArchiveJson>(&[200]);
     type Body<'a> = EmptyBody;
 
     async fn run<'a>(
@@ -146,8 +199,13 @@ impl Call for ShowArchive {
         let name = TopicInPath::new(context, params)?;
         check_scope(context, GET_ATTRIBUTES, name.key.name.as_str())?;
 
+        let retention = params.options::<Query>()?.retention;
+        let retention = retention
+            .map(|text| Retention::Text(text).seconds())
+            .transpose()?;
+
         let topic = name.find(context).await?;
-        show(context, &topic).await
+        show(context, &topic, retention).await
     }
 }
 
@@ -210,7 +268,7 @@ impl Call for SetArchive {
         context.broker.change_topic(&topic.key, step).await?;
 
         let topic = context.broker.current_topic(&topic.key).await?;
-        show(context, &topic).await
+        show(context, &topic, None).await
     }
 }
 

@@ -316,6 +316,9 @@ struct CreatedGroup<'a> {
     virtual_topic: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<&'static str>,
+    /// True if the group existed before this call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    already_exists: Option<bool>,
 }
 
 impl Call for AddGroup {
@@ -342,6 +345,7 @@ impl Call for AddGroup {
             virtual_topic: group.queue.name.as_str(),
             note: (existed && (group.is_from_earliest || group.replay_from.is_some()))
                 .then_some("The group already existed, so this call copied no messages."),
+            already_exists: existed.then_some(true),
         };
         Ok(reply(context, StatusCode::CREATED, &answer))
     }

@@ -106,6 +106,16 @@ pub(crate) fn check(topic: &TopicKey, url: &str, secret: &str) -> Result<(), Api
         ));
     }
 
+    if let Some(key) = topics::standard_key(secret)
+        && key.len() < topics::STANDARD_KEY_BYTES_MIN
+    {
+        return Err(invalid(&format!(
+            "The key of a whsec_ secret must have at least {} bytes, got {}.",
+            topics::STANDARD_KEY_BYTES_MIN,
+            key.len()
+        )));
+    }
+
     if topic.name.is_fifo() {
         return Err(invalid(
             "A FIFO topic cannot have webhooks, because they do not keep the order.",

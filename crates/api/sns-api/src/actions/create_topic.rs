@@ -29,6 +29,8 @@ struct Request<'a> {
 #[serde(rename_all = "PascalCase")]
 struct Response {
     topic_arn: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    already_exists: bool,
 }
 
 impl Action for CreateTopic {
@@ -53,6 +55,7 @@ impl Action for CreateTopic {
         ],
         notes: &[
             "If the topic exists, it must have the attributes and tags that are given. Others are not compared.",
+            "Not at AWS: with `ReturnAlreadyExists=true`, the response has `AlreadyExists` if the topic existed.",
             "A topic counts as a queue for the account's `queues_max`.",
         ],
     };
@@ -87,7 +90,9 @@ impl Action for CreateTopic {
         }
 
         // Many clients call CreateTopic before every publish, so an existing topic must not cost a write.
-        let topic = match context.find(&key).await? {
+        let found = context.find(&key).await?;
+        let already_exists = found.is_some() && context.reports_existing();
+        let topic = match found {
             Some(topic) => {
                 // An earlier request may have failed between the creation of the topic and that of its archive.
                 context.api.publisher().archive_by_policy(&topic).await?;
@@ -116,7 +121,10 @@ impl Action for CreateTopic {
                 .because(types::Reason::AlreadyExists));
         }
 
-        context.reply(&Response { topic_arn })
+        context.reply(&Response {
+            topic_arn,
+            already_exists,
+        })
     }
 }
 

@@ -52,7 +52,8 @@ impl Action for Publish {
             "A repeat to a FIFO topic within five minutes is not delivered, and gets the first `MessageId` and \
              `SequenceNumber`.",
             "Not at AWS: with `ReturnDeliveries=true`, the topic's own account also gets `Deliveries`, with the counts \
-             `Delivered`, `Filtered`, `DeadLettered` and `Dropped`, and whether the message is a `Duplicate`.",
+             `Delivered`, `Filtered`, `DeadLettered` and `Dropped`, and whether the message is a `Duplicate`. \
+             `Queued` is the part of `Delivered` that waits to be sent to webhooks.",
             "The header `X-Amzn-Trace-Id` becomes the `AWSTraceHeader` of each copy.",
             "The attribute `Holdfast.JobId` makes the message a [job](jobs.md) in each queue, as in SendMessage.",
         ],

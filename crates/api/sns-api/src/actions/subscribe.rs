@@ -35,6 +35,10 @@ struct Request<'a> {
 #[serde(rename_all = "PascalCase")]
 struct Response {
     subscription_arn: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    already_exists: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    confirmation_resent: bool,
 }
 
 impl Action for Subscribe {
@@ -72,6 +76,8 @@ impl Action for Subscribe {
             "An HTTP endpoint gets nothing until it confirms; subscribing again resends the token. Its messages wait \
              in a queue of their own, which counts for the account's `queues_max`.",
             "If the subscription exists, it must have the attributes that are given.",
+            "Not at AWS: with `ReturnAlreadyExists=true`, the response has `AlreadyExists` if the subscription existed, and \
+             `ConfirmationResent` if an HTTP endpoint gets its token again.",
             "With a `ReplayPolicy`, the subscription is created only if its replay can start. Repeating the request does \
              not restart the replay.",
             "A topic has at most 1,000 subscriptions.",
@@ -138,16 +144,31 @@ impl Action for Subscribe {
             tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");
         }
 
-        let subscription_arn = if known.is_pending && !context.is_set("ReturnSubscriptionArn") {
-            "pending confirmation".to_owned()
-        } else {
-            subscription::arn(context, &topic, number)
-        };
+        let response = Response::new(context, &topic, number, existing.is_some());
         if known.owns_queue && existing.is_some() {
             drop(topic);
             renew(context, &key, number, &wanted.address).await?;
         }
-        context.reply(&Response { subscription_arn })
+        context.reply(&response)
+    }
+}
+
+impl Response {
+    fn new(context: &Context<'_>, topic: &Topic, number: u32, existed: bool) -> Self {
+        let known = &topic.subscriptions[&number];
+        let already_exists = existed && context.reports_existing();
+
+        let subscription_arn = if known.is_pending && !context.is_set("ReturnSubscriptionArn") {
+            "pending confirmation".to_owned()
+        } else {
+            subscription::arn(context, topic, number)
+        };
+
+        Self {
+            subscription_arn,
+            already_exists,
+            confirmation_resent: already_exists && known.owns_queue && known.is_pending,
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-/// An item of ListTopics, and the output of CreateTopic.
+/// An item of ListTopics.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct TopicEntry {

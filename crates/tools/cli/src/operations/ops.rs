@@ -210,12 +210,20 @@ fn list(operator: &Operator, tenant: Option<String>, as_json: bool) -> Result<St
     Ok(table(&list.operations))
 }
 
+/// Returns the state of an operation, or the reason that a running operation makes no progress.
+fn state(operation: &Progress) -> String {
+    match &operation.waiting_for {
+        Some(wait) => format!("waiting for {wait}"),
+        None => operation.state.to_string(),
+    }
+}
+
 fn table(operations: &[Operation]) -> String {
     let row = |Operation { progress, .. }: &Operation| {
         [
             progress.id.clone(),
             progress.kind.to_string(),
-            progress.state.to_string(),
+            state(progress),
             share_done(progress),
             or_dash(progress.rate),
             source(progress),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use admin_model::queues::{OutlookState, Queue};
+use admin_model::queues::{OutlookState, Queue, SubscriptionState};
 use serde_json::Number;
 
 use crate::display::quantity::grouped;
@@ -24,6 +24,12 @@ pub(crate) fn outlook(queue: &Queue) -> String {
         Some(OutlookState::Snoozing) => format!("{jobs} keep snoozing"),
         Some(OutlookState::Behind) if let Some(seconds) = outlook.seconds => {
             format!("{} behind", duration(seconds))
+        }
+        Some(OutlookState::Attention)
+            if let Some(state) = &queue.webhook_state
+                && *state != SubscriptionState::Ok =>
+        {
+            format!("webhook {state}").replace('_', " ")
         }
         Some(OutlookState::Attention) => "needs attention".to_owned(),
         Some(OutlookState::Limited) => "at its limit".to_owned(),

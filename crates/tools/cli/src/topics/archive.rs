@@ -39,6 +39,15 @@ pub(super) struct Archive {
     bytes: u64,
     evicted: u64,
     pub(super) replays: Vec<Replay>,
+    /// Only in the response to a request with `retention`.
+    shortening: Option<Shortening>,
+}
+
+/// The consequences of a shorter retention.
+#[derive(Debug, Clone, Copy, Deserialize)]
+struct Shortening {
+    deleted_messages: u64,
+    affected_replays: u64,
 }
 
 /// A replay in a response.
@@ -108,6 +117,14 @@ pub(super) fn configure(session: &mut Session, topic: &str, retention: u64) -> R
     call(session, Method::Put(input), topic, "archive")
 }
 
+/// Returns the hint for a replay that was rejected because it starts before the archive, or `None` for another failure.
+pub(super) fn early_start_hint(failure: &Failure) -> Option<String> {
+    let begins = failure.document.as_ref()?["error"]["archive_begins"].as_str()?;
+    Some(format!(
+        "start where the archive begins, at {begins}: --from earliest"
+    ))
+}
+
 /// Returns the command that sets the archive of a topic to `value`.
 pub(super) fn set_command(topic: &str, value: &str) -> String {
     format!("holdfast topic set {} --archive {value}", quote(topic))
@@ -129,7 +146,8 @@ pub(super) fn set(
             let period = exact(retention);
             if known.is_some_and(|known| retention < known.retention_seconds) {
                 let question = format!(
-                    "This will delete the archived messages of topic {name} that are older than {period}"
+                    "This will delete the archived messages of topic {name} that are older than {period}{}",
+                    shortening_clause(session, topic, retention)
                 );
                 confirm(&question, yes)?;
             }
@@ -143,10 +161,19 @@ pub(super) fn set(
         Retention::Off => {
             let mut text = format!("topic {name} has no archive\n");
             if let Some(known) = known {
-                let meant = format!(
+                let mut meant = format!(
                     "the archive of topic {name} with {}",
                     counted(known.messages, "message")
                 );
+                let running = known
+                    .replays
+                    .iter()
+                    .filter(|replay| replay.status == "running")
+                    .count();
+                if running > 0 {
+                    meant += &format!(", ending {}", counted(running, "running replay"));
+                }
+
                 confirm(&format!("This will delete {meant}"), yes)?;
                 text = format!("deleted {meant}\n");
             }
@@ -160,6 +187,29 @@ pub(super) fn set(
         json!({ "name": name_in(&arn), "arn": arn, "archive": archive }),
         text,
     ))
+}
+
+/// Returns the clause that counts what a shorter retention deletes, or an empty string if the server cannot count.
+fn shortening_clause(session: &mut Session, topic: &str, retention: u64) -> String {
+    let document = call(
+        session,
+        Method::Get,
+        topic,
+        &format!("archive?retention={retention}s"),
+    );
+    let archive = document.and_then(Answer::<Archive>::read);
+    let Some(shortening) = archive.ok().and_then(|archive| archive.shortening) else {
+        return String::new();
+    };
+
+    let mut text = format!(": {} now", counted(shortening.deleted_messages, "message"));
+    if shortening.affected_replays > 0 {
+        text += &format!(
+            ", which can stop {}",
+            counted(shortening.affected_replays, "running replay")
+        );
+    }
+    text
 }
 
 impl Archive {
@@ -190,6 +240,11 @@ impl Archive {
 }
 
 impl Replay {
+    /// Returns whether the replay is running, and delivers to `queue`.
+    pub(super) fn is_running_to(&self, queue: &str) -> bool {
+        self.status == "running" && self.queue.as_deref() == Some(queue)
+    }
+
     fn row(&self) -> [String; 5] {
         let status = if self.waiting { "waiting" } else { &self.status };
         [

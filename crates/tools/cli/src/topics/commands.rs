@@ -54,7 +54,9 @@ fn command<V: Subcommand>(name: &'static str, about: &'static str) -> Command {
 /// Runs the command `name` and returns the exit code.
 pub fn run(name: &str, matches: &ArgMatches) -> ExitCode {
     match name {
-        "topic" => run_verb(name, matches, topic::perform),
+        "topic" => run_verb(name, matches, |session, verb: topic::Verb| {
+            topic::perform(session, verb, matches.get_flag("json"))
+        }),
         "sub" => run_verb(name, matches, |session, verb: subscription::Verb| {
             subscription::perform(session, verb, matches.get_flag("json"))
         }),

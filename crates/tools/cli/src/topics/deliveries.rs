@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use admin_model::route::Nothing;
 use admin_model::topics::{
     DeliveryVerdict, ListPublishes, ListSubscriptions, Match, MatchMessage, MatchResult, PublishRecord,
-    PublishTotals, SubscriptionRow, SubscriptionsQuery, TestMessage, TopicPath,
+    PublishTotals, SubscriptionList, SubscriptionRow, SubscriptionState, SubscriptionsQuery, TestMessage,
+    TopicPath,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -103,24 +104,30 @@ pub(super) fn stats(session: &mut Session, topic: &str) -> Result<(Value, String
     ))
 }
 
-/// Returns the line that describes a failing webhook, or `None` for any other subscription.
+/// Returns the line that describes a webhook that fails, or whose messages are held up. Returns `None` for any other
+/// subscription.
 pub(super) fn failure_line(subscription: &SubscriptionRow) -> Option<String> {
+    let reason = match subscription.state.known() {
+        Some(SubscriptionState::Paused) => "its queue is paused",
+        Some(SubscriptionState::Suspended) => "the account is suspended",
+        Some(SubscriptionState::SealKeyMissing) => "its secret cannot be decrypted",
+        Some(_) | None => subscription.last_error.as_deref()?,
+    };
+
     Some(format!(
         "{}: {}; {} waiting\n",
         escape(&subscription.subscriber.target),
-        escape(subscription.last_error.as_ref()?),
+        escape(reason),
         counted(subscription.waiting?, "message")
     ))
 }
 
-/// Returns the admin API's description of a topic's subscriptions. Returns none if the caller cannot use that API.
-pub(super) fn described_subscriptions(session: &Session, topic_arn: &str) -> Vec<SubscriptionRow> {
+/// Returns the admin API's description of a topic's subscriptions, or `None` if the caller cannot use that API.
+pub(super) fn described_subscriptions(session: &Session, topic_arn: &str) -> Option<SubscriptionList> {
     let query = SubscriptionsQuery { max_age: None };
     let answer = Operator::find(&session.target, None)
         .and_then(|operator| operator.fetch::<ListSubscriptions>(&admin_path(topic_arn), &query));
-    answer
-        .map(|answer| answer.reply.subscriptions)
-        .unwrap_or_default()
+    answer.ok().map(|answer| answer.reply)
 }
 
 /// Warns if the server may not reach the address of a new webhook. Prints nothing if the caller cannot use the admin API.
@@ -175,6 +182,7 @@ fn described(publish: &PublishRecord) -> String {
     let summary = summary(
         publish.duplicate,
         publish.delivered.into(),
+        publish.queued.into(),
         publish.subscriptions as u64,
     );
     let mut lines = format!(
@@ -184,8 +192,19 @@ fn described(publish: &PublishRecord) -> String {
         escape(&publish.body)
     );
 
-    let results = publish.results.iter();
-    lines.extend(results.map(|one| format!("  {}: {}\n", escape(&one.target), verdict_text(&one.verdict))));
+    for one in &publish.results {
+        let result = if one.queued {
+            "queued".to_owned()
+        } else {
+            verdict_text(&one.verdict)
+        };
+        lines += &format!("  {}: {result}\n", escape(&one.target));
+    }
+
+    let omitted = publish.subscriptions.saturating_sub(publish.results.len());
+    if omitted > 0 && !publish.duplicate {
+        lines += &format!("  and {omitted} more, whose results are not recorded\n");
+    }
     lines
 }
 
@@ -203,11 +222,16 @@ fn verdict_text(verdict: &DeliveryVerdict) -> String {
     }
 }
 
-fn summary(is_duplicate: bool, delivered: u64, subscriptions: u64) -> String {
+fn summary(is_duplicate: bool, delivered: u64, queued: u64, subscriptions: u64) -> String {
     if is_duplicate {
-        "duplicate, not delivered again".to_owned()
-    } else {
-        format!("delivered to {delivered} of {subscriptions}")
+        return "duplicate, not delivered again".to_owned();
+    }
+
+    let webhooks = counted(queued, "webhook");
+    match (delivered.saturating_sub(queued), queued) {
+        (in_queues, 0) => format!("delivered to {in_queues} of {subscriptions}"),
+        (0, _) => format!("queued for {queued} of {subscriptions}"),
+        (in_queues, _) => format!("delivered to {in_queues} of {subscriptions}, queued for {webhooks}"),
     }
 }
 
@@ -217,6 +241,8 @@ fn summary(is_duplicate: bool, delivered: u64, subscriptions: u64) -> String {
 pub(super) struct Deliveries {
     duplicate: bool,
     delivered: u64,
+    /// The part of `delivered` that waits in the queues of webhooks.
+    queued: u64,
     filtered: u64,
     dead_lettered: u64,
     pub(super) dropped: u64,
@@ -231,7 +257,7 @@ impl Deliveries {
         ];
 
         let subscriptions = self.delivered + self.filtered + self.dead_lettered + self.dropped;
-        let mut text = summary(self.duplicate, self.delivered, subscriptions);
+        let mut text = summary(self.duplicate, self.delivered, self.queued, subscriptions);
         text.extend(
             others
                 .iter()

@@ -7,6 +7,7 @@ use client::jobs::encode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::archive;
 use super::sns::{add_optional, name_in, stored_name};
 use crate::connection::session::{Session, confirm};
 use crate::display::output::{counted, or_dash};
@@ -67,6 +68,8 @@ pub(crate) struct NewGroup {
     #[serde(rename = "virtual_topic")]
     pub(crate) queue: Option<String>,
     note: Option<String>,
+    #[serde(default)]
+    already_exists: bool,
 }
 
 /// The response to `GET /api/groups`.
@@ -159,20 +162,62 @@ fn create(session: &mut Session, options: Create) -> Result<(Value, String), Fai
     let group = options.group;
     let mut input = json!({ "topic": topic, "group": group });
     let (name, value) = options.filter.unzip();
-    add_optional(&mut input, "from", options.from.map(normalise_start));
+    let from = options.from.map(normalise_start);
+    let starts_in_past = from.as_deref().is_some_and(|from| from != "latest");
+    add_optional(&mut input, "from", from);
     add_optional(&mut input, "filter_key", name);
     add_optional(&mut input, "filter_val", value);
 
-    let NewGroup { queue, note } = session.rest_as(Method::Post(input), "/api/groups")?.reply;
+    let created = session.rest_as::<NewGroup>(Method::Post(input), "/api/groups");
+    let created = created.map_err(|mut failure| {
+        if let Some(hint) = archive::early_start_hint(&failure) {
+            failure.hint = hint;
+        }
+        failure
+    })?;
+
+    let NewGroup {
+        queue,
+        mut note,
+        already_exists,
+    } = created.reply;
     let queue = or_dash(queue);
-    let mut said = format!("group {group} of {topic} reads from queue {queue}\n");
+    if starts_in_past && !already_exists && note.is_none() {
+        note = replay_note(session, &topic, &queue);
+    }
+
+    let existed = if already_exists {
+        " already exists, and"
+    } else {
+        ""
+    };
+    let mut said = format!("group {group} of {topic}{existed} reads from queue {queue}\n");
     if let Some(note) = &note {
         said = format!("{said}note: {note}\n");
     }
 
-    let mut document = json!({ "topic": topic, "group": group, "queue": queue });
+    let mut document =
+        json!({ "topic": topic, "group": group, "queue": queue, "already_exists": already_exists });
     add_optional(&mut document, "note", note);
     Ok((document, said))
+}
+
+/// Describes the replay that is still filling the queue of a new group, if there is one.
+fn replay_note(session: &mut Session, topic: &str, queue: &str) -> Option<String> {
+    let known = archive::fetch_if_supported(session, topic)?;
+    let replay = known.replays.iter().find(|replay| replay.is_running_to(queue))?;
+
+    // A replay into a FIFO queue never waits for a consumer.
+    let pace = if queue.ends_with(".fifo") {
+        ""
+    } else {
+        ", and waits whenever the group's consumers fall behind or have not started"
+    };
+    Some(format!(
+        "replay {} is delivering {} from the archive{pace}",
+        replay.id,
+        counted(replay.total, "message")
+    ))
 }
 
 /// Converts `latest` and `earliest` to lower case, and leaves a time as it is.

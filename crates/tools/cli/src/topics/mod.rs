@@ -7,6 +7,7 @@ mod deliveries;
 mod group;
 mod message;
 mod new_queues;
+mod removal;
 mod replay;
 mod sns;
 mod subscription;

@@ -156,6 +156,11 @@ fn explain(session: &mut Session, topic: &str, mut failure: Failure) -> Failure 
         return failure;
     }
 
+    if let Some(hint) = archive::early_start_hint(&failure) {
+        failure.hint = hint;
+        return failure;
+    }
+
     failure.hint = match archive::fetch(session, topic) {
         Ok(None) => format!(
             "archive the messages from now on: {}",

@@ -13,6 +13,7 @@ use super::deliveries::{self, admin_path};
 use super::group::queue_of;
 use super::message::Message;
 use super::new_queues::NewQueues;
+use super::removal;
 use super::replay::{self, ReplayOptions};
 use super::sns::{add_attributes, add_optional, name_in, stored_name};
 use super::subscription_list::{
@@ -31,9 +32,9 @@ use crate::queues::queue::pair;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Lists subscriptions. Only those in the state `confirmed` receive messages.
+    /// Lists subscriptions. Only those in the state `confirmed` work normally.
     ///
-    /// The other states are `pending` (confirmation), `no-queue`, `denied` (by the queue's policy), `paused` (by the end of an SNS replay) and `unsupported` (email, SMS, Lambda).
+    /// The other states are `pending` (confirmation), `no-queue`, `denied` (by the queue's policy), `paused` (by the end of an SNS replay) and `unsupported` (email, SMS, Lambda). The operator token adds `failing`, `queue-paused`, `suspended` and `no-seal-key`.
     List {
         /// The topic [default: all topics].
         topic: Option<String>,
@@ -44,6 +45,8 @@ pub(super) enum Verb {
         topic: String,
     },
     /// Subscribes a queue or a webhook. Succeeds if it is already subscribed with the same settings.
+    ///
+    /// To resend the confirmation to a pending webhook, run the command again.
     #[command(after_help = "\
 Examples:
   holdfast sub create orders shipping --create
@@ -130,10 +133,13 @@ enum Scope {
     Body,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
 struct SubscribeOutput {
     subscription_arn: Option<String>,
+    /// Only Holdfast reports this and the next field.
+    already_exists: bool,
+    confirmation_resent: bool,
 }
 
 pub(super) fn perform(session: &mut Session, verb: Verb, as_json: bool) -> Result<(Value, String), Failure> {
@@ -198,6 +204,7 @@ fn subscribe(
     };
 
     let mut input = json!({ "TopicArn": topic_arn, "Protocol": protocol, "Endpoint": endpoint, "ReturnSubscriptionArn": "true" });
+    input["ReturnAlreadyExists"] = "true".into();
     let subscriber = shown(if is_queue {
         queue_name(subscriber)
     } else {
@@ -216,10 +223,18 @@ fn subscribe(
         deliveries::warn_of_blocked_address(session, &topic_arn, &subscriber);
     }
 
-    Ok((
-        json!({ "topic": topic, "subscriber": subscriber, "arn": output.subscription_arn }),
-        format!("{created}subscribed {subscriber} to {topic}{remark}\n"),
-    ))
+    let existing = format!("the subscription of {subscriber} to {topic} already exists");
+    let outcome = match (output.already_exists, output.confirmation_resent) {
+        (false, _) => format!("subscribed {subscriber} to {topic}{remark}"),
+        (true, false) => existing,
+        (true, true) => existing + "; resending its confirmation",
+    };
+
+    let document = json!({
+        "topic": topic, "subscriber": subscriber, "arn": output.subscription_arn,
+        "already_exists": output.already_exists, "confirmation_resent": output.confirmation_resent,
+    });
+    Ok((document, format!("{created}{outcome}\n")))
 }
 
 fn set(
@@ -340,10 +355,12 @@ fn test(session: &mut Session, topic: &str, message: &Message) -> Result<(Value,
 
 fn delete(session: &mut Session, named: &SubscriptionName, yes: bool) -> Result<(Value, String), Failure> {
     let listed = named.find(session)?;
-    let meant = named.text();
+    let what = format!("cannot delete {}", named.text());
+    let meant = named.text() + &removal::of_subscription(session, &listed);
     confirm(&format!("This will delete {meant}"), yes)?;
+
     let input = json!({ "SubscriptionArn": arn_of(session, &listed)?, "Force": "true" });
-    session.sns(&format!("cannot delete {meant}"), "Unsubscribe", &input)?;
+    session.sns(&what, "Unsubscribe", &input)?;
     Ok((
         json!({ "topic": named.topic, "subscriber": shown(&named.subscriber) }),
         format!("deleted {meant}\n"),

@@ -32,7 +32,7 @@ pub(super) struct Subscription {
     failure: Option<WebhookFailure>,
 }
 
-/// The state of a webhook whose requests fail.
+/// The state of a webhook whose requests fail, or whose messages are held up.
 #[derive(Serialize)]
 struct WebhookFailure {
     last_error: Option<String>,
@@ -126,12 +126,12 @@ pub(super) fn items_of(session: &mut Session, topic_arn: &str) -> Result<Vec<Sub
         items.push(item);
     }
 
-    if items.iter().any(Subscription::is_webhook) {
-        add_failures(&mut items, session, topic_arn);
-    }
     // Only an SNS replay pauses a subscription, and SNS replays only FIFO topics.
     if topic_arn.ends_with(".fifo") && !items.is_empty() {
         mark_paused(&mut items, session, topic_arn);
+    }
+    if items.iter().any(Subscription::is_webhook) || (!items.is_empty() && !session.has_only_key()) {
+        add_server_states(&mut items, session, topic_arn);
     }
     Ok(items)
 }
@@ -156,24 +156,44 @@ fn mark_paused(items: &mut [Subscription], session: &mut Session, topic_arn: &st
     }
 }
 
-/// Marks the failing webhooks, and adds their last errors. Only the admin API has the errors.
-fn add_failures(items: &mut [Subscription], session: &Session, topic_arn: &str) {
-    for row in described_subscriptions(session, topic_arn) {
-        // A viewer sees only the host of a URL, so its rows match nothing here, and `sub stats` has to show them.
+/// Adds the states and errors that only the admin API reports.
+fn add_server_states(items: &mut [Subscription], session: &Session, topic_arn: &str) {
+    let described = described_subscriptions(session, topic_arn);
+
+    for row in described.into_iter().flat_map(|list| list.subscriptions) {
+        // A viewer sees only the host of a URL, so its webhooks match nothing here, and `sub stats` has to show them.
+        let subscriber = match &row.subscriber.queue {
+            Some(queue) if row.subscriber.protocol == "sqs" => queue,
+            Some(_) | None => &row.subscriber.endpoint,
+        };
         let is_same = |item: &&mut Subscription| {
-            item.protocol == row.subscriber.protocol && item.subscriber == row.subscriber.endpoint
+            item.protocol == row.subscriber.protocol && item.subscriber == *subscriber
+        };
+        let Some(item) = items.iter_mut().find(is_same) else {
+            continue;
         };
 
-        if let Some((item, line)) = items.iter_mut().find(is_same).zip(failure_line(&row)) {
-            if row.state.known() == Some(SubscriptionState::Failing) {
-                item.state = "failing";
-            }
-            item.failure = Some(WebhookFailure {
-                last_error: row.last_error,
-                waiting: row.waiting,
-                line,
-            });
-        }
+        item.state = match row.state.known() {
+            Some(SubscriptionState::Failing) => "failing",
+            Some(SubscriptionState::Paused) => "queue-paused",
+            Some(SubscriptionState::Suspended) => "suspended",
+            Some(SubscriptionState::SealKeyMissing) => "no-seal-key",
+            Some(SubscriptionState::QueueMissing) => "no-queue",
+            // The data port has reported these states.
+            Some(
+                SubscriptionState::Ok
+                | SubscriptionState::Unsupported
+                | SubscriptionState::Pending
+                | SubscriptionState::ReplayPaused
+                | SubscriptionState::Blocked,
+            )
+            | None => item.state,
+        };
+        item.failure = failure_line(&row).map(|line| WebhookFailure {
+            last_error: row.last_error,
+            waiting: row.waiting,
+            line,
+        });
     }
 }
 

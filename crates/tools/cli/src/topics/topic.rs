@@ -11,12 +11,11 @@ use super::archive::{self, Archive, Retention, retention_or_off, retention_secon
 use super::deliveries::{self, Deliveries};
 use super::message::Message;
 use super::sns::{add_attributes, add_optional, name_in};
-use super::subscription_list;
+use super::{removal, subscription_list};
 use crate::connection::request::Answer;
 use crate::connection::session::{Session, confirm};
-use crate::connection::sns::TopicEntry;
 use crate::connection::sqs::{AttributesOutput, number};
-use crate::display::output::{counted, or_dash};
+use crate::display::output::{complain, counted, or_dash};
 use crate::display::table::table;
 use crate::display::time::exact;
 use crate::invocation::exit_code::mark_incomplete;
@@ -65,7 +64,7 @@ Examples:
         /// The topic.
         name: String,
     },
-    /// Publishes a message and reports how many subscriptions it was delivered to.
+    /// Publishes a message and reports how many queues got it, and for how many webhooks it is queued.
     #[command(after_help = "Examples:\n  holdfast topic publish orders '{\"id\":42}' --attr kind=paid")]
     Publish(Publish),
     /// Lists the last 50 publishes with the result for each subscription. Needs a server that runs with --dev.
@@ -112,6 +111,14 @@ struct SubscriptionCounts {
     pending: Option<u64>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct CreateOutput {
+    topic_arn: Option<String>,
+    /// Only Holdfast reports this.
+    already_exists: bool,
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct PublishOutput {
@@ -132,14 +139,14 @@ struct Publication<'a> {
     deliveries: Option<Deliveries>,
 }
 
-pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, String), Failure> {
+pub(super) fn perform(session: &mut Session, verb: Verb, as_json: bool) -> Result<(Value, String), Failure> {
     match verb {
         Verb::List { prefix } => list(session, &prefix.unwrap_or_default()),
         Verb::Create {
             name,
             attributes,
             archive,
-        } => create(session, &name, attributes, archive),
+        } => create(session, &name, attributes, archive, as_json),
         Verb::Set { name, archive, yes } => archive::set(session, &name, archive, yes),
         Verb::Show { name } => show(session, &name),
         Verb::Publish(options) => publish(session, options),
@@ -182,6 +189,7 @@ fn create(
     name: &str,
     mut attributes: Vec<(String, String)>,
     retention: Option<u64>,
+    as_json: bool,
 ) -> Result<(Value, String), Failure> {
     let name = session.own_topic(name)?;
     if name.ends_with(".fifo") {
@@ -192,10 +200,11 @@ fn create(
         check_archive(session, name, retention)?;
     }
 
-    let mut input = json!({ "Name": name });
+    let mut input = json!({ "Name": name, "ReturnAlreadyExists": "true" });
     add_attributes(&mut input, &attributes);
 
-    let output: TopicEntry = session.sns_as(&format!("cannot create topic {name}"), "CreateTopic", &input)?;
+    let output: CreateOutput =
+        session.sns_as(&format!("cannot create topic {name}"), "CreateTopic", &input)?;
     let arn = or_dash(output.topic_arn);
 
     if let Some(retention) = retention {
@@ -205,7 +214,14 @@ fn create(
             failure
         })?;
     }
-    Ok((json!({ "name": name, "arn": arn }), format!("{arn}\n")))
+
+    // Scripts read the ARN from standard output.
+    if output.already_exists && !as_json {
+        complain(format_args!("note: topic {name} already exists"));
+    }
+
+    let document = json!({ "name": name, "arn": arn, "already_exists": output.already_exists });
+    Ok((document, format!("{arn}\n")))
 }
 
 /// Fails if the server cannot archive, or if the topic exists without an archive of this retention.
@@ -309,7 +325,6 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
 fn delete(session: &mut Session, name: &str, yes: bool) -> Result<(Value, String), Failure> {
     let arn = session.topic_arn(name)?;
     let count = subscription_count(&attributes_of(session, &arn)?);
-    let meant = format!("topic {name} with {}", counted(count, "subscription"));
 
     if let Some(known) = own_archive(session, &arn) {
         return Err(Failure::new(
@@ -322,6 +337,12 @@ fn delete(session: &mut Session, name: &str, yes: bool) -> Result<(Value, String
             format!("delete the archive first: {}", archive::set_command(name, "off")),
         ));
     }
+
+    let consequences = removal::of_topic(session, &arn);
+    let meant = format!(
+        "topic {name} with {}{consequences}",
+        counted(count, "subscription")
+    );
 
     confirm(&format!("This will delete {meant}"), yes)?;
     session.sns(

@@ -102,7 +102,7 @@ impl Endpoint for ShowQueue {
             findings: findings
                 .of_queue(&key)
                 .iter()
-                .map(|finding| finding.document())
+                .map(|finding| context.caller.finding_document(finding))
                 .collect(),
             sampled: sample_time(sampler, &sample),
         })

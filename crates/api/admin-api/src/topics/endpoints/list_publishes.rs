@@ -3,7 +3,7 @@
 pub(crate) use admin_model::topics::ListPublishes;
 use admin_model::topics::{PublishList, PublishRecord, PublishResult};
 use api_core::ApiCore;
-use queue_core::Topic;
+use queue_core::{DeliveryResult, Topic};
 use topics::RecentPublish;
 
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
@@ -54,6 +54,7 @@ fn record(topic: &Topic, publish: &RecentPublish, sees_secrets: bool) -> Publish
     let results = results.map(|((number, subscription, delivery), mismatches)| PublishResult {
         number: *number,
         target: subscriber(topic, *number, subscription, sees_secrets).target,
+        queued: subscription.owns_queue && *delivery == DeliveryResult::Delivered,
         verdict: verdict(*delivery, &mismatches),
     });
     PublishRecord {
@@ -62,6 +63,7 @@ fn record(topic: &Topic, publish: &RecentPublish, sees_secrets: bool) -> Publish
         body: publish.body.chars().take(BODY_CHARACTERS_MAX).collect(),
         duplicate: publish.published.is_repeated,
         delivered: publish.published.delivered,
+        queued: publish.webhooks.min(publish.published.delivered),
         subscriptions: publish.subscriptions,
         results: results.collect(),
     }

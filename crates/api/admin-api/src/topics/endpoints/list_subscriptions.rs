@@ -9,7 +9,7 @@ use queue_core::{ArchiveView, ReplayView};
 use topics::describe_failure;
 use types::WallTime;
 
-use crate::operations::replays::replay_state;
+use crate::operations::replays::{replay_state, replay_wait};
 use crate::protocol::refusals::refused;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::topics::subscription_rows::SubscriptionDescriber;
@@ -27,8 +27,10 @@ impl Endpoint for ListSubscriptions {
     ) -> Result<SubscriptionList, AdminAnswer> {
         let caller = &call.context.caller;
         let (topic, sample) = topic_finder.topic(caller, &call.path, call.query.max_age).await?;
+        let topics = slice::from_ref(&topic);
+        let conditions = describer.conditions(&sample, topics, call.query.max_age).await;
         let rows = describer
-            .rows(caller, &sample, slice::from_ref(&topic), call.query.max_age)
+            .rows(caller, &conditions, topics, call.query.max_age)
             .await?;
 
         let archive = if topic.archive.is_some() {
@@ -44,6 +46,7 @@ impl Endpoint for ListSubscriptions {
             subscriptions: rows.for_topic(&topic, usize::MAX),
             totals: rows.totals_of(&topic),
             archive: archive.as_ref().map(archive_document),
+            removal: conditions.topic_removal(&topic),
         })
     }
 }
@@ -73,6 +76,7 @@ fn replay_document(view: &ReplayView) -> SubscriptionReplay {
         done: replay.done(),
         total: replay.total(),
         waiting: view.is_waiting,
+        waiting_for: replay_wait(view).map(Into::into),
         paused_since: paused_since.map(WallTime::to_rfc3339_millis),
         error: failure.map(|failure| describe_failure(failure).1.to_owned()),
     }

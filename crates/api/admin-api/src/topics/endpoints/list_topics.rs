@@ -17,6 +17,7 @@ use types::TopicKey;
 
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
+use crate::checkup::FAILURES_AGE_SECONDS;
 use crate::fanout::{Partitions, Question, numbers};
 use crate::jobs::lists::{Scope, given, scope_of};
 use crate::protocol::caller::Caller;
@@ -25,6 +26,7 @@ use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::sampler::Sampler;
 use crate::state::resolver::Resolver;
+use crate::topics::conditions::TopicConditions;
 use crate::topics::subscription_rows::SubscriptionDescriber;
 use crate::topics::subscriptions::sees_secrets;
 
@@ -133,8 +135,14 @@ impl Question for TopicsQuestion {
 
         let rest = &found[found.partition_point(|topic| Some(&topic.key) <= self.after.as_ref())..];
         let page = &rest[..self.max.min(rest.len())];
+        let failures_age = if self.subscribers {
+            self.max_age
+        } else {
+            self.max_age.max(Some(FAILURES_AGE_SECONDS))
+        };
+        let conditions = describer.conditions(&sample, page, failures_age).await;
         let rows = if self.subscribers {
-            Some(describer.rows(caller, &sample, page, self.max_age).await?)
+            Some(describer.rows(caller, &conditions, page, self.max_age).await?)
         } else {
             None
         };
@@ -144,7 +152,7 @@ impl Question for TopicsQuestion {
             let row = Topic {
                 subscribers: rows.as_ref().map(|rows| rows.for_topic(topic, SUBSCRIBERS_MAX)),
                 totals: rows.as_ref().and_then(|rows| rows.totals_of(topic)),
-                ..topic_document(broker, core, caller, topic, &sample, &tenants)
+                ..topic_document(broker, core, caller, topic, &sample, &conditions, &tenants)
             };
             (topic.key.clone(), EncodedJson::new(&row))
         });
@@ -179,6 +187,7 @@ fn topic_document(
     caller: &Caller,
     topic: &KnownTopic,
     sample: &Sample,
+    conditions: &TopicConditions<'_>,
     tenants: &Tenants,
 ) -> Topic {
     let key = &topic.key;
@@ -188,6 +197,10 @@ fn topic_document(
         .filter(|one| !one.owns_queue || sees_secrets(caller));
     let subscribed = named.filter_map(|one| one.queue.as_ref());
     let missing = subscribed.filter(|name| sample.queue(&key.queue(name)).is_none());
+    let missing: Vec<_> = missing.collect();
+
+    let (state, subscriptions_in_state) = conditions.worst_state(topic);
+    let removal = conditions.topic_removal(topic);
 
     Topic {
         account: key.tenant.to_string(),
@@ -201,7 +214,16 @@ fn topic_document(
         },
         created: topic.created.to_rfc3339(),
         subscriptions: topic.subscriptions.len(),
-        missing_queues: missing.take(MISSING_MAX).map(ToString::to_string).collect(),
+        missing_queues: missing
+            .iter()
+            .take(MISSING_MAX)
+            .map(ToString::to_string)
+            .collect(),
+        missing_queues_total: missing.len(),
+        state: state.into(),
+        subscriptions_in_state,
+        waiting: removal.dropped_messages,
+        removal,
         published_total: topic.counts.published.load(Ordering::Relaxed),
         dropped_total: topic.counts.dropped.load(Ordering::Relaxed),
         published_per_second: topic.counts.rate.per_second(broker.wall_now()),

@@ -5,4 +5,5 @@ pub(crate) mod list_publishes;
 pub(crate) mod list_subscriptions;
 pub(crate) mod list_topics;
 pub(crate) mod match_message;
+pub(crate) mod resend_confirmation;
 pub(crate) mod suggest_queues;

@@ -44,6 +44,7 @@ impl Endpoint for SuggestQueues {
 
         Ok(QueueSuggestions {
             exists,
+            total: near.len(),
             names: near
                 .into_iter()
                 .take(NAMES_MAX)

@@ -70,7 +70,8 @@ declare_findings! {
 }
 
 fn blocked_subscription(finding: &Finding) -> Option<String> {
-    let to = clause(" to ", finding.subject.queue.as_ref());
+    let subscriber = finding.subject.queue.as_ref().or(finding.numbers.url.as_ref());
+    let to = clause(" to ", subscriber);
     Some(format!("cannot deliver{to}: {}", drop_reason(&finding.numbers)?))
 }
 

@@ -2,3 +2,4 @@
 
 pub(super) mod archives;
 pub(super) mod subscriptions;
+pub(super) mod webhooks;

@@ -12,7 +12,7 @@ use types::{QueueId, QueueKey, QueueName, Slot, TenantId, limits};
 use crate::messages::header::Header;
 use crate::queues::queue::{Queue, Role};
 use crate::rules::queues::subscribers::SubscriberCache;
-use crate::{LossCause, LossSite, Outcome, Partition, SAFE_DEFAULTS_LEVEL};
+use crate::{LossCause, LossSite, Outcome, Partition, PartitionSnapshot, SAFE_DEFAULTS_LEVEL};
 
 /// Retention period below which the owner of a queue has chosen to let its messages expire. This is SQS's default.
 const DELIBERATE_BELOW_SECONDS: u32 = 4 * 24 * 3_600;
@@ -30,6 +30,17 @@ pub struct DroppedAmount {
     pub messages: u64,
     /// Total size of the messages' contents, in bytes.
     pub bytes: u64,
+}
+
+impl PartitionSnapshot {
+    /// Returns the time for which a message that is dropped now is kept, in seconds, or `None` if it is lost.
+    pub fn dropped_kept_seconds(&self) -> Option<u32> {
+        let seconds = self
+            .operations
+            .dropped_seconds
+            .unwrap_or(limits::DROPPED_RETENTION_SECONDS);
+        (self.level >= SAFE_DEFAULTS_LEVEL && seconds > 0).then_some(seconds)
+    }
 }
 
 impl Partition {

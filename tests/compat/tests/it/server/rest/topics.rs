@@ -24,6 +24,14 @@ fn each_group_gets_its_own_messages() -> Result<()> {
             created.as_object_mut().unwrap().remove("note").is_some(),
             is_repeated
         );
+        assert_eq!(
+            created
+                .as_object_mut()
+                .unwrap()
+                .remove("already_exists")
+                .is_some(),
+            is_repeated
+        );
         assert_eq!(created, json!({ "status": "created", "virtual_topic": "t--all" }));
     }
     api.get(204, "/consume/t?group=two&filter_key=n&filter_val=2")?;

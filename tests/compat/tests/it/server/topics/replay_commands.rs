@@ -1,7 +1,9 @@
 //! The commands for archives and replays.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
-use harness::{Launch, Server, Shell};
+use harness::{Launch, Server, Shell, eventually};
 use serde_json::{Value, json};
 
 #[test]
@@ -94,4 +96,43 @@ fn the_times_that_a_count_prints_leave_out_later_messages() -> Result<()> {
     let ended = shell.json(&format!("sub replay t q {}", times.trim()))?;
     assert_eq!(ended["delivered"], 1);
     Ok(())
+}
+
+#[test]
+fn an_archive_reports_its_start_its_waiting_replays_and_what_a_change_destroys() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::of(&server);
+    shell.done("topic create t --archive 1d")?;
+    let subscription = shell.json("sub create t q --create")?["arn"].take();
+
+    let early = json!({ "subscription": subscription, "from": "1h" });
+    let (_, rejection) = server.rest().try_call("POST /api/topics/t/replays", &early)?;
+    let begins = server.rest().get("/api/topics/t/archive")?["begins"].take();
+    assert_eq!(rejection["error"]["archive_begins"], begins);
+    shell.fails("sub replay t q --from 1h", 2, "--from earliest")?;
+
+    // A replay waits once 256 messages are waiting for the consumer.
+    for _ in 0..300 {
+        server.rest().post("/publish/t", json!({}))?;
+    }
+    let created = shell.done("group create t late --from earliest")?;
+    ensure!(
+        created.contains("waits whenever the group's consumers"),
+        "{created}"
+    );
+
+    eventually(|| {
+        server.advance(Duration::from_secs(120))?;
+        let listed = shell.done("ops list")?;
+        ensure!(listed.contains("waiting for consumer"), "{listed}");
+        Ok(())
+    })?;
+
+    shell.fails(
+        "topic set t --archive 1m",
+        5,
+        "300 messages now, which can stop 1 running replay",
+    )?;
+    shell.fails("topic set t --archive off", 5, "ending 1 running replay")?;
+    shell.fails("sub delete t t--late", 5, "ending 1 running replay")
 }

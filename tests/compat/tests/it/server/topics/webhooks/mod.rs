@@ -8,6 +8,7 @@ mod plain;
 pub(super) mod receiver;
 mod reporting;
 mod sns;
+mod states;
 mod waiting;
 
 use anyhow::Result;
