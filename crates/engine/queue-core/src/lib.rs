@@ -41,8 +41,8 @@ pub use queues::attributes;
 pub use stored::entry;
 
 pub use accounts::bulk::{
-    ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, Bulk, BulkChange, BulkKind, BulkPlan, BulkProgress,
-    BulkStatus, RUNNING_BULKS_MAX,
+    ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, Bulk, BulkChange, BulkDetails, BulkKind, BulkPlan,
+    BulkProgress, BulkStatus, RUNNING_BULKS_MAX,
 };
 pub use accounts::deployment_keys::{
     DATA_KEYS_MAX, DataKey, DeploymentKeys, ResealedSecret, SealChange, SealedSecret,
@@ -132,7 +132,7 @@ pub use topics::topic::{
     TopicChange, TopicError, TopicStep, UNREAD_TAG,
 };
 pub use views::archives::{ArchiveView, ReplayView, TargetBacklog};
-pub use views::blocked_group::{BlockedGroup, HeadState};
+pub use views::blocked_group::{BlockedGroup, BlockedGroups, HeadState};
 pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};

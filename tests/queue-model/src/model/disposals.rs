@@ -54,9 +54,11 @@ impl Model {
         };
         let deletes = disposal.action == DisposalAction::Delete;
         match &disposal.chosen {
-            ChosenMessages::Listed(messages) => {
+            ChosenMessages::Listed(messages) | ChosenMessages::ListedInAnyState(messages) => {
+                let takes_in_flight = matches!(disposal.chosen, ChosenMessages::ListedInAnyState(_));
                 let take = |message: &(Sequence, Slot)| {
-                    let taken = self.take_listed(context, source, *message, destination, deletes);
+                    let taken =
+                        self.take_listed(context, source, *message, destination, deletes, takes_in_flight);
                     self.seen.disposed.listed += u64::from(taken.is_ok());
                     self.seen.disposed.in_flight += u64::from(taken == Err(DisposalRefusal::InFlight));
                     taken.map_err(QueueError::Skipped)
@@ -92,11 +94,12 @@ impl Model {
         (sequence, slot): (Sequence, Slot),
         destination: Option<&QueueKey>,
         deletes: bool,
+        takes_in_flight: bool,
     ) -> Result<(), DisposalRefusal> {
         let messages = &self.queues[source].messages;
         let is_it = |message: &Message| (message.sequence, message.slot) == (Some(sequence.0), slot.0);
         let place = messages.iter().position(is_it).ok_or(DisposalRefusal::Gone)?;
-        if is_in_flight(&messages[place]) {
+        if is_in_flight(&messages[place]) && !takes_in_flight {
             return Err(DisposalRefusal::InFlight);
         }
         let taken = self.take(context, source, place, destination, deletes);

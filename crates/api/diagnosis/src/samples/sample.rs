@@ -66,7 +66,7 @@ pub struct SampledQueue {
     pub job_troubles: Vec<JobTrouble>,
     pub rates: Option<Rates>,
     pub is_dead_letter_queue: bool,
-    /// Number of messages in the queue's dead-letter queue.
+    /// Number of the queue's own messages in its dead-letter queue.
     pub dead_letters: Option<u64>,
     pub subscriber: Option<Subscriber>,
     pub course: Course,
@@ -433,7 +433,7 @@ impl SampledQueue {
 }
 
 impl Links {
-    /// Collects the links to all queues. Also returns, for each queue, the number of messages in its dead-letter queue.
+    /// Collects the links to all queues. Also returns, for each queue, the number of its own dead letters.
     fn new(queues: &[QueueView], topics: &[Arc<KnownTopic>]) -> (Self, Vec<Option<u64>>) {
         let index_of = |tenant: TenantId, name: &QueueName| {
             let found =
@@ -442,7 +442,6 @@ impl Links {
         };
 
         let mut links = Self::default();
-        let mut dead_letters = vec![None; queues.len()];
         for (source, queue) in queues.iter().enumerate() {
             let named = queue
                 .attributes()
@@ -454,7 +453,6 @@ impl Links {
                 .filter(|target| *target != source)
             {
                 links.sources.push((target, source));
-                dead_letters[source] = Some(queues[target].counters.total());
             }
         }
 
@@ -487,7 +485,26 @@ impl Links {
         links
             .feeds
             .sort_by_key(|feed| (feed.queue, feed.is_for_dead_letters));
+
+        let dead_letters = links.count_dead_letters(queues);
         (links, dead_letters)
+    }
+
+    /// Returns, for each queue that has a dead-letter queue, the number of its own messages there. Messages without a
+    /// source, such as imported ones, count only for the sole user of a dead-letter queue.
+    fn count_dead_letters(&self, queues: &[QueueView]) -> Vec<Option<u64>> {
+        let mut counts = vec![None; queues.len()];
+        for &(target, source) in &self.sources {
+            let by_source = &queues[target].dead_letters_by_source;
+            let mut count = by_source.get(queues[source].key()).copied().unwrap_or(0);
+
+            if self.sources(target).len() == 1 && self.feeds(target).is_empty() {
+                let with_source: u64 = by_source.values().sum();
+                count += queues[target].counters.total().saturating_sub(with_source);
+            }
+            counts[source] = Some(count);
+        }
+        counts
     }
 
     fn sources(&self, index: usize) -> &[(usize, usize)] {

@@ -2,7 +2,8 @@
 //! messages.
 
 use queue_core::{
-    Command, Disposal, MessageView, Page, PartitionSnapshot, PeekOptions, QueueError, WithheldMessages,
+    BlockedGroup, BlockedGroups, Command, Disposal, MessageView, Page, PartitionSnapshot, PeekOptions,
+    QueueError, WithheldMessages,
 };
 use turns::aside;
 use types::{QueueId, QueueKey, Timestamp};
@@ -40,6 +41,24 @@ impl Broker {
     pub async fn withheld_count(&self, key: &QueueKey) -> Result<u64, BrokerError> {
         let withheld = self.withheld_messages(key).await?;
         Ok(withheld.iter().map(|one| one.messages).sum())
+    }
+
+    /// Returns all blocked message groups of a FIFO queue, ordered by the sequence number of their first message. The
+    /// groups are read in steps, so that no step delays a commit for long.
+    pub async fn blocked_groups(&self, key: &QueueKey) -> Result<Vec<BlockedGroup>, BrokerError> {
+        self.settle_home(key.tenant).await?;
+
+        let mut groups: Vec<BlockedGroup> = Vec::new();
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let read = Request::LocalRead(LocalRead::BlockedGroups(key.clone(), from));
+            let (step, _): (BlockedGroups, _) = self.send_routed(read).await?;
+            groups.extend(step.groups);
+            next = step.next;
+        }
+
+        groups.sort_unstable_by_key(|group| group.sequence);
+        Ok(groups)
     }
 
     /// Calls `scan`, which may walk all messages, with a snapshot of the state and the queue's id. Only one scan runs
@@ -85,7 +104,7 @@ impl Broker {
         key: QueueKey,
         disposal: Disposal,
     ) -> Result<Vec<Result<(), QueueError>>, BrokerError> {
-        let is_listed = matches!(disposal.chosen, queue_core::ChosenMessages::Listed(_));
+        let is_listed = !matches!(disposal.chosen, queue_core::ChosenMessages::Matching { .. });
         let disposal = Box::new(disposal);
         let command = |queue| Command::Dispose { queue, disposal };
 

@@ -281,6 +281,9 @@ impl<R> Owner<R> {
             LocalRead::Archives(now) => Reply::Archives(self.partition.archive_views(now)),
             LocalRead::Archive(key, read) => self.read_archive(&key, read),
             LocalRead::Withheld(key) => Reply::Withheld(self.partition.withheld_messages(&key)),
+            LocalRead::BlockedGroups(key, from) => {
+                Reply::BlockedGroups(self.partition.blocked_groups(&key, from))
+            }
 
             LocalRead::JobOutput(key, id) => {
                 let queue = self.partition.queue_id(&key);

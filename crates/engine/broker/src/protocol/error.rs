@@ -100,6 +100,7 @@ impl From<Reply> for BrokerError {
             | Reply::Archives(_)
             | Reply::Range(_)
             | Reply::Withheld(_)
+            | Reply::BlockedGroups(_)
             | Reply::LastEntry(_)
             | Reply::TopicTotals(_)
             | Reply::Mark(_) => Self::Unknown,

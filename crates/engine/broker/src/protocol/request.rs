@@ -8,11 +8,11 @@ use admission::{Resource, Shortage};
 use job_core::{Job, JobId, JobsSnapshot, PartSearch, Word};
 use journal::File;
 use queue_core::{
-    ArchiveView, AttributeChange, Claimant, Command, Counters, Delivery, EnqueuedMessage, HostChange,
-    JobAnswer, JobHolds, JobSummary, LimitsStatus, Losses, Mark, MessageView, MoveTask, OperatorChange,
-    OverdueTick, Part, PartitionSnapshot, PeekOptions, PublishOutcome, QueueAttributes, QueueError,
-    QueueView, RestoredQueues, ScheduleAnswer, SchedulePage, TopicStep, TopicTotals, TransferStep,
-    WithheldMessages, WorkflowAnswer,
+    ArchiveView, AttributeChange, BlockedGroups, Claimant, Command, Counters, Delivery, EnqueuedMessage,
+    HostChange, JobAnswer, JobHolds, JobSummary, LimitsStatus, Losses, Mark, MessageView, MoveTask,
+    OperatorChange, OverdueTick, Part, PartitionSnapshot, PeekOptions, PublishOutcome, QueueAttributes,
+    QueueError, QueueView, RestoredQueues, ScheduleAnswer, SchedulePage, TopicStep, TopicTotals,
+    TransferStep, WithheldMessages, WorkflowAnswer,
 };
 use tokio::sync::oneshot;
 use types::{
@@ -450,6 +450,8 @@ pub enum LocalRead {
     Archive(TopicKey, ArchiveRead),
     /// The live messages that wait behind replays into a queue.
     Withheld(QueueKey),
+    /// One step of the search for a queue's blocked groups, from this position.
+    BlockedGroups(QueueKey, u32),
 }
 
 /// A read of a topic's archive. Each time is the reader's current time.
@@ -471,6 +473,7 @@ impl LocalRead {
     pub(crate) fn account(&self) -> Option<TenantId> {
         match self {
             Self::JobContent(key, _) | Self::JobOutput(key, _) | Self::Withheld(key) => Some(key.tenant),
+            Self::BlockedGroups(key, _) => Some(key.tenant),
             Self::Parts(query) => Some(query.key.tenant),
             Self::Messages(queue, _) => Some(queue.tenant()),
             Self::Archive(key, _) => Some(key.tenant),
@@ -619,6 +622,7 @@ pub enum Reply {
     Archives(Vec<ArchiveView>),
     Range(Range<Sequence>),
     Withheld(Vec<WithheldMessages>),
+    BlockedGroups(BlockedGroups),
     LastEntry(LogIndex),
     Mark(Option<Mark>),
     TopicTotals(Box<TopicTotals>),
@@ -689,6 +693,7 @@ answers! {
     Archives: Vec<ArchiveView>,
     Range: Range<Sequence>,
     Withheld: Vec<WithheldMessages>,
+    BlockedGroups: BlockedGroups,
     LastEntry: LogIndex,
     Mark: Option<Mark>,
     TopicTotals: Box<TopicTotals>,

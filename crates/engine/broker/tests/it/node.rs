@@ -305,6 +305,7 @@ pub(crate) fn received(reply: Reply) -> Vec<TakenMessage> {
         | Reply::Archives(_)
         | Reply::Range(_)
         | Reply::Withheld(_)
+        | Reply::BlockedGroups(_)
         | Reply::Tasks(_)
         | Reply::Page(_)
         | Reply::Description(_)

@@ -4,6 +4,7 @@
 //! ordinary commands. The record lets every node show and cancel the action, and distinguishes an interrupted action
 //! from a completed one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -67,6 +68,7 @@ pub enum BulkStatus {
 
 /// The progress of a bulk action.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredProgress", into = "StoredProgress")]
 pub struct BulkProgress {
     /// Items that were handled.
     pub done: u64,
@@ -74,6 +76,75 @@ pub struct BulkProgress {
     pub skipped: u64,
     /// The status that the node last reported. Use [`Bulk::status`] instead, which also detects an interrupted action.
     pub status: BulkStatus,
+    /// The further counts, if any is above zero. Requires feature level 27.
+    pub details: Option<Box<BulkDetails>>,
+}
+
+/// The counts of a bulk action beyond the handled and skipped items.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BulkDetails {
+    /// Items whose change was requested, but is up to their worker. These items are neither handled nor skipped.
+    pub requested: u64,
+    /// The skipped items, by the code of the reason.
+    pub skips: BTreeMap<Box<str>, u64>,
+}
+
+/// A [`BulkProgress`] as it is stored and sent to other nodes.
+#[derive(Serialize, Deserialize)]
+struct StoredProgress {
+    done: u64,
+    skipped: u64,
+    status: StoredStatus,
+}
+
+/// A [`BulkStatus`] combined with the details of the progress.
+#[derive(Serialize, Deserialize)]
+enum StoredStatus {
+    Running,
+    Completed,
+    Cancelled,
+    Interrupted,
+    Refused(Box<str>),
+    Detailed(BulkStatus, Box<BulkDetails>),
+}
+
+impl From<BulkProgress> for StoredProgress {
+    fn from(progress: BulkProgress) -> Self {
+        let status = match (progress.status, progress.details) {
+            (status, Some(details)) => StoredStatus::Detailed(status, details),
+            (BulkStatus::Running, None) => StoredStatus::Running,
+            (BulkStatus::Completed, None) => StoredStatus::Completed,
+            (BulkStatus::Cancelled, None) => StoredStatus::Cancelled,
+            (BulkStatus::Interrupted, None) => StoredStatus::Interrupted,
+            (BulkStatus::Refused(cause), None) => StoredStatus::Refused(cause),
+        };
+
+        Self {
+            done: progress.done,
+            skipped: progress.skipped,
+            status,
+        }
+    }
+}
+
+impl From<StoredProgress> for BulkProgress {
+    fn from(stored: StoredProgress) -> Self {
+        let (status, details) = match stored.status {
+            StoredStatus::Running => (BulkStatus::Running, None),
+            StoredStatus::Completed => (BulkStatus::Completed, None),
+            StoredStatus::Cancelled => (BulkStatus::Cancelled, None),
+            StoredStatus::Interrupted => (BulkStatus::Interrupted, None),
+            StoredStatus::Refused(cause) => (BulkStatus::Refused(cause), None),
+            StoredStatus::Detailed(status, details) => (status, Some(details)),
+        };
+
+        Self {
+            done: stored.done,
+            skipped: stored.skipped,
+            status,
+            details,
+        }
+    }
 }
 
 /// The record of one bulk action.
@@ -129,6 +200,11 @@ impl Bulk {
 }
 
 impl BulkChange {
+    /// Returns whether the change is a report with [`BulkDetails`].
+    pub(crate) const fn has_details(&self) -> bool {
+        matches!(self, Self::Report(BulkProgress { details: Some(_), .. }))
+    }
+
     pub(crate) fn apply(
         &self,
         id: MessageId,

@@ -271,6 +271,10 @@ impl Command {
                 SAFE_DEFAULTS_LEVEL
             }
             Self::TrimDropped { .. } => SAFE_DEFAULTS_LEVEL,
+            Self::Operate(change) if matches!(&**change, OperatorChange::Bulk(_, bulk) if bulk.has_details()) => {
+                SAFE_DEFAULTS_LEVEL
+            }
+            Self::Dispose { disposal, .. } if disposal.takes_in_flight() => SAFE_DEFAULTS_LEVEL,
             Self::CreateQueue { .. }
             | Self::DeleteQueue { .. }
             | Self::SetQueueAttributes { .. }
@@ -326,7 +330,8 @@ impl Command {
         }
 
         if let Self::Dispose { disposal, .. } = self
-            && let ChosenMessages::Listed(messages) = &disposal.chosen
+            && let ChosenMessages::Listed(messages) | ChosenMessages::ListedInAnyState(messages) =
+                &disposal.chosen
         {
             return COPY_BYTES * messages.len();
         }

@@ -45,6 +45,16 @@ pub enum ChosenMessages {
         /// Maximum number of messages to process per second.
         rate: Option<u32>,
     },
+    /// Like [`Self::Listed`], but also takes messages that are in flight, unless they carry a job. Their receipt handles
+    /// then refer to no message. Requires feature level 27.
+    ListedInAnyState(Vec<(Sequence, Slot)>),
+}
+
+impl Disposal {
+    /// Returns whether the disposal takes messages away from their consumers.
+    pub(crate) const fn takes_in_flight(&self) -> bool {
+        matches!(self.chosen, ChosenMessages::ListedInAnyState(_))
+    }
 }
 
 /// A filter that selects a queue's messages up to a sequence number, by dead-letter source. No message can join a

@@ -1,11 +1,32 @@
-//! The counts of an account's queue of dropped messages. `rules/messages/dropping.rs` fills that queue.
+//! The counts of a queue's dead letters and dropped messages by origin. `rules/messages/dropping.rs` fills the queue of
+//! dropped messages.
 
 use std::sync::Arc;
+
+use types::QueueId;
 
 use super::queue::Queue;
 use crate::messages::history::History;
 
 impl Queue {
+    /// Counts a message that enters (1) or leaves (-1) this queue under its origin, if the message has one.
+    #[inline]
+    pub(crate) fn count_origin(&mut self, history: &History, change: i64) {
+        if self.is_dropped() {
+            self.count_dropped(history, change);
+        } else if history.origin != QueueId(0) {
+            self.count_dead_letter(history.origin, change);
+        }
+    }
+
+    fn count_dead_letter(&mut self, origin: QueueId, change: i64) {
+        let count = self.dead_letters.entry(origin).or_default();
+        *count = count.wrapping_add_signed(change);
+        if *count == 0 {
+            self.dead_letters.remove(&origin);
+        }
+    }
+
     /// Counts a dropped message that enters (1) or leaves (-1) this queue.
     pub(crate) fn count_dropped(&mut self, history: &History, change: i64) {
         let Some(cause) = history.drop_cause else {

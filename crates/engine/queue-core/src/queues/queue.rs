@@ -172,6 +172,8 @@ pub struct Queue {
     pub(crate) due_hooks: BTreeSet<(Sequence, Slot)>,
     /// In the queue of dropped messages: the number of messages for each origin and cause.
     pub(crate) dropped: BTreeMap<(QueueId, LossCause), u64>,
+    /// In other queues: the number of dead letters from each origin.
+    pub(crate) dead_letters: BTreeMap<QueueId, u64>,
     /// Number of schedules. Their memory, `schedule_bytes`, is included in `own_bytes`.
     pub(crate) schedules: u32,
     pub(crate) schedule_bytes: u64,
@@ -230,6 +232,7 @@ impl Queue {
             waiting_in_flight: 0,
             due_hooks: BTreeSet::new(),
             dropped: BTreeMap::new(),
+            dead_letters: BTreeMap::new(),
             schedules: 0,
             schedule_bytes: 0,
             totals: Totals::default(),
@@ -577,6 +580,7 @@ impl Queue {
         self.record.is_fair = false;
         self.waiting_in_flight = 0;
         self.due_hooks.clear();
+        self.dead_letters.clear();
         self.scheduled_jobs = 0;
         self.totals.streak = None;
 

@@ -100,6 +100,28 @@ impl Partition {
         self.check_hosting();
         self.check_archives();
         self.check_dropped();
+        self.check_dead_letters();
+    }
+
+    /// Checks each queue's counts of its dead letters by origin.
+    fn check_dead_letters(&self) {
+        let mut counted: BTreeMap<(QueueId, QueueId), u64> = BTreeMap::new();
+        for (slot, header) in (0..).map(Slot).zip(self.slab.headers.iter()) {
+            if self.is_live(slot) && !self.queues[&header.queue].is_dropped() {
+                let origin = self.slab.history(slot).origin;
+                if origin != QueueId(0) {
+                    *counted.entry((header.queue, origin)).or_default() += 1;
+                }
+            }
+        }
+
+        let mut kept = BTreeMap::new();
+        for queue in self.queues.values() {
+            for (origin, count) in &queue.dead_letters {
+                kept.insert((queue.id(), *origin), *count);
+            }
+        }
+        assert_eq!(kept, counted, "counts of dead letters");
     }
 
     /// Checks the catalog's count of dead letters from each source queue.

@@ -301,9 +301,7 @@ impl Partition {
             .expect("a live message has a queue");
         self.accounts
             .add(queue, &header, self.groups.is_named(header.group));
-        if queue.is_dropped() {
-            queue.count_dropped(self.slab.history(slot), 1);
-        }
+        queue.count_origin(self.slab.history(slot), 1);
         self.enter_order(slot, &header);
         if header.delivery != Delivery::Available {
             self.hidden += 1;

@@ -1,11 +1,10 @@
-//! Finds the FIFO message group that is most severely blocked by its first message. This read-only view is for
-//! operators.
+//! Finds the FIFO message groups that are blocked by their first message. These read-only views are for operators.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::{Job, LEASE_EXPIRED, State, WaitReason, Word};
-use types::{QueueId, Sequence, Slot, Timestamp};
+use types::{QueueId, QueueKey, Sequence, Slot, Timestamp};
 
 use crate::messages::header::{Delivery, RENEWED};
 use crate::messages::slab::NO_SLOT;
@@ -17,6 +16,19 @@ const OLDEST_MAX: usize = 128;
 /// Minimum number of failures at which a message is ranked as failing even though its consumer renews the lease.
 /// Redeploying the consumers can alone cause one or two failures.
 const RENEWED_FAILURES_MIN: u32 = 3;
+/// Wait behind an unrenewed first lease after which a group is listed as blocked. A shorter wait is ordinary processing.
+const LEASE_WAIT_MAX: Duration = Duration::from_secs(15 * 60);
+/// Number of entries of the partition's group table that one step of a search inspects.
+const STEP_GROUPS: u32 = 4_096;
+
+/// The result of one step of the search for a queue's blocked groups.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BlockedGroups {
+    /// The groups that the step found, in no particular order.
+    pub groups: Vec<BlockedGroup>,
+    /// The position at which the next step starts; `None` after the last step.
+    pub next: Option<u32>,
+}
 
 /// A FIFO message group whose visible messages cannot be received, because its first message blocks them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,9 +82,43 @@ impl BlockedGroup {
             HeadState::Renewed | HeadState::Asleep => 2,
         }
     }
+
+    /// Returns whether the first message has failed, or its consumer has been silent for too long.
+    fn is_stuck(&self, now: Timestamp) -> bool {
+        self.rank() == 0 || (self.head == HeadState::Leased && now.since(self.since) >= LEASE_WAIT_MAX)
+    }
 }
 
 impl Partition {
+    /// Performs one step of the search for the groups of a FIFO queue that are stuck behind their first message. The
+    /// first step starts at position 0.
+    pub fn blocked_groups(&self, key: &QueueKey, from: u32) -> BlockedGroups {
+        let queue = self.queue_id(key).and_then(|id| self.queue(id));
+        let Some(queue) = queue.filter(|queue| queue.is_fifo() && queue.counters.visible > 0) else {
+            return BlockedGroups::default();
+        };
+
+        let end = u32::try_from(self.groups.groups.len()).unwrap_or(u32::MAX);
+        let to = from.saturating_add(STEP_GROUPS).min(end);
+        let inspect = |index: u32| {
+            let group = self.groups.get(index);
+            if group.queue != queue.id() || group.generation != queue.record.generation || group.messages < 2
+            {
+                return None;
+            }
+
+            let slot = self.groups.head(index)?;
+            let blocked = self.blocked_by(queue.id(), self.slab.header(slot).sequence, slot)?;
+            blocked.is_stuck(self.clock).then_some(blocked)
+        };
+
+        BlockedGroups {
+            groups: (from..to).filter_map(inspect).collect(),
+            next: (to < end).then_some(to),
+        }
+    }
+
+    /// Returns the group that is most severely blocked, among the groups of a queue's oldest messages.
     pub(crate) fn blocked_group(&self, id: QueueId) -> Option<BlockedGroup> {
         let queue = self.queue(id).filter(|queue| queue.is_fifo())?;
         if queue.counters.total() < 2 || queue.counters.visible == 0 {

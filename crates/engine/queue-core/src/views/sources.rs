@@ -1,5 +1,5 @@
-//! Counts a queue's messages by their dead-letter source, using a snapshot. These queries scan all messages of the
-//! partition, so do not run them on the owner's thread.
+//! Counts a queue's messages by their dead-letter source. The queries of a snapshot scan all messages of the partition,
+//! so do not run them on the owner's thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use types::{QueueId, QueueKey, Sequence, Slot, WallTime};
 use crate::messages::header::Header;
 use crate::messages::history;
 use crate::queues::queue::Record;
-use crate::{LossCause, MoveTask, PartitionSnapshot, SourceSubscription, TaskStatus};
+use crate::{LossCause, MoveTask, Partition, PartitionSnapshot, Queue, SourceSubscription, TaskStatus};
 
 /// The messages of a queue, grouped by the queue that they were dead-lettered from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -65,6 +65,19 @@ impl SourceCount {
         self.first = self.first.min(other.first);
         self.last = self.last.max(other.last);
         self.receives = self.receives.max(other.receives);
+    }
+}
+
+impl Partition {
+    /// Returns the number of dead letters in `queue` from each source queue, without a scan.
+    pub(super) fn dead_letters_by_source(&self, queue: &Queue) -> BTreeMap<QueueKey, u64> {
+        let mut counts: BTreeMap<QueueKey, u64> = BTreeMap::new();
+        for (origin, count) in &queue.dead_letters {
+            if let Some(key) = self.catalog.origin(*origin) {
+                *counts.entry(key.clone()).or_default() += count;
+            }
+        }
+        counts
     }
 }
 

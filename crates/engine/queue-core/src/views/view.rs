@@ -33,6 +33,8 @@ pub struct QueueView {
     pub counters: Counters,
     /// Number of live messages that wait behind replays into the queue. They are in none of the `counters`.
     pub withheld: u64,
+    /// Number of dead letters in this queue from each source queue. Queues that had the same name are counted together.
+    pub dead_letters_by_source: BTreeMap<QueueKey, u64>,
     /// Total size of the messages' contents, in bytes.
     pub bytes: u64,
     /// Total bytes that the queue uses, in memory and on disk.
@@ -243,6 +245,7 @@ impl Partition {
     ) -> Option<QueueView> {
         let queue = self.queue(id)?;
         let is_spare = self.is_spare(queue);
+        let dead_letters_by_source = self.dead_letters_by_source(queue);
         let hold = self.hold(queue, now);
         let job_backlog = self.job_backlog(queue, hold, now);
         let held = self.recent_hold(id);
@@ -288,6 +291,7 @@ impl Partition {
             id,
             counters: queue.counters,
             withheld: withheld.get(queue.key()).copied().unwrap_or(0),
+            dead_letters_by_source,
             bytes: queue.bytes,
             held_bytes: queue.held.bytes,
             totals: queue.totals,

@@ -3,8 +3,9 @@
 use job_core::limits::EARLIER_ERRORS_MAX;
 use job_core::{Action, Failure, FailureClass, Filter, ReplayPlan, State, Word};
 use queue_core::{
-    ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, BulkChange, BulkKind, BulkPlan, BulkProgress,
-    BulkStatus, Command, JobCall, JobChange, OperatorChange, Partition, QueueError, WorkerReport, legacy,
+    ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, BulkChange, BulkDetails, BulkKind, BulkPlan,
+    BulkProgress, BulkStatus, Command, JobCall, JobChange, OperatorChange, Partition, QueueError,
+    WorkerReport, legacy,
 };
 use types::{MessageId, QueueId, WallTime};
 
@@ -37,6 +38,7 @@ fn report(id: u8, status: BulkStatus) -> Command {
             done: 3,
             skipped: 1,
             status,
+            details: None,
         }),
     )
 }
@@ -212,4 +214,28 @@ fn a_bulk_action_without_reports_is_interrupted_and_frees_its_slot() {
         bulks[0].is_cancel_requested,
         "the running action outlasts newer ones"
     );
+}
+
+#[test]
+fn the_reasons_of_skips_need_their_level_and_survive_a_restart() {
+    let progress = BulkProgress {
+        done: 3,
+        skipped: 1,
+        status: BulkStatus::Completed,
+        details: Some(Box::new(BulkDetails {
+            requested: 2,
+            skips: [("gone".into(), 1)].into(),
+        })),
+    };
+    let detailed = change(1, BulkChange::Report(progress.clone()));
+
+    let mut old = JobQueue::at_level(legacy::LEVEL_21, false, false);
+    old.node.apply(&start(1)).outcome.unwrap();
+    assert_eq!(old.node.apply(&detailed).outcome, Err(QueueError::LevelTooLow));
+
+    let mut queue = JobQueue::at_level(queue_core::LEVEL, false, false);
+    queue.node.apply(&start(1)).outcome.unwrap();
+    queue.node.apply(&detailed).outcome.unwrap();
+    queue.restart();
+    assert_eq!(queue.node.partition.operations().bulks[0].progress, progress);
 }

@@ -8,6 +8,7 @@ use queue_core::{
 };
 use types::{QueueId, Sequence, Slot};
 
+use crate::job_queue::JobQueue;
 use crate::node::{Node, counters, redrive};
 use crate::runner::restored;
 use queue_model::steps::key;
@@ -152,4 +153,68 @@ fn sources_are_counted_by_name_also_when_a_queue_is_gone() {
     let asked = BTreeSet::from([Sequence(2), Sequence(6)]);
     let found = node.partition.snapshot().slots_of(dead, &asked);
     assert_eq!(found.into_keys().collect::<Vec<_>>(), [Sequence(2)]);
+}
+
+#[test]
+fn a_shared_dead_letter_queue_counts_the_messages_of_each_source() {
+    let (mut node, _, dead) = with_dead_letters(3, LEVEL);
+    node.send(dead, 2, 0, None);
+    let counts = |node: &mut Node| {
+        let mut views = node.partition.queue_views().into_iter();
+        let view = views.find(|view| view.id == dead).unwrap();
+        Vec::from_iter(view.dead_letters_by_source)
+    };
+    assert_eq!(counts(&mut node), [(key(1), 3)]);
+
+    node.partition = restored(&node.partition);
+    assert_eq!(counts(&mut node), [(key(1), 3)]);
+
+    let chosen = matching(1, Origins::Any, None);
+    node.apply(&dispose(dead, DisposalAction::MoveBack, chosen));
+    node.tick(0);
+    assert_eq!(counts(&mut node), [(key(1), 2)]);
+}
+
+#[test]
+fn a_message_in_flight_is_taken_only_on_request_and_its_handle_stays_harmless() {
+    let JobQueue { mut node, home, .. } = JobQueue::at_level(LEVEL, true, false);
+    node.send_as(home, "g", "poison");
+    node.send_as(home, "g", "healthy");
+    let handle = node.take(home, 1, 600)[0].handle;
+    let listed = vec![(handle.sequence, handle.slot)];
+
+    let careful = ChosenMessages::Listed(listed.clone());
+    node.apply(&dispose(home, DisposalAction::Delete, careful));
+    assert_eq!(node.counters(home).total(), 2);
+
+    let forced = ChosenMessages::ListedInAnyState(listed);
+    let taken = node.apply(&dispose(home, DisposalAction::Delete, forced));
+    assert_eq!(taken.outcome, Ok(Outcome::Entries(vec![Ok(())])));
+    assert_eq!(node.take(home, 1, 600).len(), 1, "the group goes on");
+
+    node.apply(&Command::Delete {
+        queue: home,
+        handles: vec![handle],
+    });
+    assert_eq!(node.counters(home).total(), 1);
+    node.partition.check_invariants();
+}
+
+#[test]
+fn every_group_behind_a_failing_message_is_listed() {
+    let JobQueue { mut node, home, .. } = JobQueue::at_level(LEVEL, true, false);
+    for group in ["a", "b", "c"] {
+        node.send_as(home, group, &format!("{group}1"));
+    }
+    assert_eq!(node.take(home, 10, 1).len(), 3);
+    for group in ["a", "b", "c"] {
+        node.send_as(home, group, &format!("{group}2"));
+    }
+
+    let key = node.partition.queue(home).unwrap().key().clone();
+    let blocked = |node: &Node| node.partition.blocked_groups(&key, 0).groups.len();
+    assert_eq!(blocked(&node), 0, "a first lease is ordinary processing");
+
+    node.tick(2_000);
+    assert_eq!(blocked(&node), 3);
 }

@@ -93,6 +93,7 @@ fn kind_of(reply: &Reply) -> u8 {
         | Reply::Archives(_)
         | Reply::Range(_)
         | Reply::Withheld(_)
+        | Reply::BlockedGroups(_)
         | Reply::Parts(_)
         | Reply::JobHolds(_)
         | Reply::JobsSnapshot(_) => kind::NONE,
@@ -187,6 +188,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::Archives(_)
         | Reply::Range(_)
         | Reply::Withheld(_)
+        | Reply::BlockedGroups(_)
         | Reply::Parts(_)
         | Reply::JobHolds(_)
         | Reply::JobsSnapshot(_) => {}

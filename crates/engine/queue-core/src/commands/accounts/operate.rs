@@ -31,6 +31,7 @@ pub(in crate::commands) fn apply(
 const fn lowest_level(change: &OperatorChange) -> u32 {
     match change {
         OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. } => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::Bulk(_, change) if change.has_details() => SAFE_DEFAULTS_LEVEL,
         OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
         | OperatorChange::Grant(_) => legacy::LEVEL_23,
         OperatorChange::Seal(_)

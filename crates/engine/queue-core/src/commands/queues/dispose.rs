@@ -10,7 +10,7 @@ use crate::queues::task::{MoveTask, TaskFailure, TaskStatus, new_id};
 use crate::rules::queues::subscribers::SubscriberCache;
 use crate::{
     ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Outcome, Partition,
-    QueueError, Selection, legacy,
+    QueueError, SAFE_DEFAULTS_LEVEL, Selection, legacy,
 };
 
 pub(in crate::commands) fn apply(
@@ -20,7 +20,9 @@ pub(in crate::commands) fn apply(
     disposal: &Disposal,
 ) -> Result<Outcome, QueueError> {
     // Operators can choose messages from level 15 on.
-    if partition.level < legacy::LEVEL_15 {
+    if partition.level < legacy::LEVEL_15
+        || (disposal.takes_in_flight() && partition.level < SAFE_DEFAULTS_LEVEL)
+    {
         return Err(QueueError::LevelTooLow);
     }
     let queue = partition.queue(id).filter(|_| id == disposal.incarnation);
@@ -38,7 +40,7 @@ pub(in crate::commands) fn apply(
     }
 
     match &disposal.chosen {
-        ChosenMessages::Listed(messages) => {
+        ChosenMessages::Listed(messages) | ChosenMessages::ListedInAnyState(messages) => {
             let mut subscribers = SubscriberCache::default();
             let take_one = |(number, message): (u64, &(Sequence, Slot))| {
                 take(partition, disposal, number, *message, &mut subscribers).map_err(QueueError::Skipped)
@@ -87,7 +89,10 @@ fn take(
 ) -> Result<(), DisposalRefusal> {
     let slot = partition.locate(disposal.incarnation, sequence, slot);
     let slot = slot.ok_or(DisposalRefusal::Gone)?;
-    if partition.slab.header(slot).delivery == Delivery::InFlight {
+
+    // A running job is cancelled instead, so that its worker learns of the change.
+    let header = partition.slab.header(slot);
+    if header.delivery == Delivery::InFlight && (header.is_job || !disposal.takes_in_flight()) {
         return Err(DisposalRefusal::InFlight);
     }
 

@@ -52,9 +52,7 @@ impl Partition {
         self.accounts
             .add(queue, &header, self.groups.is_named(header.group));
         queue.push_age(&self.slab, header.age_from, header.sequence, slot);
-        if queue.is_dropped() {
-            queue.count_dropped(self.slab.history(slot), 1);
-        }
+        queue.count_origin(self.slab.history(slot), 1);
         if header.group != NO_GROUP {
             self.groups.get_mut(header.group).messages += 1;
         }
@@ -181,9 +179,7 @@ impl Partition {
             self.effects.push(Effect::Available(header.queue));
         }
 
-        if queue.is_dropped() {
-            queue.count_dropped(self.slab.history(slot), -1);
-        }
+        queue.count_origin(self.slab.history(slot), -1);
         queue.due_hooks.remove(&(header.sequence, slot));
         if let Some(moving) = &mut queue.record.moving {
             moving.left(header.sequence);
