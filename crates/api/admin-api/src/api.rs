@@ -15,6 +15,7 @@ use crate::checkup::{BackupMonitor, SealKeyCheck, keep_locked_queues, keep_watch
 use crate::deployment::loss_metrics::loss_samples;
 use crate::fanout::Partitions;
 use crate::holder::serve_relayed;
+use crate::operations::outcomes::record_outcomes;
 use crate::queues::metrics::{held_topics, queue_samples};
 use crate::sampler::Sampler;
 use crate::state::archives::archive_samples;
@@ -54,6 +55,7 @@ impl AdminApi {
             runtime.spawn(task);
         }
         runtime.spawn(state.service::<Arc<Sampler>>().run());
+        runtime.spawn(record_outcomes(state.clone()));
 
         runtime.spawn(async move {
             serve_relayed(&state);

@@ -1,5 +1,7 @@
 //! Long-running operations: bulk actions on messages and jobs, replays of topics, and the moves of accounts.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +53,8 @@ pub struct OperationsQuery {
     pub tenant: Option<String>,
     /// Maximum number of operations to list, 1 to 1,000
     pub max: Option<usize>,
+    /// `next` of the previous page
+    pub after: Option<usize>,
     /// Maximum age of a cached list, in seconds
     pub max_age: Option<u32>,
 }
@@ -69,6 +73,9 @@ pub struct OperationList {
     pub operations: Vec<Operation>,
     /// Total number of operations
     pub total: usize,
+    /// `after` for the next page; absent on the last page
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<usize>,
     /// Unavailable partitions, whose data is missing from this response
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_partitions: Vec<u32>,
@@ -84,15 +91,24 @@ pub struct Operation {
 }
 
 // The fields of an operation that do not depend on the current time, so that an event stream can detect changes.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Progress {
     pub id: String,
     pub kind: OpenEnum<OperationKind>,
     pub state: OpenEnum<OperationState>,
     /// Messages or jobs handled so far; bytes for the move of an account
     pub done: u64,
-    /// Messages or jobs that a bulk action skipped, because they had changed or no longer existed
+    /// Running jobs that were told to stop, but whose workers had yet to obey; not included in `done`
+    #[serde(default)]
+    pub requested: u64,
+    /// Messages or jobs that a bulk action skipped
     pub skipped: u64,
+    /// The skipped messages or jobs by reason, such as in_flight, gone or no_destination
+    #[serde(default)]
+    pub skipped_by_reason: BTreeMap<String, u64>,
+    /// The operator who cancelled the operation, as long as the audit log has the entry
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_by: Option<String>,
     /// Messages or jobs selected at the start
     pub total: u64,
     /// Maximum number of messages or jobs per second
@@ -122,6 +138,36 @@ pub struct Progress {
     /// The partition that an account moves to
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_partition: Option<u32>,
+}
+
+impl Progress {
+    /// Describes the result so far, such as `31 of 220 done, 2 skipped (2 in flight), stopped by ann`.
+    pub fn outcome(&self) -> String {
+        let mut parts = vec![format!("{} of {} done", self.done, self.total)];
+        if self.requested > 0 {
+            parts.push(format!("{} requested", self.requested));
+        }
+
+        parts.extend(describe_skips(self.skipped, &self.skipped_by_reason));
+        parts.extend(self.stopped_by.iter().map(|actor| format!("stopped by {actor}")));
+        parts.join(", ")
+    }
+}
+
+/// Describes skipped items, such as `3 skipped (1 gone, 2 in flight)`. Returns `None` if there are none.
+pub fn describe_skips(skipped: u64, by_reason: &BTreeMap<String, u64>) -> Option<String> {
+    if skipped == 0 {
+        return None;
+    }
+    if by_reason.is_empty() {
+        return Some(format!("{skipped} skipped"));
+    }
+
+    let reasons: Vec<_> = by_reason
+        .iter()
+        .map(|(reason, count)| format!("{count} {}", reason.replace('_', " ")))
+        .collect();
+    Some(format!("{skipped} skipped ({})", reasons.join(", ")))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,15 +1,17 @@
 //! Moves or deletes exactly the messages that an operator has seen and selected.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use admin_model::english;
 use admin_model::messages::{DisposalResult, MessageFilter, MessageSelection, SkipReason, SkippedMessage};
+use admin_model::operations::describe_skips;
 use broker::{Broker, BrokerError};
 use http::StatusCode;
 use queue_core::{
-    ChosenMessages, Disposal, DisposalAction, DisposalRefusal, Origins, PartitionSnapshot, QueueError,
-    Selection, Sources, WEBHOOK_QUEUE_PREFIX,
+    ChosenMessages, Disposal, DisposalAction, Origins, PartitionSnapshot, QueueError, Selection, Sources,
+    WEBHOOK_QUEUE_PREFIX,
 };
 use types::{QueueId, QueueKey, Sequence};
 
@@ -18,6 +20,7 @@ use crate::messages::matching;
 use crate::messages::message::{check_incarnation, origins_of};
 use crate::messages::scan::Scan;
 use crate::messages::sharing::{OtherOwners, misrouted};
+use crate::messages::skips::{in_flight_hint, skip_reason};
 use crate::operations::bulk::BulkActions;
 use crate::operations::operation;
 use crate::operations::operation::find_task;
@@ -26,6 +29,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::operation_notes::start_detail;
 use crate::state::recent::RecentResults;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::{FromState, ServerState};
@@ -119,7 +123,7 @@ impl Disposer {
             None => {
                 let sequences = asked.sequences.iter().flatten().copied().map(Sequence);
                 request
-                    .dispose_listed(self, &context.caller, &sequences.collect())
+                    .dispose_listed(self, &context.caller, &sequences.collect(), asked.in_flight)
                     .await
             }
         }
@@ -139,7 +143,9 @@ impl Disposer {
             action: DisposalAction::Delete,
         };
 
-        let handled = request.dispose_listed(self, caller, &[sequence].into()).await;
+        let handled = request
+            .dispose_listed(self, caller, &[sequence].into(), false)
+            .await;
         match handled
             .map_err(|refusal| refusal.cause())?
             .skipped
@@ -165,12 +171,14 @@ fn check(asked: &MessageSelection, verb: Verb) -> Result<(), &'static str> {
         Err("sequences takes 1 to 100 numbers")
     } else if count.is_some() && (asked.source.is_some() || asked.rate.is_some() || is_search(asked)) {
         Err("source, text, attribute, cause, state and rate require until, not sequences")
+    } else if asked.in_flight && count.is_none() {
+        Err("in_flight requires sequences, not until")
     } else if asked.expected.is_some() && !is_search(asked) {
         Err("expected requires text, attribute, cause or state")
     } else if asked.text.iter().any(String::is_empty) {
         Err("text is empty, and would match every message")
     } else if matches!(asked.state.as_deref(), Some("in_flight" | "in-flight")) {
-        Err("in-flight messages cannot be moved or deleted")
+        Err("in-flight messages can be moved or deleted only by their sequences, with in_flight")
     } else if asked.rate.is_some_and(|rate| !RATES.contains(&rate)) {
         Err("rate is 1 to 500 messages per second")
     } else if verb == Verb::Delete && asked.destination.is_some() {
@@ -187,15 +195,22 @@ impl Request<'_> {
         disposer: &Disposer,
         caller: &Caller,
         sequences: &BTreeSet<Sequence>,
+        takes_in_flight: bool,
     ) -> Result<DisposalResult, AdminAnswer> {
         let slots = self
             .inspect_snapshot(disposer, |state, queue| state.slots_of(queue, sequences))
             .await?;
         let listed = slots.iter().map(|(sequence, slot)| (*sequence, *slot)).collect();
+        let chosen = if takes_in_flight {
+            ChosenMessages::ListedInAnyState(listed)
+        } else {
+            ChosenMessages::Listed(listed)
+        };
 
-        let (_, results) = self.propose(disposer, ChosenMessages::Listed(listed)).await?;
+        let (_, results) = self.propose(disposer, chosen).await?;
         let mut results = results.into_iter();
         let mut handled = DisposalResult::default();
+        let mut skips = BTreeMap::<String, u64>::new();
         for sequence in sequences {
             let result = slots.get(sequence).and_then(|_| results.next());
             let reason = match result {
@@ -203,28 +218,31 @@ impl Request<'_> {
                     handled.done += 1;
                     continue;
                 }
-                Some(Err(QueueError::Skipped(DisposalRefusal::InFlight))) => SkipReason::InFlight,
-                Some(Err(QueueError::Skipped(DisposalRefusal::NoOrigin))) => SkipReason::NoSource,
-                Some(Err(QueueError::Skipped(DisposalRefusal::NoDestination))) => SkipReason::NoDestination,
-                Some(Err(_)) | None => SkipReason::Gone,
+                Some(Err(error)) => skip_reason(&error),
+                None => SkipReason::Gone,
             };
+
+            *skips.entry(reason.code().to_owned()).or_default() += 1;
+            if matches!(reason, SkipReason::InFlight) {
+                handled.hint = Some(in_flight_hint(takes_in_flight).to_owned());
+            }
 
             let sequence = sequence.0;
             let reason = reason.into();
             handled.skipped.push(SkippedMessage { sequence, reason });
         }
 
-        if handled.done > 0
-            && let Some(first) = sequences.first()
-        {
-            self.note(
-                disposer,
-                caller,
-                handled.done as u64,
-                &format!("from sequence {}", first.0),
-            )
-            .await?;
+        let mut parts = vec![self.describe(handled.done as u64)];
+        parts.extend(describe_skips(handled.skipped.len() as u64, &skips));
+        parts.extend(
+            sequences
+                .first()
+                .map(|first| format!("from sequence {}", first.0)),
+        );
+        if takes_in_flight {
+            parts.push("also if in flight".to_owned());
         }
+        self.note(disposer, caller, &parts.join(", ")).await?;
         Ok(handled)
     }
 
@@ -268,7 +286,8 @@ impl Request<'_> {
             rate,
         };
         let (id, _) = self.propose(disposer, matching).await?;
-        self.note(disposer, caller, expected, &format!("operation {id}"))
+        let left = chosen - expected;
+        self.note(disposer, caller, &start_detail(&self.plan(expected, left), &id))
             .await?;
 
         let (source, task) = find_task(&disposer.broker, caller, &id)
@@ -276,7 +295,7 @@ impl Request<'_> {
             .map_err(|_| not_shown(&id))?;
         Ok(DisposalResult {
             operation: Some(operation::from_task(&disposer.broker, caller, &source, &task)),
-            left: chosen - expected,
+            left,
             ..DisposalResult::default()
         })
     }
@@ -407,23 +426,41 @@ impl Request<'_> {
         Ok((id.to_string(), results.map_err(|error| self.refusal(&error))?))
     }
 
-    async fn note(
-        &self,
-        disposer: &Disposer,
-        caller: &Caller,
-        count: u64,
-        which: &str,
-    ) -> Result<(), AdminAnswer> {
-        let (action, destination) = match &self.action {
-            DisposalAction::MoveBack => ("messages.move", " back".to_owned()),
-            DisposalAction::MoveTo(key) => ("messages.move", format!(" to {}", public_name(key))),
-            DisposalAction::Delete => ("messages.delete", String::new()),
+    /// Describes a number of messages with their destination, such as `5 messages back`.
+    fn describe(&self, count: u64) -> String {
+        let messages = english::counted(count, "message");
+        match &self.action {
+            DisposalAction::MoveBack => format!("{messages} back"),
+            DisposalAction::MoveTo(key) => format!("{messages} to {}", public_name(key)),
+            DisposalAction::Delete => messages,
+        }
+    }
+
+    /// Describes the plan of a task that leaves `left` of the selected messages alone.
+    fn plan(&self, count: u64, left: u64) -> String {
+        let verb = if self.action == DisposalAction::Delete {
+            "delete"
+        } else {
+            "move"
+        };
+        let plan = format!("to {verb} {}", self.describe(count));
+        if left == 0 {
+            plan
+        } else {
+            format!("{plan}, leaving {left} without a queue to return to")
+        }
+    }
+
+    async fn note(&self, disposer: &Disposer, caller: &Caller, detail: &str) -> Result<(), AdminAnswer> {
+        let action = match &self.action {
+            DisposalAction::MoveBack | DisposalAction::MoveTo(_) => "messages.move",
+            DisposalAction::Delete => "messages.delete",
         };
 
         let note = AuditNote {
             action,
             target: &self.key.to_string(),
-            detail: &format!("{count} messages{destination}, {which}"),
+            detail,
         };
         disposer.audit.note(caller, note).await
     }

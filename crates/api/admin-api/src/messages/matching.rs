@@ -10,7 +10,8 @@ use types::{Sequence, Slot};
 
 use crate::messages::scan::Scan;
 use crate::messages::sharing::{OtherOwners, misrouted};
-use crate::operations::bulk::{BulkActions, BulkPlan, BulkWork, Step};
+use crate::messages::skips::skip_reason;
+use crate::operations::bulk::{BulkActions, BulkPlan, BulkWork, Step, Tally};
 use crate::operations::operation::Operation;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
@@ -38,6 +39,7 @@ struct MatchWork {
     /// Number of messages that the operation may still process. Messages change state while it runs, so more messages
     /// can match than were counted.
     allowance: u64,
+    tally: Tally,
 }
 
 /// Starts an operation on all messages that `scan` finds.
@@ -85,6 +87,7 @@ pub(crate) async fn start(
                 action,
                 pending,
                 allowance: total,
+                tally: Tally::default(),
             },
         )
         .await
@@ -141,6 +144,7 @@ impl BulkWork for MatchWork {
         if self.pending.is_empty() {
             if self.scan.position().is_none() {
                 let skipped = self.scan.unreadable(broker).await?;
+                self.tally.skip("unreadable", skipped);
                 return Ok(Step {
                     done: 0,
                     skipped,
@@ -157,6 +161,7 @@ impl BulkWork for MatchWork {
         let count = (self.pending.len().min(max) as u64).min(self.allowance) as usize;
         if count == 0 {
             let skipped = std::mem::take(&mut self.pending).len() as u64;
+            self.tally.skip("not_confirmed", skipped);
             return Ok(Step {
                 skipped,
                 ..Step::default()
@@ -170,7 +175,13 @@ impl BulkWork for MatchWork {
             chosen: ChosenMessages::Listed(self.pending[..count].into()),
         };
         let results = broker.dispose(self.scan.key.clone(), disposal).await;
-        let done = results.map_err(|error| refused(&error))?.iter().flatten().count() as u64;
+        let mut done = 0;
+        for result in results.map_err(|error| refused(&error))? {
+            match result {
+                Ok(()) => done += 1,
+                Err(error) => self.tally.skip(skip_reason(&error).code(), 1),
+            }
+        }
 
         self.pending.drain(..count);
         self.allowance -= count as u64;
@@ -179,5 +190,9 @@ impl BulkWork for MatchWork {
             skipped: count as u64 - done,
             is_last: false,
         })
+    }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
     }
 }

@@ -228,7 +228,7 @@ pub(crate) fn topic_of(peeked: &PeekedMessage) -> Option<&str> {
     publication_of(peeked)?.topic_arn.rsplit(':').next()
 }
 
-fn publication_of(peeked: &PeekedMessage) -> Option<Publication<'_>> {
+pub(super) fn publication_of(peeked: &PeekedMessage) -> Option<Publication<'_>> {
     if peeked.message.via == SourceSubscription::DIRECT {
         return None;
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod disposal;
 pub(crate) mod endpoints;
+pub(crate) mod export_notes;
 pub(crate) mod lookup;
 pub(crate) mod matching;
 pub(crate) mod message;
@@ -11,3 +12,4 @@ pub(crate) mod record;
 pub(crate) mod scan;
 pub(crate) mod search;
 pub(crate) mod sharing;
+pub(crate) mod skips;

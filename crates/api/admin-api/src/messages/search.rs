@@ -7,9 +7,12 @@ use queue_core::content::{Attribute, AttributeValue, Content};
 use queue_core::{LossCause, MessageState, MessageView, Page, SourceSubscription};
 use types::{QueueId, Sequence};
 
+use crate::messages::message::publication_of;
+use crate::messages::readable::{Envelope, decode};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, nearest};
+use crate::protocol::search_text::SearchText;
 
 /// Maximum number of messages that one request searches.
 pub(crate) const SEARCHED_MAX: usize = 10_000;
@@ -26,7 +29,7 @@ const INSIDE_ID_BYTES_MIN: usize = 8;
 /// Search criteria for messages: a case-insensitive text, and optionally an exact attribute value.
 #[derive(Debug, Clone)]
 pub(crate) struct Search {
-    lowercase: String,
+    text: SearchText,
     attribute: Option<(String, String)>,
     /// Whether bodies and attributes are searched in addition to IDs.
     pub(crate) in_bodies: bool,
@@ -34,9 +37,8 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn new(text: &str, in_bodies: bool) -> Self {
-        let lowercase = text.to_lowercase();
         Self {
-            lowercase,
+            text: SearchText::new(text),
             attribute: None,
             in_bodies,
         }
@@ -66,7 +68,7 @@ impl Search {
             search.attribute = Some((name.to_owned(), value.to_owned()));
         }
 
-        Ok((search.attribute.is_some() || !search.lowercase.is_empty()).then_some(search))
+        Ok((search.attribute.is_some() || !search.text.as_str().is_empty()).then_some(search))
     }
 
     /// Searches `messages` in order until the page is full (`max` matches or [`PEEK_BYTES_MAX`]) or the time limit is
@@ -104,10 +106,11 @@ impl Search {
         Ok((page, searched))
     }
 
-    /// Returns whether a message matches, judging by the content as it was sent or published.
+    /// Returns whether a message matches, judging by the content as it was sent or published, and as it is shown.
     ///
-    /// The SNS envelope is not searched, because it escapes the text and building it requires a signature.
-    pub(crate) fn matches(&self, PeekedMessage { message, content }: &PeekedMessage) -> bool {
+    /// The SNS envelope of a subscription is not searched, because building it requires a signature.
+    pub(crate) fn matches(&self, peeked: &PeekedMessage) -> bool {
+        let PeekedMessage { message, content } = peeked;
         let Some(content) = content.as_deref().and_then(|bytes| Content::decode(bytes).ok()) else {
             return false;
         };
@@ -128,16 +131,51 @@ impl Search {
             }
         });
 
-        let has_it = |text: &str| text.to_lowercase().contains(&self.lowercase);
+        let has_it = |text: &str| self.text.is_in(text);
         let is_in = |attribute: &Attribute<'_>| {
             has_it(attribute.name) || matches!(attribute.value, AttributeValue::Text(text) if has_it(text))
         };
-        let is_in_content = || has_it(content.body) || content.attributes.iter().any(is_in);
-        self.lowercase.is_empty() || self.matches_id(&id.to_string()) || (self.in_bodies && is_in_content())
+        let is_in_content = || {
+            self.matches_body(content.body)
+                || content.attributes.iter().any(is_in)
+                || publication_of(peeked)
+                    .and_then(|publication| publication.subject)
+                    .is_some_and(has_it)
+        };
+        self.text.as_str().is_empty()
+            || self.matches_id(&id.to_string())
+            || (self.in_bodies && is_in_content())
+    }
+
+    /// Returns whether the text is in a body, in the message of its SNS envelope, or in the decoded form of either.
+    fn matches_body(&self, body: &str) -> bool {
+        if self.text.is_in(body) {
+            return true;
+        }
+
+        // The checks for a key spare most bodies the parsing of their JSON.
+        let envelope = if body.contains("\"TopicArn\"") {
+            Envelope::parse(body)
+        } else {
+            None
+        };
+        if envelope
+            .as_ref()
+            .is_some_and(|envelope| self.text.is_in(&envelope.message))
+        {
+            return true;
+        }
+
+        let inner = envelope
+            .as_ref()
+            .map_or(body, |envelope| envelope.message.as_str());
+        let may_be_encoded = !inner.starts_with('{') || inner.contains("\"body_encoding\"");
+        may_be_encoded && decode(inner).is_some_and(|decoded| self.text.is_in(&decoded))
     }
 
     fn matches_id(&self, id: &str) -> bool {
-        self.lowercase.len() >= INSIDE_ID_BYTES_MIN && id.contains(&self.lowercase)
+        let text = self.text.as_str().trim();
+        text.len() >= INSIDE_ID_BYTES_MIN && id.contains(text)
     }
 }
 
@@ -176,6 +214,15 @@ pub(crate) fn parse_cause(named: Option<&str>) -> Result<Option<LossCause>, Admi
 #[cfg(test)]
 mod tests {
     use super::Search;
+
+    #[test]
+    fn the_published_and_the_decoded_text_match() {
+        let search = Search::new(r#""order": 17"#, true);
+        let envelope = r#"{"Type":"Notification","TopicArn":"arn","Message":"{\"order\":17}"}"#;
+        assert!(search.matches_body(envelope));
+        assert!(search.matches_body("eyJvcmRlciI6MTd9"));
+        assert!(!search.matches_body("eyJvcmRlciI6MTh9"));
+    }
 
     #[test]
     fn a_short_text_matches_no_id() {

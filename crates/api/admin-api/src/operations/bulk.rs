@@ -1,19 +1,23 @@
 //! Runs a bulk action in short steps on the node that received the request, and records the action's progress in the
 //! journal.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use admin_model::english::counted;
 use admin_model::operations::Operation;
 use broker::{Broker, BrokerError};
 use job_core::Action;
 pub(crate) use queue_core::BulkPlan;
 use queue_core::{
-    ACCOUNT_BULKS_MAX, Bulk, BulkChange, BulkKind, BulkProgress, BulkStatus, Operations, OperatorChange,
-    QueueError, RUNNING_BULKS_MAX, TaskId,
+    ACCOUNT_BULKS_MAX, Bulk, BulkChange, BulkDetails, BulkKind, BulkProgress, BulkStatus, Operations,
+    OperatorChange, QueueError, RUNNING_BULKS_MAX, TaskId,
 };
 use tokio::time::{Instant, sleep_until};
+use types::QueueKey;
 
+use crate::access::action_rights::public_name;
 use crate::access::directory::Directory;
 use crate::fanout::pause;
 use crate::operations::operation;
@@ -23,6 +27,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, refused};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::lookups::Lookups;
+use crate::state::operation_notes::{self, CANCEL, END};
 use crate::state::recent::RecentResults;
 use crate::state::server_state::{FromState, ServerState};
 use crate::state::usage::is_home_of;
@@ -50,6 +55,41 @@ pub(crate) trait BulkWork: Send + 'static {
         caller: &Caller,
         max: usize,
     ) -> impl Future<Output = Result<Step, AdminAnswer>> + Send;
+
+    /// Returns the totals of all steps so far.
+    fn tally(&self) -> Tally {
+        Tally::default()
+    }
+}
+
+/// The counts of a bulk action beyond those of its [`Step`]s.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Tally {
+    /// Items whose change is up to their worker. No step counts these items as done or skipped.
+    pub(crate) requested: u64,
+    /// The items that the steps count as skipped, by the code of the reason.
+    pub(crate) skips: BTreeMap<&'static str, u64>,
+}
+
+impl Tally {
+    /// Counts items that were skipped for a reason.
+    pub(crate) fn skip(&mut self, reason: &'static str, count: u64) {
+        if count > 0 {
+            *self.skips.entry(reason).or_default() += count;
+        }
+    }
+
+    fn into_details(self) -> Option<Box<BulkDetails>> {
+        if self.requested == 0 && self.skips.is_empty() {
+            return None;
+        }
+
+        let skips = self.skips.into_iter();
+        Some(Box::new(BulkDetails {
+            requested: self.requested,
+            skips: skips.map(|(reason, count)| (Box::from(reason), count)).collect(),
+        }))
+    }
 }
 
 /// The result of one step of a bulk action.
@@ -151,7 +191,7 @@ impl BulkActions {
         cancelled.map_err(|error| refused(&error))?;
 
         let note = AuditNote {
-            action: "operation.cancel",
+            action: CANCEL,
             target: &target(&bulk.plan),
             detail: &id,
         };
@@ -159,23 +199,21 @@ impl BulkActions {
         self.wait_for_end(caller, bulk.id, CANCEL_WAIT).await
     }
 
-    /// Waits up to `wait` for the action to end, and returns the action's current state.
+    /// Waits up to `wait` for the action's outcome to be recorded, and returns the action's current state.
     async fn wait_for_end(
         &self,
         caller: &Caller,
         id: TaskId,
         wait: Duration,
     ) -> Result<Operation, AdminAnswer> {
-        let has_ended = |records: &Operations| {
-            records
-                .bulks
-                .iter()
-                .any(|bulk| bulk.id == id && bulk.progress.status != BulkStatus::Running)
-        };
+        let id = id.to_string();
+        let has_ended = |records: &Operations| operation_notes::find(records, END, &id).is_some();
         self.directory.wait_until(wait, has_ended).await;
-        let bulk = find_bulk(&self.directory, caller, &id.to_string())
-            .ok_or_else(|| refused(&BrokerError::Unknown))?;
-        Ok(operation::from_bulk(&self.broker, caller, &bulk))
+
+        let bulk = find_bulk(&self.directory, caller, &id).ok_or_else(|| refused(&BrokerError::Unknown))?;
+        let mut shown = operation::from_bulk(&self.broker, caller, &bulk);
+        operation_notes::add_stopper(&self.directory.records(), &mut shown.progress);
+        Ok(shown)
     }
 }
 
@@ -199,6 +237,7 @@ impl Runner {
             .map_or(STEP_MAX, |rate| (rate / PACED_STEPS).clamp(1, STEP_MAX));
         let mut reported = Instant::now();
         let mut succeeded = Instant::now();
+        let mut requested = 0;
 
         loop {
             // Report progress before the step. If this process was frozen for so long that the action is already
@@ -235,6 +274,11 @@ impl Runner {
             self.progress.done += step.done;
             self.progress.skipped += step.skipped;
 
+            let tally = work.tally();
+            let changed = step.done + tally.requested.saturating_sub(requested);
+            requested = tally.requested;
+            self.progress.details = tally.into_details();
+
             // If the account has moved to another partition, its items appear to be gone, so fail instead of skipping
             // them all.
             if !is_home_of(&self.actions.broker, self.plan.account) {
@@ -244,7 +288,7 @@ impl Runner {
                 return Ok(BulkStatus::Completed);
             }
             if let Some(rate) = self.plan.rate {
-                sleep_until(began + Duration::from_secs(step.done) / rate.max(1)).await;
+                sleep_until(began + Duration::from_secs(changed) / rate.max(1)).await;
             }
         }
     }
@@ -258,9 +302,19 @@ impl Runner {
 
     async fn report(&self) -> Result<(), BrokerError> {
         let began = Instant::now();
+        let mut progress = self.progress.clone();
         loop {
-            let report = OperatorChange::Bulk(self.id, BulkChange::Report(self.progress.clone()));
+            let report = OperatorChange::Bulk(self.id, BulkChange::Report(progress.clone()));
             let result = self.actions.broker.operate(report).await;
+
+            // During a rolling upgrade, the record can hold only the two plain counts.
+            if result == Err(QueueError::LevelTooLow.into())
+                && let Some(details) = progress.details.take()
+            {
+                progress.done += details.requested;
+                continue;
+            }
+
             if matches!(
                 result,
                 Ok(()) | Err(BrokerError::Queue(_) | BrokerError::Stopping)
@@ -273,21 +327,21 @@ impl Runner {
     }
 
     async fn note(&self) -> Result<(), AdminAnswer> {
-        let (action, items) = match self.plan.kind {
-            BulkKind::MoveMessages => ("messages.move", "messages"),
-            BulkKind::DeleteMessages => ("messages.delete", "messages"),
-            BulkKind::Jobs(Action::Run) => ("jobs.run", "jobs"),
-            BulkKind::Jobs(Action::Replay) => ("jobs.replay", "jobs"),
-            BulkKind::Jobs(Action::Cancel) => ("jobs.cancel", "jobs"),
-            BulkKind::Jobs(Action::Discard) => ("jobs.discard", "jobs"),
+        let (action, verb, item) = match self.plan.kind {
+            BulkKind::MoveMessages => ("messages.move", "move", "message"),
+            BulkKind::DeleteMessages => ("messages.delete", "delete", "message"),
+            BulkKind::Jobs(Action::Run) => ("jobs.run", "run", "job"),
+            BulkKind::Jobs(Action::Replay) => ("jobs.replay", "replay", "job"),
+            BulkKind::Jobs(Action::Cancel) => ("jobs.cancel", "cancel", "job"),
+            BulkKind::Jobs(Action::Discard) => ("jobs.discard", "discard", "job"),
         };
 
-        let destination = self
-            .plan
-            .destination
-            .as_ref()
-            .map_or_else(String::new, |name| format!(" to {name}"));
-        let detail = format!("{} {items}{destination}, operation {}", self.plan.total, self.id);
+        let destination = self.plan.destination.clone().map_or_else(String::new, |name| {
+            let tenant = self.plan.account;
+            format!(" to {}", public_name(&QueueKey { tenant, name }))
+        });
+        let plan = format!("to {verb} {}{destination}", counted(self.plan.total, item));
+        let detail = operation_notes::start_detail(&plan, self.id);
 
         let note = AuditNote {
             action,

@@ -26,6 +26,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{not_found, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::clock::seconds_since;
+use crate::state::operation_notes::add_stopper;
 use crate::state::recent::RecentResults;
 use crate::state::server_state::{FromState, ServerState};
 use crate::state::usage::is_home_of;
@@ -75,6 +76,7 @@ pub(crate) fn from_move(broker: &Broker, stored: &AccountMove) -> Operation {
         topic: None,
         from_partition: Some(stored.from.0),
         to_partition: Some(stored.to.0),
+        ..Progress::default()
     };
 
     Operation {
@@ -101,7 +103,11 @@ fn progress_of_bulk(broker: &Broker, caller: &Caller, bulk: &Bulk) -> Progress {
         })
     };
     let path = |queue: &QueueName| format!("{tenant}/{}", name(queue));
-    let left = plan.total.saturating_sub(progress.done + progress.skipped);
+    let details = progress.details.as_deref().cloned().unwrap_or_default();
+    let left = plan
+        .total
+        .saturating_sub(progress.done + details.requested + progress.skipped);
+    let skips = details.skips.into_iter();
 
     Progress {
         id: bulk.id.to_string(),
@@ -115,7 +121,11 @@ fn progress_of_bulk(broker: &Broker, caller: &Caller, bulk: &Bulk) -> Progress {
         }),
         state: state.into(),
         done: progress.done,
+        requested: details.requested,
         skipped: progress.skipped,
+        skipped_by_reason: skips
+            .map(|(reason, count)| (String::from(reason), count))
+            .collect(),
         total: plan.total,
         rate: plan.rate,
         seconds_left: if state == OperationState::Running {
@@ -131,9 +141,7 @@ fn progress_of_bulk(broker: &Broker, caller: &Caller, bulk: &Bulk) -> Progress {
         account: tenant.to_string(),
         queue: plan.queue.as_ref().map(name).unwrap_or_default(),
         destinations: plan.destination.iter().map(name).collect(),
-        topic: None,
-        from_partition: None,
-        to_partition: None,
+        ..Progress::default()
     }
 }
 
@@ -193,9 +201,7 @@ fn progress_of_task(caller: &Caller, source: &QueueKey, task: &MoveTask) -> Prog
         account: source.tenant.to_string(),
         queue: caller.name_of(source),
         destinations,
-        topic: None,
-        from_partition: None,
-        to_partition: None,
+        ..Progress::default()
     }
 }
 
@@ -394,15 +400,17 @@ impl FromState for OperationIndex {
 }
 
 impl OperationIndex {
-    /// Returns the operations of the account `tenant`, or of all the caller's accounts if `tenant` is `None`.
+    /// Returns the operations of the account `tenant`, or of all the caller's accounts if `tenant` is `None`. The
+    /// page leaves out the first `after` operations.
     pub(crate) async fn operation_list(
         &self,
         context: &RequestContext,
         tenant: Option<TenantId>,
+        after: usize,
         max: Option<usize>,
         max_age: Option<u32>,
     ) -> Result<OperationList, AdminAnswer> {
-        let max = max.unwrap_or(LISTED_MAX).clamp(1, LISTED_MAX);
+        let max = after.saturating_add(max.unwrap_or(LISTED_MAX).clamp(1, LISTED_MAX));
         let question = TasksQuestion { tenant, max, max_age };
         let gathered = self
             .partitions
@@ -420,8 +428,9 @@ impl OperationIndex {
                 .map(|stored| (stored.started, from_move(&self.broker, stored)))
                 .collect();
 
-            let bulks = self.directory.records().bulks;
-            let wanted = bulks
+            let records = self.directory.records();
+            let wanted = records
+                .bulks
                 .iter()
                 .filter(|bulk| question.wants(&context.caller, bulk.plan.account));
             listed.extend(wanted.map(|bulk| (bulk.started, from_bulk(&self.broker, &context.caller, bulk))));
@@ -444,11 +453,16 @@ impl OperationIndex {
                 Reverse((one.progress.state == OperationState::Running, *started))
             });
             listed.truncate(max);
+            listed.drain(..after.min(listed.len()));
             listed.sort_by_key(|(started, _)| Reverse(*started));
+            for (_, operation) in &mut listed {
+                add_stopper(&records, &mut operation.progress);
+            }
 
             OperationList {
                 operations: listed.into_iter().map(|(_, operation)| operation).collect(),
                 total,
+                next: (max < total).then_some(max),
                 missing_partitions: numbers(&gathered.missing),
             }
         }))
@@ -461,7 +475,7 @@ impl OperationIndex {
         context: &RequestContext,
         tenant: Option<TenantId>,
     ) -> Result<ProgressList, AdminAnswer> {
-        let listed = self.operation_list(context, tenant, None, Some(1)).await?;
+        let listed = self.operation_list(context, tenant, 0, None, Some(1)).await?;
         Ok(ProgressList {
             operations: listed
                 .operations
@@ -519,7 +533,7 @@ pub(crate) async fn find_work(
     work.ok_or_else(|| not_found("operation", id, None))
 }
 
-async fn work_with_id(
+pub(super) async fn work_with_id(
     broker: &Broker,
     caller: &Caller,
     id: &str,

@@ -79,6 +79,7 @@ pub(crate) fn from_replay(
         topic: Some(topic.name.to_string()),
         from_partition: None,
         to_partition: None,
+        ..Progress::default()
     };
 
     Operation {

@@ -8,3 +8,4 @@ pub(crate) mod operator_choice;
 pub(crate) mod refusals;
 pub(crate) mod request_context;
 pub(crate) mod role;
+pub(crate) mod search_text;

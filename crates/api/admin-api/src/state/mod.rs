@@ -10,6 +10,7 @@ pub(crate) mod following;
 pub(crate) mod found_jobs;
 pub(crate) mod lookups;
 pub(crate) mod node_config;
+pub(crate) mod operation_notes;
 pub(crate) mod recent;
 pub(crate) mod resolver;
 pub(crate) mod schedule_index;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use admin_model::messages::{MessageList, Publishers};
 use parking_lot::Mutex;
-use queue_core::{MoveTask, Schedule, Sources};
+use queue_core::{BlockedGroup, MoveTask, Schedule, Sources};
 use types::{QueueId, QueueKey};
 
 use crate::protocol::answer::AdminAnswer;
@@ -25,6 +25,9 @@ pub(crate) struct RecentResults {
     pub(crate) sources: ResultCache<(QueueId, Sources)>,
     pub(crate) schedules: ResultCache<Vec<(QueueKey, Arc<Schedule>)>>,
     pub(crate) tasks: ResultCache<Vec<(QueueKey, MoveTask)>>,
+    pub(crate) blocked_groups: ResultCache<Vec<BlockedGroup>>,
+    /// The number of messages and the time of the last page of each unfinished export. Not a cache, so never forgotten.
+    pub(crate) exports: Mutex<HashMap<String, (usize, Instant)>>,
 }
 
 impl RecentResults {
@@ -36,6 +39,7 @@ impl RecentResults {
         self.sources.forget();
         self.schedules.forget();
         self.tasks.forget();
+        self.blocked_groups.forget();
     }
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::open_enum::OpenEnum;
 use crate::operations::Operation;
 use crate::paths::QueuePath;
-use crate::route::{Method, Nothing, Route};
+use crate::route::{Method, Nothing, Route, is_default};
 
 /// Moves chosen messages.
 #[derive(Debug)]
@@ -48,6 +48,11 @@ pub struct MessageSelection {
     /// The sequence numbers of 1 to 100 messages, which are handled immediately
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequences: Option<Vec<u64>>,
+    /// With `sequences`: also takes messages that are in flight, unless they carry a job. Their consumers may still be
+    /// processing them
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(!skip_serializing_if)]
+    pub in_flight: bool,
     /// Selects all messages up to this sequence number, which a background operation then handles
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
@@ -89,6 +94,9 @@ pub struct DisposalResult {
     pub done: usize,
     /// The messages in `sequences` that were skipped
     pub skipped: Vec<SkippedMessage>,
+    /// The next step for the messages that were skipped because they are in flight
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
     /// With `until`: the operation that was started
     pub operation: Option<Operation>,
     /// With `until`: number of messages that stay because they have no queue to return to
@@ -108,4 +116,16 @@ pub enum SkipReason {
     InFlight,
     NoSource,
     NoDestination,
+}
+
+impl SkipReason {
+    /// Returns the reason's code, as in JSON.
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::Gone => "gone",
+            Self::InFlight => "in_flight",
+            Self::NoSource => "no_source",
+            Self::NoDestination => "no_destination",
+        }
+    }
 }

@@ -32,6 +32,8 @@ pub struct SourcesQuery {
     /// Accepts a cached count that is up to 10 s old, or up to this many seconds old while an operation runs on the
     /// queue
     pub max_age: Option<u32>,
+    /// `next` of the previous page
+    pub after: Option<usize>,
 }
 
 /// The messages of a queue, grouped by source queue
@@ -48,6 +50,9 @@ pub struct SourceList {
     pub sources: Vec<Source>,
     /// Total number of sources
     pub total: usize,
+    /// `after` for the next page of sources; absent on the last page
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<usize>,
     pub counted_seconds_ago: f64,
     /// The operation that is running on the queue
     pub operation: Option<Operation>,
@@ -74,8 +79,7 @@ pub struct Source {
     pub causes: BTreeMap<String, u64>,
     #[serde(flatten)]
     pub publishers: Publishers,
-    /// If `source` is null: the messages that never reached a subscriber, counted by subscriber. At most 100, largest
-    /// first
+    /// If `source` is null: the messages that never reached a subscriber, counted by subscriber, largest first
     pub subscribers: Vec<SubscriberBacklog>,
 }
 

@@ -33,6 +33,8 @@ pub struct QueueQuery {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(!skip_serializing_if)]
     pub host: String,
+    /// `blocked_groups_next` of the previous page
+    pub groups_after: Option<u64>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -60,10 +62,34 @@ pub struct QueueDetails {
     pub workers: Vec<QueueWorker>,
     /// Number of workers that hold jobs of this queue
     pub workers_total: usize,
+    /// Up to 100 FIFO groups that are blocked by their first message, oldest first
+    pub blocked_groups: Vec<BlockedGroup>,
+    /// Number of blocked groups
+    pub blocked_groups_total: usize,
+    /// `groups_after` for the next page of blocked groups; null on the last page
+    pub blocked_groups_next: Option<u64>,
     /// The findings about this queue, most severe first
     pub findings: Vec<Finding>,
     #[serde(flatten)]
     pub sampled: SampleTime,
+}
+
+/// A FIFO group whose first message has failed, or has been in flight for 15 minutes without a renewal
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(!default)]
+pub struct BlockedGroup {
+    pub group: String,
+    /// The sequence number of the first message
+    pub sequence: u64,
+    /// The state of the first message: in_flight or visible; for a job also retrying, unsupported, sleeping or quarantined
+    pub state: String,
+    /// Failed attempts and expired leases of the first message
+    pub failures: u32,
+    /// Messages that wait behind the first message
+    pub waiting: u64,
+    /// Seconds for which the next message has waited
+    pub blocked_seconds: u64,
 }
 
 /// A worker that holds running jobs of a queue

@@ -8,7 +8,8 @@ mod queue;
 
 pub use delivery::{Delivery, PauseQueue, ResumeQueue};
 pub use details::{
-    DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueQuery, QueueTopic, QueueWorker, ShowQueue,
+    BlockedGroup, DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueQuery, QueueTopic, QueueWorker,
+    ShowQueue,
 };
 pub use list::{
     ListQueues, Order, QuarantineSums, QueueCounts, QueueList, QueueSums, QueuesQuery, Show, Sort,

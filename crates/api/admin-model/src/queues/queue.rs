@@ -36,7 +36,7 @@ pub struct Queue {
     pub failed_attempts_total: u64,
     /// Leases that ended without a report or a delete, since this node started
     pub expired_leases_total: u64,
-    /// Messages in the queue's dead-letter queue; null if there is no dead-letter queue
+    /// The queue's own messages in its dead-letter queue, without those of other queues; null if there is no dead-letter queue
     pub dead_letters: Option<u64>,
     /// Long polls that are waiting on the queue; null on a node that is not the leader
     pub listeners: Option<u32>,

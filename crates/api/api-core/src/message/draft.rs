@@ -67,6 +67,9 @@ pub struct SentMessage<'a> {
     system_attributes_md5: Option<HexDigest>,
     #[serde(rename = "SequenceNumber", skip_serializing_if = "Option::is_none")]
     sequence_number: Option<String>,
+    /// Whether the queue dropped the message as a duplicate. Only operators learn this, because SQS has no such field.
+    #[serde(rename = "Duplicate", skip_serializing_if = "std::ops::Not::not")]
+    is_duplicate: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -279,6 +282,7 @@ impl OutgoingMessage<'_> {
                 .map(HexDigest::from_md5),
             system_attributes_md5: attributes_md5(given_trace).as_ref().map(HexDigest::from_md5),
             sequence_number: None,
+            is_duplicate: false,
         };
 
         let entry = EnqueueEntry {
@@ -307,10 +311,11 @@ impl<'a> SentMessage<'a> {
 
     /// Applies the broker's result. A deduplicated send reports the id of the original message.
     #[inline]
-    pub fn stored(self, enqueued: &EnqueuedMessage, is_fifo: bool) -> Self {
+    pub fn stored(self, context: &Context<'_>, enqueued: &EnqueuedMessage, is_fifo: bool) -> Self {
         Self {
             message_id: enqueued.message_id.into(),
             sequence_number: is_fifo.then(|| sequence_text(enqueued.sequence)),
+            is_duplicate: enqueued.slot.is_none() && context.entrance.is_none(),
             ..self
         }
     }

@@ -108,6 +108,6 @@ impl Action for SendMessage {
             .pop()
             .expect("the broker gives a result for every entry")?;
 
-        Ok(context.reply(&sent.stored(&enqueued, is_fifo)))
+        Ok(context.reply(&sent.stored(context, &enqueued, is_fifo)))
     }
 }

@@ -117,7 +117,8 @@ impl Action for SendMessageBatch {
             context.broker.enqueue(key, to_store).await?
         };
 
-        Ok(context.reply_with_capacity(ids.len() * SENT_BYTES, &response(&ids, checked, results, is_fifo)))
+        let response = response(context, &ids, checked, results, is_fifo);
+        Ok(context.reply_with_capacity(ids.len() * SENT_BYTES, &response))
     }
 }
 
@@ -154,6 +155,7 @@ fn batch_error(error: &ApiError) -> ApiError {
 }
 
 fn response<'a>(
+    context: &Context<'_>,
     ids: &'a [Text<'a>],
     checked: Vec<Result<SentMessage<'static>, ApiError>>,
     results: Vec<Result<queue_core::EnqueuedMessage, QueueError>>,
@@ -169,7 +171,7 @@ fn response<'a>(
         let stored = checked.and_then(|sent| {
             let result = results.next().expect("the broker gives a result for every entry");
             let enqueued = result.map_err(entry_error)?;
-            Ok(sent.stored(&enqueued, is_fifo))
+            Ok(sent.stored(context, &enqueued, is_fifo))
         });
         match stored {
             Ok(sent) => response.successful.push(sent.with_id(id)),

@@ -6,7 +6,7 @@ use admin_model::messages::{
     DeleteMessages, DisposalResult, ListSources, MessageFilter, MessageRelease, MessageSelection,
     MoveMessages, ReleaseMessage, SkipReason, SkippedMessage, Source, SourceList, SourcesQuery,
 };
-use admin_model::operations::{OperationPath, OperationState, ShowOperation};
+use admin_model::operations::{OperationPath, OperationState, ShowOperation, describe_skips};
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 
@@ -38,6 +38,7 @@ Examples:
   holdfast messages move orders-dlq 17 21
   holdfast messages move orders-dlq --until 340 --from returns --to returns-v2 --rate 50/s --wait
   holdfast messages delete orders-dlq --until 340
+  holdfast messages move orders.fifo 17 --in-flight --to orders-dlq.fifo
   holdfast messages sources holdfast.dropped
   holdfast messages move holdfast.dropped --from orders --cause expired --wait
 
@@ -50,6 +51,9 @@ enum Verb {
     Sources {
         /// The queue.
         queue: String,
+        /// Leaves out the first N sources, to show the next page.
+        #[arg(long, value_name = "N")]
+        after: Option<usize>,
     },
     /// Counts the messages that match a search, optionally by the value of an attribute.
     Count(Count),
@@ -90,6 +94,10 @@ pub(crate) struct Choice {
     #[arg(value_name = "MESSAGE", value_parser = MessageArg::parse, required_unless_present_any = ["until", "text", "attr", "cause", "from"])]
     #[arg(conflicts_with_all = ["until", "text", "attr", "cause", "from", "rate", "wait"])]
     pub(crate) sequences: Vec<MessageArg>,
+    /// Also takes listed messages that are in flight, such as one that blocks a FIFO group. Their consumers may still be
+    /// processing them.
+    #[arg(long, conflicts_with_all = ["until", "text", "attr", "cause", "from"])]
+    pub(crate) in_flight: bool,
     /// All messages up to this sequence number or ID. This and each filter start an operation, which runs on the server.
     #[arg(long, value_name = "MESSAGE", value_parser = MessageArg::parse)]
     pub(crate) until: Option<MessageArg>,
@@ -152,8 +160,8 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
     } = arguments;
     let open = |queue: &str| AdminQueue::open(queue, account, access);
     let (choice, disposal) = match verb {
-        Verb::Sources { queue } => {
-            let list = list_sources(&open(queue)?)?;
+        Verb::Sources { queue, after } => {
+            let list = list_sources(&open(queue)?, *after)?;
             return Ok(if access.json {
                 with_schema("messages.sources", list.document)
             } else {
@@ -203,11 +211,10 @@ pub(crate) fn dispose_and_report(
     let describe = |one: &SkippedMessage| format!("{} ({})", one.sequence, reason(one));
     let mut skipped: Vec<_> = result.skipped.iter().map(describe).collect();
     let mut count = skipped.len() as u64;
-    if let Some(by_operation @ 1..) = result.operation.as_ref().map(|one| one.progress.skipped) {
-        count = by_operation;
-        skipped.push(
-            "they were in flight or already gone, or their source queue must be created first".to_owned(),
-        );
+    if let Some(operation) = &result.operation {
+        let progress = &operation.progress;
+        count += progress.skipped;
+        skipped.extend(describe_skips(progress.skipped, &progress.skipped_by_reason));
     }
 
     if result.left > 0 {
@@ -221,10 +228,14 @@ pub(crate) fn dispose_and_report(
 
     print_part(shown);
     let what = format!("cannot {name} {}", counted(count, "message"));
-    let hint = format!(
-        "list the remaining messages: holdfast peek {}",
-        queue_name(&choice.queue)
-    );
+    let hint = match &result.hint {
+        Some(hint) if choice.in_flight => hint.clone(),
+        Some(_) => "to take a message from its consumer, add --in-flight".to_owned(),
+        None => format!(
+            "list the remaining messages: holdfast peek {}",
+            queue_name(&choice.queue)
+        ),
+    };
     Err(Failure::new(Kind::Partial, what, skipped.join(", "), hint))
 }
 
@@ -238,15 +249,19 @@ fn release(queue: &AdminQueue, message: MessageArg, as_json: bool) -> Result<Str
     })
 }
 
-fn list_sources(queue: &AdminQueue) -> Result<Answer<SourceList>, Failure> {
-    queue.fetch::<ListSources>(&queue.path, &SourcesQuery::default())
+fn list_sources(queue: &AdminQueue, after: Option<usize>) -> Result<Answer<SourceList>, Failure> {
+    let query = SourcesQuery {
+        after,
+        ..SourcesQuery::default()
+    };
+    queue.fetch::<ListSources>(&queue.path, &query)
 }
 
 impl Choice {
     /// Resolves the selection against the current contents of the queue. Returns the request body, and the number of
     /// messages as text for the prompt.
     fn resolve(&self, queue: &AdminQueue) -> Result<(MessageSelection, String), Failure> {
-        let shown = list_sources(queue)?;
+        let shown = list_sources(queue, None)?;
         let incarnation = self.incarnation.unwrap_or(shown.incarnation);
         let mut body = MessageSelection {
             incarnation,
@@ -256,7 +271,15 @@ impl Choice {
         if !self.sequences.is_empty() {
             let sequences = self.sequences.iter().map(|message| queue.sequence(*message));
             body.sequences = Some(sequences.collect::<Result<_, _>>()?);
-            return Ok((body, counted(self.sequences.len() as u64, "message")));
+            body.in_flight = self.in_flight;
+
+            let messages = counted(self.sequences.len() as u64, "message");
+            let warning = if self.in_flight {
+                ", even if in flight,"
+            } else {
+                ""
+            };
+            return Ok((body, format!("{messages}{warning}")));
         }
 
         let until = self.until.map(|message| queue.sequence(message)).transpose()?;
@@ -362,6 +385,9 @@ fn summary(result: &DisposalResult, disposal: Disposal<'_>) -> String {
         Some(progress) if progress.state == OperationState::Completed => {
             format!("{done} {}\n", counted(progress.done, "message"))
         }
+        Some(progress) if progress.state != OperationState::Running => {
+            format!("{}: {}\n", progress.state, progress.outcome())
+        }
         Some(progress) => {
             let total = counted(progress.total, "message");
             format!("{doing} {total}; see `holdfast ops watch {}`\n", progress.id)
@@ -429,7 +455,14 @@ fn sources(list: &SourceList) -> String {
     let shown = Table::new(header, &rows)
         .unused((!has_causes).then_some("CAUSES"))
         .text();
-    format!("{shown}to exclude later arrivals: --until {}\n", list.until)
+    let more = list.next.map_or_else(String::new, |next| {
+        format!(
+            "{} of {} sources; the next page: --after {next}\n",
+            rows.len(),
+            list.total
+        )
+    });
+    format!("{shown}{more}to exclude later arrivals: --until {}\n", list.until)
 }
 
 #[cfg(test)]

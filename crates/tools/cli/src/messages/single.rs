@@ -1,10 +1,13 @@
 //! `holdfast send`, `receive`, `ack`, `nack` and `extend`: commands for individual messages.
 
 use std::io::{self, IsTerminal};
+use std::net::IpAddr;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use admin_model::messages::{ListSources, SourcesQuery};
+use admin_model::paths::QueuePath;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use client::Action;
 use serde::{Deserialize, Serialize};
@@ -12,7 +15,8 @@ use serde_json::{Map, Value, json};
 use types::QueueName;
 
 use crate::connection::member::{Member, read_object};
-use crate::connection::session::{Session, SessionOptions};
+use crate::connection::operator::Operator;
+use crate::connection::session::{Session, SessionOptions, account_of, name_of};
 use crate::connection::sqs_message::{ReceiveOutput, SendEntry, SqsMessage};
 use crate::display::output::text_or_json;
 use crate::display::output::{print, print_on};
@@ -115,6 +119,8 @@ struct Extend {
 struct SendOutput {
     message_id: Member,
     sequence_number: Member,
+    /// Only the admin API reports a duplicate.
+    duplicate: Member,
 }
 
 /// JSON output of `send`.
@@ -125,6 +131,8 @@ struct SendReport<'a> {
     message_id: &'a Member,
     #[serde(skip_serializing_if = "Option::is_none")]
     sequence_number: Option<&'a str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    duplicate: bool,
 }
 
 /// The input of ReceiveMessage.
@@ -277,16 +285,56 @@ fn perform_send(send: &Send) -> Result<String, Failure> {
         }
         found => found?,
     };
+
+    // The data port acknowledges a duplicate like a new message, but with a sequence number that was already issued.
+    let issued = if queue.ends_with(".fifo") && send.common.account.tenant.is_none() {
+        last_sequence(&session, &url)
+    } else {
+        None
+    };
+
     let output: SendOutput = read_object(session.call(&what, Action::SendMessage, &entry.input(&url))?);
+    let sequence = output.sequence_number.text().parse::<u64>().ok();
+    let is_old = sequence
+        .zip(issued)
+        .is_some_and(|(sequence, issued)| sequence <= issued);
+    let duplicate = is_old || output.duplicate.as_bool() == Some(true);
 
     let report = SendReport {
         schema: "holdfast.send/v1",
         queue,
         message_id: &output.message_id,
         sequence_number: output.sequence_number.as_str(),
+        duplicate,
     };
-    let text = format!("sent  message-id={}  queue={queue}\n", output.message_id.text());
+    let outcome = if duplicate {
+        "duplicate, not stored again"
+    } else {
+        "sent"
+    };
+    let text = format!(
+        "{outcome}  message-id={}  queue={queue}\n",
+        output.message_id.text()
+    );
     Ok(text_or_json(send.common.json, &json!(report), text))
+}
+
+/// Returns the last sequence number that a queue has issued, or `None` if the admin API is not accessible.
+fn last_sequence(session: &Session, url: &str) -> Option<u64> {
+    // Without a token, only a local development server responds. Another control port may be behind a firewall, which
+    // would delay every send.
+    let host = &session.access.endpoint.address.0;
+    let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+    if session.access.admin_token.is_none() && !is_local {
+        return None;
+    }
+
+    let operator = Operator::find(&session.target, None).ok()?;
+    let path = QueuePath::new(account_of(url), name_of(url));
+    let sources = operator
+        .fetch::<ListSources>(&path, &SourcesQuery::default())
+        .ok()?;
+    Some(sources.until)
 }
 
 /// Receives messages and prints them. With `--delete`, the messages are deleted only if printing succeeded.

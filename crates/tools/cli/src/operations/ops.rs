@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use admin_model::operations::{
     CancelOperation, ListOperations, Operation, OperationKind, OperationPath, OperationState,
-    OperationsQuery, Progress, ShowOperation,
+    OperationsQuery, Progress, ShowOperation, describe_skips,
 };
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
@@ -30,6 +30,9 @@ enum OpsVerb {
         /// Only operations of this account.
         #[arg(long, value_name = "ACCOUNT")]
         tenant: Option<String>,
+        /// Leaves out the first N operations, to show the next page.
+        #[arg(long, value_name = "N")]
+        after: Option<usize>,
     },
     /// Shows an operation.
     Show {
@@ -82,14 +85,18 @@ pub(crate) fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<An
 
     while operation.progress.state == OperationState::Running {
         let Progress {
-            done, skipped, total, ..
+            done,
+            requested,
+            skipped,
+            total,
+            ..
         } = operation.progress;
 
         // An account move reports a total of zero until its size is known.
         if total > 0 {
             bar.set_total(total);
         }
-        bar.set_done(done + skipped);
+        bar.set_done(done + requested + skipped);
 
         thread::sleep(POLL_INTERVAL);
         operation = look()?;
@@ -114,15 +121,17 @@ fn progress_bar(operation: &Progress, is_silent: bool) -> progress::Progress {
         Some(OperationKind::DiscardJobs) => "discarding",
         Some(OperationKind::Redrive) | None => "moving",
     };
-    let handled = operation.done + operation.skipped;
+    let handled = operation.done + operation.requested + operation.skipped;
     progress::Progress::resumed(doing, handled, operation.total, is_silent)
 }
 
 fn not_completed(id: &str, operation: &Progress) -> Failure {
-    let cause = operation.error.clone().unwrap_or_else(|| {
-        let [done, total] = amounts(operation);
-        format!("{done} of {total} done")
-    });
+    let cause = match (&operation.error, operation.kind == OperationKind::AccountMove) {
+        (Some(error), true) => error.clone(),
+        (Some(error), false) => format!("{error}; {}", operation.outcome()),
+        (None, true) => format!("{} done", amounts(operation).join(" of ")),
+        (None, false) => operation.outcome(),
+    };
     let what = format!("operation {id} did not complete: {}", operation.state);
     let hint = if operation.kind == OperationKind::AccountMove {
         "the account stays where it was, with all its messages; once the cause is gone, start the move again"
@@ -135,10 +144,18 @@ fn not_completed(id: &str, operation: &Progress) -> Failure {
 }
 
 fn share_done(operation: &Progress) -> String {
-    let done = amounts(operation).join("/");
-    match operation.skipped {
-        0 => done,
-        skipped => format!("{done} ({skipped} skipped)"),
+    let mut parts = vec![amounts(operation).join("/")];
+    if operation.requested > 0 {
+        parts.push(format!("{} requested", operation.requested));
+    }
+    parts.extend(describe_skips(operation.skipped, &operation.skipped_by_reason));
+    parts.join(", ")
+}
+
+fn state(operation: &Progress) -> String {
+    match &operation.stopped_by {
+        Some(actor) => format!("{} by {actor}", operation.state),
+        None => operation.state.to_string(),
     }
 }
 
@@ -178,7 +195,7 @@ fn destinations(operation: &Progress) -> String {
 
 fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Failure> {
     let operation = match verb {
-        OpsVerb::List { tenant } => return list(operator, tenant, as_json),
+        OpsVerb::List { tenant, after } => return list(operator, tenant, after, as_json),
         OpsVerb::Show { id } => operator.fetch::<ShowOperation>(&OperationPath { id }, &Nothing {})?,
         OpsVerb::Watch { id } => watch(operator, &id, as_json)?,
         OpsVerb::Cancel { id } => operator.trigger::<CancelOperation>(&OperationPath { id })?,
@@ -190,9 +207,15 @@ fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Fail
     })
 }
 
-fn list(operator: &Operator, tenant: Option<String>, as_json: bool) -> Result<String, Failure> {
+fn list(
+    operator: &Operator,
+    tenant: Option<String>,
+    after: Option<usize>,
+    as_json: bool,
+) -> Result<String, Failure> {
     let query = OperationsQuery {
         tenant,
+        after,
         ..OperationsQuery::default()
     };
     let list = operator.fetch::<ListOperations>(&Nothing {}, &query)?;
@@ -202,9 +225,9 @@ fn list(operator: &Operator, tenant: Option<String>, as_json: bool) -> Result<St
 
     let shown = list.operations.len();
     let total = list.total;
-    if total > shown {
+    if let Some(next) = list.next {
         complain(format_args!(
-            "{shown} of {total} operations are shown; --tenant shows those of one account"
+            "{shown} of {total} operations are shown; the next page: --after {next}"
         ));
     }
     Ok(table(&list.operations))
@@ -215,7 +238,7 @@ fn table(operations: &[Operation]) -> String {
         [
             progress.id.clone(),
             progress.kind.to_string(),
-            progress.state.to_string(),
+            state(progress),
             share_done(progress),
             or_dash(progress.rate),
             source(progress),

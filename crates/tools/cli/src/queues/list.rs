@@ -36,6 +36,8 @@ struct Item {
     delayed_without_quarantined: u64,
     #[serde(skip)]
     quarantined: u64,
+    #[serde(skip)]
+    dead_letters: Option<u64>,
 }
 
 impl Item {
@@ -64,6 +66,7 @@ impl Item {
             health_cells: None,
             delayed_without_quarantined: attributes.delayed.unwrap_or(0),
             quarantined: 0,
+            dead_letters: None,
         }
     }
 
@@ -82,10 +85,11 @@ impl Item {
             health_cells: Some([oldest_due(queue), stats.state.to_string(), outlook(queue)]),
             delayed_without_quarantined: stats.delayed_without_quarantined(),
             quarantined: stats.quarantined(),
+            dead_letters: queue.dead_letters,
         }
     }
 
-    fn row(&self) -> [String; 10] {
+    fn row(&self) -> [String; 11] {
         let cells = self.health_cells.clone();
         let [oldest, state, outlook] = cells.unwrap_or_else(|| ["-"; 3].map(str::to_owned));
         [
@@ -97,6 +101,7 @@ impl Item {
             self.quarantined.to_string(),
             oldest,
             or_dash(self.dlq.as_ref()),
+            or_dash(self.dead_letters),
             state,
             outlook,
         ]
@@ -119,6 +124,7 @@ pub(super) fn list(session: &mut Session, prefix: &str, as_json: bool) -> Result
         "QUARANTINED",
         "OLDEST",
         "DLQ",
+        "DEAD",
         "STATE",
         "OUTLOOK",
     ];
@@ -129,6 +135,7 @@ pub(super) fn list(session: &mut Session, prefix: &str, as_json: bool) -> Result
         "OLDEST",
         "QUARANTINED",
         "DELAYED",
+        "DEAD",
         "DLQ",
         "TYPE",
         "STATE",
@@ -137,7 +144,11 @@ pub(super) fn list(session: &mut Session, prefix: &str, as_json: bool) -> Result
         .iter()
         .all(|item| item.quarantined == 0)
         .then_some("QUARANTINED");
-    let table = Table::new(header, &rows).optional(&optional).unused(unused);
+    let has_dead_letters = items.iter().any(|item| item.dead_letters > Some(0));
+    let table = Table::new(header, &rows)
+        .optional(&optional)
+        .unused(unused)
+        .unused((!has_dead_letters).then_some("DEAD"));
     Ok(text_or_json(as_json, &document, table.text()))
 }
 
@@ -202,6 +213,9 @@ pub(super) fn health(queue: &Value) -> impl Iterator<Item = (String, Value)> {
         "waiting_jobs",
         "workers",
         "workers_total",
+        "dead_letters",
+        "blocked_groups",
+        "blocked_groups_total",
         "findings",
     ];
     fields

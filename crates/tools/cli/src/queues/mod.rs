@@ -1,5 +1,6 @@
 //! Commands that manage queues.
 
+mod blocked_groups;
 mod description;
 mod list;
 pub(crate) mod outlook;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use admin_model::open_enum::OpenEnum;
 use admin_model::paths::QueuePath;
-use admin_model::queues::{Delivery, PauseQueue, QueueQuery, QueueState, ResumeQueue, ShowQueue};
+use admin_model::queues::{Delivery, PauseQueue, QueueState, ResumeQueue};
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use client::Action;
@@ -27,7 +27,7 @@ use crate::invocation::queue_arg::{QueueArg, queue_name};
 use crate::queues::list::{health, list};
 use crate::queues::schedules::QueueSchedules;
 use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
-use crate::queues::{description, outlook, protection};
+use crate::queues::{blocked_groups, description, outlook, protection};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -545,7 +545,7 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
     // Add the health fields, which SQS has no attributes for, if the admin API is accessible.
     let path = QueuePath::new(account_of(&url), name);
     let operator = Operator::find(&session.target, None);
-    let details = operator.and_then(|operator| operator.fetch::<ShowQueue>(&path, &QueueQuery::default()));
+    let details = operator.and_then(|operator| blocked_groups::fetch_details(&operator, &path));
     if let Ok(details) = &details {
         for (field, value) in health(&details.document) {
             document[field] = value;
@@ -558,7 +558,11 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
             outlook::seconds(queue.oldest_due_age_seconds),
             outlook::outlook(queue)
         );
+        if let Some(count) = queue.dead_letters {
+            state += &format!("dead letters of this queue: {count}\n");
+        }
         state += &description::workers(&details.reply);
+        state += &blocked_groups::describe(&details.reply);
     }
 
     let stats = details.as_ref().ok().map(|details| &details.queue.stats);

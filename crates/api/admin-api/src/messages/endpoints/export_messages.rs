@@ -10,6 +10,7 @@ use admin_model::messages::ExportPage;
 use broker::Broker;
 use serde_json::Value;
 
+use crate::messages::export_notes::ExportNotes;
 use crate::messages::message::MessageReader;
 use crate::messages::scan::Scan;
 use crate::protocol::refusals::invalid;
@@ -27,10 +28,10 @@ impl Endpoint for ExportMessages {
     const SUMMARY: &'static str =
         "Exports the messages that match a search, page by page, without receiving them";
     const ACCESS: Access = Access::Viewer;
-    type Services = (MessageReader, Resolver, AuditLog, Broker);
+    type Services = (MessageReader, ExportNotes, Resolver, AuditLog, Broker);
 
     async fn run(
-        (reader, resolver, audit, broker): &Self::Services,
+        (reader, notes, resolver, audit, broker): &Self::Services,
         call: Call<Self>,
     ) -> Result<ExportPage, AdminAnswer> {
         let context = &call.context;
@@ -78,9 +79,7 @@ impl Endpoint for ExportMessages {
         }
 
         scan.note_search(audit, &context.caller).await?;
-        audit
-            .note_reading(&context.caller, "messages.export", &key, messages.len())
-            .await?;
+        notes.note_page(&context.caller, &scan, messages.len()).await?;
 
         Ok(ExportPage {
             incarnation: scan.queue.0,

@@ -21,7 +21,7 @@ use crate::state::clock::seconds_since;
 use crate::state::recent::RecentResults;
 use crate::state::resolver::Resolver;
 
-/// Maximum number of sources in the response.
+/// Maximum number of sources in a page.
 const LISTED_MAX: usize = 100;
 /// Maximum number of sources for which the originating topics are looked up. Each lookup scans the queue's messages.
 const SAMPLED_MAX: usize = 8;
@@ -64,7 +64,16 @@ impl Endpoint for ListSources {
         let (age, counted) = shared.await?;
 
         let publishers = publishers(broker, recent, &key, &counted.1, call.query.max_age).await;
-        Ok(list(broker, &context.caller, &key, &counted, &publishers, age))
+        let after = call.query.after.unwrap_or_default();
+        Ok(list(
+            broker,
+            &context.caller,
+            &key,
+            &counted,
+            &publishers,
+            age,
+            after,
+        ))
     }
 }
 
@@ -119,7 +128,6 @@ fn subscribers(caller: &Caller, counted: &Sources) -> Vec<SubscriberBacklog> {
 
     counts
         .into_iter()
-        .take(LISTED_MAX)
         .map(|(key, count)| SubscriberBacklog {
             queue: caller.name_of(key),
             exists: count.can_return,
@@ -145,6 +153,7 @@ fn list(
     (queue, counted): &(QueueId, Sources),
     publishers: &PublishersBySource,
     age: Duration,
+    after: usize,
 ) -> SourceList {
     let mut counts: Vec<_> = counted.counts.iter().collect();
     counts.sort_by_key(|(_, count)| Reverse(count.messages));
@@ -168,13 +177,20 @@ fn list(
 
     let returnable = counted.counts.values().filter(|count| count.can_return);
     let returnable: u64 = returnable.map(|count| count.messages).sum();
+    let end = after.saturating_add(LISTED_MAX);
     SourceList {
         incarnation: queue.0,
         until: counted.until.0,
         messages: counted.counts.values().map(|count| count.messages).sum(),
         returnable: returnable + counted.returnable_to_subscribers(),
         total: counts.len(),
-        sources: counts.into_iter().take(LISTED_MAX).map(source).collect(),
+        next: (end < counts.len()).then_some(end),
+        sources: counts
+            .into_iter()
+            .skip(after)
+            .take(LISTED_MAX)
+            .map(source)
+            .collect(),
         counted_seconds_ago: age.as_secs_f64(),
         operation: counted
             .task

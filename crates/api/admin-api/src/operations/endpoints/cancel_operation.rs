@@ -1,11 +1,12 @@
 //! `POST /api/v1/operations/{id}/cancel`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use admin_model::operations::CancelOperation;
 use admin_model::operations::Operation;
 use broker::Broker;
-use queue_core::{ArchiveStep, TopicStep};
+use queue_core::{ArchiveStep, Operations, TopicStep};
 
 use crate::access::directory::Directory;
 use crate::operations::bulk::BulkActions;
@@ -15,7 +16,11 @@ use crate::operations::operation::{AT_OPERATION, AccountWork, find_bulk, find_wo
 use crate::protocol::refusals::refused;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint, Runs};
 use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::operation_notes::{self, CANCEL};
 use crate::state::recent::RecentResults;
+
+/// Time that the request waits for the audit log to have the outcome of the cancelled operation.
+const OUTCOME_WAIT: Duration = Duration::from_secs(2);
 
 impl Endpoint for CancelOperation {
     const SUMMARY: &'static str = "Cancels an operation; finished work is not undone";
@@ -68,13 +73,20 @@ impl Endpoint for CancelOperation {
         };
 
         let note = AuditNote {
-            action: "operation.cancel",
+            action: CANCEL,
             target: &target,
             detail: &id,
         };
         audit.note(caller, note).await?;
 
-        let work = find_work(broker, caller, &id).await?;
-        Ok(work.document(broker, caller))
+        let is_recorded = |records: &Operations| {
+            operation_notes::find(records, CANCEL, &id).is_some()
+                && !operation_notes::unfinished(records).contains_key(&id)
+        };
+        directory.wait_until(OUTCOME_WAIT, is_recorded).await;
+
+        let mut cancelled = find_work(broker, caller, &id).await?.document(broker, caller);
+        operation_notes::add_stopper(&directory.records(), &mut cancelled.progress);
+        Ok(cancelled)
     }
 }

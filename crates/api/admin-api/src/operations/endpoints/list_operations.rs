@@ -22,8 +22,10 @@ impl Endpoint for ListOperations {
             .tenant
             .map(|named| resolver.own_account(&context.caller, &named))
             .transpose()?;
+
+        let after = call.query.after.unwrap_or_default();
         operation_index
-            .operation_list(context, tenant, call.query.max, call.query.max_age)
+            .operation_list(context, tenant, after, call.query.max, call.query.max_age)
             .await
     }
 }

@@ -11,6 +11,7 @@ use crate::operations::moves::{AccountMoves, move_id};
 use crate::operations::operation;
 use crate::operations::operation::{AT_OPERATION, find_bulk, find_work};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint, Runs};
+use crate::state::operation_notes::add_stopper;
 
 impl Endpoint for ShowOperation {
     const SUMMARY: &'static str = "Shows an operation";
@@ -29,11 +30,14 @@ impl Endpoint for ShowOperation {
                 &moves.account_move(caller, id).await?,
             ));
         }
-        if let Some(bulk) = find_bulk(directory, caller, &call.path.id) {
-            return Ok(operation::from_bulk(broker, caller, &bulk));
-        }
 
-        let work = find_work(broker, caller, &call.path.id).await?;
-        Ok(work.document(broker, caller))
+        let mut shown = match find_bulk(directory, caller, &call.path.id) {
+            Some(bulk) => operation::from_bulk(broker, caller, &bulk),
+            None => find_work(broker, caller, &call.path.id)
+                .await?
+                .document(broker, caller),
+        };
+        add_stopper(&directory.records(), &mut shown.progress);
+        Ok(shown)
     }
 }

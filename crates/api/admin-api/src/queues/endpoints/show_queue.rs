@@ -19,6 +19,7 @@ use crate::checkup::QueueCheckup;
 use crate::jobs::lists::JobIndex;
 use crate::jobs::row::seconds_between;
 use crate::protocol::refusals::not_found;
+use crate::queues::blocked_groups::BlockedGroupIndex;
 use crate::queues::queue::{Describer, QueueFinder, lacks_queue, sample_time};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::sampler::Sampler;
@@ -31,7 +32,7 @@ impl Endpoint for ShowQueue {
     const SUMMARY: &'static str = "Shows a queue with its outlook, attributes and tags, and what leads to it";
     const ACCESS: Access = Access::Viewer;
     type Services = (
-        (QueueFinder, JobIndex),
+        (QueueFinder, JobIndex, BlockedGroupIndex),
         QueueCheckup,
         Broker,
         Arc<Directory>,
@@ -42,7 +43,7 @@ impl Endpoint for ShowQueue {
     );
 
     async fn run(
-        ((queues, jobs), checkup, broker, directory, sampler, watch, core, sqs): &Self::Services,
+        ((queues, jobs, groups), checkup, broker, directory, sampler, watch, core, sqs): &Self::Services,
         call: Call<Self>,
     ) -> Result<QueueDetails, AdminAnswer> {
         let context = &call.context;
@@ -85,6 +86,7 @@ impl Endpoint for ShowQueue {
         };
         let findings = checkup.findings_of(&sample).await;
         let workers = Box::pin(jobs.list_workers(&found.view, call.query.max_age)).await?;
+        let blocked = Box::pin(groups.page(&sample, &key, &call.query)).await?;
 
         Ok(QueueDetails {
             url: options.queue_url(watch.host.sqs_url(&call.query.host), region, &key),
@@ -99,6 +101,9 @@ impl Endpoint for ShowQueue {
             limits: job_limits(found),
             workers: listed_workers(&workers.answer, broker.wall_now()),
             workers_total: workers.answer.len(),
+            blocked_groups: blocked.groups,
+            blocked_groups_total: blocked.total,
+            blocked_groups_next: blocked.next,
             findings: findings
                 .of_queue(&key)
                 .iter()

@@ -87,7 +87,7 @@ declare_findings! {
     /// are checked.
     GroupBlocked: "group_blocked", rank 530, runbook "group-blocked" {
         sentence: |_, finding| blocked_group(finding)?,
-        remedy: show_head,
+        remedy: remedy_for_head,
         age: Age::InSentence,
         alert: "HoldfastGroupBlocked",
     }
@@ -225,15 +225,21 @@ fn blocked_group(finding: &Finding) -> Option<Sentence> {
     })
 }
 
-/// Returns the command that shows the first message of a blocked group.
-fn show_head(finding: &Finding) -> Option<String> {
+/// Returns the command that deletes the first message of a blocked group if that message keeps failing, and otherwise
+/// the command that shows the message.
+fn remedy_for_head(finding: &Finding) -> Option<String> {
     let Finding { subject, numbers, .. } = finding;
     if numbers.job_state.is_some() {
         return list_jobs(finding);
     }
 
     let names = [subject.queue.as_deref()?, &numbers.sequence?.to_string()];
-    Some(command("messages show", &names, subject.account_name()))
+    let verb = if numbers.failures.is_some_and(|failures| failures > 0) {
+        "messages delete --in-flight"
+    } else {
+        "messages show"
+    };
+    Some(command(verb, &names, subject.account_name()))
 }
 
 fn list_jobs_or_show_queue(finding: &Finding) -> Option<String> {

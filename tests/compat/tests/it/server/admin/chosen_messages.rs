@@ -94,6 +94,20 @@ impl Queues<'_> {
         })
     }
 
+    /// Waits for an entry of the audit log whose detail contains `text`.
+    fn audited(self, text: &str) -> Result<()> {
+        wait_for(text, LIMIT, || {
+            let audit = self.0.admin().get("/audit")?;
+            let mut notes = audit["notes"].as_array().into_iter().flatten();
+            let has_text = |note: &Value| {
+                note["detail"]
+                    .as_str()
+                    .is_some_and(|detail| detail.contains(text))
+            };
+            Ok(notes.any(has_text).then_some(()))
+        })
+    }
+
     /// Creates `dead` with a1, a2 and a3 from `a`, b1 and b2 from `b`, and a message of its own.
     fn with_dead_letters(self) -> Result<Self> {
         self.create("dead", None)?;
@@ -600,5 +614,101 @@ fn in_a_cluster_any_node_takes_messages() -> Result<()> {
             Ok(Queues(node).bodies("q").ok().filter(|left| *left == ["4"]))
         })?;
     }
+    Ok(())
+}
+
+#[test]
+fn operations_and_the_audit_log_state_outcomes() -> Result<()> {
+    let server = Server::dev()?;
+    let queues = Queues(&server).with_dead_letters()?;
+    ensure!(queues.get("a")?["dead_letters"] == 3);
+    ensure!(queues.get("b")?["dead_letters"] == 2);
+
+    queues.act("DeleteQueue", json!({ "QueueUrl": "b" }))?;
+    queues.post("dead", "move", json!({ "sequences": [3, 4] }))?;
+    queues.audited("0 messages back, 2 skipped (2 no destination)")?;
+
+    queues.receive("dead", 1, 600)?;
+    queues.post("dead", "delete", json!({ "sequences": [1] }))?;
+    queues.audited("0 messages, 1 skipped (1 in flight)")?;
+
+    let (_, search) = queues.post("dead", "delete", json!({ "until": 6, "text": "a1" }))?;
+    ensure!(queues.ended(&search)?["skipped_by_reason"] == json!({ "in_flight": 1 }));
+    queues.audited("delete completed: 0 of 1 done, 1 skipped (1 in flight)")?;
+
+    // The task moves two messages, and then waits for the message in flight.
+    let (_, started) = queues.post("dead", "move", json!({ "until": 6, "source": "a" }))?;
+    let id = started["operation"]["id"].as_str().context("no id")?;
+    queues.audited("started to move 3 messages back")?;
+    wait_for("two moves", LIMIT, || {
+        Ok((queues.bodies("a")?.len() == 2).then_some(()))
+    })?;
+
+    let stopped = server
+        .admin()
+        .post(&format!("/operations/{id}/cancel"), Value::Null)?;
+    let actor = stopped["stopped_by"].as_str().context("no operator")?;
+    queues.audited(&format!("move cancelled: 2 of 3 done, stopped by {actor}"))?;
+
+    let first = server.admin().get("/operations?max=1")?;
+    let second = server
+        .admin()
+        .get(&format!("/operations?max=1&after={}", first["next"]))?;
+    ensure!(
+        second["operations"][0]["id"] == search["operation"]["id"],
+        "{second}"
+    );
+    ensure!(second["next"].is_null(), "{second}");
+
+    // A page ends after the batch that reaches 1 MiB.
+    queues.create("large", None)?;
+    let body = "x".repeat(1_000_000);
+    queues.send("large", &[body.as_str(); 12])?;
+    let mut page = queues.get("large/messages/export")?;
+    ensure!(!page["next"].is_null(), "the export has only one page");
+    while let Some(after) = page["next"].as_u64() {
+        page = queues.get(&format!("large/messages/export?until=12&after={after}"))?;
+    }
+    queues.audited("12 messages")
+}
+
+#[test]
+fn blocked_groups_are_listed_and_one_action_removes_a_poison_message() -> Result<()> {
+    let server = Server::dev()?;
+    let queues = Queues(&server);
+    let shell = Shell::of(&server);
+    queues.create("q.fifo", None)?;
+    queues.create("dead.fifo", None)?;
+    let send = |group: &str, id: &str| {
+        let input = json!({
+            "QueueUrl": "q.fifo", "MessageBody": id, "MessageGroupId": group, "MessageDeduplicationId": id,
+        });
+        queues.act("SendMessage", input)
+    };
+
+    for group in ["a", "b", "c"] {
+        ensure!(send(group, group)?["Duplicate"].is_null());
+    }
+    ensure!(send("a", "a")?["Duplicate"] == true);
+    let repeated = shell.done("send q.fifo --body a --group a --dedup a")?;
+    ensure!(repeated.starts_with("duplicate"), "{repeated}");
+
+    queues.receive("q.fifo", 10, 7_200)?;
+    for group in ["a", "b", "c"] {
+        send(group, &format!("after-{group}"))?;
+    }
+    server.advance(Duration::from_secs(3_600))?;
+    let shown = queues.get("q.fifo?groups_after=1")?;
+    ensure!(shown["blocked_groups_total"] == 3, "{shown}");
+    ensure!(shown["blocked_groups"][0]["group"] == "b", "{shown}");
+
+    shell.fails(
+        "messages move q.fifo 1 --to dead.fifo --yes",
+        3,
+        "add --in-flight",
+    )?;
+    shell.done("messages move q.fifo 1 --to dead.fifo --in-flight --yes")?;
+    assert_eq!(queues.bodies("dead.fifo")?, ["a"]);
+    ensure!(queues.receive("q.fifo", 10, 600)?[0]["Body"] == "after-a");
     Ok(())
 }
