@@ -97,6 +97,7 @@ pub(crate) fn from_replay(
         from_partition: None,
         to_partition: None,
         waiting_for: replay_wait(view).map(Into::into),
+        ..Progress::default()
     };
 
     Operation {

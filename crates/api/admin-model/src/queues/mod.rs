@@ -9,7 +9,8 @@ mod subscription_state;
 
 pub use delivery::{Delivery, PauseQueue, ResumeQueue};
 pub use details::{
-    DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueQuery, QueueTopic, QueueWorker, ShowQueue,
+    BlockedGroup, DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueQuery, QueueTopic, QueueWorker,
+    ShowQueue,
 };
 pub use list::{
     ListQueues, Order, QuarantineSums, QueueCounts, QueueList, QueueSums, QueuesQuery, Show, Sort,

@@ -34,6 +34,7 @@ const fn lowest_level(change: &OperatorChange) -> u32 {
         OperatorChange::SignOut { .. }
         | OperatorChange::KeepDropped { .. }
         | OperatorChange::ClientNotes(_) => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::Bulk(_, change) if change.has_details() => SAFE_DEFAULTS_LEVEL,
         OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
         | OperatorChange::Grant(_) => legacy::LEVEL_23,
         OperatorChange::Seal(_)
