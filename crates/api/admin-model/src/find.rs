@@ -22,7 +22,8 @@ impl Route for Find {
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct FindQuery {
-    /// Part of the name of a queue, topic or schedule, or part of a job id, ignoring case; or a whole message id
+    /// Part of the name of a queue, topic or schedule, or part of a job id, ignoring case; or a whole message id;
+    /// or the URL or ARN of a queue or topic
     pub text: String,
     /// Only in this account
     pub tenant: Option<String>,

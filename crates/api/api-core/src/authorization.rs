@@ -10,7 +10,7 @@ use types::{QueueAddress, QueueKey, Reason, TenantId, TopicKey};
 use wire::{LongPoll, Protocol, Text};
 
 use crate::log_limits::may_warn;
-use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
+use crate::{Access, ApiCore, ApiError, ApiOptions, Context, QUEUE_ACTIONS};
 
 const EXPLICIT_DENY: &str = "with an explicit deny in a resource-based policy";
 /// Actions that edit a policy. A policy cannot deny them to the owner, who needs them to remove a denial.
@@ -258,13 +258,7 @@ impl Context<'_> {
         let is_owner = key.tenant == principal.tenant;
         let decision = self.policy_decision(principal, key);
         match (is_owner, decision) {
-            (true, Decision::Denied) => Err(denied(
-                principal.tenant,
-                action.unwrap_or(self.action),
-                &queue(),
-                EXPLICIT_DENY,
-            )
-            .because(Reason::PolicyDenied)),
+            (true, Decision::Denied) => Err(self.denial(action.unwrap_or(self.action), key)),
             (true, _) if self.access == Access::Owner && !POLICY_CHANGES.contains(&self.action) => {
                 self.check_denial(self.action, key)
             }
@@ -311,10 +305,28 @@ impl Context<'_> {
         };
 
         if is_denied {
-            Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY).because(Reason::PolicyDenied))
+            Err(self.denial(action, key))
         } else {
             Ok(())
         }
+    }
+
+    /// Returns the error for an action that the policy denies to the queue's owner. The error names the protection if
+    /// the protection denies the action.
+    fn denial(&self, action: &str, key: &QueueKey) -> ApiError {
+        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
+        let policy = self.broker.policy(key);
+        if policy.is_some_and(|policy| policy.read(read).protects_from(action)) {
+            let message = format!(
+                "This queue is protected: {} cannot be purged or deleted while its policy has the statement \
+                 {PROTECTION_SID}.",
+                key.name
+            );
+            return ApiError::AccessDenied(message).because(Reason::Protected);
+        }
+
+        let queue = self.arns().queue(key);
+        denied(self.principal.tenant, action, &queue, EXPLICIT_DENY).because(Reason::PolicyDenied)
     }
 
     /// Rejects a new policy that would end the queue's protection as a side effect: a policy that lacks the protecting
@@ -349,14 +361,32 @@ impl Context<'_> {
         }
     }
 
-    /// Parses a queue's policy. The result is cached for all callers, so it must not depend on this caller's region.
     fn read_policy(&self, text: &str, key: &QueueKey) -> Result<Policy, PolicyError> {
-        let arn = self.options.own_arns().queue_in_policy(key);
-        if self.options.is_dev {
-            Policy::read_anywhere(text, &arn, QUEUE_ACTIONS)
-        } else {
-            Policy::read(text, &arn, QUEUE_ACTIONS)
-        }
+        read_policy(self.options, text, key)
+    }
+}
+
+impl ApiCore {
+    /// Returns whether a queue is protected from purge and delete, by the policy that this node has applied.
+    pub fn is_protected(&self, key: &QueueKey) -> bool {
+        let read = |text: &str| read_policy(self.options(), text, key).unwrap_or_default();
+        let policy = self.broker().policy(key);
+        policy.is_some_and(|policy| policy.read(read).protects_from("DeleteQueue"))
+    }
+
+    /// Returns whether the policy `text` would protect a queue. A malformed policy protects nothing.
+    pub fn would_protect(&self, text: &str, key: &QueueKey) -> bool {
+        read_policy(self.options(), text, key).is_ok_and(|policy| policy.protects_from("DeleteQueue"))
+    }
+}
+
+/// Parses a queue's policy. The result is cached for all callers, so it must not depend on a caller's region.
+fn read_policy(options: &ApiOptions, text: &str, key: &QueueKey) -> Result<Policy, PolicyError> {
+    let arn = options.own_arns().queue_in_policy(key);
+    if options.is_dev {
+        Policy::read_anywhere(text, &arn, QUEUE_ACTIONS)
+    } else {
+        Policy::read(text, &arn, QUEUE_ACTIONS)
     }
 }
 

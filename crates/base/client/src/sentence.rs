@@ -17,6 +17,7 @@ pub fn reason_of(headers: Option<&HeaderMap>, code: &str, message: &str) -> Opti
     let message = without_part(message);
     let starts = |start: &str| message.starts_with(start);
     match bare_code(code) {
+        "AccessDenied" if starts("This queue is protected") => Some(Reason::Protected),
         "AccessDenied" | "AuthorizationError" => message
             .ends_with(" with an explicit deny in a resource-based policy")
             .then_some(Reason::PolicyDenied),
@@ -130,6 +131,7 @@ mod tests {
     /// Errors without a reason header, as `REASON CODE SENTENCE`. Long sentences are cut.
     const ERRORS: &str = "\
 policy_denied AccessDenied User: u is not authorized to perform: sqs:purgequeue on resource: suspended with an explicit deny in a resource-based policy
+protected AccessDenied This queue is protected: q cannot be purged or deleted
 feature_level unavailable jobs[2]: The feature level of the cluster is too low
 already_exists InvalidParameter Invalid parameter: Tags Reason: Topic already exists with different tags
 already_exists InvalidParameter Invalid parameter: Attributes Reason: Subscription already exists with different attributes

@@ -8,6 +8,8 @@ pub enum Reason {
     Suspended,
     /// The policy of the queue or topic has a statement that denies the call.
     PolicyDenied,
+    /// The queue is protected from purge and delete.
+    Protected,
     /// Some node of the cluster is too old for the request.
     FeatureLevel,
     /// The server is still reading its journal.
@@ -26,9 +28,10 @@ impl Reason {
     /// The response header that carries the reason's name.
     pub const HEADER: &'static str = "x-holdfast-reason";
 
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Suspended,
         Self::PolicyDenied,
+        Self::Protected,
         Self::FeatureLevel,
         Self::Starting,
         Self::Share,
@@ -47,6 +50,7 @@ impl Reason {
         match self {
             Self::Suspended => "suspended",
             Self::PolicyDenied => "policy_denied",
+            Self::Protected => "protected",
             Self::FeatureLevel => "feature_level",
             Self::Starting => "starting",
             Self::Share => "share",

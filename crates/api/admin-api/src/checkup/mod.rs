@@ -4,6 +4,7 @@
 mod ask_nodes;
 mod backups;
 mod data_disk;
+mod dead_letter_queues;
 mod export;
 mod locked_queues;
 mod measure;

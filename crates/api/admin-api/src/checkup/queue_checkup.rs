@@ -10,6 +10,7 @@ use diagnosis::samples::Sample;
 use tokio::time::timeout;
 use turns::aside;
 
+use super::dead_letter_queues::dead_letter_findings;
 use super::restore_pauses::restore_findings;
 use super::subscriptions::{archive_findings, public_url_findings, subscription_findings};
 use crate::access::directory::Directory;
@@ -86,6 +87,7 @@ impl QueueCheckup {
         if !of.ptr_eq(&Arc::downgrade(sample)) {
             let mut subscriptions = subscription_findings(&self.broker, &self.core, sample).await;
             subscriptions.extend(archive_findings(&self.broker).await);
+            subscriptions.extend(dead_letter_findings(&self.broker, sample).await);
 
             let has_peers = self.deployment.cluster().is_some() || self.deployment.instance().is_some();
             if has_peers && self.core.options().public_url.is_none() {

@@ -297,6 +297,7 @@ pub(crate) fn scope_of(
     tenant: Option<String>,
     queue: Option<String>,
 ) -> Result<Scope, AdminAnswer> {
+    let (tenant, queue) = resolver.queue_filter(caller, tenant, queue)?;
     let accounts = match given(tenant) {
         Some(named) => Some(BTreeSet::from([resolver.own_account(caller, &named)?])),
         None => caller.accounts().cloned(),

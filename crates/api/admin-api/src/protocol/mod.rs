@@ -1,5 +1,6 @@
 //! Types common to every request: the caller, roles, and the form of responses and errors.
 
+pub(crate) mod address;
 pub(crate) mod answer;
 pub(crate) mod caller;
 pub(crate) mod console_session;

@@ -9,12 +9,13 @@ use admin_model::paths::QueuePath;
 use admin_model::queues::{
     Delivery, Queue, QueueLine, QueueOutlook, QueueState, QueueStats, QueueType, SampleTime, WaitingJobs,
 };
+use api_core::ApiCore;
 use broker::{Broker, BrokerError};
 use diagnosis::findings::{FindingLevel, QueueFindings, Watch};
 use diagnosis::samples::{
     Outlook, OutlookLevel, OutlookState, Point, Sample, SampledQueue, Window, is_of_webhook,
 };
-use queue_core::{JobBacklog, Operations, OperatorChange, QueueError, QueueView};
+use queue_core::{JobBacklog, LockedQueues, Operations, OperatorChange, QueueError, QueueView};
 use types::{QueueKey, TenantId};
 
 use crate::access::directory::Directory;
@@ -122,9 +123,12 @@ pub(crate) fn queue_line(points: &[Option<Point>], window: Window) -> QueueLine 
 
 /// A builder of the queue descriptions in one response.
 pub(crate) struct Describer<'a> {
+    core: &'a ApiCore,
     sample: &'a Sample,
     findings: &'a QueueFindings,
     records: Operations,
+    /// The queues that cannot deliver because a seal key is missing.
+    locked: LockedQueues,
     partition: Option<u32>,
     is_served: bool,
     /// For each `ACCOUNT/QUEUE`, the index of the last audit note about pausing or resuming that queue.
@@ -134,6 +138,7 @@ pub(crate) struct Describer<'a> {
 impl<'a> Describer<'a> {
     pub(crate) fn new(
         broker: &Broker,
+        core: &'a ApiCore,
         directory: &Directory,
         watch: &Watch,
         sample: &'a Sample,
@@ -142,8 +147,16 @@ impl<'a> Describer<'a> {
         // The node's status describes only the first partition, so assume that any other partition is served.
         let is_served =
             broker.partition_id() != types::PartitionId::FIRST || watch.host.status().follows_log();
+        let locked = if broker.lacks_data_keys() {
+            LockedQueues::All
+        } else {
+            broker.operations().retention_pauses.locked.clone()
+        };
+
         Self {
             is_served,
+            core,
+            locked,
             sample,
             findings,
             records: directory.records(),
@@ -160,6 +173,7 @@ impl<'a> Describer<'a> {
             stats: queue_stats(view, name_of(&self.records.tenants, view.key().tenant)),
             partition: self.partition,
             is_dead_letter_queue: queue.is_dead_letter_queue,
+            protected: self.core.is_protected(view.key()),
             subscriber: queue.subscriber.map(Into::into),
             sent_per_second: queue.rates.map(|rates| rates.sent),
             received_per_second: queue.rates.map(|rates| rates.received),
@@ -178,16 +192,43 @@ impl<'a> Describer<'a> {
         }
     }
 
-    /// Returns a queue's outlook (one-word health summary). If the outlook shows no problem but the queue has a
-    /// finding, the outlook takes the level of the worst finding.
+    /// Returns a queue's outlook (one-word health summary), including the states that the queue's own traffic does not
+    /// show: those of the node, of the account and of a restore.
+    fn outlook(&self, queue: &SampledQueue) -> Outlook {
+        let unknown = Outlook::unknown(self.sample.at);
+        if !self.is_served {
+            return unknown;
+        }
+
+        let key = queue.view.key();
+        let own = self.outlook_with_findings(queue);
+        let account = self.records.tenants.get(&key.tenant);
+
+        let (state, level) = if self.locked.contains(key) {
+            (OutlookState::Locked, OutlookLevel::Critical)
+        } else if account.is_some_and(|account| account.is_suspended) {
+            (OutlookState::Suspended, OutlookLevel::Held)
+        } else if queue.outlook.level < Some(OutlookLevel::Held)
+            && queue.view.restore_pauses().next().is_some()
+        {
+            (OutlookState::RestorePaused, OutlookLevel::Critical)
+        } else {
+            return own;
+        };
+
+        Outlook {
+            state,
+            level: own.level.max(Some(level)),
+            ..unknown
+        }
+    }
+
+    /// Returns the outlook of a queue's traffic. If that shows no problem but the queue has a finding, the outlook takes
+    /// the level of the worst finding.
     ///
     /// Findings also cover lost messages and broken subscriptions, which outlooks do not. A queue with such a finding
     /// must not appear healthy.
-    fn outlook(&self, queue: &SampledQueue) -> Outlook {
-        if !self.is_served {
-            return Outlook::unknown(self.sample.at);
-        }
-
+    fn outlook_with_findings(&self, queue: &SampledQueue) -> Outlook {
         let worst = self.findings.of_queue(queue.view.key()).first();
         let Some(worst) = worst.filter(|_| queue.outlook.level < Some(OutlookLevel::Held)) else {
             return queue.outlook;
@@ -265,7 +306,7 @@ impl FromState for QueueFinder {
 
 impl QueueFinder {
     /// Returns a sample that contains the queue named in `path`, and the queue's key. Takes a new sample if the queue
-    /// is newer than the cached sample.
+    /// is newer than the cached sample, even if the cached sample has an earlier queue of the same name.
     pub(crate) async fn sample_with(
         &self,
         context: &RequestContext,
@@ -278,7 +319,7 @@ impl QueueFinder {
             .await?;
 
         let mut sample = self.sampler.sample_within(max_age).await?;
-        if sample.queue(&key).is_none() && max_age.is_some() {
+        if max_age.is_some() && !self.has_present_queue(&sample, &key).await {
             // Check cheaply that the queue exists. A console page that keeps polling a deleted queue must not cause a
             // new sample, or a search for similar names, on every request.
             sample = match self.broker.find_queue(key.clone()).await {
@@ -296,6 +337,25 @@ impl QueueFinder {
             return Err(not_found("queue", &path.queue, nearest(&path.queue, names)));
         }
         Ok((sample, key))
+    }
+
+    /// Returns whether `sample` has the queue `key`, and that queue is not known to have been deleted since.
+    async fn has_present_queue(&self, sample: &Sample, key: &QueueKey) -> bool {
+        let Some(queue) = sample.queue(key) else {
+            return false;
+        };
+
+        let name = self.broker.queue_name(key.tenant, queue.view.id).await;
+        name != Ok(None)
+    }
+}
+
+/// Converts the broker's error about a queue, and names the queue if it does not exist.
+pub(crate) fn queue_error(key: &QueueKey, error: &BrokerError) -> AdminAnswer {
+    if *error == BrokerError::Queue(QueueError::NoSuchQueue) {
+        not_found("queue", key.name.as_str(), None)
+    } else {
+        refused(error)
     }
 }
 

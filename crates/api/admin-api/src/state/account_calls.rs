@@ -3,13 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use api_core::OperatorRefusal;
+use http::StatusCode;
 use rest_api::RestApi;
 use serde_json::{Map, Value};
 use sns_api::SnsApi;
 use sqs_api::SqsApi;
-use types::TenantId;
+use types::{Reason, TenantId};
 
-use crate::protocol::answer::AdminAnswer;
+use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::refusals::refused_action;
 use crate::protocol::request_context::RequestContext;
 
@@ -23,8 +25,24 @@ pub(crate) async fn call_sqs(
 ) -> Result<Value, AdminAnswer> {
     let input = input.to_string();
     let output = sqs.act_for(tenant, &context.host, action, input.as_bytes()).await;
-    let output = output.map_err(|refusal| refused_action(&refusal))?;
+    let output = output.map_err(|refusal| sqs_error(&refusal))?;
     Ok(serde_json::from_slice(&output).unwrap_or_default())
+}
+
+/// Converts the error of an SQS action. The protection of a queue has its own code, which SQS lacks.
+fn sqs_error(refusal: &OperatorRefusal) -> AdminAnswer {
+    if refusal.reason != Some(Reason::Protected) {
+        return refused_action(refusal);
+    }
+
+    let error = AdminError {
+        code: Reason::Protected.name(),
+        message: "This queue is protected".to_owned(),
+        cause: refusal.message.clone(),
+        hint: "end the protection first: holdfast queue set QUEUE --unprotect".to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::FORBIDDEN, &error).with(Reason::HEADER, Reason::Protected.name())
 }
 
 /// Calls an SNS action on behalf of an account, with the parameters of the Query protocol.

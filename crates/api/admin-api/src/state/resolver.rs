@@ -1,4 +1,5 @@
-//! Resolves the account and queue names in a request, limited to the accounts that the caller may see.
+//! Resolves the account and queue names in a request, limited to the accounts that the caller may see. A URL or ARN can
+//! stand for any name, and spaces around a name are ignored.
 
 use std::sync::Arc;
 
@@ -9,9 +10,10 @@ use queue_core::{Operations, PeekOptions, QueueError};
 use types::{QueueKey, QueueName, Sequence, TenantId};
 
 use crate::access::directory::Directory;
+use crate::protocol::address::Address;
 use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::caller::Caller;
-use crate::protocol::refusals::{nearest, not_found, refused};
+use crate::protocol::refusals::{invalid, invalid_field, nearest, not_found, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::server_state::{FromState, ServerState};
 
@@ -72,15 +74,97 @@ impl Resolver {
         named.map(|named| self.own_account(caller, named)).transpose()
     }
 
-    /// Returns the queue that a path names, in the request's region.
+    /// Returns the name in `text`, which is the name, URL or ARN of a queue of `tenant`. The name is not validated. The
+    /// error for an address of another account points to the body field `field`, if any.
+    pub(crate) fn name_in(
+        &self,
+        caller: &Caller,
+        tenant: TenantId,
+        text: &str,
+        field: Option<&str>,
+    ) -> Result<String, AdminAnswer> {
+        let text = text.trim();
+        let Some(address) = Address::from_queue(text) else {
+            return Ok(text.to_owned());
+        };
+
+        match address.account {
+            Some(account) if self.own_account(caller, account).ok() != Some(tenant) => {
+                Err(other_account(tenant, account, field))
+            }
+            Some(_) | None => Ok(address.name),
+        }
+    }
+
+    /// Reads a filter by account together with a filter by queue. Returns both, with the account of the queue's URL or
+    /// ARN in place of a missing account, and with only the queue's name.
+    pub(crate) fn queue_filter(
+        &self,
+        caller: &Caller,
+        tenant: Option<String>,
+        queue: Option<String>,
+    ) -> Result<(Option<String>, Option<String>), AdminAnswer> {
+        let Some(text) = queue.as_deref().map(str::trim) else {
+            return Ok((tenant, None));
+        };
+
+        match Address::from_queue(text) {
+            Some(address) => Ok((self.narrow(caller, tenant, &address)?, Some(address.name))),
+            None => Ok((tenant, Some(text.to_owned()))),
+        }
+    }
+
+    /// Reads a filter by account together with a search text, as [`Self::queue_filter`] does. The text may also be a
+    /// topic's ARN. An address of an account that the caller does not see stays a text, because a job's id can look like
+    /// a URL.
+    pub(crate) fn search(
+        &self,
+        caller: &Caller,
+        tenant: Option<String>,
+        text: &str,
+    ) -> Result<(Option<String>, String), AdminAnswer> {
+        let text = text.trim();
+        let is_seen = |account: &str| self.own_account(caller, account).is_ok();
+
+        match Address::from_queue(text).or_else(|| Address::from_topic(text)) {
+            Some(address) if address.account.is_none_or(is_seen) => {
+                Ok((self.narrow(caller, tenant, &address)?, address.name))
+            }
+            Some(_) | None => Ok((tenant, text.to_owned())),
+        }
+    }
+
+    /// Returns the filter by account that agrees with `address`.
+    fn narrow(
+        &self,
+        caller: &Caller,
+        tenant: Option<String>,
+        address: &Address<'_>,
+    ) -> Result<Option<String>, AdminAnswer> {
+        let Some(account) = address.account else {
+            return Ok(tenant);
+        };
+
+        let named = tenant.as_deref().filter(|named| !named.is_empty());
+        if let Some(wanted) = self.optional_account(caller, named)?
+            && self.own_account(caller, account).ok() != Some(wanted)
+        {
+            return Err(other_account(wanted, account, None));
+        }
+        Ok(Some(account.to_owned()))
+    }
+
+    /// Returns the queue that a path or a field names, in the request's region.
     pub(crate) async fn queue_key(
         &self,
         context: &RequestContext,
         tenant: &str,
         queue: &str,
     ) -> Result<QueueKey, AdminAnswer> {
-        let name: QueueName = queue.parse().map_err(|_| not_found("queue", queue, None))?;
         let tenant = self.own_account(&context.caller, tenant)?;
+        let queue = self.name_in(&context.caller, tenant, queue, None)?;
+        let name: QueueName = queue.parse().map_err(|_| not_found("queue", &queue, None))?;
+
         let key = self
             .core
             .queue_in_region(QueueKey { tenant, name }, context.region.as_ref())
@@ -127,6 +211,17 @@ impl Resolver {
             (None, Err(error)) => Err(refused(&error)),
             (found, _) => Ok(found),
         }
+    }
+}
+
+fn other_account(tenant: TenantId, account: &str, field: Option<&str>) -> AdminAnswer {
+    let message = format!("the URL or ARN must be of account {tenant}, got one of account {account:?}");
+    let cause = "a request is about the queues and topics of one account";
+    let hint = "check the account, or give only the name";
+
+    match field {
+        Some(field) => invalid_field(field, message, cause, hint),
+        None => invalid(message, cause, hint),
     }
 }
 

@@ -26,6 +26,12 @@ pub struct Numbers {
     /// The queue that the dead letters came from, if there is only one such queue
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// The dead-letter queue that cannot be used
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_queue: Option<String>,
+    /// True if the dead-letter queue exists, but its RedriveAllowPolicy excludes the queue
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub excluded: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,
     /// Seconds until the disk is full at the current rate, or until the certificate or credential expires

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::deletion::Deletion;
 use super::queue::{Queue, SampleTime};
 use crate::findings::Finding;
 use crate::paths::QueuePath;
@@ -33,6 +34,10 @@ pub struct QueueQuery {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(!skip_serializing_if)]
     pub host: String,
+    /// Adds `deletion`, and ignores `max_age`
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(!skip_serializing_if)]
+    pub deletion: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -45,6 +50,10 @@ pub struct QueueDetails {
     pub url: String,
     pub arn: String,
     pub created: String,
+    /// An id that changes if the queue is deleted and created again, as in the list of messages; never cached
+    pub incarnation: u64,
+    /// Number of messages that a purge would delete, in any state; never cached
+    pub messages: u64,
     /// The attributes that GetQueueAttributes returns
     #[schemars(with = "BTreeMap<String, String>")]
     pub attributes: Value,
@@ -53,8 +62,15 @@ pub struct QueueDetails {
     pub first_expires_in_seconds: Option<u64>,
     /// The first 100 queues that use this queue as their dead-letter queue
     pub dead_letter_sources: Vec<DeadLetterSource>,
+    /// Number of queues that use this queue as their dead-letter queue
+    pub dead_letter_sources_total: usize,
     /// The first 100 topics that deliver to this queue
     pub topics: Vec<QueueTopic>,
+    /// Number of entries that `topics` would have without its limit
+    pub topics_total: usize,
+    /// The consequences of deleting the queue; only included if `deletion` was requested
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Deletion>,
     pub limits: JobLimits,
     /// The first 100 workers that hold jobs of this queue; the worker with the longest running job comes first
     pub workers: Vec<QueueWorker>,

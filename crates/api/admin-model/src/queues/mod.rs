@@ -1,11 +1,16 @@
-//! Routes that list, show, pause and resume queues.
+//! Routes that create, list, show, change, protect, pause and resume queues.
 
+mod deletion;
 mod delivery;
 mod details;
 mod list;
 mod outlook;
+pub mod protection;
 mod queue;
+mod settings;
+pub mod setup;
 
+pub use deletion::{Deletion, NameList, QueueSubscription, SubscriptionRole};
 pub use delivery::{Delivery, PauseQueue, ResumeQueue};
 pub use details::{
     DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueQuery, QueueTopic, QueueWorker, ShowQueue,
@@ -15,3 +20,4 @@ pub use list::{
 };
 pub use outlook::{OutlookLevel, OutlookState, QueueOutlook};
 pub use queue::{Queue, QueueLine, QueueState, QueueStats, QueueType, SampleTime, Subscriber, WaitingJobs};
+pub use settings::{ChangeQueue, CreateQueue, NewQueue, QueueChange, QueueOutcome, SetupOutcome};

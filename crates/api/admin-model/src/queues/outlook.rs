@@ -36,6 +36,8 @@ pub struct QueueOutlook {
 #[serde(rename_all = "snake_case")]
 pub enum OutlookState {
     Unknown,
+    Locked,
+    Suspended,
     Paused,
     NewDeadLetters,
     DeadLetters,
@@ -52,6 +54,7 @@ pub enum OutlookState {
     Snoozing,
     Behind,
     Quarantine,
+    RestorePaused,
     Attention,
     Draining,
     Limited,

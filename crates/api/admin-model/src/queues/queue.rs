@@ -19,6 +19,8 @@ pub struct Queue {
     pub partition: Option<u32>,
     /// Whether another queue or a subscription uses this queue as its dead-letter queue
     pub is_dead_letter_queue: bool,
+    /// Whether the queue is protected from purge and delete
+    pub protected: bool,
     /// The type of subscriber, if the queue belongs to a consumer group or a webhook
     pub subscriber: Option<OpenEnum<Subscriber>>,
     /// Messages sent per second over the last 10 to 20 seconds; null in the first second after a start

@@ -143,7 +143,7 @@ impl Route for SuggestQueues {
 /// The query for queue name suggestions.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct QueueSuggestionsQuery {
-    /// Part of a queue name, or a misspelt queue name
+    /// Part of a queue name, a misspelt queue name, or a URL or ARN
     #[serde(default)]
     pub like: String,
 }
@@ -151,6 +151,8 @@ pub struct QueueSuggestionsQuery {
 /// Queues that can subscribe to a topic
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct QueueSuggestions {
+    /// The name of the queue that `like` stands for; null if `like` is a URL that is not a queue's, and so a webhook
+    pub queue: Option<String>,
     /// Whether a queue of the account has exactly this name
     pub exists: bool,
     /// Up to 20 similar names, closest first

@@ -235,6 +235,9 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         | OutlookState::Unsupported
         | OutlookState::Quarantine => return None,
         OutlookState::Unknown
+        | OutlookState::Locked
+        | OutlookState::Suspended
+        | OutlookState::RestorePaused
         | OutlookState::Attention
         | OutlookState::Limited
         | OutlookState::Quiet

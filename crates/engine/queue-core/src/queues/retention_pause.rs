@@ -22,7 +22,8 @@ pub enum LockedQueues {
 }
 
 impl LockedQueues {
-    pub(crate) fn contains(&self, key: &QueueKey) -> bool {
+    /// Returns whether a queue is locked.
+    pub fn contains(&self, key: &QueueKey) -> bool {
         match self {
             Self::None => false,
             Self::Only(keys) => keys.contains(key),

@@ -8,6 +8,7 @@ use client::{CallError, Endpoint, Method, reason_of};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use types::Reason;
 
 use crate::connection::probe::NO_ANSWER;
 use crate::display::verbatim;
@@ -208,7 +209,11 @@ pub(super) fn lacks_error(document: &Value) -> bool {
 pub(crate) fn refused_action(failure: &Failure) -> Option<CallError> {
     let ErrorDocument { error } =
         ErrorDocument::<AdminError>::deserialize(failure.document.as_ref()?).ok()?;
-    let AdminError { code, cause, .. } = error;
+    let AdminError { mut code, cause, .. } = error;
+    if failure.reason() == Some(Reason::Protected) {
+        "AccessDenied".clone_into(&mut code);
+    }
+
     is_aws_code(&code).then(|| CallError::Refused {
         status: StatusCode::BAD_REQUEST.as_u16(),
         code,

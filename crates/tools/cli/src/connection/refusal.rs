@@ -44,7 +44,12 @@ pub(crate) fn failure_of(
         Some(reason) => hint_of_reason(reason, &CallInput::read(input)),
         None => hint_of_code(bare_code(code), parameter_of(code, message), input),
     };
-    Failure::new(kind, what, format!("{code}: {message}"), hint).with_code(code, reason)
+    let cause = if reason == Some(Reason::Protected) {
+        message.to_owned()
+    } else {
+        format!("{code}: {message}")
+    };
+    Failure::new(kind, what, cause, hint).with_code(code, reason)
 }
 
 /// Returns a hint that is specific to role sessions, if one applies to the failure.
@@ -136,7 +141,7 @@ fn hint_of_reason(reason: Reason, call: &CallInput) -> String {
     let topic = word(call.topic(), "TOPIC");
     match reason {
         Reason::Suspended => "ask an operator to resume the account: holdfast tenant resume ACCOUNT".to_owned(),
-        Reason::PolicyDenied if call.queue_url.is_some() => format!("change the queue's access policy; for a protected queue: holdfast queue set {queue} --unprotect"),
+        Reason::Protected => format!("end the protection first: holdfast queue set {queue} --unprotect"),
         Reason::PolicyDenied => "remove the Deny statement from the access policy of the queue or topic".to_owned(),
         Reason::FeatureLevel => "upgrade the remaining nodes, then try again".to_owned(),
         Reason::Starting => "wait until the server is ready: holdfast health --ready".to_owned(),

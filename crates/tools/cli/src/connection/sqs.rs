@@ -205,10 +205,10 @@ impl Session {
         Ok(output.reply.attributes)
     }
 
-    /// Returns the URL of the first queue whose dead-letter queue is the queue at `url`.
-    pub(crate) fn first_dead_letter_source(&mut self, url: &str) -> Result<Option<String>, Failure> {
+    /// Returns the URLs of up to 1,000 queues whose dead-letter queue is the queue at `url`.
+    pub(crate) fn dead_letter_source_urls(&mut self, url: &str) -> Result<Vec<String>, Failure> {
         let input = json!({ "QueueUrl": url });
         let output = self.call_as::<SourcesOutput>("", Action::ListDeadLetterSourceQueues, &input)?;
-        Ok(output.reply.queue_urls.into_iter().flatten().next())
+        Ok(output.reply.queue_urls.unwrap_or_default())
     }
 }

@@ -97,7 +97,7 @@ struct Document<'a> {
 
 #[derive(Serialize)]
 struct Fields<'a> {
-    code: Kind,
+    code: &'static str,
     message: &'a str,
     cause: &'a str,
     hint: &'a str,
@@ -173,10 +173,19 @@ impl Failure {
         ExitCode::from(self.kind.exit_code())
     }
 
+    /// Returns the code that the report shows.
+    fn word(&self) -> &'static str {
+        if self.reason() == Some(Reason::Protected) {
+            Reason::Protected.name()
+        } else {
+            self.kind.word()
+        }
+    }
+
     fn json(&self) -> String {
         let document = Document {
             error: Fields {
-                code: self.kind,
+                code: self.word(),
                 message: &self.what,
                 cause: &self.cause,
                 hint: &with_account(&self.hint),
@@ -194,12 +203,7 @@ impl fmt::Display for Failure {
         writeln!(f, "error: {}", indented(&self.what))?;
         writeln!(f, "  cause: {}", indented(&self.cause))?;
         writeln!(f, "  try:   {}", indented(&with_account(&self.hint)))?;
-        write!(
-            f,
-            "  code:  {} (exit {})",
-            self.kind.word(),
-            self.kind.exit_code()
-        )
+        write!(f, "  code:  {} (exit {})", self.word(), self.kind.exit_code())
     }
 }
 

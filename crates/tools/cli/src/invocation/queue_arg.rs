@@ -16,6 +16,7 @@ pub(crate) struct QueueArg<'a> {
 impl<'a> QueueArg<'a> {
     /// Parses a URL or an ARN. Anything else is taken as a name, which the server validates.
     pub(crate) fn parse(text: &'a str) -> Result<Self, Failure> {
+        let text = text.trim();
         if !text.contains("://") && !text.starts_with("arn:") && !text.starts_with('/') {
             return Ok(Self {
                 name: text,
@@ -23,7 +24,7 @@ impl<'a> QueueArg<'a> {
             });
         }
 
-        let address = QueueAddress::parse(text.trim()).map_err(|error| {
+        let address = QueueAddress::parse(text).map_err(|error| {
             let hint =
                 "give a name, a URL such as http://127.0.0.1:4100/000000000000/orders, or an ARN of SQS";
             Failure::new(Kind::Usage, "this is not a queue", error.to_string(), hint)

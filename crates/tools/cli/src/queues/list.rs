@@ -196,6 +196,7 @@ fn list_one_by_one(session: &mut Session, prefix: &str) -> Result<Vec<Item>, Fai
 pub(super) fn health(queue: &Value) -> impl Iterator<Item = (String, Value)> {
     let fields = [
         "state",
+        "protected",
         "oldest_age_seconds",
         "oldest_due_age_seconds",
         "outlook",

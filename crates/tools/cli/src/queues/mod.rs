@@ -1,11 +1,12 @@
 //! Commands that manage queues.
 
+mod deletion;
 mod description;
 mod list;
 pub(crate) mod outlook;
-pub(crate) mod protection;
 pub mod queue;
 pub(crate) mod rehearsal;
 pub(crate) mod schedules;
+mod setup;
 pub(crate) mod subscribers;
 mod withheld;

@@ -13,6 +13,9 @@ pub(crate) fn outlook(queue: &Queue) -> String {
     let outlook = &queue.outlook;
     let jobs = grouped(outlook.count.unwrap_or(0));
     match outlook.state.known() {
+        Some(OutlookState::Locked) => "seal key missing".to_owned(),
+        Some(OutlookState::Suspended) => "account suspended".to_owned(),
+        Some(OutlookState::RestorePaused) => "schedules paused by a restore".to_owned(),
         Some(OutlookState::Unread) => "no consumers".to_owned(),
         Some(OutlookState::Undeleted) => "received, not deleted".to_owned(),
         Some(OutlookState::Blocked) => "group blocked".to_owned(),

@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use admin_model::open_enum::OpenEnum;
 use admin_model::paths::QueuePath;
-use admin_model::queues::{Delivery, PauseQueue, QueueQuery, QueueState, ResumeQueue, ShowQueue};
+use admin_model::queues::setup::{DeadLetterTarget, SetupGoal, plan};
+use admin_model::queues::{
+    Deletion, Delivery, PauseQueue, QueueQuery, QueueState, ResumeQueue, ShowQueue, protection,
+};
 use admin_model::route::Nothing;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use client::Action;
 use rest_model::queue_control::QueuePause;
 use rest_model::routes::{self, PauseJobs, ResumeJobs};
 use serde_json::{Map, Value, json};
-use types::QueueName;
 
 use crate::connection::json_attribute;
 use crate::connection::operator::{Operator, with_schema};
 use crate::connection::request::{Answer, ClientRoute, JobsRoute};
 use crate::connection::session::{Session, SessionOptions, account_of, confirm, name_of};
 use crate::connection::sqs::{AttributesOutput, QueueAttributes};
-use crate::display::output::{counted, or_dash, print, text_or_json};
+use crate::display::output::{complain, counted, or_dash, print, text_or_json};
 use crate::display::time::{exact, seconds};
 use crate::invocation::dry_run::is_dry_run;
 use crate::invocation::failure::{Failure, Kind};
@@ -27,7 +29,7 @@ use crate::invocation::queue_arg::{QueueArg, queue_name};
 use crate::queues::list::{health, list};
 use crate::queues::schedules::QueueSchedules;
 use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
-use crate::queues::{description, outlook, protection};
+use crate::queues::{deletion, description, outlook, setup};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -154,7 +156,7 @@ struct Settings {
     /// Message retention period, 60s to 14d.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     retention: Option<u64>,
-    /// Dead-letter queue for messages that exceed --max-receives; created if missing.
+    /// Dead-letter queue for messages that exceed --max-receives; created if missing, as a FIFO queue if the queue is one.
     #[arg(long, requires = "max_receives", value_name = "QUEUE")]
     dlq: Option<String>,
     /// Maximum receives before a message moves to the dead-letter queue, up to 1000.
@@ -297,29 +299,29 @@ fn perform(mut session: Session, verb: Verb, as_json: bool) -> Result<String, Fa
 }
 
 fn create(session: &mut Session, given: &str, settings: &Settings, as_json: bool) -> Result<String, Failure> {
-    let name = queue_name(given);
-    let missing = settings.missing_dlq(session, name)?;
-    let mut attributes = settings.plain();
-    if missing.is_none() {
-        attributes.extend(settings.redrive(session)?);
+    let QueueArg { name, account } = QueueArg::parse(given)?;
+    session.check_account(given, account)?;
+    let dead_letters = settings.dead_letter_target(session, name)?;
+
+    // A key may be allowed to create a queue, but not to look it up. Any other error recurs with the next call.
+    let existed = setup::exists(session, setup::own(name)).ok();
+    let goal = if existed == Some(true) {
+        SetupGoal::CreateAgain
+    } else {
+        SetupGoal::Create
+    };
+
+    let calls = plan(goal, name, settings.plain(), dead_letters.as_ref());
+    let result = setup::carry_out(session, name, "", calls)?;
+    if goal == SetupGoal::CreateAgain && !as_json {
+        complain(format!("note: queue {name} already exists"));
     }
 
-    let url = session.create_queue(given, attributes)?;
-    let made = missing
-        .map(|dlq| settings.with_new_dlq(session, &url, dlq))
-        .transpose()?;
-
-    let document = json!({ "schema": "holdfast.queue.create/v1", "name": name, "url": url });
-    Ok(with_new_queue(as_json, document, format!("{url}\n"), made))
-}
-
-/// Renders a command's output, adding `url` if the command created a dead-letter queue.
-fn with_new_queue(as_json: bool, mut document: Value, mut text: String, url: Option<String>) -> String {
-    if let Some(url) = url {
-        text += &format!("{url}\n");
-        document["dead_letter_queue_created"] = url.into();
-    }
-    text_or_json(as_json, &document, text)
+    let url = result.url.clone();
+    let created = existed.map(|existed| !existed);
+    let document =
+        json!({ "schema": "holdfast.queue.create/v1", "name": name, "url": url, "created": created });
+    Ok(result.render(as_json, document, format!("{url}\n")))
 }
 
 fn set(
@@ -359,33 +361,27 @@ fn set(
         confirm_retention(session, given, retention, yes)?;
     }
 
-    let missing = settings.missing_dlq(session, name)?;
-    if missing.is_none() {
-        attributes.extend(settings.redrive(session)?);
-    }
+    let dead_letters = settings.dead_letter_target(session, name)?;
 
     let what = format!("cannot change queue {name}");
     if ends_protection {
         let input = json!({ "QueueUrl": url, "Label": protection::SID });
         session.call(&what, Action::RemovePermission, &input)?;
     }
-    if !attributes.is_empty() {
-        let input = json!({ "QueueUrl": url, "Attributes": attributes });
-        session.call(&what, Action::SetQueueAttributes, &input)?;
+
+    let calls = plan(SetupGoal::Change, name, attributes.clone(), dead_letters.as_ref());
+    let result = setup::carry_out(session, name, &url, calls)?;
+    if let Some(policy) = &result.redrive_policy {
+        attributes.insert("RedrivePolicy".to_owned(), policy.clone());
     }
 
     if protect == Some(true) && !is_dry_run() {
         check_protection(session, &url)?;
     }
 
-    let made = missing
-        .map(|dlq| settings.with_new_dlq(session, &url, dlq))
-        .transpose()?;
-
     let document = json!({ "schema": "holdfast.queue.set/v1", "name": name, "attributes": attributes });
-    let count = attributes.len() + usize::from(made.is_some());
-    let text = format!("changed {} of {name}\n", counted(count, "setting"));
-    Ok(with_new_queue(as_json, document, text, made))
+    let text = format!("changed {} of {name}\n", counted(attributes.len(), "setting"));
+    Ok(result.render(as_json, document, text))
 }
 
 /// Fails if the server would still allow the protected queue to be deleted.
@@ -448,64 +444,16 @@ impl Settings {
         given.chain(named).collect()
     }
 
-    /// Returns the `RedrivePolicy` attribute for `--dlq`. The dead-letter queue must exist.
-    fn redrive(&self, session: &mut Session) -> Result<Option<(String, Value)>, Failure> {
-        let (Some(queue), Some(most)) = (&self.dlq, self.max_receives) else {
+    /// Returns the dead-letter queue that `--dlq` names for the queue called `name`.
+    fn dead_letter_target(
+        &self,
+        session: &mut Session,
+        name: &str,
+    ) -> Result<Option<DeadLetterTarget>, Failure> {
+        let (Some(given), Some(max_receives)) = (&self.dlq, self.max_receives) else {
             return Ok(None);
         };
-        let (_, shown) = attributes_of(session, queue)?;
-        let policy = json!({ "deadLetterTargetArn": shown.queue_arn, "maxReceiveCount": most });
-        Ok(Some(("RedrivePolicy".to_owned(), policy.to_string().into())))
-    }
-
-    /// Returns the name of the dead-letter queue if that queue has to be created. Fails if the name is not valid for a
-    /// dead-letter queue of `name`.
-    fn missing_dlq(&self, session: &mut Session, name: &str) -> Result<Option<&str>, Failure> {
-        let Some(given) = &self.dlq else { return Ok(None) };
-        match session.queue_url(given) {
-            Ok(_) => return Ok(None),
-            Err(failure) if failure.kind == Kind::NotFound => {}
-            Err(failure) => return Err(failure),
-        }
-
-        let QueueArg { name: dlq, account } = QueueArg::parse(given)?;
-        session.check_account(given, account)?;
-
-        let refuse = |cause: &str, hint: &str| {
-            let what = format!("{dlq} cannot be the dead-letter queue of {name}");
-            Err(Failure::new(Kind::Usage, what, cause, hint))
-        };
-        if dlq.parse::<QueueName>().is_err() {
-            return refuse(
-                "it is not a queue name",
-                "a name has 1 to 80 letters, digits, hyphens and underscores",
-            );
-        }
-        if dlq == name {
-            return refuse("it is the same queue", "choose another queue");
-        }
-        if dlq.ends_with(".fifo") != name.ends_with(".fifo") {
-            return refuse(
-                "one is a FIFO queue and the other is not",
-                "end both names with .fifo, or neither",
-            );
-        }
-
-        Ok(Some(dlq))
-    }
-
-    /// Creates the dead-letter queue `dlq`, and sets it in the redrive policy of the queue at `url`. Returns the new
-    /// queue's URL.
-    fn with_new_dlq(&self, session: &mut Session, url: &str, dlq: &str) -> Result<String, Failure> {
-        // A dead-lettered message keeps its age, so the dead-letter queue gets the maximum retention period.
-        let longest = Map::from_iter([("MessageRetentionPeriod".to_owned(), "1209600".into())]);
-        let made = session.create_queue(dlq, longest)?;
-
-        let policy: Map<_, _> = self.redrive(session)?.into_iter().collect();
-        let input = json!({ "QueueUrl": url, "Attributes": policy });
-        let what = format!("cannot make {dlq} the dead-letter queue");
-        session.call(&what, Action::SetQueueAttributes, &input)?;
-        Ok(made)
+        setup::dead_letter_target(session, name, given, max_receives).map(Some)
     }
 }
 
@@ -536,6 +484,10 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
     let mut document = json!({ "schema": "holdfast.queue.show/v1", "name": name, "url": url, "attributes": attributes.document });
 
     let mut state = String::new();
+    if attributes.policy.as_deref().is_some_and(protection::is_set) {
+        state += "protected from purge and delete\n";
+    }
+
     let withheld = session.withheld_messages(&url)?;
     if withheld > 0 {
         document["withheld"] = withheld.into();
@@ -594,23 +546,28 @@ impl DestructiveAction {
         let (url, attributes) = attributes_of(session, name)?;
         session.check_server(name, &url)?;
 
-        let schedules = if action == Action::DeleteQueue {
-            QueueSchedules::fetch(session, name)
-        } else {
-            QueueSchedules::default()
-        };
+        let what = format!("cannot {verb} queue {}", queue_name(name));
+        if attributes.policy.as_deref().is_some_and(protection::is_set) {
+            // Report the protection instead of asking for a confirmation that cannot succeed.
+            session.rehearse(&what, action, &json!({ "QueueUrl": url }))?;
+        }
+
+        let mut schedules = QueueSchedules::default();
+        let mut found = Deletion::default();
+        if action == Action::DeleteQueue {
+            let arn = attributes.queue_arn.as_deref().unwrap_or_default();
+            schedules = QueueSchedules::fetch(session, name);
+            found = deletion::fetch(session, &url, arn);
+        }
+        let consequences = deletion::clauses(&found);
 
         let name = queue_name(name);
-        let what = format!("cannot {verb} queue {name}");
         let messages = attributes.messages() + session.withheld_messages(&url)?;
         let meant = meant(name, &counted(messages, "message")) + &schedules.clause();
-        let mut question = format!("This will delete {meant} in account {}", account_of(&url));
-        // The source queue is only mentioned in the prompt, so errors such as a missing permission are ignored.
-        if action == Action::DeleteQueue
-            && let Ok(Some(source)) = session.first_dead_letter_source(&url)
-        {
-            question = format!("{question}, the dead-letter queue of {}", name_of(&source));
-        }
+        let question = format!(
+            "This will delete {meant} in account {}{consequences}",
+            account_of(&url)
+        );
 
         let schema = format!("holdfast.queue.{verb}/v1");
         if dry_run {
@@ -618,7 +575,7 @@ impl DestructiveAction {
             session.rehearse(&what, action, &json!({ "QueueUrl": url }))?;
             return Ok(text_or_json(
                 as_json,
-                &schedules.add_to(document),
+                &deletion::add_to(&found, schedules.add_to(document)),
                 format!("{question}; nothing was done\n"),
             ));
         }
@@ -630,8 +587,8 @@ impl DestructiveAction {
             json!({ "schema": schema, "name": name, "messages": messages, "done": true, "url": url });
         Ok(text_or_json(
             as_json,
-            &schedules.add_to(document),
-            format!("deleted {meant}\n"),
+            &deletion::add_to(&found, schedules.add_to(document)),
+            format!("deleted {meant}{consequences}\n"),
         ))
     }
 }

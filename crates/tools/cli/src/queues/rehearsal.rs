@@ -84,7 +84,7 @@ impl Session {
             send_refusal(call, &present).map(|message| ("InvalidParameterValue", message))
         } else if action == Action::StartMessageMoveTask {
             let message = "Source queue must be configured as a Dead Letter Queue.";
-            let is_dead_letter_queue = self.first_dead_letter_source(&url).ok()?.is_some()
+            let is_dead_letter_queue = !self.dead_letter_source_urls(&url).ok()?.is_empty()
                 || is_used_by_subscription(self, name_of(&url)).ok()?;
             (!is_dead_letter_queue).then(|| ("InvalidParameterValue", message.to_owned()))
         } else {

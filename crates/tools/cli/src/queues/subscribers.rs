@@ -60,6 +60,13 @@ pub(crate) fn with_dead_letter_queue(
     Ok(subscribers)
 }
 
+/// Returns the topic of each subscription that delivers its messages to the queue with the ARN `arn`.
+pub(super) fn topics_of(session: &mut Session, arn: &str) -> Result<Vec<String>, Failure> {
+    let entries = list(session)?;
+    let own = entries.iter().filter(|entry| entry.endpoint == arn);
+    Ok(own.map(|entry| last_part(&entry.topic_arn).to_owned()).collect())
+}
+
 fn list(session: &mut Session) -> Result<Vec<SubscriptionEntry>, Failure> {
     let mut entries = Vec::new();
     let mut input = json!({});

@@ -42,6 +42,9 @@ impl Endpoint for ActOnJobs {
         })?;
 
         let mut filter = asked.filter.clone().unwrap_or_default();
+        filter.queue = resolver
+            .queue_filter(caller, Some(account.to_string()), filter.queue)?
+            .1;
         if let Some([first, rest @ ..]) = asked.jobs.as_deref()
             && rest.iter().all(|job| job.queue == first.queue)
         {

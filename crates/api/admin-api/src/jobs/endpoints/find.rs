@@ -69,7 +69,8 @@ impl Endpoint for Find {
     ) -> Result<FindResults, AdminAnswer> {
         let context = &call.context;
         let query = call.query;
-        let text = query.text.trim();
+        let (tenant, text) = resolver.search(&context.caller, query.tenant, &query.text)?;
+        let text = text.as_str();
         if !(1..=TEXT_BYTES_MAX).contains(&text.len()) {
             let cause = format!("text must have 1 to {TEXT_BYTES_MAX} bytes");
             return Err(invalid(
@@ -82,7 +83,7 @@ impl Endpoint for Find {
         let question = FindQuestion {
             text: text.to_owned(),
             after: given(query.after).as_deref().map(cursors).transpose()?,
-            scope: scope_of(resolver, &context.caller, query.tenant, None)?,
+            scope: scope_of(resolver, &context.caller, tenant, None)?,
             max_age: query.max_age,
             with_schedules: true,
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use admin_model::encoded_json::EncodedJson;
 pub(crate) use admin_model::queues::ListQueues;
 use admin_model::queues::{QuarantineSums, Queue, QueueCounts, QueueList, QueueSums, SampleTime};
+use api_core::ApiCore;
 use broker::Broker;
 use diagnosis::findings::Watch;
 use diagnosis::samples::{Filter, PageEnd, Sample, Window, add_sums};
@@ -63,13 +64,14 @@ impl Endpoint for ListQueues {
     ) -> Result<QueueList, AdminAnswer> {
         let context = &call.context;
         let wanted = call.query;
-        let only = resolver.optional_account(&context.caller, wanted.tenant.as_deref())?;
+        let (tenant, text) = resolver.search(&context.caller, wanted.tenant, &wanted.text)?;
+        let only = resolver.optional_account(&context.caller, tenant.as_deref())?;
 
         let filter = Filter {
             accounts: context.caller.accounts_meant(only),
             hides_webhooks: !context.caller.sees_webhook_queues(),
             prefix: wanted.prefix,
-            text: wanted.text,
+            text,
             show: wanted.show,
             sort: wanted.sort,
             is_by_due_age: false,
@@ -129,11 +131,18 @@ impl Endpoint for ListQueues {
 impl Question for QueuesQuestion {
     const NAME: &'static str = "queues";
     type Part = QueuesPart;
-    type Services = (QueueCheckup, Broker, Arc<Directory>, Arc<Sampler>, Arc<Watch>);
+    type Services = (
+        QueueCheckup,
+        Broker,
+        ApiCore,
+        Arc<Directory>,
+        Arc<Sampler>,
+        Arc<Watch>,
+    );
 
     async fn answer(
         &self,
-        (checkup, broker, directory, sampler, watch): &Self::Services,
+        (checkup, broker, core, directory, sampler, watch): &Self::Services,
         _: &RequestContext,
     ) -> Result<QueuesPart, AdminAnswer> {
         let sample = sampler.sample_within(self.max_age).await?;
@@ -149,7 +158,7 @@ impl Question for QueuesQuestion {
             .get(passed.saturating_add(self.skip)..)
             .unwrap_or_default();
 
-        let describer = Describer::new(broker, directory, watch, &sample, &findings);
+        let describer = Describer::new(broker, core, directory, watch, &sample, &findings);
         let window = self.history_minutes.map(Window::minutes);
         let queues = rest.iter().take(self.max).map(|place| {
             let queue = &sample.queues()[*place];

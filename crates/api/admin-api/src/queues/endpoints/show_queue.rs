@@ -3,29 +3,38 @@
 use std::sync::Arc;
 
 pub(crate) use admin_model::queues::ShowQueue;
-use admin_model::queues::{DeadLetterSource, JobLimits, JobRate, QueueDetails, QueueTopic, QueueWorker};
+use admin_model::queues::{
+    DeadLetterSource, JobLimits, JobRate, NameList, QueueDetails, QueueTopic, QueueWorker,
+};
 use api_core::ApiCore;
 use broker::Broker;
 use diagnosis::findings::Watch;
-use diagnosis::samples::SampledQueue;
+use diagnosis::samples::{Sample, SampledQueue};
 use job_core::BusyWorker;
 use queue_core::Rate;
-use serde_json::json;
+use serde_json::{Value, json};
 use sqs_api::SqsApi;
-use types::WallTime;
+use types::{QueueKey, WallTime};
 
 use crate::access::directory::Directory;
 use crate::checkup::QueueCheckup;
 use crate::jobs::lists::JobIndex;
 use crate::jobs::row::seconds_between;
 use crate::protocol::refusals::not_found;
-use crate::queues::queue::{Describer, QueueFinder, lacks_queue, sample_time};
+use crate::queues::deletion::deletion_of;
+use crate::queues::queue::{Describer, QueueFinder, lacks_queue, queue_error, sample_time};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::sampler::Sampler;
 use crate::state::account_calls::call_sqs;
 
 /// Maximum number of dead-letter sources, of topics and of workers that are listed for one queue.
-const LISTED_MAX: usize = 100;
+const LISTED_MAX: usize = NameList::LISTED_MAX;
+/// The attributes that count a queue's messages in each state.
+const COUNTERS: [&str; 3] = [
+    "ApproximateNumberOfMessages",
+    "ApproximateNumberOfMessagesNotVisible",
+    "ApproximateNumberOfMessagesDelayed",
+];
 
 impl Endpoint for ShowQueue {
     const SUMMARY: &'static str = "Shows a queue with its outlook, attributes and tags, and what leads to it";
@@ -46,9 +55,12 @@ impl Endpoint for ShowQueue {
         call: Call<Self>,
     ) -> Result<QueueDetails, AdminAnswer> {
         let context = &call.context;
-        let (sample, key) = queues
-            .sample_with(context, &call.path, call.query.max_age)
-            .await?;
+        let max_age = if call.query.deletion {
+            None
+        } else {
+            call.query.max_age
+        };
+        let (sample, key) = queues.sample_with(context, &call.path, max_age).await?;
         let missing = || not_found("queue", &call.path.queue, None);
         let found = sample.queue(&key).ok_or_else(missing)?;
 
@@ -59,23 +71,20 @@ impl Endpoint for ShowQueue {
             Err(_) if lacks_queue(broker, &key).await => return Err(missing()),
             Err(refusal) => return Err(refusal),
         };
+        let messages = messages_of(broker, &key, &output["Attributes"]).await?;
 
-        let tags = found
-            .view
-            .tags()
-            .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let sources = sample
+        let deletion = if call.query.deletion {
+            Some(deletion_of(broker, &context.caller, &sample, found).await?)
+        } else {
+            None
+        };
+
+        let tags = found.view.tags();
+        let sources: Vec<_> = sample
             .sources(found)
-            .filter(|source| context.caller.sees_queue(source.view.key()));
-        let mut topics: Vec<_> = sample
-            .topics(found)
-            .take(LISTED_MAX)
-            .map(|(name, dead_letters)| QueueTopic {
-                name: name.to_string(),
-                dead_letters,
-            })
+            .filter(|source| context.caller.sees_queue(source.view.key()))
             .collect();
-        topics.dedup();
+        let (topics, topics_total) = listed_topics(&sample, found);
 
         let options = core.options();
         let region = if options.topics.regions.is_some() {
@@ -84,18 +93,24 @@ impl Endpoint for ShowQueue {
             &options.region
         };
         let findings = checkup.findings_of(&sample).await;
-        let workers = Box::pin(jobs.list_workers(&found.view, call.query.max_age)).await?;
+        let workers = Box::pin(jobs.list_workers(&found.view, max_age)).await?;
+        let describer = Describer::new(broker, core, directory, watch, &sample, &findings);
 
         Ok(QueueDetails {
             url: options.queue_url(watch.host.sqs_url(&call.query.host), region, &key),
             arn: options.topics.arns(region).queue(&key),
-            queue: Describer::new(broker, directory, watch, &sample, &findings).queue(found, None),
+            queue: describer.queue(found, None),
             created: found.view.created().to_rfc3339(),
+            incarnation: found.view.id.0,
+            messages,
             attributes: output["Attributes"].take(),
-            tags: tags.collect(),
+            tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),
             first_expires_in_seconds: found.first_expires_in_seconds(),
-            dead_letter_sources: sources.filter_map(dead_letter_source).take(LISTED_MAX).collect(),
+            dead_letter_sources: listed_sources(&sources),
+            dead_letter_sources_total: sources.len(),
             topics,
+            topics_total,
+            deletion,
             limits: job_limits(found),
             workers: listed_workers(&workers.answer, broker.wall_now()),
             workers_total: workers.answer.len(),
@@ -107,6 +122,35 @@ impl Endpoint for ShowQueue {
             sampled: sample_time(sampler, &sample),
         })
     }
+}
+
+/// Returns the number of a queue's messages, from the attributes that were just read.
+async fn messages_of(broker: &Broker, key: &QueueKey, attributes: &Value) -> Result<u64, AdminAnswer> {
+    let withheld = broker.withheld_count(key).await;
+    let withheld = withheld.map_err(|error| queue_error(key, &error))?;
+
+    let count = |name: &str| -> Option<u64> { attributes[name].as_str()?.parse().ok() };
+    Ok(withheld + COUNTERS.into_iter().filter_map(count).sum::<u64>())
+}
+
+fn listed_sources(sources: &[&SampledQueue]) -> Vec<DeadLetterSource> {
+    let first = sources.iter().copied().take(LISTED_MAX);
+    first.filter_map(dead_letter_source).collect()
+}
+
+/// Returns the first topics that deliver to a queue, and the number of all of them.
+fn listed_topics(sample: &Sample, queue: &SampledQueue) -> (Vec<QueueTopic>, usize) {
+    let mut all: Vec<_> = sample.topics(queue).collect();
+    all.dedup();
+
+    let first = all
+        .iter()
+        .take(LISTED_MAX)
+        .map(|&(name, dead_letters)| QueueTopic {
+            name: name.to_string(),
+            dead_letters,
+        });
+    (first.collect(), all.len())
 }
 
 fn listed_workers(workers: &[BusyWorker], now: WallTime) -> Vec<QueueWorker> {

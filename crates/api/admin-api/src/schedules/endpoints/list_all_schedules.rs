@@ -59,9 +59,10 @@ impl Endpoint for ListAllSchedules {
     ) -> Result<ScheduleList, AdminAnswer> {
         let context = &call.context;
         let query = call.query;
+        let (tenant, queue) = resolver.queue_filter(&context.caller, query.tenant, query.queue)?;
         let question = SchedulesQuestion {
-            scope: scope_of(resolver, &context.caller, query.tenant, None)?,
-            queue: given(query.queue),
+            scope: scope_of(resolver, &context.caller, tenant, None)?,
+            queue: given(queue),
             text: query.text,
             after: given(query.after).as_deref().map(page_end).transpose()?,
             max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),

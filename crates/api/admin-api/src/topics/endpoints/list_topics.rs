@@ -66,10 +66,11 @@ impl Endpoint for ListTopics {
     ) -> Result<TopicList, AdminAnswer> {
         let context = &call.context;
         let query = call.query;
+        let (tenant, text) = resolver.search(&context.caller, query.tenant, &query.text)?;
         let question = TopicsQuestion {
-            scope: scope_of(resolver, &context.caller, query.tenant, None)?,
+            scope: scope_of(resolver, &context.caller, tenant, None)?,
             prefix: query.prefix,
-            text: query.text,
+            text,
             after: given(query.after).as_deref().map(page_end).transpose()?,
             max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
             subscribers: query.subscribers,

@@ -6,8 +6,10 @@ use admin_model::topics::QueueSuggestions;
 pub(crate) use admin_model::topics::SuggestQueues;
 use queue_core::WEBHOOK_QUEUE_PREFIX;
 use types::limits::QUEUE_NAME_BYTES_MAX;
+use types::{QueueAddress, TenantId};
 
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
+use crate::state::resolver::Resolver;
 use crate::topics::subscriptions::TopicFinder;
 
 const NAMES_MAX: usize = 20;
@@ -16,11 +18,22 @@ impl Endpoint for SuggestQueues {
     const SUMMARY: &'static str =
         "Suggests queues that can subscribe to a topic, for a partial or misspelt name";
     const ACCESS: Access = Access::Viewer;
-    type Services = TopicFinder;
+    type Services = (Resolver, TopicFinder);
 
-    async fn run(topic_finder: &Self::Services, call: Call<Self>) -> Result<QueueSuggestions, AdminAnswer> {
+    async fn run(
+        (resolver, topic_finder): &Self::Services,
+        call: Call<Self>,
+    ) -> Result<QueueSuggestions, AdminAnswer> {
         let (topic, sample) = topic_finder.topic(&call.context.caller, &call.path, None).await?;
-        let like = call.query.like;
+        if is_webhook(call.query.like.trim(), topic.key.tenant) {
+            return Ok(QueueSuggestions {
+                queue: None,
+                exists: false,
+                names: Vec::new(),
+            });
+        }
+
+        let like = resolver.name_in(&call.context.caller, topic.key.tenant, &call.query.like, None)?;
         let wanted = like
             .chars()
             .take(QUEUE_NAME_BYTES_MAX)
@@ -43,6 +56,7 @@ impl Endpoint for SuggestQueues {
         near.sort_unstable();
 
         Ok(QueueSuggestions {
+            queue: Some(like),
             exists,
             names: near
                 .into_iter()
@@ -51,6 +65,18 @@ impl Endpoint for SuggestQueues {
                 .collect(),
         })
     }
+}
+
+/// Returns whether `text` is a URL other than a queue's. The host of a queue's URL can be any address of the server, so
+/// the path decides: it ends in the topic's account and a name, or it is just an account and a name.
+fn is_webhook(text: &str, tenant: TenantId) -> bool {
+    let Some((_, host_and_path)) = text.split_once("://") else {
+        return false;
+    };
+
+    let has_no_prefix = host_and_path.trim_end_matches('/').split('/').count() == 3;
+    let account = QueueAddress::from_url(text).and_then(|address| address.tenant());
+    account.is_none_or(|account| account != tenant && !has_no_prefix)
 }
 
 /// Returns the distance between `name` and `wanted`: 0 if they are equal, 1 if `name` contains `wanted`, and otherwise

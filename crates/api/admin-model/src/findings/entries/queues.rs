@@ -92,6 +92,13 @@ declare_findings! {
         alert: "HoldfastGroupBlocked",
     }
 
+    /// The dead-letter queue of a queue or subscription does not exist. Or a queue is its own dead-letter
+    /// queue, or the `RedriveAllowPolicy` of its dead-letter queue excludes it (`excluded`).
+    DeadLetterQueueUnusable: "dead_letter_queue_unusable", rank 525, runbook "dead-letter-queue-unusable" {
+        sentence: |_, finding| unusable_dead_letter_queue(finding)?,
+        remedy: show_dead_letter_setting,
+    }
+
     /// Dead letters arrived in the last 10 minutes, the queue is not empty, and none has used half of the
     /// retention period.
     NewDeadLetters: "new_dead_letters", rank 590, runbook "dead-letters" {
@@ -145,6 +152,28 @@ fn stalled(finding: &Finding) -> Option<Sentence> {
     };
     let problem = format!("nothing has finished for {age}, {waiting} waiting{holder}");
     Some((problem + "; if handlers hang, give them a timeout").into())
+}
+
+fn unusable_dead_letter_queue(finding: &Finding) -> Option<Sentence> {
+    let Finding { subject, numbers, .. } = finding;
+    let name = numbers.dead_letter_queue.as_ref()?;
+    let effect = "so failing messages are never set aside";
+
+    Some(if subject.topic.is_some() {
+        let text = format!("the dead-letter queue {name} of a subscription does not exist");
+        variant("subscription", text)
+    } else if subject.queue.as_ref() == Some(name) {
+        variant("itself", format!("it is its own dead-letter queue, {effect}"))
+    } else if numbers.excluded == Some(true) {
+        let text = format!("its dead-letter queue {name} does not allow it as a source, {effect}");
+        variant("excluded", text)
+    } else {
+        format!("its dead-letter queue {name} does not exist, {effect}").into()
+    })
+}
+
+fn show_dead_letter_setting(finding: &Finding) -> Option<String> {
+    on_topic("sub list", finding).or_else(|| on_queue("queue show", finding))
 }
 
 fn expiry(numbers: &Numbers) -> String {

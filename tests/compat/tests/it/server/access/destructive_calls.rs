@@ -160,12 +160,13 @@ fn protection_binds_operators_too_and_keeps_the_rest_of_the_policy() -> Result<(
     }
     for (verb, action) in [("purge", "PurgeQueue"), ("delete", "DeleteQueue")] {
         shell.fails(&["queue", verb, "q", "--yes"], 6, "--unprotect")?;
-        shell.fails(&["queue", verb, "q", "--dry-run"], 6, "explicit deny")?;
+        shell.fails(&["queue", verb, "q", "--dry-run"], 6, "This queue is protected")?;
         let answer = server.admin().try_call(
             &format!("POST /tenants/{ACCOUNT}/sqs/{action}"),
             &json!({ "QueueUrl": "q" }),
         )?;
         ensure!(answer.0 == 403, "{answer:?}");
+        ensure!(answer.1["error"]["code"] == "protected", "{answer:?}");
     }
     shell.done("queue set q --unprotect")?;
     sqs.refused("SendMessage", json!({ "QueueUrl": "q", "MessageBody": "m" }))?;

@@ -8,6 +8,7 @@ mod operator_hints;
 mod operator_lists;
 mod operator_verbs;
 mod operators;
+mod queue_setup;
 mod serving_console;
 mod shared_dead_letters;
 mod topic_replays;

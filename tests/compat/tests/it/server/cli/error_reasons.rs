@@ -16,6 +16,7 @@ const REWORDED: Replacements = &[
     ("is suspended", "was disabled"),
     ("already exists", "is there, only"),
     ("explicit deny", "outright veto"),
+    ("is protected", "is untouched"),
 ];
 
 /// Starts a proxy for the data port that changes the answers.

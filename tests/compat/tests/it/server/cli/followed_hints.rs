@@ -165,7 +165,9 @@ fn queue_show_has_the_addresses_the_policy_and_exact_settings() -> Result<()> {
     let shell = Shell::of(&server);
     let url = done(&shell, "queue create p --fifo")?;
     ensure!(
-        url.ends_with("/p.fifo\n") && done(&shell, "queue create p.fifo --fifo")? == url,
+        url.ends_with("/p.fifo\n")
+            && done(&shell, "queue create p.fifo --fifo")?
+                == format!("{url}note: queue p.fifo already exists\n"),
         "{url}"
     );
     done(

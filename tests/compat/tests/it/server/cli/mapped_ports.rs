@@ -228,7 +228,7 @@ fn an_operator_gets_queue_urls_with_the_host_that_they_used() -> Result<()> {
         let shell = shell(endpoint);
         let url = format!("{base}/200000000001/q");
         let printed = shell.done("queue create q --tenant 200000000001")?;
-        ensure!(printed.trim_end() == url, "{printed}");
+        ensure!(printed.lines().next() == Some(url.as_str()), "{printed}");
         ensure!(shell.json("queue list --tenant 200000000001")?["items"][0]["url"] == url);
     }
     Ok(())
