@@ -10,7 +10,7 @@ use types::{QueueAddress, QueueKey, Reason, TenantId, TopicKey};
 use wire::{LongPoll, Protocol, Text};
 
 use crate::log_limits::may_warn;
-use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
+use crate::{Access, ApiCore, ApiError, ApiOptions, Context, QUEUE_ACTIONS};
 
 const EXPLICIT_DENY: &str = "with an explicit deny in a resource-based policy";
 /// Actions that edit a policy. A policy cannot deny them to the owner, who needs them to remove a denial.
@@ -257,18 +257,8 @@ impl Context<'_> {
 
         let is_owner = key.tenant == principal.tenant;
         let decision = self.policy_decision(principal, key);
-        if is_owner && decision == Decision::Denied {
-            self.note_denial(action.unwrap_or(self.action), key);
-        }
-
         match (is_owner, decision) {
-            (true, Decision::Denied) => Err(denied(
-                principal.tenant,
-                action.unwrap_or(self.action),
-                &queue(),
-                EXPLICIT_DENY,
-            )
-            .because(Reason::PolicyDenied)),
+            (true, Decision::Denied) => Err(self.denial(action.unwrap_or(self.action), key)),
             (true, _) if self.access == Access::Owner && !POLICY_CHANGES.contains(&self.action) => {
                 self.check_denial(self.action, key)
             }
@@ -315,28 +305,38 @@ impl Context<'_> {
         };
 
         if is_denied {
-            self.note_denial(action, key);
-            Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY).because(Reason::PolicyDenied))
+            Err(self.denial(action, key))
         } else {
             Ok(())
         }
     }
 
-    /// Records in the audit log that the queue's policy has denied a destructive action.
+    /// Returns the error for an action that the policy denies to the queue's owner, and records a destructive action in
+    /// the audit log. The error names the protection if the protection denies the action.
     #[cold]
-    fn note_denial(&self, action: &str, key: &QueueKey) {
+    fn denial(&self, action: &str, key: &QueueKey) -> ApiError {
+        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
+        let policy = self.broker.policy(key);
+        if policy.is_some_and(|policy| policy.read(read).protects_from(action)) {
+            self.note_denial(action, key, "the queue is protected");
+            let message = format!(
+                "This queue is protected: {} cannot be purged or deleted while its policy has the statement \
+                 {PROTECTION_SID}.",
+                key.name
+            );
+            return ApiError::AccessDenied(message).because(Reason::Protected);
+        }
+
+        self.note_denial(action, key, "the queue's policy denies this action");
+        let queue = self.arns().queue(key);
+        denied(self.principal.tenant, action, &queue, EXPLICIT_DENY).because(Reason::PolicyDenied)
+    }
+
+    fn note_denial(&self, action: &str, key: &QueueKey, reason: &'static str) {
         let code = match action {
             "PurgeQueue" => "queue.purge",
             "DeleteQueue" => "queue.delete",
             _ => return,
-        };
-
-        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
-        let policy = self.broker.policy(key);
-        let reason = if policy.is_some_and(|policy| policy.read(read).protects_from(action)) {
-            "the queue is protected"
-        } else {
-            "the queue's policy denies this action"
         };
         self.broker.note_rejection(code, key, reason);
     }
@@ -373,14 +373,32 @@ impl Context<'_> {
         }
     }
 
-    /// Parses a queue's policy. The result is cached for all callers, so it must not depend on this caller's region.
     fn read_policy(&self, text: &str, key: &QueueKey) -> Result<Policy, PolicyError> {
-        let arn = self.options.own_arns().queue_in_policy(key);
-        if self.options.is_dev {
-            Policy::read_anywhere(text, &arn, QUEUE_ACTIONS)
-        } else {
-            Policy::read(text, &arn, QUEUE_ACTIONS)
-        }
+        read_policy(self.options, text, key)
+    }
+}
+
+impl ApiCore {
+    /// Returns whether a queue is protected from purge and delete, by the policy that this node has applied.
+    pub fn is_protected(&self, key: &QueueKey) -> bool {
+        let read = |text: &str| read_policy(self.options(), text, key).unwrap_or_default();
+        let policy = self.broker().policy(key);
+        policy.is_some_and(|policy| policy.read(read).protects_from("DeleteQueue"))
+    }
+
+    /// Returns whether the policy `text` would protect a queue. A malformed policy protects nothing.
+    pub fn would_protect(&self, text: &str, key: &QueueKey) -> bool {
+        read_policy(self.options(), text, key).is_ok_and(|policy| policy.protects_from("DeleteQueue"))
+    }
+}
+
+/// Parses a queue's policy. The result is cached for all callers, so it must not depend on a caller's region.
+fn read_policy(options: &ApiOptions, text: &str, key: &QueueKey) -> Result<Policy, PolicyError> {
+    let arn = options.own_arns().queue_in_policy(key);
+    if options.is_dev {
+        Policy::read_anywhere(text, &arn, QUEUE_ACTIONS)
+    } else {
+        Policy::read(text, &arn, QUEUE_ACTIONS)
     }
 }
 

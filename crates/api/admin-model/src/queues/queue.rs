@@ -20,6 +20,8 @@ pub struct Queue {
     pub partition: Option<u32>,
     /// Whether another queue or a subscription uses this queue as its dead-letter queue
     pub is_dead_letter_queue: bool,
+    /// Whether the queue is protected from purge and delete
+    pub protected: bool,
     /// The type of subscriber, if the queue belongs to a consumer group or a webhook
     pub subscriber: Option<OpenEnum<Subscriber>>,
     /// The state of the webhook's subscription, if the queue belongs to a webhook

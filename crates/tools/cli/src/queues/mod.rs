@@ -1,12 +1,13 @@
 //! Commands that manage queues.
 
 mod blocked_groups;
+mod deletion;
 mod description;
 mod list;
 pub(crate) mod outlook;
-pub(crate) mod protection;
 pub mod queue;
 pub(crate) mod rehearsal;
 pub(crate) mod schedules;
+mod setup;
 pub(crate) mod subscribers;
 mod withheld;
